@@ -15,4 +15,4 @@ export {
 export { FrameBatch } from './frame-batch.ts'
 export { GrowingMemory } from './growing-memory.ts'
 export { encodeParts, PartReader } from './parts.ts'
-export { readU32, readU64, writeU32, writeU64 } from './u64.ts'
+export { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from './u64.ts'

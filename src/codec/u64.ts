@@ -1,4 +1,4 @@
-/** Safe integers as eight big-endian bytes, so that keys sort as their numbers do. */
+/** Safe integers as big-endian bytes, so that keys sort as their numbers do. */
 
 const twoTo32 = 2 ** 32
 
@@ -31,4 +31,15 @@ export function readU32(bytes: Uint8Array, offset: number): number {
       (bytes[offset + 3] as number)) >>>
     0
   )
+}
+
+/** Writes `value`, 0 to 65,535, into `bytes` at `offset`. */
+export function writeU16(bytes: Uint8Array, offset: number, value: number): void {
+  bytes[offset] = value >>> 8
+  bytes[offset + 1] = value
+}
+
+/** Reads two bytes at `offset`, which the caller knows to be there. */
+export function readU16(bytes: Uint8Array, offset: number): number {
+  return ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number)
 }

@@ -4,7 +4,7 @@
  *
  * u64 index, u64 term, u64 clock after it, u8 result code, u8 count of effects, then for each effect: u8 kind and its body.
  */
-import { crc32, readU32, readU64, writeU32, writeU64 } from '../../codec/index.ts'
+import { crc32, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../codec/index.ts'
 import type { LogId } from '../../raft/index.ts'
 import { type ResultCode, resultCodes } from './result-codes.ts'
 import { openRow, rowBytes, writeRow } from './row-codec.ts'
@@ -142,15 +142,14 @@ function readEffect(
 }
 
 function writeKey(bytes: Uint8Array, at: number, key: Uint8Array): number {
-  bytes[at] = key.length >>> 8
-  bytes[at + 1] = key.length
+  writeU16(bytes, at, key.length)
   bytes.set(key, at + 2)
   return at + 2 + key.length
 }
 
 function readKey(bytes: Uint8Array, at: number): Uint8Array | undefined {
   if (at + 2 > bytes.length) return undefined
-  return take(bytes, at + 2, ((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0))
+  return take(bytes, at + 2, readU16(bytes, at))
 }
 
 function take(bytes: Uint8Array, from: number, count: number): Uint8Array | undefined {

@@ -390,9 +390,12 @@ export class FormatVersionError extends HoldfastError {
   readonly supported: number
 
   constructor(log: string, found: number, supported: number, what: string) {
+    const advice =
+      found > supported
+        ? `reads up to ${supported}; open it with the version that wrote it, or a later one`
+        : `reads only ${supported}; open it with the version that wrote it`
     super(
-      `Cannot read ${what} of log "${log}": it has format version ${found} and this version of Holdfast reads up to ` +
-        `${supported}; open it with the version that wrote it, or a later one`,
+      `Cannot read ${what} of log "${log}": it has format version ${found} and this version of Holdfast ${advice}`,
     )
     this.log = log
     this.found = found

@@ -46,8 +46,8 @@ export class PendingResults {
    * outgrown refer to it.
    */
   readonly #waiters: Waiter[] = []
-  /** The newest, {@link kept} of them at least. */
-  readonly #recent: ApplyResult[] = []
+  /** The newest, each at its index modulo {@link kept}. */
+  readonly #recent = new Array<ApplyResult | undefined>(kept)
   /** Every entry up to here was told of, or never will be. */
   #toldThrough: number
 
@@ -61,8 +61,8 @@ export class PendingResults {
       this.#waiters.splice(this.#countThrough(at.index), 0, waiter)
       return waiter.result
     }
-    const known = this.#recent.slice(-kept).find(({ index }) => index === at.index)
-    if (known === undefined) return rejected(new ResultLostError('forgotten', at))
+    const known = this.#recent[at.index % kept]
+    if (known?.index !== at.index) return rejected(new ResultLostError('forgotten', at))
     waiter.settle(known)
     return waiter.result
   }
@@ -70,12 +70,11 @@ export class PendingResults {
   tell(results: readonly ApplyResult[]): void {
     let told = 0
     for (const result of results) {
-      this.#recent.push(result)
+      this.#recent[result.index % kept] = result
       this.#toldThrough = Math.max(this.#toldThrough, result.index)
       for (; this.#waiters[told]?.index === result.index; told++) this.#waiters[told]?.settle(result)
     }
     this.#waiters.splice(0, told)
-    if (this.#recent.length > 2 * kept) this.#recent.splice(0, this.#recent.length - kept)
   }
 
   /** A snapshot stands for everything through `index`. */

@@ -21,6 +21,8 @@ const rowsPerRead = 32
 /** What a block begins with: a small state is not to cost as much memory as a large one. */
 const firstBlockBytes = 16 * 1024
 const nothingYet: Uint8Array = new Uint8Array()
+/** Left by the last stream that was read to its end. With new memory for each snapshot, V8 would collect its whole heap as often. */
+let spareBlock: RowBlock | undefined
 
 /**
  * As {@link encodeState}, and the event loop has its turn every few milliseconds, however many rows a piece has. No piece is empty, and
@@ -69,7 +71,8 @@ function* encodeRows(
   isLong: () => boolean,
 ): Generator<Uint8Array, void, undefined> {
   const { clock } = state.head.applied
-  const block = new RowBlock()
+  const block = spareBlock ?? new RowBlock()
+  spareBlock = undefined
   let from: Uint8Array | undefined
   do {
     let rows = 0
@@ -87,6 +90,7 @@ function* encodeRows(
     }
     yield nothingYet
   } while (from !== undefined)
+  spareBlock = block
 }
 
 /** As `StateReader.lendRows`, whether it can or not. */

@@ -34,6 +34,11 @@ export class GrowingMemory {
     return from
   }
 
+  append(bytes: Uint8Array): void {
+    const at = this.take(bytes.length)
+    this.#memory.set(bytes, at)
+  }
+
   clear(): void {
     this.#length = 0
   }

@@ -49,6 +49,7 @@ export interface StateReader {
   /**
    * Lends rows from the key `from` on, ascending, until `take` refuses one: their bytes are valid until it returns. Returns the key of
    * that one; `undefined`: there are no more. For who reads all of them, where to copy each takes longer than to read it.
+   * `take` must not change the state.
    * @throws {CorruptionError}
    */
   lendRows?(from: Uint8Array | undefined, take: (row: Row) => boolean): Uint8Array | undefined

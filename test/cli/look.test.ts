@@ -149,19 +149,19 @@ test('damage ends with 1, is told in JSON too, and the rest is shown', async () 
 
 test('of a state whose checkpoint is damaged everything before the damage is shown', async () => {
   const { directory, replica, add } = await startNode()
-  await add(200)
+  await add(1000)
   await replica.stateMachine.checkpoint()
   await replica.close()
   const state = join(directory, 'state')
-  damage(state, 'value 99.')
+  damage(state, 'value 999.')
   const [verified, dumped] = await Promise.all(['verify', 'dump'].map((command) => run([command, state])))
   expect(verified).toMatchObject({
     code: 1,
     stdout: expect.stringContaining('checkpoint-0000000001 is damaged'),
   })
   expect(dumped?.code).toBe(1)
-  // Pages have up to 64 keys each: the last of four is damaged.
-  expect(dumped?.stdout.match(/^key key-/gm)).toHaveLength(192)
+  // The second of two pages is damaged. The first has 639 rows of about 50 bytes.
+  expect(dumped?.stdout.match(/^key key-/gm)).toHaveLength(639)
 })
 
 test('verify finds a state that is ahead of its log', async () => {

@@ -193,7 +193,7 @@ const stateMachine: Bugs = {
   },
   'an old lease ends a key that was put without one': {
     file: 'state-machine/files/map-state.ts',
-    find: 'if (before !== undefined)\n            this.#forget(key, before);',
+    find: 'this.#endLease(row.key, text);',
     replace: '',
   },
   'a lease that was renewed is old again after a crash': {
@@ -207,9 +207,9 @@ const stateMachine: Bugs = {
     replace: '[this.#rows, this.#leases]',
   },
   'what nobody has asked for since the start is not there': {
-    file: 'state-machine/files/ordered-map.ts',
-    find: 'if (child.read !== undefined)',
-    replace: 'if (false)',
+    file: 'state-machine/files/row-page.ts',
+    find: 'this.append(bytes);',
+    replace: '',
   },
   'a damaged block of a snapshot is taken': {
     file: 'state-machine/snapshots/stored-install.ts',

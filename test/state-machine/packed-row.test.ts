@@ -1,13 +1,6 @@
 import { expect, test } from 'vitest'
-import {
-  expireAtOf,
-  packRow,
-  RowLender,
-  unpackRow,
-  valueBytesOf,
-} from '../../src/state-machine/core/packed-row.ts'
+import { packRow, unpackRow, valueBytesOf } from '../../src/state-machine/core/packed-row.ts'
 import type { Row } from '../../src/state-machine/core/values.ts'
-import { MapState } from '../../src/state-machine/files/map-state.ts'
 
 /** Every byte there is, again and again. */
 function bytes(length: number): Uint8Array {
@@ -46,8 +39,7 @@ test.each(rows)('a row comes back as it was, and shares no memory with another',
   second.value.fill(0)
   expect(first).toStrictEqual(row)
   expect(unpackRow(textOf(row), packed)).toStrictEqual(row)
-  expect(new RowLender().lend(textOf(row), packed)).toStrictEqual(row)
-  expect([valueBytesOf(packed), expireAtOf(packed)]).toStrictEqual([row.value.length, row.expireAt])
+  expect(valueBytesOf(packed)).toBe(row.value.length)
 })
 
 test('a row of a short value is one string, which refers to no other object', () => {
@@ -58,20 +50,4 @@ test('a row of a longer value is bytes of just its own, outside of the heap of o
   const packed = packRow(rowOf(513))
   expect(packed).toBeInstanceOf(Uint8Array)
   expect((packed as Uint8Array).buffer.byteLength).toBeLessThan(600)
-})
-
-test('a row that is lent stays as it is while others are read and written', () => {
-  const state = new MapState()
-  const lent = rowOf(100, { key: Uint8Array.of(1) })
-  const other = rowOf(200, { key: Uint8Array.of(2), expireAt: 9 })
-  for (const row of [lent, other]) state.put(row)
-  const found: Row[] = []
-  state.lendRows(undefined, (row) => {
-    state.row(other.key)
-    state.put({ ...other, value: bytes(300) })
-    state.lendRows(other.key, () => true)
-    found.push(structuredClone(row))
-    return false
-  })
-  expect(found).toStrictEqual([lent])
 })

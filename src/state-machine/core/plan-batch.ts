@@ -23,8 +23,7 @@ export interface PlanReader {
   readonly head: StateHead
   row(key: Uint8Array): Row | undefined
   /**
-   * As {@link row}, for who keeps it only until the batch is written: its value may be a part of something larger. `text` is that of
-   * `key`. Default: `row`.
+   * As {@link row}, without a copy: its value is valid until the state changes. `text` is that of `key`. Default: `row`.
    */
   rowToPlan?(key: Uint8Array, text: string): Row | undefined
   /** Stored leases with `from` <= `expireAt` < `to`, in order, the first `limit`. */
@@ -146,7 +145,8 @@ class Planner implements ApplyState {
         return
       case 'touch': {
         const row = this.row(effect.key)
-        this.#change(effect.key, row && { ...row, expireAt: effect.expireAt })
+        // A copy: writing the batch may move the stored value.
+        this.#change(effect.key, row && { ...row, value: Buffer.from(row.value), expireAt: effect.expireAt })
         return
       }
       case 'membership':

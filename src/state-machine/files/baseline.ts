@@ -8,6 +8,8 @@ import type { FilePart } from './checkpoint-reader.ts'
 
 /** A checkpoint's file. */
 export interface Checkpoint {
+  /** Of its format. Default 1. */
+  readonly version?: number
   /** In its name: from 1. */
   readonly number: number
   /** The part that says where all others are, and their checksums. It is the last. */

@@ -3,13 +3,13 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { crc32, GrowingMemory } from '../../codec/index.ts'
+import { FormatVersionError } from '../../errors.ts'
 import { assertSpace, GrowingFile, syncDirectoryLater, unlinkFile } from '../../files/index.ts'
 import { hitSite } from '../../write-failure.ts'
 import type { Checkpoint } from './baseline.ts'
-import { addMembership, decodePage, encodePages, IndexReader, type Page } from './checkpoint-format.ts'
+import { addMembership, checkpointVersion, encodePages, IndexReader } from './checkpoint-format.ts'
 import { CheckpointReader } from './checkpoint-reader.ts'
 import { MapState } from './map-state.ts'
-import { OrderedMap } from './ordered-map.ts'
 
 const prefix = 'checkpoint-'
 const firstIndexBytes = 4096
@@ -45,9 +45,9 @@ export class CheckpointFiles {
     assertSpace(this.#directory, counts.bytes)
     const number = ++this.#last
     const file = new GrowingFile(this.#pathOf(number))
-    const append = async (bytes: Uint8Array): Promise<void> => {
+    const append = async (chunks: readonly Uint8Array[]): Promise<void> => {
       hitSite(this.#failpoints, 'state.files.checkpoint.write')
-      await file.append([bytes])
+      await file.append(chunks)
       signal.throwIfAborted()
     }
     try {
@@ -55,12 +55,12 @@ export class CheckpointFiles {
       for await (const pages of encodePages(maps, index)) await append(pages)
       if (head.membership !== undefined) addMembership(index, head.membership)
       const part = { offset: file.bytes, bytes: index.length, checksum: crc32(index.bytes, 0) }
-      await append(index.bytes)
+      await append([index.bytes])
       await file.seal()
       await syncDirectoryLater(this.#directory)
       signal.throwIfAborted()
       hitSite(this.#failpoints, 'state.files.checkpoint.written')
-      return { number, index: part, applied: head.applied, counts }
+      return { version: checkpointVersion, number, index: part, applied: head.applied, counts }
     } catch (error) {
       // Another owner may be at work by then, who removes it.
       if (!signal.aborted) this.remove({ number })
@@ -73,17 +73,20 @@ export class CheckpointFiles {
   /**
    * The state in a checkpoint, of which only the index is read: the rest is when it is needed. `isAllNeeded`: much of it will be, and soon.
    * @throws {CorruptionError} it is missing, or is not what was written; so does whoever comes by a part that is damaged
+   * @throws {FormatVersionError} it has another format
    */
-  async read({ number, index, applied, counts }: Checkpoint, isAllNeeded: boolean): Promise<MapState> {
+  async read(checkpoint: Checkpoint, isAllNeeded: boolean): Promise<MapState> {
+    const { version = 1, number, index, applied, counts } = checkpoint
+    if (version !== checkpointVersion)
+      throw new FormatVersionError(this.#log, version, checkpointVersion, nameOf(number))
     const file = new CheckpointReader(this.#pathOf(number), { log: this.#log, file: nameOf(number) })
     try {
       const reader = new IndexReader(await file.read(index))
-      const entriesOf = (page: Page) => decodePage(file.readSync(page))
-      const rows = OrderedMap.unread(counts.keys, await reader.pages(), entriesOf)
-      const leases = OrderedMap.unread(counts.leases, await reader.pages(), entriesOf)
+      const rows = await reader.map(counts.keys, (page) => file.readSync(page))
+      const leases = await reader.map(counts.leases, (page) => file.readSync(page))
       const head = Object.freeze({ applied: Object.freeze(applied), membership: reader.membership() })
       if (isAllNeeded) file.readAhead(index.offset).catch(() => undefined)
-      return new MapState({ maps: [rows, leases], head, bytes: counts.bytes, file })
+      return new MapState({ maps: [rows, leases], head, file })
     } catch (error) {
       file.release()
       throw error

@@ -177,7 +177,7 @@ export class FilesBackend implements StateBackend {
       use: async (state, checkpoint) => {
         await this.#checkpointed()
         await this.#use(checkpoint, this.#journal.end)
-        this.#state.release()
+        this.#state.releaseFile()
         this.#state = state
         this.#durable = state.head.applied
       },
@@ -280,7 +280,7 @@ export class FilesBackend implements StateBackend {
     try {
       const checkpoint = await this.#writeDown()
       // All of it was read for that: the last checkpoint's file can go.
-      this.#state.release()
+      this.#state.releaseFile()
       await this.#use(checkpoint, from)
       const durationMs = performance.now() - startedAt
       notify(() => observer?.onCheckpoint?.({ log, durationMs, bytes: bytesOf(checkpoint) }))
@@ -317,7 +317,7 @@ export class FilesBackend implements StateBackend {
 
   #end(): void {
     this.#isOpen = false
-    this.#state.release()
+    this.#state.releaseFile()
     clearTimeout(this.#flushTimer)
     this.#ending.abort(new LogClosedError(this.name, 'write a checkpoint'))
   }

@@ -4,17 +4,8 @@ import type { LeaseRange, PinnedState, RowLimit, RowRange } from '../backend.ts'
 import type { AppliedEntry } from '../core/effects.ts'
 import { decodeLeaseKey, leaseKey } from '../core/lease-key.ts'
 import {
-  expireAtOf,
-  openRow,
-  type PackedRow,
-  packRow,
-  RowLender,
-  unpackRow,
-  valueBytesOf,
-} from '../core/packed-row.ts'
-import {
   type AppliedState,
-  bytesOfText,
+  copyOf,
   emptyHead,
   type Lease,
   type Row,
@@ -23,31 +14,27 @@ import {
   textOfKey,
 } from '../core/values.ts'
 import type { CheckpointReader } from './checkpoint-reader.ts'
-import { OrderedMap } from './ordered-map.ts'
+import { RowTree } from './row-tree.ts'
 
 export interface StateParts {
-  /** Rows by key; and leases by expiry, then key, where their text is all that there is of them. */
-  readonly maps: readonly [OrderedMap<PackedRow>, OrderedMap<PackedRow>]
+  /** Rows by key; and leases by expiry, then key, as rows without a value. */
+  readonly maps: readonly [RowTree, RowTree]
   readonly head: StateHead
-  /** Of keys and values. */
-  readonly bytes: number
   /** Where the maps read from what was not needed yet. */
   readonly file?: Pick<CheckpointReader, 'share' | 'release'> | undefined
 }
 
 /** Whoever has one releases it: it may read from a file. */
 export class MapState implements PinnedState {
-  readonly #rows: OrderedMap<PackedRow>
-  readonly #leases: OrderedMap<PackedRow>
+  readonly #rows: RowTree
+  readonly #leases: RowTree
   #head: StateHead
-  #bytes: number
   #file: StateParts['file']
 
   /** Default: an empty one. */
-  constructor(parts: StateParts = { maps: [new OrderedMap(), new OrderedMap()], head: emptyHead, bytes: 0 }) {
+  constructor(parts: StateParts = { maps: [new RowTree(), new RowTree()], head: emptyHead }) {
     ;[this.#rows, this.#leases] = parts.maps
     this.#head = parts.head
-    this.#bytes = parts.bytes
     this.#file = parts.file
   }
 
@@ -60,39 +47,36 @@ export class MapState implements PinnedState {
   }
 
   get counts(): StoredCounts {
-    return { keys: this.#rows.size, leases: this.#leases.size, bytes: this.#bytes }
+    return { keys: this.#rows.size, leases: this.#leases.size, bytes: this.#rows.bytes }
   }
 
   row(key: Uint8Array): Row | undefined {
-    const text = textOfKey(key)
-    const packed = this.#rows.get(text)
-    return packed === undefined ? undefined : unpackRow(text, packed, new Uint8Array(key))
+    const row = this.#rows.get(key, textOfKey(key))
+    return row && copyOf(row)
   }
 
-  /** As {@link row}; its bytes may be parts of something larger. */
+  /** As {@link row}; its value is valid until the state changes. */
   rowToPlan(key: Uint8Array, text: string): Row | undefined {
-    const packed = this.#rows.get(text)
-    return packed === undefined ? undefined : openRow(packed, key)
+    return this.#rows.get(key, text)
   }
 
   rows({ from, to, reverse }: RowRange, limit: RowLimit): Row[] {
     const rows: Row[] = []
     let bytes = 0
     const range = { from: from && textOfKey(from), to: to && textOfKey(to), reverse }
-    this.#rows.walk(range, (key, packed) => {
-      rows.push(unpackRow(key, packed))
-      bytes += bytesOf(key, packed)
+    this.#rows.walk(range, (row) => {
+      rows.push(copyOf(row))
+      bytes += row.key.length + row.value.length
       return rows.length < limit.rows && bytes < limit.bytes
     })
     return rows
   }
 
   lendRows(from: Uint8Array | undefined, take: (row: Row) => boolean): Uint8Array | undefined {
-    const lender = new RowLender()
     let refused: Uint8Array | undefined
-    this.#rows.walk({ from: from && textOfKey(from) }, (key, packed) => {
-      if (take(lender.lend(key, packed))) return true
-      refused = bytesOfText(key)
+    this.#rows.walk({ from: from && textOfKey(from) }, (row) => {
+      if (take(row)) return true
+      refused = row.key.slice()
       return false
     })
     return refused
@@ -103,8 +87,8 @@ export class MapState implements PinnedState {
     // Each batch asks, and most states have none.
     if (limit < 1 || this.#leases.size === 0) return leases
     const end = Number.isSafeInteger(to) ? leaseText(to) : undefined
-    this.#leases.walk({ from: leaseText(from), to: end }, (text) => {
-      leases.push(decodeLeaseKey(bytesOfText(text)))
+    this.#leases.walk({ from: leaseText(from), to: end }, ({ key }) => {
+      leases.push(decodeLeaseKey(key))
       return leases.length < limit
     })
     return leases
@@ -114,22 +98,34 @@ export class MapState implements PinnedState {
   pin(): MapState {
     this.#file?.share()
     const maps: StateParts['maps'] = [this.#rows.copy(), this.#leases.copy()]
-    return new MapState({ maps, head: this.#head, bytes: this.#bytes, file: this.#file })
+    return new MapState({ maps, head: this.#head, file: this.#file })
+  }
+
+  /** Lets the state that it was pinned from use its memory again. It cannot be read afterwards. Twice is fine. */
+  release(): void {
+    for (const map of this.maps) map.release()
+    this.releaseFile()
   }
 
   /** It reads from no file any more: everything is in memory, or nobody needs it. Twice is fine. */
-  release(): void {
+  releaseFile(): void {
     this.#file?.release()
     this.#file = undefined
   }
 
-  /** Stores a copy of `row` in the place of what is under its key, whose text is `key`. */
-  put(row: Row, key: string = textOfKey(row.key)): void {
-    const packed = packRow(row)
-    const before = this.#rows.set(key, packed)
-    if (before !== undefined) this.#forget(key, before)
-    this.#bytes += bytesOf(key, packed)
-    if (row.expireAt !== undefined) this.#leases.set(leaseText(row.expireAt, row.key), noRow)
+  /** Stores a copy of `row` in the place of what is under its key, whose text is `text`. */
+  put(row: Row, text: string = textOfKey(row.key)): void {
+    this.#endLease(row.key, text)
+    this.#rows.set(text, row)
+    if (row.expireAt === undefined) return
+    const key = leaseKey({ expireAt: row.expireAt, key: row.key })
+    this.#leases.set(textOfKey(key), {
+      key,
+      value: noBytes,
+      createIndex: 0,
+      modIndex: 0,
+      expireAt: undefined,
+    })
   }
 
   /** As {@link put}, for many: the event loop has its turn every few milliseconds. */
@@ -143,14 +139,13 @@ export class MapState implements PinnedState {
 
   remove(key: Uint8Array): void {
     const text = textOfKey(key)
-    const before = this.#rows.delete(text)
-    if (before !== undefined) this.#forget(text, before)
+    this.#endLease(key, text)
+    this.#rows.set(text, undefined)
   }
 
   /** Removes the row of a lease, unless it has another one by now, or none. */
   collect({ expireAt, key }: Lease): void {
-    const packed = this.#rows.get(textOfKey(key))
-    if (packed !== undefined && expireAtOf(packed) === expireAt) this.remove(key)
+    if (this.#rows.get(key, textOfKey(key))?.expireAt === expireAt) this.remove(key)
   }
 
   setHead(head: StateHead): void {
@@ -173,20 +168,14 @@ export class MapState implements PinnedState {
     this.#head = Object.freeze({ applied: Object.freeze(applied), membership })
   }
 
-  #forget(key: string, packed: PackedRow): void {
-    this.#bytes -= bytesOf(key, packed)
-    const expireAt = this.#leases.size === 0 ? undefined : expireAtOf(packed)
-    if (expireAt !== undefined) this.#leases.delete(leaseText(expireAt, bytesOfText(key)))
+  #endLease(key: Uint8Array, text: string): void {
+    const expireAt = this.#leases.size === 0 ? undefined : this.#rows.get(key, text)?.expireAt
+    if (expireAt !== undefined) this.#leases.set(leaseText(expireAt, key), undefined)
   }
 }
 
-function bytesOf(key: string, packed: PackedRow): number {
-  return key.length + valueBytesOf(packed)
-}
+const noBytes = new Uint8Array()
 
-const noKey = new Uint8Array()
-const noRow = ''
-
-function leaseText(expireAt: number, key: Uint8Array = noKey): string {
+function leaseText(expireAt: number, key: Uint8Array = noBytes): string {
   return textOfKey(leaseKey({ expireAt, key }))
 }

@@ -4,15 +4,19 @@ import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import {
   CorruptionError,
+  FormatVersionError,
   LogLockedError,
   LogNotFoundError,
   PoisonedError,
   WriteFailedError,
 } from '../../../src/errors.ts'
 import type { StoreObserver } from '../../../src/observer.ts'
+import { encodeState } from '../../../src/state-machine/canonical/encode-state.ts'
 import { ForeignStateError } from '../../../src/state-machine/errors.ts'
+import { CheckpointFiles } from '../../../src/state-machine/files/checkpoint-files.ts'
 import { CheckpointReader } from '../../../src/state-machine/files/checkpoint-reader.ts'
 import { FilesBackend } from '../../../src/state-machine/files/files-backend.ts'
+import { MapState } from '../../../src/state-machine/files/map-state.ts'
 import { openFiles } from '../../open-files.ts'
 import { thrownBy } from '../../thrown-by.ts'
 import {
@@ -338,4 +342,32 @@ test('a state without one of its files, or with the checkpoint of another, is re
     code: 'HOLDFAST_CORRUPTION',
     file: checkpoint,
   })
+})
+
+test('a touch keeps the value of a row that an earlier entry of its batch moves', async () => {
+  const { backend } = await openBackend(fastDirectory())
+  await applyCommands(backend, [put('b', 'kept')])
+  await applyCommands(backend, [put('a', 'in front'), { kind: 'touch', key: bytes('b'), ttlMs: 9000 }])
+  expect(storedIn(backend, 'b')).toBe('kept')
+})
+
+test('a piece of a snapshot stays as it is while another snapshot is taken', async () => {
+  const { backend } = await openBackend(fastDirectory())
+  await applyCommands(backend, [put('a', 'old')])
+  const before = stateOf(backend)
+  const pieces: Buffer[] = []
+  const pin = backend.pin()
+  await applyCommands(backend, [put('a', 'new')])
+  for (const piece of encodeState(pin, format)) {
+    stateOf(backend)
+    pieces.push(Buffer.from(piece))
+  }
+  expect(Buffer.concat(pieces).toString('base64')).toBe(before)
+})
+
+test('a checkpoint of another format is refused', async () => {
+  const files = new CheckpointFiles(fastDirectory(), 'state', undefined)
+  const { version = 0, ...first } = await files.write(new MapState(), new AbortController().signal)
+  for (const other of [first, { ...first, version: version + 1 }])
+    await expect(files.read(other, false)).rejects.toBeInstanceOf(FormatVersionError)
 })

@@ -21,6 +21,7 @@ const { values: options } = parseArgs({
     directory: { type: 'string', default: tmpdir() },
     'slower-by': { type: 'string', default: '0' },
     rounds: { type: 'string', default: '400' },
+    seconds: { type: 'string', default: '10' },
     entries: { type: 'string', default: '10000000' },
     peer: { type: 'string', multiple: true, default: [] },
     mebibytes: { type: 'string', default: '1024' },
@@ -37,6 +38,7 @@ if (options.help) {
   --directory DIR      on the disk to measure (default: the temporary directory)
   --slower-by N        microseconds that each flush takes longer (default 0; Linux, with a C compiler)
   --rounds N           commits of each size by each peer (default 400)
+  --seconds N          that many clients write to each kind of node (default 10)
   --entries N          of the long log (default 10,000,000: 2.6 GB)
   --peer NAME=PROGRAM  one more peer: see programPeer in scripts/bench/peers.mjs
   --mebibytes N        of the state that a node restarts with (default 1,024, which takes 5 GB on disk)
@@ -236,7 +238,8 @@ print(
     `${slowerBy > 0 ? `, each flush ${slowerBy} µs longer` : ''}\n`,
 )
 try {
-  const node = () => benchNode(home, { rounds: Number(options.rounds) / 2, print })
+  const node = () =>
+    benchNode(home, { seconds: Number(options.seconds), rounds: Number(options.rounds) / 2, print })
   const restart = () => benchRestart(home, { mebibytes: Number(options.mebibytes), print })
   const cluster = () => benchCluster(home, { print })
   const parts = { commits, group, server, length, node, restart, cluster }

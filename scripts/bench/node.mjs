@@ -1,7 +1,7 @@
 // A whole node, from a client's put to its answer: on disk, committed, applied. Beside it the log alone, and SQLite.
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { openLog } from '../../dist/src/index.js'
 import { RaftStorage } from '../../dist/src/raft/index.js'
@@ -18,10 +18,10 @@ import { quantileOf } from './statistics.mjs'
 const keys = 100_000
 const valueBytes = 100
 const term = 1
-const commandOf = (number) => {
-  const key = Buffer.from(`key-${(number * 7919) % keys}`)
-  return encodeCommand({ command: { kind: 'put', key, value: Buffer.alloc(valueBytes, number) } })
-}
+/** By way of a BigInt: V8 caches the strings of plain numbers, and collecting that cache would be measured as the node's work. */
+const keyOf = (number) => Buffer.from(`key-${BigInt((number * 7919) % keys)}`)
+const commandOf = (number) =>
+  encodeCommand({ command: { kind: 'put', key: keyOf(number), value: Buffer.alloc(valueBytes, number) } })
 
 /** As an engine does it: what came while others were being saved is saved together. */
 function together(save) {
@@ -91,7 +91,7 @@ const contenders = {
     const insert = database.prepare('INSERT OR REPLACE INTO kv VALUES (?, ?)')
     const run = together(async (calls) => {
       for (const { number, done } of calls) {
-        insert.run(Buffer.from(`key-${(number * 7919) % keys}`), Buffer.alloc(valueBytes, number))
+        insert.run(keyOf(number), Buffer.alloc(valueBytes, number))
         done()
         await turn()
       }
@@ -130,12 +130,13 @@ async function oneClient(opened, floor, rounds) {
 }
 
 async function manyClients({ name, put }, clients, seconds) {
-  const times = []
+  // In microseconds. An array of millions would hold the event loop each time it grows.
+  const times = createHistogram()
   let number = 0
   const callUntil = async (end) => {
     for (let startedAt = performance.now(); startedAt < end; startedAt = performance.now()) {
       assertDone(await put(number++))
-      times.push(performance.now() - startedAt)
+      times.record(Math.ceil((performance.now() - startedAt) * 1000))
     }
   }
   const callFor = (ms) => {
@@ -143,20 +144,20 @@ async function manyClients({ name, put }, clients, seconds) {
     return Promise.all(Array.from({ length: clients }, () => callUntil(end)))
   }
   await callFor(1500)
-  times.length = 0
+  times.reset()
   const delay = monitorEventLoopDelay({ resolution: 1 })
   delay.enable()
   const startedAt = performance.now()
   await callFor(seconds * 1000)
-  const perSecond = (times.length / (performance.now() - startedAt)) * 1000
+  const perSecond = (times.count / (performance.now() - startedAt)) * 1000
   delay.disable()
-  const [p50, p99] = [0.5, 0.99].map((part) => quantileOf(times, part))
+  const [p50, p99] = [50, 99].map((percent) => times.percentile(percent) / 1000)
   // What is measured is the time from one beat to the next. They are a millisecond apart where nothing holds up the loop.
   return { name, clients, perSecond, p50, p99, heldMs: delay.max / 1e6 - 1 }
 }
 
 /** Prints a table of puts of 100 bytes by 1, 64 and 1,000 clients. */
-export async function benchNode(home, { rounds, print }) {
+export async function benchNode(home, { rounds, seconds, print }) {
   installPeers()
   const opened = []
   for (const [name, open] of Object.entries(contenders)) {
@@ -167,7 +168,8 @@ export async function benchNode(home, { rounds, print }) {
   const floor = peers.floor(home)
   const rows = await oneClient(opened, floor, rounds)
   floor.close()
-  for (const clients of [64, 1000]) for (const one of opened) rows.push(await manyClients(one, clients, 4))
+  for (const clients of [64, 1000])
+    for (const one of opened) rows.push(await manyClients(one, clients, seconds))
   for (const { close } of opened) await close()
   print(
     '| clients | | puts a second | p50 | p99 | p50 to one flush | event loop held |\n| --- | --- | --- | --- | --- | --- | --- |',

@@ -38,7 +38,7 @@ if (options.help) {
   --directory DIR      on the disk to measure (default: the temporary directory)
   --slower-by N        microseconds that each flush takes longer (default 0; Linux, with a C compiler)
   --rounds N           commits of each size by each peer (default 400)
-  --seconds N          that many clients write to each kind of node (default 10)
+  --seconds N          how long each node is measured with 64 and with 1,000 clients (default 10)
   --entries N          of the long log (default 10,000,000: 2.6 GB)
   --peer NAME=PROGRAM  one more peer: see programPeer in scripts/bench/peers.mjs
   --mebibytes N        of the state that a node restarts with (default 1,024, which takes 5 GB on disk)

@@ -24,6 +24,7 @@ export interface PlanReader {
   row(key: Uint8Array): Row | undefined
   /**
    * As {@link row}, without a copy: its value is valid until the state changes. `text` is that of `key`. Default: `row`.
+   * The row's key must stay valid: a delete or a touch uses it while the batch is written.
    */
   rowToPlan?(key: Uint8Array, text: string): Row | undefined
   /** Stored leases with `from` <= `expireAt` < `to`, in order, the first `limit`. */

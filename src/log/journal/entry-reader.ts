@@ -58,6 +58,8 @@ export class EntryReader {
     const known = this.#landmarks.get(sequence)
     const landmarks = known ?? new Landmarks()
     if (known === undefined) this.#landmarks.set(sequence, landmarks)
+    // After a truncation, the read cursor's region still covers the records that this one supersedes.
+    if (from !== landmarks.next) this.forgetPlace()
     landmarks.add(from, count, offset)
   }
 

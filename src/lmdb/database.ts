@@ -36,14 +36,15 @@ export class LmdbDatabase {
 
   /** The value under `key`, valid until the next call: LMDB lends its own memory. */
   peek(key: Uint8Array): Uint8Array | undefined {
-    return this.#database.getBinaryFast(key, this.#reading)
+    // lmdb-js returns one large shared Buffer with an overridden `length`, which Node 24 and native code ignore.
+    const shared = this.#database.getBinaryFast(key, this.#reading)
+    return shared?.subarray(0, shared.length)
   }
 
   /** A copy of the value under `key`. */
   get(key: Uint8Array): Uint8Array | undefined {
-    // What is lent is longer than it says: only a part of it copies as what it is.
     const value = this.peek(key)
-    return value && new Uint8Array(value.subarray(0, value.length))
+    return value && new Uint8Array(value)
   }
 
   put(key: Uint8Array, value: Uint8Array): void {

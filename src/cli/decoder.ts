@@ -11,7 +11,7 @@ import { UsageError } from './usage-error.ts'
 export type Decoder = (data: Uint8Array, item: Facts) => unknown
 
 const cbor = createCborCodec<unknown>()
-const utf8 = new TextDecoder('utf-8', { fatal: true })
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const previewBytes = 32
 
 /** The function that the module at `path` exports, as its default or as `decode`. @throws {UsageError} there is none */

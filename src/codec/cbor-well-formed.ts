@@ -31,8 +31,18 @@ const bigintTags: readonly number[] = [2, 3]
 /** `false`, `true`, `null`, `undefined`, and floats of two, four and eight bytes. */
 const simpleValues: readonly number[] = [20, 21, 22, 23, 25, 26, 27]
 
-/** Says what is wrong with `bytes`, or `undefined` when they are one value as we write it. Never throws; time is linear. */
-export function findCborDefect(bytes: Uint8Array): string | undefined {
+/** Byte offsets of a text string: its header, its content, and its end. */
+export interface TextItem {
+  readonly header: number
+  readonly start: number
+  readonly end: number
+}
+
+/**
+ * Validates `bytes` in linear time and returns the first error, if any.
+ * @param bomTexts Receives every text string that starts with U+FEFF.
+ */
+export function findCborDefect(bytes: Uint8Array, bomTexts?: TextItem[]): string | undefined {
   // Items still to come at each level of nesting.
   const open: number[] = [1]
   let at = 0
@@ -58,6 +68,8 @@ export function findCborDefect(bytes: Uint8Array): string | undefined {
       if (argument > left) return `a string of ${argument} bytes at byte ${at} has ${left} left`
       if (major === majorTypes.text && !isUtf8(bytes.subarray(at, at + argument)))
         return `the text at byte ${at} is not UTF-8`
+      if (major === majorTypes.text && argument >= 3 && startsWithBom(bytes, at))
+        bomTexts?.push({ header: at - headBytes, start: at, end: at + argument })
       at += argument
     } else if (major === majorTypes.array || major === majorTypes.map) {
       const items = major === majorTypes.map ? argument * 2 : argument
@@ -70,6 +82,10 @@ export function findCborDefect(bytes: Uint8Array): string | undefined {
     if (open.length > cborLimits.depth + 1) return `it is nested deeper than ${cborLimits.depth}`
   }
   return at === bytes.length ? undefined : `${bytes.length - at} bytes follow the value`
+}
+
+function startsWithBom(bytes: Uint8Array, at: number): boolean {
+  return bytes[at] === 0xef && bytes[at + 1] === 0xbb && bytes[at + 2] === 0xbf
 }
 
 interface Head {

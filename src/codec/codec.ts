@@ -2,7 +2,7 @@
 // Not 'cbor-x' itself, which loads a native module.
 import { Decoder, Encoder } from 'cbor-x/encode'
 import { findUnencodable } from './cbor-encodable.ts'
-import { findCborDefect } from './cbor-well-formed.ts'
+import { findCborDefect, type TextItem } from './cbor-well-formed.ts'
 
 /**
  * How values of an engine become bytes. `decode(encode(value))` gives an equal value; each value decodes by itself, without
@@ -26,6 +26,21 @@ export interface Codec<T> {
 export function createCborCodec<T>(): Codec<T> {
   const encoder = new Encoder({ useRecords: false })
   const decoder = new Decoder({ useRecords: false })
+
+  // cbor-x strips a leading U+FEFF from some strings, depending on their length and on whether its native
+  // module is loaded. Give each affected string a second one to strip.
+  function protectBoms(bytes: Uint8Array, texts: readonly TextItem[]): Uint8Array {
+    const chunks: Uint8Array[] = []
+    let copied = 0
+    for (const { header, start, end } of texts) {
+      const text = Buffer.from(bytes.subarray(start, end)).toString()
+      if (decoder.decode(bytes.subarray(header, end)) === text) continue
+      chunks.push(bytes.subarray(copied, header), new Uint8Array(encoder.encode(`\ufeff${text}`)))
+      copied = end
+    }
+    return new Uint8Array(Buffer.concat([...chunks, bytes.subarray(copied)]))
+  }
+
   return {
     encode: (value) => {
       const found = findUnencodable(value)
@@ -36,14 +51,15 @@ export function createCborCodec<T>(): Codec<T> {
       return bytes
     },
     decode: (bytes) => {
-      refuseDefect(bytes)
-      return decoder.decode(bytes) as T
+      const bomTexts: TextItem[] = []
+      refuseDefect(bytes, bomTexts)
+      return decoder.decode(bomTexts.length === 0 ? bytes : protectBoms(bytes, bomTexts)) as T
     },
   }
 }
 
-function refuseDefect(bytes: Uint8Array): void {
-  const defect = findCborDefect(bytes)
+function refuseDefect(bytes: Uint8Array, bomTexts?: TextItem[]): void {
+  const defect = findCborDefect(bytes, bomTexts)
   if (defect !== undefined) throw new Error(`Not one CBOR value: ${defect}`)
 }
 

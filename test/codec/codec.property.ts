@@ -6,7 +6,13 @@ import { propertyParameters } from '../property-parameters.ts'
 
 const codec = createCborCodec<unknown>()
 
-const text = fc.oneof(fc.string({ unit: 'grapheme' }), fc.string({ unit: 'binary', maxLength: 300 }))
+const anyText = fc.oneof(
+  fc.string({ unit: 'grapheme' }),
+  fc.string({ unit: 'binary', maxLength: 300, size: 'max' }),
+)
+/** Code points that decoders treat specially, and that a uniform choice would almost never draw. */
+const special = fc.string({ unit: fc.constantFrom(...'\0\ufeff\ufffd\ufffe\u2028\u{10ffff}'), maxLength: 2 })
+const text = fc.tuple(special, anyText, special).map((parts) => parts.join(''))
 const leaf = fc.oneof(
   fc.constantFrom<unknown>(
     undefined,
@@ -246,3 +252,19 @@ function isLooselyEqual(a: unknown, b: unknown): boolean {
     )
   )
 }
+
+// The decoder selects one of three algorithms by length.
+test.each([0, 20, 70])(
+  'every Unicode scalar value round-trips at both ends of %i other characters',
+  (length) => {
+    const middle = 'x'.repeat(length)
+    for (let block = 0; block <= 0x10ffff; block += 0x800) {
+      if (block === 0xd800) continue
+      const texts = Array.from({ length: 0x800 }, (_, offset) => {
+        const character = String.fromCodePoint(block + offset)
+        return character + middle + character
+      })
+      assert.deepEqual(codec.decode(codec.encode(texts)), texts)
+    }
+  },
+)

@@ -64,6 +64,8 @@ export class RunningMember<C, R> {
   readonly #proposals: Proposals
   readonly #propose = (data: readonly Uint8Array[]): boolean => this.#engine.propose(data)
   readonly #reads: Reads
+  /** Term of the last entry applied since the member started. */
+  #appliedTerm: number | undefined
   readonly #inbox: SnapshotInbox
   readonly #saver: Saver
   readonly #applier: Applier<C, R>
@@ -326,7 +328,9 @@ export class RunningMember<C, R> {
 
   #work(): void {
     if (this.#seen.leader !== undefined) this.#proposals.send()
-    this.#reads.ask()
+    // A sole voter answers reads from its commit index at once, but after a restart that index is stale until
+    // an entry of the new term commits (Ongaro 2014, section 6.4).
+    if (this.#applier.membership.members.size > 1 || this.#appliedTerm === this.#seen.term) this.#reads.ask()
     const ready = this.#engine.ready()
     if (ready !== undefined) this.#handle(ready)
   }
@@ -398,6 +402,7 @@ export class RunningMember<C, R> {
 
   async #apply(entries: readonly RaftEntry[]): Promise<void> {
     await this.#applier.apply(entries)
+    this.#appliedTerm = entries.at(-1)?.term
     this.#input(() => this.#engine.applied())
     this.#reads.applied(this.#applier.applied)
     await this.#applier.snapshotIfDue()

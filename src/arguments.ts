@@ -34,3 +34,8 @@ export function show(value: unknown): string {
     return `a value of type ${value.constructor?.name ?? 'object'}`
   return typeof value === 'bigint' ? `${value}n` : String(value)
 }
+
+/** Detects promises from other libraries and realms too, which `instanceof Promise` misses. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
+}

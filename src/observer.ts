@@ -2,6 +2,7 @@
  * How stores report upward: what happened, to which log, by which operation, how long it took, and why it failed. The
  * stores know this interface and nothing of metrics.
  */
+import { isThenable } from './arguments.ts'
 import { type FailureReason, LogClosedError, LogLockedError, reasonOf } from './errors.ts'
 import { messageOf } from './message-of.ts'
 
@@ -298,7 +299,7 @@ export function toldOpenFailure(
 export function notify(tell: () => unknown): void {
   try {
     const told = tell()
-    if (told instanceof Promise) told.catch(warn)
+    if (isThenable(told)) Promise.resolve(told).catch(warn)
   } catch (error) {
     warn(error)
   }

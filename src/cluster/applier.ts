@@ -2,6 +2,7 @@
  * Applies what is committed: to the user's state machine, and to what the log also says, which is who is a member, and which proposals were
  * applied already. All of it is part of each snapshot.
  */
+import { isThenable } from '../arguments.ts'
 import { createCborCodec } from '../codec/index.ts'
 import type { Engine } from '../engines/index.ts'
 import { HoldfastError } from '../errors.ts'
@@ -95,7 +96,7 @@ export class Applier<C, R> {
         const verdict = this.#sessions.judge(proposal)
         if (verdict.kind === 'new') {
           const result = kind === 'config' ? this.#change(index, proposal) : this.#command(index, proposal)
-          this.#sessions.keep(proposal, result instanceof Promise ? await result : result)
+          this.#sessions.keep(proposal, isThenable(result) ? await result : result)
         } else if (kind === 'config') this.#options.engine.refuseMember(index)
         this.#answer(proposal, verdict.kind === 'new' ? this.#sessions.judge(proposal) : verdict)
       }
@@ -145,7 +146,7 @@ export class Applier<C, R> {
     }
     try {
       const result = this.#options.machine.apply(this.#commands.decode(command))
-      return result instanceof Promise ? result.catch(failed) : result
+      return isThenable(result) ? Promise.resolve(result).catch(failed) : result
     } catch (error) {
       return failed(error)
     }

@@ -6,7 +6,7 @@
  */
 export interface Machine<C, R> {
   /** Applies one command. Its result is what `propose` resolves with. What it throws stops the member. */
-  apply(command: C): R | Promise<R>
+  apply(command: C): R | PromiseLike<R>
   /**
    * The whole state as bytes, for a snapshot. An array is written while commands go on being applied; during any other iterable nothing is
    * applied, so that it may read the state as it goes.

@@ -273,3 +273,28 @@ engineTest('storage of another member is refused', async () => {
   node?.crash()
   expect(await caught(node?.start({ id: 2 }))).toBeInstanceOf(ForeignMemberError)
 })
+
+engineTest('a sole member never serves a stale read, however soon after a restart it arrives', async () => {
+  const cluster = await TestCluster.start(1)
+  for (let turns = 0; turns < 20; turns++) {
+    const count = await cluster.until(cluster.member(1).propose(put('a')))
+    cluster.nodes.get(1)?.crash()
+    await cluster.nodes.get(1)?.start()
+    for (let turn = 0; turn < turns; turn++) await cluster.turn(false)
+    expect(await cluster.until(cluster.member(1).read(() => cluster.machine(1).count))).toBe(count)
+  }
+})
+
+engineTest('every member awaits a lazy thenable returned by apply', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  for (const { machine } of cluster.nodes.values()) {
+    const apply = machine.apply.bind(machine)
+    // biome-ignore lint/suspicious/noThenProperty: imitates a query builder, which runs when awaited.
+    Object.assign(machine, {
+      apply: (command: Put) => ({ then: (resolve: (count: number) => void) => resolve(apply(command)) }),
+    })
+  }
+  expect(await cluster.until(cluster.member(1).propose(put('a')))).toBe(1)
+  for (const id of [1, 2, 3])
+    expect(await cluster.until(cluster.member(id).read(() => cluster.machine(id).count))).toBe(1)
+})

@@ -22,12 +22,25 @@ export {
   UnavailableError,
   WriteFailedError,
 } from './errors.ts'
+export {
+  type Clock,
+  type DirectoryEntry,
+  type DiskSpace,
+  type FileStats,
+  type FileSystem,
+  type FileSystemOptions,
+  type LockMode,
+  nodeFileSystem,
+  type OpenFile,
+  type OpenMode,
+} from './files/index.ts'
 export * from './log/index.ts'
 export type {
   ApplyEvent,
   ApplyFailureEvent,
   CloseEvent,
   CollectEvent,
+  DiscardedTail,
   InstallEvent,
   InstallFailureEvent,
   LogEvent,

@@ -1,17 +1,18 @@
-import { statfsSync } from 'node:fs'
-
-/** What may still be written to the file system of `directory`. */
-export function freeBytes(directory: string): number {
-  const { bavail, bsize } = statfsSync(directory)
-  return bavail * bsize
-}
+import type { Path } from './path.ts'
 
 /**
- * To be called before `bytes` are written, so that a write that cannot succeed does not fill the disk first.
- * @throws an error with the code `ENOSPC`, and the numbers that an operator needs
+ * Checks the free space before a large write, so that a write that cannot succeed does not fill the disk.
+ * @throws A system error with the code `ENOSPC`.
  */
-export function assertSpace(directory: string, bytes: number): void {
-  const free = freeBytes(directory)
-  if (free < bytes)
-    throw Object.assign(new Error(`${bytes} bytes are needed, and ${free} are free`), { code: 'ENOSPC' })
+export function assertSpace(directory: Path, bytes: number): void {
+  const { freeBytes } = directory.space()
+  if (freeBytes >= bytes) return
+  const message = `${bytes} bytes are needed, and ${freeBytes} are free`
+  throw Object.assign(new Error(message), { code: 'ENOSPC', syscall: 'statfs' })
+}
+
+/** Returns the free bytes for statistics, or `undefined` if the file system reports no size. */
+export function knownFreeBytes(directory: Path): number | undefined {
+  const { freeBytes } = directory.space()
+  return Number.isFinite(freeBytes) ? freeBytes : undefined
 }

@@ -1,7 +1,8 @@
 /** A new file that is written from its beginning to its end, and goes to the disk as it grows. */
 import { strict as assert } from 'node:assert'
-import { fstatSync, openSync } from 'node:fs'
-import { closeLater, syncDataOfDescriptor, syncDescriptor, writeAll } from './descriptors.ts'
+import type { OpenFile } from './file-system.ts'
+import type { Path } from './path.ts'
+import { writeFully } from './read-write.ts'
 
 /**
  * Left to the last sync, gigabytes would go to the disk at once, and the log beside them would wait: on ext4 each new file that the log
@@ -10,14 +11,14 @@ import { closeLater, syncDataOfDescriptor, syncDescriptor, writeAll } from './de
 const unsyncedBytesMax = 1024 * 1024
 
 export class GrowingFile {
-  readonly #descriptor: number
+  readonly #file: OpenFile
   #bytes = 0
   #syncedBytes = 0
   #work: Promise<void> = Promise.resolve()
 
   /** Makes the file. @throws errors of the file system, also when there is one at `path` */
-  constructor(path: string) {
-    this.#descriptor = openSync(path, 'wx')
+  constructor(path: Path) {
+    this.#file = path.open('create-new')
   }
 
   /** Written so far. */
@@ -28,19 +29,19 @@ export class GrowingFile {
   /** One at a time. The chunks must stay as they are until it resolves. After a failure the file is of no use. */
   append(chunks: readonly Uint8Array[]): Promise<void> {
     return this.#working(async () => {
-      await writeAll(this.#descriptor, chunks, this.#bytes)
+      await writeFully(this.#file, chunks, this.#bytes)
       this.#bytes += chunks.reduce((sum, { length }) => sum + length, 0)
       if (this.#bytes - this.#syncedBytes < unsyncedBytesMax) return
       this.#syncedBytes = this.#bytes
-      await syncDataOfDescriptor(this.#descriptor)
+      await this.#file.flush()
     })
   }
 
   /** Makes all of it durable. */
   seal(): Promise<void> {
     return this.#working(async () => {
-      await syncDescriptor(this.#descriptor)
-      const { size } = fstatSync(this.#descriptor)
+      await this.#file.flush()
+      const { size } = this.#file.statSync()
       assert(size === this.#bytes, `${this.#bytes} bytes were written, and the file has ${size}`)
     })
   }
@@ -48,7 +49,7 @@ export class GrowingFile {
   /** Closes the file when nobody uses it any more: before, its number could be another file's. To be called once. */
   async close(): Promise<void> {
     await this.#work.catch(() => undefined)
-    await closeLater(this.#descriptor)
+    await this.#file.close()
   }
 
   #working(work: () => Promise<void>): Promise<void> {

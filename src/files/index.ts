@@ -1,33 +1,19 @@
 /**
- * Files and directories that survive a loss of power: when what makes one durable returns, or resolves, the disk has it.
+ * The file system interface, and durable file operations built on it.
  *
- * Assumes that an `fsync` that returned did its work, that `rename` within a file system is atomic, and that an entry of a
- * directory is durable once that directory was synced. Errors of the system pass through as they are: who calls knows which
- * log they concern. After one, treat the file as if it held anything; never just sync again, as the kernel reports a lost
- * page once and calls it clean afterwards.
+ * System errors pass through unchanged, because only the caller knows which store they concern.
  */
-export {
-  closeLater,
-  readInto,
-  syncDescriptor,
-  syncDirectoryLater,
-  writeAll,
-} from './descriptors.ts'
-export { assertSpace, freeBytes } from './free-space.ts'
+export * from './file-system.ts'
+export { flushDirectory, flushDirectorySync, flushFileSync, publishFile } from './flush.ts'
+export { assertSpace, knownFreeBytes } from './free-space.ts'
 export { GrowingFile } from './growing-file.ts'
+export { hasStoreMark, lockFileName, markBackup, readLockFile } from './lock-file.ts'
 export { makeDirectoryDurable } from './make-directory-durable.ts'
-export {
-  backupTime,
-  closedAt,
-  findOwner,
-  hasStoreMark,
-  markBackup,
-  OwnerLock,
-  thisProcess,
-} from './owner-lock.ts'
-export { publishFile } from './publish-file.ts'
+export { nodeFileSystem } from './node-file-system.ts'
+export { numberedName, parseNumberedNames } from './numbered-name.ts'
+export { findOwner, OwnerLock, thisProcess } from './owner-lock.ts'
+export { Path } from './path.ts'
+export { openPinned, PinnedFiles, tryLockIfSupported } from './pins.ts'
 export { readAhead } from './read-ahead.ts'
-export { readFully } from './read-fully.ts'
-export { openToRead, removeFile, unlinkFile } from './remove-file.ts'
-export { syncDirectory } from './sync-directory.ts'
-export { syncFile } from './sync-file.ts'
+export * from './read-write.ts'
+export { removeFile, removeTree, unlinkFile } from './remove-file.ts'

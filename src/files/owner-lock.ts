@@ -1,27 +1,9 @@
 /**
- * One owner for a directory. The lock is the kernel's, on an open file description of `holdfast.lock`: the kernel drops it when the
- * process ends, however it ends. So a dead owner's directory is free at once, and there is no stale lock to judge. A second owner in the
- * same process is refused too, which the classic `fcntl` lock would not do.
- *
- * The file also says who the owner is, for people, and whether a store was created beside it: so a directory whose other files were lost
- * is not taken for a new one. In a backup it says so: a copy has no owner.
- *
- * Assumes a file system whose locks reach every process that may open the directory.
+ * Exclusive ownership of a directory, through a kernel lock on `holdfast.lock`. The kernel releases the lock when
+ * the process exits, so it is never stale. Unlike a classic `fcntl` lock, it also excludes the same process.
  */
-import {
-  closeSync,
-  constants,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  readlinkSync,
-  readSync,
-  statSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs'
+import { readFileSync, readlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
-import { join } from 'node:path'
 import {
   FeatureDisabledError,
   InvalidArgumentError,
@@ -29,103 +11,98 @@ import {
   type Owner,
   WriteFailedError,
 } from '../errors.ts'
-import { tryLock } from './file-locks.ts'
-import { syncFile } from './sync-file.ts'
-
-const lockFileName = 'holdfast.lock'
-/** Always as long, so that a change is one write in place, also on a full disk. */
-const textBytes = 256
-
-/** How far a store was on disk when it was closed last, as two numbers that only grow: the second begins anew with each first one. */
-export type StoreEnd = readonly [number, number]
-
-interface LockText {
-  /** Identity of the store that was created in the directory. */
-  readonly store?: string | undefined
-  readonly closedAt?: StoreEnd | undefined
-  readonly owner?: Owner | undefined
-  /** The directory is a backup, taken then: ISO 8601. */
-  readonly backup?: string | undefined
-}
+import { bestEffort, hasCode, type OpenFile } from './file-system.ts'
+import {
+  type DurableEnd,
+  type LockContent,
+  lockFileName,
+  readLockContent,
+  readLockFile,
+  writeLockContent,
+} from './lock-file.ts'
+import type { Path } from './path.ts'
+import { tryLockIfSupported } from './pins.ts'
 
 export class OwnerLock {
-  readonly #descriptor: number
-  #store: string | undefined
-  #closedAt: StoreEnd | undefined
+  readonly #path: Path
+  readonly #file: OpenFile
+  #content: LockContent
   #isReleased = false
 
-  private constructor(descriptor: number, { store, closedAt }: LockText) {
-    this.#descriptor = descriptor
-    this.#store = store
-    this.#closedAt = closedAt
+  private constructor(path: Path, file: OpenFile, content: LockContent) {
+    this.#path = path
+    this.#file = file
+    this.#content = content
   }
 
   /**
-   * Takes the lock of `directory`, which must exist, or throws at once. Creates `holdfast.lock` there if it is missing, and never deletes
-   * it: a process that has it open would go on to lock a file that nobody else can see. Child processes do not inherit the lock.
-   * @param options `allowUnlocked`: go on where this host or file system has no locks to give. You see to it by other means that the
-   *   directory has a single owner: two of them destroy it. Default false
-   * @throws {LogLockedError} it has an owner
-   * @throws {InvalidArgumentError} it is a backup
-   * @throws {WriteFailedError} the lock file may not be opened for writing: nothing was changed
-   * @throws {FeatureDisabledError} this host or this file system has no locks, or this is not Node.js
-   * @throws other errors of the file system as they are (`ENOENT`, `ENOSPC`)
+   * Locks the existing `directory` without waiting. The lock file is never deleted, because a process that had
+   * it open could then lock a file that no other process sees.
+   *
+   * @param options `allowUnlocked` proceeds where locks are not supported.
+   * @throws {LogLockedError} If the directory has an owner.
+   * @throws {InvalidArgumentError} If the directory is a backup.
+   * @throws {WriteFailedError} If the lock file is not writable.
+   * @throws {FeatureDisabledError} If locks are not supported, or the runtime is not Node.js.
    */
-  static acquire(
-    directory: string,
-    options: { readonly allowUnlocked?: boolean | undefined } = {},
-  ): OwnerLock {
+  static acquire(directory: Path, options: { readonly allowUnlocked?: boolean | undefined } = {}): OwnerLock {
     assertNode()
-    const descriptor = openLockFile(directory)
+    const path = directory.join(lockFileName)
+    const file = openLockFile(path)
     try {
-      if (!isFree(descriptor, options.allowUnlocked ?? false))
-        throw new LogLockedError(directory, readText(descriptor).owner)
-      const text = readText(descriptor)
-      const { backup } = text
-      if (backup !== undefined) throw isBackup(directory, backup)
-      const lock = new OwnerLock(descriptor, text)
-      lock.#write(thisProcess())
+      const isLocked = options.allowUnlocked
+        ? tryLockIfSupported(file, 'exclusive')
+        : file.tryLock('exclusive')
+      const content = readLockContent(file)
+      if (isLocked === false) throw new LogLockedError(directory.absolute, content.owner)
+      if (content.backup !== undefined) throw isBackup(directory, content.backup)
+      const lock = new OwnerLock(path, file, content)
+      bestEffort(() => lock.#update({ owner: thisProcess() }))
       return lock
     } catch (error) {
-      closeSync(descriptor)
+      file.closeSync()
       throw error
     }
   }
 
-  /** Identity of the store that was created in the directory, if one was. */
+  /** Id of the store created in the directory, if any. */
   get store(): string | undefined {
-    return this.#store
+    return this.#content.store
   }
 
-  /** Says which store the directory has. On disk when it returns. */
+  /** Durably records the store's id. */
   markStore(store: string): void {
-    this.#store = store
-    this.#write(thisProcess())
-    fsyncSync(this.#descriptor)
+    this.#update({ store })
+    this.#file.flushSync()
   }
 
-  /** Says how far the store was on disk, when the lock is released: if less is found later, the rest was lost. */
-  markClosed(at: StoreEnd): void {
-    this.#closedAt = at
+  /** Records that the store is durable up to `durableEnd`. Safe to retry, because it rewrites the whole file. */
+  async recordDurableEnd(durableEnd: DurableEnd): Promise<void> {
+    this.#update({ durableEnd })
+    // Use a second descriptor, so that the lock can be released during the flush.
+    const file = this.#path.open('write')
+    await file.flush().finally(() => file.closeSync())
   }
 
-  /** Gives the directory up. Calling it again does nothing. */
+  /** Ignores I/O errors: an outdated record only weakens corruption detection. */
+  recordDurableEndSync(durableEnd: DurableEnd): void {
+    bestEffort(() => {
+      this.#update({ durableEnd })
+      this.#file.flushSync()
+    })
+  }
+
+  /** Idempotent. */
   release(): void {
     if (this.#isReleased) return
     this.#isReleased = true
-    // So that the next owner, before it has written its name, is not taken for this one.
-    this.#write(undefined)
-    closeSync(this.#descriptor)
+    bestEffort(() => this.#update({ owner: undefined }))
+    this.#file.closeSync()
   }
 
-  /** The lock is what counts, the text is for people: a disk that refuses it must not keep an owner from its log. */
-  #write(owner: Owner | undefined): void {
-    const text = JSON.stringify({ store: this.#store, closedAt: this.#closedAt, owner } satisfies LockText)
-    try {
-      writeSync(this.#descriptor, `${text.padEnd(textBytes - 1)}\n`, 0)
-    } catch {
-      // Then a refused process is not told whom to look for.
-    }
+  #update(fields: LockContent): void {
+    this.#content = { ...this.#content, ...fields }
+    writeLockContent(this.#file, this.#content)
   }
 }
 
@@ -153,21 +130,7 @@ function pidNamespace(): number | undefined {
   }
 }
 
-/** Says that `directory` is a backup: nobody can open it any more, only look at it. On disk when it returns. */
-export function markBackup(directory: string): void {
-  const { store } = readLockFile(directory)
-  const text = JSON.stringify({ store, backup: new Date().toISOString() } satisfies LockText)
-  const path = join(directory, lockFileName)
-  writeFileSync(path, `${text.padEnd(textBytes - 1)}\n`)
-  syncFile(path)
-}
-
-/** When the backup in `directory` was taken; `undefined` when it is none. */
-export function backupTime(directory: string): string | undefined {
-  return readLockFile(directory).backup
-}
-
-function isBackup(directory: string, time: string): InvalidArgumentError {
+function isBackup(directory: Path, time: string): InvalidArgumentError {
   return new InvalidArgumentError(
     'directory',
     `Cannot open ${directory}: it is a backup, taken at ${time}. A node that went on from it would have forgotten votes and entries ` +
@@ -176,26 +139,16 @@ function isBackup(directory: string, time: string): InvalidArgumentError {
   )
 }
 
-/** Whether a store was ever created in `directory`, as far as the lock file says. Takes no lock. */
-export function hasStoreMark(directory: string): boolean {
-  return readLockFile(directory).store !== undefined
-}
-
-/** How far the store in `directory` was on disk when it was closed last, as far as the lock file says. Takes no lock. */
-export function closedAt(directory: string): StoreEnd | undefined {
-  return readLockFile(directory).closedAt
-}
-
 /** Who has `directory` open. Takes no lock, and works as any user and from any container. */
-export function findOwner(directory: string): Owner | undefined {
+export function findOwner(directory: Path): Owner | undefined {
   const { owner } = readLockFile(directory)
   return owner !== undefined && isHeld(directory, owner) ? owner : undefined
 }
 
 /** An owner that was killed has left its name. On Linux the kernel's list of locks tells; elsewhere, whether its process is there. */
-function isHeld(directory: string, { pid, host }: Owner): boolean {
+function isHeld(directory: Path, { pid, host }: Owner): boolean {
   try {
-    const inode = statSync(join(directory, lockFileName)).ino
+    const inode = directory.join(lockFileName).stat()?.inode
     return readFileSync('/proc/locks', 'latin1').includes(`:${inode} `)
   } catch {
     return host !== hostname() || isRunning(pid)
@@ -219,53 +172,17 @@ function assertNode(): void {
   throw new FeatureDisabledError(other, message)
 }
 
-function openLockFile(directory: string): number {
-  const path = join(directory, lockFileName)
+function openLockFile(path: Path): OpenFile {
   try {
-    return openSync(path, constants.O_RDWR | constants.O_CREAT, 0o644)
+    return path.open('create')
   } catch (cause) {
-    const code = (cause as NodeJS.ErrnoException).code
-    if (code !== 'EACCES' && code !== 'EROFS') throw cause
+    if (!hasCode(cause, 'EACCES', 'EROFS')) throw cause
     throw new WriteFailedError({
-      log: directory,
+      log: path.parent.absolute,
       operation: 'open',
       reason: 'read_only',
       inDoubt: false,
       cause,
     })
-  }
-}
-
-/** `allowUnlocked`: see {@link OwnerLock.acquire}. */
-function isFree(descriptor: number, allowUnlocked: boolean): boolean {
-  try {
-    return tryLock(descriptor)
-  } catch (error) {
-    if (allowUnlocked && error instanceof FeatureDisabledError) return true
-    throw error
-  }
-}
-
-function readLockFile(directory: string): LockText {
-  try {
-    const descriptor = openSync(join(directory, lockFileName), 'r')
-    try {
-      return readText(descriptor)
-    } finally {
-      closeSync(descriptor)
-    }
-  } catch {
-    return {}
-  }
-}
-
-/** Nothing when the file is new, or cannot be read: where locks are mandatory (Windows), that is while it is locked. */
-function readText(descriptor: number): LockText {
-  try {
-    const bytes = Buffer.alloc(textBytes)
-    const text = bytes.toString('utf8', 0, readSync(descriptor, bytes, 0, textBytes, 0))
-    return (JSON.parse(text) as LockText | null) ?? {}
-  } catch {
-    return {}
   }
 }

@@ -1,77 +1,56 @@
-/** Removing files that may be large, while others are written. */
-import { closeSync, fstatSync, openSync, unlinkSync } from 'node:fs'
-import { closeLater, syncDescriptor, truncateLater } from './descriptors.ts'
-import { tryLock } from './file-locks.ts'
+/** Deletes large files without stalling concurrent commits. */
+import type { OpenFile } from './file-system.ts'
+import type { Path } from './path.ts'
 
-/**
- * So much of a file is given back at a time. Where a file system is mounted with `discard`, the disk is told of everything that is given
- * back, and whoever writes waits meanwhile: for 400 MB at once, up to 0.2 s.
- */
+/** On a file system mounted with `discard`, freeing 400 MB at once blocks other writers for up to 0.2 s. */
 const stepBytes = 8 * 1024 * 1024
 
-/**
- * Removes the file at `path`. Its name is gone on return; its space is given back by another thread, as of gigabytes that takes long.
- * @throws errors of the file system as they are
- */
-export function removeFile(path: string): void {
-  const descriptor = unlinkOpen(path)
-  if (descriptor !== undefined) closeLater(descriptor).catch(() => undefined)
+/** Unlinks the file now, and frees its space in the background. */
+export function removeFile(path: Path): void {
+  unlinkFile(path)()
 }
 
-/**
- * As {@link removeFile}, and its space is kept until what is returned is called. It is given back step by step then, unless somebody reads
- * the file, which they have to open with {@link openToRead}.
- * @throws errors of the file system as they are
- */
-export function unlinkFile(path: string): () => void {
-  const descriptor = unlinkOpen(path)
-  return () => {
-    if (descriptor !== undefined) giveBack(descriptor).catch(() => undefined)
-  }
-}
-
-/** Opens a file that stays whole until it is closed, also when it is removed. @throws errors of the file system as they are */
-export function openToRead(path: string): number {
-  const descriptor = openSync(path, 'r')
+/** Unlinks the file now. The returned function frees its space in the background, in steps unless it is pinned. */
+export function unlinkFile(path: Path): () => void {
+  const file = openIfPossible(path)
   try {
-    if (tryLock(descriptor, { shared: true })) return descriptor
-  } catch {
-    // Where there are no locks, files are given back whole.
-    return descriptor
-  }
-  closeSync(descriptor)
-  throw Object.assign(new Error(`${path} has just been removed`), { code: 'ENOENT' })
-}
-
-/** The file stays until what is returned is closed; `undefined`: it could not be opened, and is gone. */
-function unlinkOpen(path: string): number | undefined {
-  const descriptor = openIfPossible(path)
-  try {
-    unlinkSync(path)
-    return descriptor
+    path.unlink()
   } catch (error) {
-    if (descriptor !== undefined) closeSync(descriptor)
+    file?.closeSync()
     throw error
   }
+  return () => {
+    if (file !== undefined) freeSpace(file).catch(() => undefined)
+  }
 }
 
-function openIfPossible(path: string): number | undefined {
+/** Deletes a directory and its content, if it exists. Does not follow symbolic links inside it. */
+export function removeTree(directory: Path): void {
+  if (!directory.exists()) return
+  for (const { name, kind } of directory.entries()) {
+    if (kind === 'directory') removeTree(directory.join(name))
+    else directory.join(name).unlink()
+  }
+  directory.rmdir()
+}
+
+function openIfPossible(path: Path): OpenFile | undefined {
   try {
-    return openSync(path, 'r+')
+    return path.open('write')
   } catch {
     return undefined
   }
 }
 
-async function giveBack(descriptor: number): Promise<void> {
+async function freeSpace(file: OpenFile): Promise<void> {
   try {
-    const { nlink, size } = fstatSync(descriptor)
-    if (nlink > 0 || size <= stepBytes || !tryLock(descriptor)) return
+    const { links, size } = file.statSync()
+    if (links > 0 || size <= stepBytes || !file.tryLock('exclusive')) return
     for (let rest = size - stepBytes; rest > 0; rest -= stepBytes) {
-      await truncateLater(descriptor, rest)
-      await syncDescriptor(descriptor)
+      await file.truncate(rest)
+      await file.flush()
     }
   } finally {
-    await closeLater(descriptor)
+    await file.close()
   }
 }

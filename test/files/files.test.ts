@@ -9,17 +9,39 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
-import { beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/errors.ts'
-import { makeDirectoryDurable, publishFile, syncDirectory, syncFile } from '../../src/files/index.ts'
+import * as files from '../../src/files/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { thrownBy } from '../thrown-by.ts'
-import { calls } from './recorded-calls.ts'
 
-vi.mock('node:fs', async (importOriginal) => {
-  const { recordCalls } = await import('./recorded-calls.ts')
-  return recordCalls(await importOriginal())
+/** The calls that affect durability, in order. */
+const calls: string[] = []
+const { decorate, nodeFileSystem: real } = files
+const recording = decorate(real, {
+  openSync(path, mode) {
+    const file = real.openSync(path, mode)
+    return decorate(file, {
+      flushSync() {
+        calls.push(`fsync ${path}`)
+        file.flushSync()
+      },
+    })
+  },
+  mkdirSync(path) {
+    calls.push(`mkdir ${path}`)
+    real.mkdirSync(path)
+  },
+  renameSync(from, to) {
+    calls.push(`rename ${from} ${to}`)
+    real.renameSync(from, to)
+  },
 })
+const at = (path: string) => new files.Path(path, recording)
+const flushFileSync = (path: string) => files.flushFileSync(at(path))
+const flushDirectorySync = (path: string) => files.flushDirectorySync(at(path))
+const makeDirectoryDurable = (path: string) => files.makeDirectoryDurable(at(path))
+const publishFile = (from: string, to: string) => files.publishFile(at(from), at(to))
 
 beforeEach(() => {
   calls.length = 0
@@ -59,27 +81,27 @@ function unprivileged<T>(what: () => T): T {
   }
 }
 
-test('syncFile() syncs the file', () => {
+test('flushFileSync() syncs the file', () => {
   const path = fileIn(temporaryDirectory(), 'a')
-  expect(callsOf(() => syncFile(path))).toEqual([`fsync ${path}`])
+  expect(callsOf(() => flushFileSync(path))).toEqual([`fsync ${path}`])
 })
 
-test('syncFile() syncs a file that is write-protected', () => {
+test('flushFileSync() syncs a file that is write-protected', () => {
   const directory = temporaryDirectory()
   const path = fileIn(directory, 'a')
   chmodSync(directory, 0o755)
   chmodSync(path, 0o444)
-  expect(unprivileged(() => callsOf(() => syncFile(path)))).toEqual([`fsync ${path}`])
+  expect(unprivileged(() => callsOf(() => flushFileSync(path)))).toEqual([`fsync ${path}`])
 })
 
-test('syncDirectory() syncs the directory', () => {
+test('flushDirectorySync() syncs the directory', () => {
   const directory = temporaryDirectory()
-  expect(callsOf(() => syncDirectory(directory))).toEqual([`fsync ${directory}`])
+  expect(callsOf(() => flushDirectorySync(directory))).toEqual([`fsync ${directory}`])
 })
 
-test('syncDirectory() refuses a file', () => {
+test('flushDirectorySync() refuses a file', () => {
   const path = fileIn(temporaryDirectory(), 'a')
-  expect(errorOf(() => syncDirectory(path))).toMatchObject({ code: 'ENOTDIR' })
+  expect(errorOf(() => flushDirectorySync(path))).toMatchObject({ code: 'ENOTDIR' })
   expect(calls).toEqual([])
 })
 
@@ -175,10 +197,10 @@ test('makeDirectoryDurable() passes other errors of the file system through', ()
 })
 
 test.each([
-  ['the path is a file', 'file', 'it is there and is not a directory'],
+  ['the path is a file', 'file', 'it exists and is not a directory'],
   ['its parent is a file', 'file/a', 'its parent "'],
   ['a parent further up is a file', 'file/a/b/c', 'its parent "'],
-  ['it is a link to nowhere', 'nowhere', 'it is there and is not a directory'],
+  ['it is a link to nowhere', 'nowhere', 'it exists and is not a directory'],
   ['its parent is a link to nowhere', 'nowhere/a', 'its parent "'],
 ])('makeDirectoryDurable() says so when %s', (_, path, message) => {
   const directory = temporaryDirectory()
@@ -194,9 +216,9 @@ test.runIf(existsSync('/proc/self/fd'))('nothing leaves a descriptor open', () =
   const directory = temporaryDirectory()
   const before = openDescriptors()
   makeDirectoryDurable(join(directory, 'a', 'b'))
-  syncDirectory(directory)
-  syncFile(fileIn(directory, 'new'))
+  flushDirectorySync(directory)
+  flushFileSync(fileIn(directory, 'new'))
   publishFile(join(directory, 'new'), join(directory, 'a', 'file'))
-  errorOf(() => syncDirectory(join(directory, 'a', 'file')))
+  errorOf(() => flushDirectorySync(join(directory, 'a', 'file')))
   expect(openDescriptors()).toBe(before)
 })

@@ -6,11 +6,11 @@
  */
 import { spawn } from 'node:child_process'
 import { writeSync } from 'node:fs'
-import { OwnerLock } from '../../dist/src/files/index.js'
+import { OwnerLock, Path } from '../../dist/src/files/index.js'
 
 const [directory, withChild] = process.argv.slice(2)
 try {
-  const lock = OwnerLock.acquire(directory)
+  const lock = OwnerLock.acquire(new Path(directory))
   if (withChild !== undefined) {
     const script = "process.stdin.resume(); require('node:fs').writeSync(1, 'child ' + process.pid + '\\n')"
     spawn(process.execPath, ['-e', script], { stdio: 'inherit', detached: true })

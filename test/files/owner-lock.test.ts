@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FeatureDisabledError, LogLockedError, WriteFailedError } from '../../src/errors.ts'
-import { findOwner, hasStoreMark, markBackup, OwnerLock } from '../../src/files/index.ts'
+import { findOwner, hasStoreMark, markBackup, OwnerLock, Path } from '../../src/files/index.ts'
 import { openFiles } from '../open-files.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
@@ -19,7 +19,7 @@ const child = fileURLToPath(new URL('./hold-lock.mjs', import.meta.url))
 
 /** Releases the lock with the test, however that ends. */
 function acquire(directory: string, options?: { allowUnlocked?: boolean }): OwnerLock {
-  const lock = OwnerLock.acquire(directory, options)
+  const lock = OwnerLock.acquire(new Path(directory), options)
   onTestFinished(() => lock.release())
   return lock
 }
@@ -110,13 +110,13 @@ function openDescriptors(directory: string): number {
 test('the lock file says who the owner is, until it is released', () => {
   const directory = temporaryDirectory()
   const lock = acquire(directory)
-  expect(findOwner(directory)).toMatchObject({
+  expect(findOwner(new Path(directory))).toMatchObject({
     pid: process.pid,
     host: hostname(),
     since: expect.any(String),
   })
   lock.release()
-  expect(findOwner(directory)).toBeUndefined()
+  expect(findOwner(new Path(directory))).toBeUndefined()
 })
 
 test('the lock file says which store the directory has, whoever opens it', () => {
@@ -180,14 +180,14 @@ test('acquire() refuses a backup, and keeps it as it is', () => {
   const lock = acquire(directory)
   lock.markStore('a store')
   lock.release()
-  markBackup(directory)
+  markBackup(new Path(directory))
   for (let attempt = 0; attempt < 2; attempt++)
     expect(refusal(directory)).toMatchObject({
       code: 'HOLDFAST_INVALID_ARGUMENT',
       message: expect.stringContaining('it is a backup, taken at 20'),
     })
-  expect(findOwner(directory)).toBeUndefined()
-  expect(hasStoreMark(directory)).toBe(true)
+  expect(findOwner(new Path(directory))).toBeUndefined()
+  expect(hasStoreMark(new Path(directory))).toBe(true)
 })
 
 test('acquire() takes over from an owner that was killed', async () => {
@@ -217,9 +217,9 @@ test.each(['', '{', '12', 'null'])('acquire() names no owner when the lock file 
 test('a killed owner is not named, though it has left its name', async () => {
   const directory = temporaryDirectory()
   const holder = await startHolder(directory, 1)
-  expect(findOwner(directory)?.pid).toBe(holder.process.pid)
+  expect(findOwner(new Path(directory))?.pid).toBe(holder.process.pid)
   await kill(holder)
-  expect(findOwner(directory)).toBeUndefined()
+  expect(findOwner(new Path(directory))).toBeUndefined()
 })
 
 test('release() frees the directory and leaves the file', () => {

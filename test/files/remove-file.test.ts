@@ -1,7 +1,7 @@
-import { existsSync, fstatSync, linkSync, mkdirSync, openSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, linkSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openToRead, removeFile, unlinkFile } from '../../src/files/index.ts'
+import { type OpenFile, openPinned, Path, removeFile, unlinkFile } from '../../src/files/index.ts'
 import { openFiles } from '../open-files.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
@@ -9,12 +9,12 @@ test('removeFile() has taken the name away when it returns', () => {
   const directory = temporaryDirectory()
   const path = join(directory, 'file')
   writeFileSync(path, 'x')
-  removeFile(path)
+  removeFile(new Path(path))
   expect(readdirSync(directory)).toEqual([])
 })
 
 test('removeFile() says that there is no such file', () => {
-  expect(() => removeFile(join(temporaryDirectory(), 'file'))).toThrow(
+  expect(() => removeFile(new Path(join(temporaryDirectory(), 'file')))).toThrow(
     expect.objectContaining({ code: 'ENOENT' }),
   )
 })
@@ -22,7 +22,7 @@ test('removeFile() says that there is no such file', () => {
 test('removeFile() removes no directory', () => {
   const directory = temporaryDirectory()
   mkdirSync(join(directory, 'file'))
-  expect(() => removeFile(join(directory, 'file'))).toThrow()
+  expect(() => removeFile(new Path(join(directory, 'file')))).toThrow()
   expect(readdirSync(directory)).toEqual(['file'])
 })
 
@@ -31,7 +31,7 @@ test.skipIf(!existsSync('/proc/self/fd'))(
   async () => {
     const path = join(temporaryDirectory(), 'file')
     writeFileSync(path, 'x')
-    const giveBack = unlinkFile(path)
+    const giveBack = unlinkFile(new Path(path))
     expect(existsSync(path)).toBe(false)
     expect(openFiles()).toContain(`${path} (deleted)`)
     giveBack()
@@ -41,24 +41,24 @@ test.skipIf(!existsSync('/proc/self/fd'))(
 
 test('unlinkFile() says that there is no such file', () => {
   const path = join(temporaryDirectory(), 'file')
-  expect(() => unlinkFile(path)).toThrow(expect.objectContaining({ code: 'ENOENT' }))
+  expect(() => unlinkFile(new Path(path))).toThrow(expect.objectContaining({ code: 'ENOENT' }))
 })
 
 test('a large file is given back step by step, but not under a reader, and not when it has another name', async () => {
   const bytes = 12 * 1024 * 1024
-  const remove = (use: (path: string) => number) => {
+  const remove = (use: (path: string) => OpenFile) => {
     const path = join(temporaryDirectory(), 'file')
     writeFileSync(path, Buffer.alloc(bytes))
-    const descriptor = use(path)
-    unlinkFile(path)()
-    return () => fstatSync(descriptor).size
+    const file = use(path)
+    unlinkFile(new Path(path))()
+    return () => file.statSync().size
   }
-  const read = remove(openToRead)
+  const read = remove((path) => openPinned(new Path(path)))
   const linked = remove((path) => {
     linkSync(path, `${path}-2`)
-    return openSync(path, 'r')
+    return new Path(path).open('read')
   })
-  const unread = remove((path) => openSync(path, 'r'))
+  const unread = remove((path) => new Path(path).open('read'))
   await expect.poll(unread).toBeLessThan(bytes / 2)
   expect([read(), linked()]).toEqual([bytes, bytes])
 })

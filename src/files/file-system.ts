@@ -1,0 +1,117 @@
+/**
+ * The interface between the stores and the operating system. The journal, the snapshot store, the file state
+ * machine and the tools that copy them perform all their I/O through it.
+ *
+ * Paths are absolute. Failures are errors with a POSIX `code` and a `syscall`, as in `node:fs`.
+ */
+export interface FileSystem {
+  readonly clock: Clock
+  openSync(path: string, mode: OpenMode): OpenFile
+  /** Follows symbolic links. Returns `undefined` if the path does not exist. */
+  statSync(path: string): FileStats | undefined
+  /** Lists a directory in unspecified order, without following symbolic links. */
+  readdirSync(path: string): DirectoryEntry[]
+  /** Creates one directory. `permissions` defaults to 0o777 and is subject to the umask. */
+  mkdirSync(path: string, permissions?: number): void
+  rmdirSync(path: string): void
+  unlinkSync(path: string): void
+  /** Atomically replaces `to`. Like every directory change, it is durable once the directory is flushed. */
+  renameSync(from: string, to: string): void
+  statfsSync(path: string): DiskSpace
+}
+
+/**
+ * - `read`: an existing file, read-only.
+ * - `write`: an existing file, read-write.
+ * - `write-durable`: like `write`, and each write is durable when it completes (`O_DSYNC`).
+ * - `create`: like `write`, and creates the file if it is missing.
+ * - `create-new`: like `create`, and fails with `EEXIST` if the file exists.
+ * - `directory`: a directory, in order to flush it.
+ */
+export type OpenMode = 'read' | 'write' | 'write-durable' | 'create' | 'create-new' | 'directory'
+
+/** An open file description. Close it exactly once, after its asynchronous calls have settled. */
+export interface OpenFile {
+  /** Returns the number of bytes read, which may be short, and is 0 at the end of the file. */
+  read(buffer: Uint8Array, position: number): Promise<number>
+  readSync(buffer: Uint8Array, position: number): number
+  /** Returns the number of bytes written, which may be short. The chunks must not change meanwhile. */
+  write(chunks: readonly Uint8Array[], position: number): Promise<number>
+  writeSync(bytes: Uint8Array, position: number): number
+  /** Makes the content and size durable (fsync). Never retry a failure: the retry succeeds without writing. */
+  flush(): Promise<void>
+  flushSync(): void
+  truncate(size: number): Promise<void>
+  truncateSync(size: number): void
+  statSync(): FileStats
+  /**
+   * Takes an advisory lock that lasts until the file is closed. Returns false if another open file holds a
+   * conflicting one, even in this process. An exclusive lock needs write access.
+   * @throws {FeatureDisabledError} If the host or the file system does not support locks.
+   */
+  tryLock(mode: LockMode): boolean
+  close(): Promise<void>
+  closeSync(): void
+}
+
+export type LockMode = 'shared' | 'exclusive'
+
+export interface DirectoryEntry {
+  readonly name: string
+  readonly kind: 'file' | 'directory' | 'other'
+}
+
+export interface FileStats {
+  readonly kind: DirectoryEntry['kind']
+  /** Length in bytes. */
+  readonly size: number
+  /** Number of hard links: 0 for an open file that has been deleted. */
+  readonly links: number
+  readonly device: number
+  readonly inode: number
+  readonly permissions: number
+}
+
+/** Both fields are `Infinity` if the file system reports no size, as ramfs does. */
+export interface DiskSpace {
+  readonly totalBytes: number
+  /** Space available to unprivileged processes. */
+  readonly freeBytes: number
+}
+
+/** Schedules background I/O. It belongs to the file system so that a simulation controls both. */
+export interface Clock {
+  /** Monotonic time in milliseconds. */
+  now(): number
+  /** Starts a one-shot timer that does not keep the process alive. Returns a function that cancels it. */
+  setTimer(delayMs: number, callback: () => void): () => void
+}
+
+export interface FileSystemOptions {
+  /** The file system that holds the store, such as a `SimulatedDisk`. Default: `nodeFileSystem`. */
+  readonly fileSystem?: FileSystem | undefined
+}
+
+/** Returns whether `error` is a system error with one of `codes`. */
+export function hasCode(error: unknown, ...codes: readonly string[]): boolean {
+  return codes.includes((error as NodeJS.ErrnoException | undefined)?.code ?? '')
+}
+
+/** Runs optional I/O, such as cleanup that the next open repeats. Only system errors are ignored. */
+export function bestEffort(work: () => void): void {
+  try {
+    work()
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException | undefined)?.syscall === undefined) throw error
+  }
+}
+
+/** Wraps a file system or an open file, replacing some of its methods. */
+export function decorate<T extends FileSystem | OpenFile>(inner: T, overrides: Partial<T>): T {
+  return new Proxy(inner, {
+    get(_, name) {
+      const member = overrides[name as keyof T] ?? inner[name as keyof T]
+      return typeof member === 'function' ? member.bind(inner) : member
+    },
+  })
+}

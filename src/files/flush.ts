@@ -1,0 +1,33 @@
+import type { Path } from './path.ts'
+
+/** Makes the directory's entries durable: the files created, renamed and removed in it, but not their content. */
+export async function flushDirectory(path: Path): Promise<void> {
+  const directory = path.open('directory')
+  try {
+    await directory.flush()
+  } finally {
+    directory.closeSync()
+  }
+}
+
+export function flushDirectorySync(path: Path): void {
+  path.withFile('directory', (directory) => directory.flushSync())
+}
+
+/** Makes the file's content and size durable, including writes through other descriptors. */
+export function flushFileSync(path: Path): void {
+  // Only Windows needs write access for this.
+  path.withFile(process.platform === 'win32' ? 'write' : 'read', (file) => file.flushSync())
+}
+
+/**
+ * Atomically and durably replaces `to` with the finished file `from`, on the same file system.
+ * @see Pillai et al. 2014, All File Systems Are Not Created Equal
+ */
+export function publishFile(from: Path, to: Path): void {
+  flushFileSync(from)
+  from.renameTo(to)
+  // Flush the target first, so that a power failure cannot leave the file without a name.
+  flushDirectorySync(to.parent)
+  if (from.parent.absolute !== to.parent.absolute) flushDirectorySync(from.parent)
+}

@@ -1,0 +1,169 @@
+import * as fs from 'node:fs'
+import { createRequire } from 'node:module'
+import { promisify } from 'node:util'
+import { FeatureDisabledError } from '../errors.ts'
+import {
+  type FileStats,
+  type FileSystem,
+  hasCode,
+  type LockMode,
+  type OpenFile,
+  type OpenMode,
+} from './file-system.ts'
+
+const { O_CREAT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
+const isWindows = process.platform === 'win32'
+// On macOS, O_DSYNC leaves the data in the drive's cache. Only fsync, which Node maps to F_FULLFSYNC, is durable.
+const hasDsync = process.platform === 'linux'
+
+const openFlags: Readonly<Record<OpenMode, number>> = {
+  read: O_RDONLY,
+  write: O_RDWR,
+  'write-durable': O_RDWR | (hasDsync ? O_DSYNC : 0),
+  create: O_RDWR | O_CREAT,
+  'create-new': O_RDWR | O_CREAT | O_EXCL,
+  directory: O_RDONLY | O_DIRECTORY,
+}
+
+const read = promisify(fs.read)
+const writev = promisify(fs.writev)
+const fsync = promisify(fs.fsync)
+const ftruncate = promisify(fs.ftruncate)
+const close = promisify(fs.close)
+
+/** The operating system's file system, through `node:fs`. Asynchronous calls use libuv's thread pool. */
+export const nodeFileSystem: FileSystem = {
+  clock: {
+    now: () => performance.now(),
+    setTimer(delayMs, callback) {
+      const timer = setTimeout(callback, delayMs).unref()
+      return () => clearTimeout(timer)
+    },
+  },
+  openSync: (path, mode) => new NodeFile(path, mode),
+  statSync(path) {
+    const stats = fs.statSync(path, { throwIfNoEntry: false })
+    return stats && toFileStats(stats)
+  },
+  readdirSync: (path) =>
+    fs.readdirSync(path, { withFileTypes: true }).map((entry) => ({ name: entry.name, kind: kindOf(entry) })),
+  mkdirSync: (path, permissions) => fs.mkdirSync(path, permissions),
+  rmdirSync: (path) => fs.rmdirSync(path),
+  unlinkSync: (path) => fs.unlinkSync(path),
+  renameSync: (from, to) => fs.renameSync(from, to),
+  statfsSync(path) {
+    const { blocks, bavail, bsize } = fs.statfsSync(path)
+    if (blocks === 0) return { totalBytes: Number.POSITIVE_INFINITY, freeBytes: Number.POSITIVE_INFINITY }
+    return { totalBytes: blocks * bsize, freeBytes: bavail * bsize }
+  },
+}
+
+class NodeFile implements OpenFile {
+  readonly #descriptor: number
+  readonly #flushesWrites: boolean
+  readonly #canFlush: boolean
+
+  constructor(path: string, mode: OpenMode) {
+    this.#descriptor = fs.openSync(path, openFlags[mode])
+    this.#flushesWrites = mode === 'write-durable' && !hasDsync
+    // Windows cannot flush a directory; NTFS journals directory changes in order.
+    this.#canFlush = !(isWindows && mode === 'directory')
+  }
+
+  async read(buffer: Uint8Array, position: number): Promise<number> {
+    return (await read(this.#descriptor, buffer, 0, buffer.length, position)).bytesRead
+  }
+
+  readSync(buffer: Uint8Array, position: number): number {
+    return fs.readSync(this.#descriptor, buffer, 0, buffer.length, position)
+  }
+
+  async write(chunks: readonly Uint8Array[], position: number): Promise<number> {
+    const { bytesWritten } = await writev(this.#descriptor, chunks, position)
+    if (this.#flushesWrites) await this.flush()
+    return bytesWritten
+  }
+
+  writeSync(bytes: Uint8Array, position: number): number {
+    const written = fs.writeSync(this.#descriptor, bytes, 0, bytes.length, position)
+    if (this.#flushesWrites) this.flushSync()
+    return written
+  }
+
+  async flush(): Promise<void> {
+    if (this.#canFlush) await fsync(this.#descriptor)
+  }
+
+  flushSync(): void {
+    if (this.#canFlush) fs.fsyncSync(this.#descriptor)
+  }
+
+  truncate(size: number): Promise<void> {
+    return ftruncate(this.#descriptor, size)
+  }
+
+  truncateSync(size: number): void {
+    fs.ftruncateSync(this.#descriptor, size)
+  }
+
+  statSync(): FileStats {
+    return toFileStats(fs.fstatSync(this.#descriptor))
+  }
+
+  tryLock(mode: LockMode): boolean {
+    // Windows locks are mandatory, so lock one byte far beyond the data there.
+    const [offset, length] = isWindows ? [2 ** 50, 1] : [0, 0]
+    try {
+      return loadLocks().tryLock(this.#descriptor, offset, length, { shared: mode === 'shared' })
+    } catch (cause) {
+      if (!hasCode(cause, 'ENOLCK', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL')) throw cause
+      throw locksUnavailable('its file system has no locks', cause)
+    }
+  }
+
+  close(): Promise<void> {
+    return close(this.#descriptor)
+  }
+
+  closeSync(): void {
+    fs.closeSync(this.#descriptor)
+  }
+}
+
+function kindOf(entry: fs.Stats | fs.Dirent): FileStats['kind'] {
+  return entry.isFile() ? 'file' : entry.isDirectory() ? 'directory' : 'other'
+}
+
+function toFileStats(stats: fs.Stats): FileStats {
+  const { size, nlink, dev, ino, mode } = stats
+  return { kind: kindOf(stats), size, links: nlink, device: dev, inode: ino, permissions: mode & 0o777 }
+}
+
+/** The part of `fs-native-extensions` in use. The package has no type declarations. */
+interface NativeLocks {
+  tryLock(descriptor: number, offset: number, length: number, options: { shared: boolean }): boolean
+}
+
+const require = createRequire(import.meta.url)
+
+/** Loads the native module lazily, so that Holdfast can be imported on hosts without a binary for it. */
+function loadLocks(): NativeLocks {
+  // These runtimes crash when they load the module.
+  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
+  if (runtime !== undefined)
+    throw locksUnavailable(`${runtime} cannot load "fs-native-extensions"`, undefined)
+  try {
+    return require('fs-native-extensions') as NativeLocks
+  } catch (cause) {
+    throw locksUnavailable(
+      '"fs-native-extensions" has no binary for this host (it has them for glibc, not for musl)',
+      cause,
+    )
+  }
+}
+
+function locksUnavailable(reason: string, cause: unknown): FeatureDisabledError {
+  const advice =
+    'Move the store, or pass `allowUnlocked: true` and ensure by other means that it has a single owner'
+  return new FeatureDisabledError('owner lock', `Cannot lock the directory: ${reason}. ${advice}`, { cause })
+}

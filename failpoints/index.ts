@@ -9,6 +9,7 @@ export {
   FailpointUnknownSiteError,
 } from './errors.ts'
 export { failpoints, startFailpoints } from './failpoints.ts'
+export { createRandom } from './random.ts'
 export {
   type ArmedFailpoint,
   type FailpointEnvironment,

@@ -3,8 +3,7 @@
  * io_uring, is missing: the disk is then not what is in the directory.
  */
 import { posix } from 'node:path'
-import { Content } from '../disk/content.ts'
-import { type Change, type Disk, type Name, type NodeNumber, rootNode } from '../disk/disk.ts'
+import { Content, type DiskChange, type DiskState, type Inode, type Link, rootInode } from 'holdfast/disk'
 import { bytesIn, numberIn, shownPathIn, type TracedCall } from './traced-call.ts'
 
 /** What calls do, and their names. A machine need not have all of them. */
@@ -35,14 +34,14 @@ export interface FollowerOptions {
   /** What is below this directory counts: an absolute path without links. */
   readonly root: string
   /** What is in it. */
-  readonly disk: Disk
+  readonly disk: DiskState
   /** Names of files whose content never matters after a loss of power. */
   readonly volatileFiles: ReadonlySet<string>
 }
 
 /** Descriptors that were duplicated share it. */
 interface OpenFile {
-  readonly node: NodeNumber
+  readonly node: Inode
   /** Each write is durable when it returns. */
   readonly isSynced: boolean
   readonly isAppending: boolean
@@ -51,10 +50,10 @@ interface OpenFile {
 }
 
 /** A name below the root. */
-interface Place extends Name {
+interface Place extends Link {
   readonly path: string
   /** What has the name; `undefined`: nothing. */
-  readonly node: NodeNumber | undefined
+  readonly node: Inode | undefined
 }
 
 interface Write {
@@ -68,13 +67,13 @@ interface Write {
 
 interface Sync {
   /** What was there when it began. */
-  readonly covers: (change: Change) => boolean
+  readonly covers: (change: DiskChange) => boolean
 }
 
 export class Follower {
   readonly #root: string
   readonly #volatileFiles: ReadonlySet<string>
-  #disk: Disk
+  #disk: DiskState
   /** By descriptor: two processes of one storage are not expected to have different files open at the same number. */
   readonly #files = new Map<number, OpenFile>()
   /** By thread: of a write that has not returned any part may be on disk. */
@@ -89,12 +88,12 @@ export class Follower {
   }
 
   /** As the process sees it. */
-  get disk(): Disk {
+  get disk(): DiskState {
     return this.#disk
   }
 
   /** Yields the disk whenever a loss of power may have another outcome than before. */
-  *take(call: TracedCall): Generator<Disk> {
+  *take(call: TracedCall): Generator<DiskState> {
     const before = this.#disk
     let begun = this.#underWay.get(call.thread)
     if (begun === undefined) {
@@ -112,7 +111,7 @@ export class Follower {
     if (this.#disk !== before) yield this.#now()
   }
 
-  #now(): Disk {
+  #now(): DiskState {
     let disk = this.#disk
     for (const one of this.#underWay.values())
       if ('file' in one) disk = disk.write(one.file.node, one.offset, one.bytes, `${one.text}, under way`)
@@ -136,15 +135,15 @@ export class Follower {
   }
 
   #endSync({ covers }: Sync, result: string): void {
-    if (result.startsWith('0')) this.#disk = this.#disk.settle(covers)
-    else if (result.includes('EIO')) this.#disk = this.#disk.doom(covers)
+    if (result.startsWith('0')) this.#disk = this.#disk.flush(covers)
+    else if (result.includes('EIO')) this.#disk = this.#disk.failFlush(covers)
   }
 
   #endWrite({ file, givenOffset, offset, bytes, text }: Write, count: number): void {
     const { changeCount } = this.#disk
     if (givenOffset === undefined) file.position = offset + count
     this.#disk = this.#disk.write(file.node, offset, bytes.subarray(0, count), text)
-    if (file.isSynced) this.#disk = this.#disk.settle(({ number }) => number >= changeCount)
+    if (file.isSynced) this.#disk = this.#disk.flush(({ number }) => number >= changeCount)
   }
 
   #do(call: TracedCall, result: number): void {
@@ -194,7 +193,7 @@ export class Follower {
     const text = `${name} ${place?.path}`
     if (place !== undefined && place.node === undefined)
       this.#disk = this.#disk.create(place.directory, place.name, new Content(), text)
-    const node = path === this.#root ? rootNode : this.#placeOf(path)?.node
+    const node = path === this.#root ? rootInode : this.#placeOf(path)?.node
     this.#files.delete(descriptor)
     if (node === undefined) return
     if (flags.includes('O_TRUNC')) this.#resize(node, 0, text)
@@ -202,7 +201,7 @@ export class Follower {
     this.#files.set(descriptor, { node, isSynced, isAppending: flags.includes('O_APPEND'), position: 0 })
   }
 
-  #resize(node: NodeNumber | undefined, size: number, text: string): void {
+  #resize(node: Inode | undefined, size: number, text: string): void {
     if (node !== undefined) this.#disk = this.#disk.resize(node, size, text)
   }
 
@@ -244,7 +243,7 @@ export class Follower {
       : this.#disk.setName(to.directory, to.name, from.node, text)
   }
 
-  #sizeOf(node: NodeNumber): number {
+  #sizeOf(node: Inode): number {
     return this.#disk.contentOf(node)?.size ?? 0
   }
 
@@ -275,7 +274,7 @@ export class Follower {
     const inner = path.slice(this.#root.length + 1)
     const names = inner.split('/')
     const name = names.pop() ?? ''
-    let directory: NodeNumber | undefined = rootNode
+    let directory: Inode | undefined = rootInode
     for (const one of names)
       directory = directory === undefined ? undefined : this.#disk.namesIn(directory).get(one)
     if (directory === undefined || this.#volatileFiles.has(name)) return undefined

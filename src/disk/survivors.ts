@@ -1,15 +1,32 @@
-/** Which of the things that a loss of power could leave are tried. */
-import type { Source } from '../core/draw.ts'
-import { type Change, type Survival, type Survivors, sectorBytes } from './disk.ts'
+/** Samples the outcomes of a power failure. */
+import { type DiskChange, type Survival, type Survivors, sectorBytes } from './disk-state.ts'
 
-/** With so few changes, every subset of them is tried. */
+/** Returns a random integer in `[0, count)`. */
+export type RandomBelow = (count: number) => number
+
+/** Up to this number of pending changes, every subset is tried. */
 const allSubsetsMax = 4
 
 /** A page of most file systems and disks, in sectors. */
 const pageSectors = 8
 
-/** At most `most` choices, or a few more. Nothing and everything come first. */
-export function chooseSurvivors(pending: readonly Change[], most: number, draw: Source): Survivors[] {
+/** Draws one outcome. Every combination is possible, but structured ones, which find more bugs, are favoured. */
+export function randomSurvivors(pending: readonly DiskChange[], draw: RandomBelow): Survivors {
+  const shape = draw(6)
+  if (shape === 0 || pending.length === 0) return keep([])
+  const survivors = new Map(shape < 3 ? keep(pending) : some(pending, draw))
+  for (const change of pending)
+    if (survivors.has(change.number) && sectorsOf(change) > 1 && draw(2) === 0)
+      survivors.set(change.number, someSectors(sectorsOf(change), draw))
+  return survivors
+}
+
+/** Returns up to about `most` outcomes, starting with "all lost" and "all survived". */
+export function chooseSurvivors(
+  pending: readonly DiskChange[],
+  most: number,
+  draw: RandomBelow,
+): Survivors[] {
   const chosen = [keep([]), keep(pending)]
   if (pending.length <= allSubsetsMax)
     for (let bits = 1; bits < 2 ** pending.length - 1; bits++)
@@ -23,11 +40,11 @@ export function chooseSurvivors(pending: readonly Change[], most: number, draw: 
   return chosen
 }
 
-function keep(changes: readonly Change[]): Survivors {
+function keep(changes: readonly DiskChange[]): Survivors {
   return new Map(changes.map(({ number }) => [number, 'whole']))
 }
 
-function some(pending: readonly Change[], draw: Source): Survivors {
+function some(pending: readonly DiskChange[], draw: RandomBelow): Survivors {
   const one = newest(pending, draw)
   const shapes = [
     () => pending.filter((change) => change !== one),
@@ -39,20 +56,20 @@ function some(pending: readonly Change[], draw: Source): Survivors {
   return keep(shapes[draw(shapes.length)]?.() ?? [])
 }
 
-/** Any of them, the late ones more often: most mistakes are about what was written last. */
-function newest(changes: readonly Change[], draw: Source): Change {
+/** Picks a change, favouring recent ones because most bugs concern the last writes. */
+function newest(changes: readonly DiskChange[], draw: RandomBelow): DiskChange {
   const back = draw(2) === 0 ? draw(Math.min(3, changes.length)) : draw(changes.length)
-  return changes.at(-1 - back) as Change
+  return changes.at(-1 - back) as DiskChange
 }
 
-/** A part of one change, with all others, with those before it, or alone. */
-function tear(pending: readonly Change[], torn: Change, draw: Source): Survivors {
+/** Tears one change, and keeps all, the earlier, or none of the others. */
+function tear(pending: readonly DiskChange[], torn: DiskChange, draw: RandomBelow): Survivors {
   const others = [pending, pending.filter(({ number }) => number < torn.number), []][draw(3)] ?? []
   return new Map([...keep(others), [torn.number, someSectors(sectorsOf(torn), draw)]])
 }
 
-/** A beginning, an end, or any of them; in sectors, or in whole pages where there is more than one. */
-function someSectors(count: number, draw: Source): Survival {
+/** Picks a prefix, a suffix or a random subset, in units of sectors or pages. */
+function someSectors(count: number, draw: RandomBelow): Survival {
   const step = count > pageSectors && draw(2) === 0 ? pageSectors : 1
   const parts = Math.ceil(count / step)
   const cut = 1 + draw(parts - 1)
@@ -63,7 +80,7 @@ function someSectors(count: number, draw: Source): Survival {
   return new Set([...Array(count).keys()].filter((sector) => kept[Math.floor(sector / step)]))
 }
 
-function sectorsOf(change: Change): number {
+function sectorsOf(change: DiskChange): number {
   if (change.kind !== 'data') return 0
   const { offset, bytes } = change
   return Math.ceil((offset + bytes.length) / sectorBytes) - Math.floor(offset / sectorBytes)

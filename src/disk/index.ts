@@ -1,0 +1,14 @@
+/** A simulated disk for crash tests, and the model of durability behind it. See `docs/simulated-disk.md`. */
+export { Content } from './content.ts'
+export {
+  type DiskChange,
+  DiskState,
+  type Inode,
+  type Link,
+  rootInode,
+  type Survival,
+  type Survivors,
+} from './disk-state.ts'
+export { SimulatedDisk, type SimulatedDiskOptions } from './simulated-disk.ts'
+export type { DiskCall, DiskFault } from './simulated-file.ts'
+export { chooseSurvivors } from './survivors.ts'

@@ -1,0 +1,288 @@
+import { resolve, sep } from 'node:path'
+import { createRandom } from '../../failpoints/index.ts'
+import { checkObject, show } from '../arguments.ts'
+import { InvalidArgumentError } from '../errors.ts'
+import type {
+  Clock,
+  DirectoryEntry,
+  DiskSpace,
+  FileStats,
+  FileSystem,
+  OpenFile,
+  OpenMode,
+} from '../files/index.ts'
+import { Content } from './content.ts'
+import { DiskState, type Inode, type Link, rootInode } from './disk-state.ts'
+import { Scheduler } from './scheduler.ts'
+import { type DiskCall, type DiskFault, type Kernel, SimulatedFile, systemError } from './simulated-file.ts'
+import { randomSurvivors } from './survivors.ts'
+
+export interface SimulatedDiskOptions {
+  /** Determines every random choice. A non-negative integer, of which the low 32 bits are used. Default: 0. */
+  readonly seed?: number | undefined
+  /** Limit on the total size of all files. Default: `Infinity`. */
+  readonly capacityBytes?: number | undefined
+  /**
+   * Mean number of event loop ticks by which each stage of an asynchronous call is delayed. Above 0, calls
+   * complete out of order and overlap with synchronous calls. Default: 0, in order on the next tick.
+   */
+  readonly delayTicks?: number | undefined
+}
+
+/**
+ * An in-memory {@link FileSystem} that tracks which changes are durable. Pass it to a store as `fileSystem`,
+ * then open the store again on the result of {@link crash}.
+ *
+ * @see Rebello et al. 2020, Can Applications Recover from fsync Failures?
+ */
+export class SimulatedDisk implements FileSystem {
+  /** Called before each system call. It may return a fault to inject, and may call {@link crash}. */
+  onCall: ((call: DiskCall) => DiskFault | undefined) | undefined
+  /** Growing a file beyond this total fails with `ENOSPC`. Overwriting always succeeds. */
+  capacityBytes: number
+  readonly #delayTicks: number
+  readonly #kernel: Kernel
+
+  /** @throws {InvalidArgumentError} If an option is unknown or out of range. */
+  constructor(options: SimulatedDiskOptions = {}) {
+    checkObject('options', options, 'an object such as { seed: 1 }')
+    const { seed = 0, capacityBytes = Number.POSITIVE_INFINITY, delayTicks = 0, ...unknown } = options
+    for (const name of Object.keys(unknown))
+      throw new InvalidArgumentError(
+        name,
+        `Unknown option "${name}": expected seed, capacityBytes or delayTicks`,
+      )
+    checkInteger('seed', seed)
+    checkInteger('delayTicks', delayTicks)
+    if (capacityBytes !== Number.POSITIVE_INFINITY) checkInteger('capacityBytes', capacityBytes)
+    const fraction = createRandom(seed, 'disk')
+    const random = (count: number): number => Math.floor(fraction() * count)
+    this.capacityBytes = capacityBytes
+    this.#delayTicks = delayTicks
+    this.#kernel = {
+      state: DiskState.empty(),
+      files: new Set(),
+      scheduler: new Scheduler(random, delayTicks),
+      random,
+      faultFor: (call) => this.onCall?.(call),
+      freeBytes: () => this.#freeBytes(),
+      stat: (inode) => this.#stat(inode),
+    }
+  }
+
+  /** Stands still until {@link advanceTime} is called. */
+  get clock(): Clock {
+    return this.#kernel.scheduler
+  }
+
+  /** Total size of all files, including deleted files that are still open. */
+  get usedBytes(): number {
+    const { state, files } = this.#kernel
+    const inodes = new Set([...this.#linkedInodes(), ...Array.from(files, ({ inode }) => inode)])
+    return [...inodes].reduce((sum, inode) => sum + (state.contentOf(inode)?.size ?? 0), 0)
+  }
+
+  /** Number of open files and directories, for detecting leaks. */
+  get openFiles(): number {
+    return this.#kernel.files.size
+  }
+
+  /**
+   * Returns the disk that a power failure could leave now: each unflushed sector, file size and directory entry
+   * has independently survived or not. The result has no open files, locks, timers or `onCall` hook.
+   *
+   * This disk keeps running, and each call draws another outcome.
+   */
+  crash(): SimulatedDisk {
+    const { state, random } = this.#kernel
+    return this.#fork(state.afterPowerLoss(randomSurvivors(state.pending(), random)))
+  }
+
+  /** Like {@link crash}, for SIGKILL: unflushed changes stay visible, and a later crash can still lose them. */
+  kill(): SimulatedDisk {
+    return this.#fork(this.#kernel.state)
+  }
+
+  /**
+   * Durably inverts bit `bit` (0 to 7) of the byte at `offset`.
+   * @throws {InvalidArgumentError} If the file has no such bit.
+   */
+  flipBit(path: string, offset: number, bit = 0): void {
+    const { state } = this.#kernel
+    const inode = this.#existing('open', path)
+    const content = state.contentOf(inode) ?? new Content()
+    checkInteger('offset', offset, content.size)
+    checkInteger('bit', bit, 8)
+    const flipped = content.read(offset, 1).map((byte) => byte ^ (1 << bit))
+    this.#kernel.state = state
+      .write(inode, offset, flipped, 'bit flip')
+      .flush(({ number }) => number >= state.changeCount)
+  }
+
+  /** Advances the clock by a whole number of milliseconds, and runs the timers that become due. */
+  advanceTime(durationMs: number): void {
+    checkInteger('durationMs', durationMs)
+    this.#kernel.scheduler.advanceTime(durationMs)
+  }
+
+  /** Resumes all calls suspended by a `hang` fault. */
+  resume(): void {
+    this.#kernel.scheduler.resume()
+  }
+
+  /** Resolves when no asynchronous call is in flight, apart from hung ones. */
+  idle(): Promise<void> {
+    return this.#kernel.scheduler.idle()
+  }
+
+  openSync(path: string, mode: OpenMode): OpenFile {
+    this.#begin('open', path)
+    if (mode === 'create-new' || (mode === 'create' && this.#find('open', path) === undefined))
+      this.#create('open', path, new Content())
+    const inode = this.#existing('open', path)
+    const isDirectory = this.#kindOf(inode) === 'directory'
+    if (mode === 'directory' && !isDirectory) throw systemError('ENOTDIR', 'open', path)
+    if (mode !== 'directory' && mode !== 'read' && isDirectory) throw systemError('EISDIR', 'open', path)
+    return new SimulatedFile(this.#kernel, inode, path, mode)
+  }
+
+  statSync(path: string): FileStats | undefined {
+    this.#begin('stat', path)
+    const inode = this.#find('stat', path)
+    return inode === undefined ? undefined : this.#stat(inode)
+  }
+
+  readdirSync(path: string): DirectoryEntry[] {
+    this.#begin('readdir', path)
+    const names = this.#namesIn(this.#existing('readdir', path), 'readdir', path)
+    return Array.from(names, ([name, inode]) => ({ name, kind: this.#kindOf(inode) }))
+  }
+
+  mkdirSync(path: string): void {
+    this.#begin('mkdir', path)
+    this.#create('mkdir', path, new Map())
+  }
+
+  rmdirSync(path: string): void {
+    this.#remove('rmdir', path, 'directory')
+  }
+
+  unlinkSync(path: string): void {
+    this.#remove('unlink', path, 'file')
+  }
+
+  renameSync(from: string, to: string): void {
+    this.#begin('rename', from)
+    const inode = this.#existing('rename', from)
+    const replaced = this.#find('rename', to)
+    if (replaced === inode) return
+    if (resolve(to).startsWith(resolve(from) + sep)) throw systemError('EINVAL', 'rename', to)
+    if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
+    this.#kernel.state = this.#kernel.state.rename(
+      this.#link('rename', from),
+      this.#link('rename', to),
+      'rename',
+    )
+  }
+
+  statfsSync(path: string): DiskSpace {
+    this.#begin('statfs', path)
+    this.#existing('statfs', path)
+    return { totalBytes: this.capacityBytes, freeBytes: this.#freeBytes() }
+  }
+
+  #fork(state: DiskState): SimulatedDisk {
+    const disk = new SimulatedDisk({ seed: this.#kernel.random(2 ** 32), delayTicks: this.#delayTicks })
+    disk.capacityBytes = this.capacityBytes
+    disk.#kernel.state = state
+    return disk
+  }
+
+  #begin(syscall: DiskCall['syscall'], path: string): void {
+    const fault = this.onCall?.({ syscall, path })
+    if (fault?.kind === 'error') throw systemError(fault.code, syscall, path)
+  }
+
+  #create(syscall: string, path: string, initial: Content | Map<string, Inode>): void {
+    if (this.#find(syscall, path) !== undefined) throw systemError('EEXIST', syscall, path)
+    const { directory, name } = this.#link(syscall, path)
+    this.#kernel.state = this.#kernel.state.create(directory, name, initial, syscall)
+  }
+
+  #remove(syscall: DiskCall['syscall'], path: string, kind: FileStats['kind']): void {
+    this.#begin(syscall, path)
+    this.#checkRemovable(syscall, path, kind)
+    const { directory, name } = this.#link(syscall, path)
+    this.#kernel.state = this.#kernel.state.setName(directory, name, undefined, syscall)
+  }
+
+  #checkRemovable(syscall: string, path: string, kind: FileStats['kind']): void {
+    const inode = this.#existing(syscall, path)
+    if (kind === 'directory' && this.#namesIn(inode, syscall, path).size > 0)
+      throw systemError('ENOTEMPTY', syscall, path)
+    if (this.#kindOf(inode) !== kind) throw systemError('EISDIR', syscall, path)
+  }
+
+  #find(syscall: string, path: string): Inode | undefined {
+    let inode: Inode | undefined = rootInode
+    for (const name of componentsOf(path)) {
+      inode = this.#namesIn(inode, syscall, path).get(name)
+      if (inode === undefined) break
+    }
+    return inode
+  }
+
+  #existing(syscall: string, path: string): Inode {
+    const inode = this.#find(syscall, path)
+    if (inode === undefined) throw systemError('ENOENT', syscall, path)
+    return inode
+  }
+
+  #link(syscall: string, path: string): Link {
+    const name = componentsOf(path).at(-1)
+    if (name === undefined) throw systemError('EBUSY', syscall, path)
+    return { directory: this.#existing(syscall, resolve(path, '..')), name }
+  }
+
+  #namesIn(inode: Inode, syscall: string, path: string): ReadonlyMap<string, Inode> {
+    if (this.#kindOf(inode) !== 'directory') throw systemError('ENOTDIR', syscall, path)
+    return this.#kernel.state.namesIn(inode)
+  }
+
+  #kindOf(inode: Inode): FileStats['kind'] {
+    return this.#kernel.state.contentOf(inode) === undefined ? 'directory' : 'file'
+  }
+
+  /** Lists each visible inode once per hard link. */
+  #linkedInodes(): Inode[] {
+    const inodes = [rootInode]
+    for (const inode of inodes)
+      if (this.#kindOf(inode) === 'directory') inodes.push(...this.#kernel.state.namesIn(inode).values())
+    return inodes
+  }
+
+  #stat(inode: Inode): FileStats {
+    const size = this.#kernel.state.contentOf(inode)?.size ?? 0
+    const links = this.#linkedInodes().filter((linked) => linked === inode).length
+    return { kind: this.#kindOf(inode), size, links, device: 0, inode, permissions: 0o777 }
+  }
+
+  #freeBytes(): number {
+    return Number.isFinite(this.capacityBytes)
+      ? Math.max(0, this.capacityBytes - this.usedBytes)
+      : this.capacityBytes
+  }
+}
+
+/** Drops the root, which on Windows is a drive letter. */
+function componentsOf(path: string): string[] {
+  return resolve(path).split(sep).slice(1).filter(Boolean)
+}
+
+function checkInteger(argument: string, value: number, limit = 2 ** 53): void {
+  if (Number.isInteger(value) && value >= 0 && value < limit) return
+  throw new InvalidArgumentError(
+    argument,
+    `Invalid ${argument} ${show(value)}: expected an integer in [0, ${limit})`,
+  )
+}

@@ -366,12 +366,15 @@ export class CorruptionError extends HoldfastError {
   readonly actualBytes: number | undefined
   readonly file: string | undefined
   readonly offset: number | undefined
+  /** The finding alone, without the advice in `message`. */
+  readonly detail: string
 
   constructor(place: DefectPlace, what: string, options?: ErrorOptions) {
     super(
       `Log "${place.log}" is corrupt: ${what}; do not write to it again, and rebuild this node from its peers or a snapshot`,
       options,
     )
+    this.detail = what
     this.log = place.log
     this.index = place.index
     this.expectedBytes = place.expectedBytes

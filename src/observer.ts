@@ -41,7 +41,21 @@ export interface LogEvent {
   readonly log: string
 }
 
+/**
+ * Incomplete commits that recovery found at the end of a journal and discarded. This is normal after a crash
+ * during a write, which was then never acknowledged.
+ */
+export interface DiscardedTail {
+  /** The segment file with the last valid commit. */
+  readonly file: string
+  /** The byte offset at which that commit ends. */
+  readonly offset: number
+  /** A lower bound on the number of bytes discarded. */
+  readonly bytes: number
+}
+
 export interface OpenEvent extends LogEvent {
+  readonly discardedTail?: DiscardedTail | undefined
   readonly durationMs: number
   readonly firstIndex: number
   readonly nextIndex: number
@@ -118,6 +132,7 @@ export interface StateStats {
 }
 
 export interface StateOpenEvent extends LogEvent {
+  readonly discardedTail?: DiscardedTail | undefined
   readonly durationMs: number
   readonly appliedIndex: number
   /** What the state machine knows of itself at the moment of the call, until it is closed. */

@@ -1,14 +1,21 @@
 /** Becomes the owner of a journal's directory. A store never appears out of nothing: only `create` makes one. */
 
-import { randomBytes, randomUUID } from 'node:crypto'
-import { closeSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statfsSync } from 'node:fs'
-import { join } from 'node:path'
+import { randomBytes } from 'node:crypto'
 import { CorruptionError, LogNotFoundError } from '../errors.ts'
-import { hasStoreMark, makeDirectoryDurable, OwnerLock, syncDirectory } from '../files/index.ts'
+import {
+  bestEffort,
+  flushDirectorySync,
+  hasStoreMark,
+  makeDirectoryDurable,
+  OwnerLock,
+  type Path,
+  readLockFile,
+} from '../files/index.ts'
 import { type Baseline, encodeBaseline, listSegments } from './find-journal.ts'
 import { identifyJournal } from './journal-remains.ts'
 import { recordBytes, recordHeadBytes, sealRecord, segmentBytes } from './record.ts'
-import { fillFileSync, nameSegmentFile, writeFully } from './segment-file.ts'
+import { defaultReserveBytes, Reserve } from './reserve.ts'
+import { allocateFileSync, isTemporaryName } from './segment-file.ts'
 import {
   encodeHeader,
   headerBytes,
@@ -16,8 +23,8 @@ import {
   journalIdBytes,
   type SegmentHeader,
   seedOf,
+  segmentName,
 } from './segment-header.ts'
-import { unfinishedPrefix } from './spare-segments.ts'
 
 export interface ClaimOptions {
   /** What errors call the journal. */
@@ -37,15 +44,14 @@ export interface ClaimOptions {
  * @throws {CorruptionError} a journal was there, and all its segments are gone
  * @throws {LogLockedError} @throws {WriteFailedError} @throws {FeatureDisabledError} as {@link OwnerLock.acquire}
  */
-export function claimJournal(directory: string, options: ClaimOptions): OwnerLock {
+export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock {
   const { create, allowUnlocked } = options
   if (create) makeDirectoryDurable(directory)
   else assertThere(directory, options)
   const lock = OwnerLock.acquire(directory, { allowUnlocked })
   try {
-    // What a crash left of files that had no name yet. An earlier owner in this process may be removing one just now.
-    for (const name of readdirSync(directory))
-      if (name.startsWith(unfinishedPrefix)) rmSync(join(directory, name), { force: true })
+    for (const name of directory.names().filter(isTemporaryName))
+      bestEffort(() => directory.join(name).unlink())
     if (create) {
       assertThere(directory, options, create)
       if (listSegments(directory).length === 0) createFirstSegment(directory, options)
@@ -59,17 +65,16 @@ export function claimJournal(directory: string, options: ClaimOptions): OwnerLoc
 
 /** @throws {LogNotFoundError} unless a journal of that kind is there, or `isNew` says that none has to be */
 export function assertThere(
-  directory: string,
+  directory: Path,
   { log, kind }: Pick<ClaimOptions, 'log' | 'kind'>,
   isNew = false,
 ): void {
-  const sequences = listSegments(directory)
-  if (sequences.length > 0) {
-    const found = identifyJournal(directory, sequences)?.kind ?? kind
+  if (listSegments(directory).length > 0) {
+    const found = identifyJournal(directory)?.kind ?? kind
     if (found === kind) return
     throw new LogNotFoundError(log, `No ${kind} "${log}" is in ${directory}: a ${found} is; check the path`)
   }
-  const isLmdb = existsSync(join(directory, 'data.mdb'))
+  const isLmdb = directory.join('data.mdb').exists()
   if (!isLmdb && hasStoreMark(directory)) {
     throw new CorruptionError({ log }, `${directory} has had a store, and all of its segments are missing`)
   }
@@ -80,10 +85,18 @@ export function assertThere(
   throw new LogNotFoundError(log, `No log "${log}" is in ${directory}: ${next}`)
 }
 
-function createFirstSegment(directory: string, { kind, fileBytes, baseline }: ClaimOptions): void {
+function createFirstSegment(directory: Path, { kind, fileBytes, baseline }: ClaimOptions): void {
+  // The reserve comes first, so that no journal ever exists without one.
+  const reserve = new Reserve(directory, defaultReserveBytes(fileBytes()))
+  reserve.replenish()
+  flushDirectorySync(directory)
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
   const body = encodeBaseline({ sealed: new Map(), body: baseline() })
-  createSegment(directory, { ...identity, kind, fileBytes: fileBytes() }, body)
+  createSegment(
+    directory,
+    { ...identity, kind, fileBytes: fileBytes(), reserveBytes: reserve.fileBytes },
+    body,
+  )
 }
 
 /**
@@ -91,33 +104,26 @@ function createFirstSegment(directory: string, { kind, fileBytes, baseline }: Cl
  * To be called by its owner, while it is not open. On disk when this returns.
  */
 export function continueJournal(
-  directory: string,
+  directory: Path,
   { kind, fileBytes, baseline }: { kind: JournalKind; fileBytes: number; baseline: Baseline },
 ): void {
   const { journalId } = identifyJournal(directory) as SegmentHeader
-  const sequence = (listSegments(directory).at(-1) as number) + 1
+  // Skip past the recorded durable end, whose segment may be lost, so that recovery accepts the new one.
+  const [durableSequence = 0] = readLockFile(directory).durableEnd ?? []
+  const sequence = Math.max(durableSequence, ...listSegments(directory)) + 1
   createSegment(directory, { journalId, sequence, kind, fileBytes }, encodeBaseline(baseline))
 }
 
 /** It gets its name when everything in it is on disk. */
-function createSegment(directory: string, header: SegmentHeader, body: Uint8Array): void {
-  const path = join(directory, unfinishedPrefix + randomUUID())
+function createSegment(directory: Path, header: SegmentHeader, body: Uint8Array): void {
   const used = headerBytes + recordBytes(body.length)
   const fileBytes = Math.max(header.fileBytes, 2 * used)
   const segment = segmentBytes(Buffer.alloc(used), seedOf(header))
   encodeHeader(segment.bytes, { ...header, fileBytes })
   segment.bytes.set(body, headerBytes + recordHeadBytes)
   sealRecord(segment, { offset: headerBytes, bodyBytes: body.length, durableBefore: 0, role: 'last' })
-  fillFileSync(path, fileBytes)
-  const descriptor = openSync(path, 'r+')
-  try {
-    writeFully(descriptor, segment.bytes, 0, segment.bytes.length, 0)
-    fsyncSync(descriptor)
-  } finally {
-    closeSync(descriptor)
-  }
-  closeSync(nameSegmentFile(directory, path, header.sequence).descriptor)
-  syncDirectory(directory)
+  allocateFileSync(directory.join(segmentName(header.sequence)), fileBytes, segment.bytes)
+  flushDirectorySync(directory)
 }
 
 const fileBytesMax = 4 * 1024 * 1024
@@ -126,11 +132,8 @@ const fileBytesMin = 64 * 1024
 const segmentsMax = 1024
 
 /** How long new segments are to be, in a log of `usedBytes`: not too much of a small disk, and not too many of a large log. */
-export function fileBytesFor(directory: string, usedBytes: number): number {
-  const { blocks, bsize } = statfsSync(directory)
-  const small = Math.min(
-    fileBytesMax,
-    Math.max(fileBytesMin, 2 ** Math.floor(Math.log2((blocks * bsize) / 16))),
-  )
+export function fileBytesFor(directory: Path, usedBytes: number): number {
+  const { totalBytes } = directory.space()
+  const small = Math.min(fileBytesMax, Math.max(fileBytesMin, 2 ** Math.floor(Math.log2(totalBytes / 16))))
   return Math.max(small, 2 ** Math.ceil(Math.log2(usedBytes / segmentsMax + 1)))
 }

@@ -1,4 +1,5 @@
 /** Reads everything that was committed since some place, for a user of a journal that needs all of it, and not its last segment alone. */
+import type { Path } from '../files/index.ts'
 import { type Commit, commitsFrom } from './commits.ts'
 import type { FoundJournal } from './find-journal.ts'
 import { readWholeSegment } from './read-segment.ts'
@@ -16,7 +17,7 @@ export interface JournalPlace {
  * @throws {CorruptionError} a segment is missing, or not everything in it is what was written
  */
 export function* commitsSince(
-  directory: string,
+  directory: Path,
   at: { readonly log: string; readonly kind: JournalKind },
   found: FoundJournal,
   place: JournalPlace,
@@ -33,7 +34,7 @@ export function* commitsSince(
 }
 
 function readSealed(
-  directory: string,
+  directory: Path,
   { log, kind }: { readonly log: string; readonly kind: JournalKind },
   { journalId, baseline, older }: FoundJournal,
   sequence: number,

@@ -1,10 +1,12 @@
 /** Finds out what the files of a journal hold, and changes nothing: for its owner, and for tools beside a running owner. */
-import { readdirSync } from 'node:fs'
-import { closedAt } from '../files/index.ts'
+
+import { type Path, parseNumberedNames, readLockFile } from '../files/index.ts'
+import type { DiscardedTail } from '../observer.ts'
 import { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 import { readWholeSegment, type WholeSegment } from './read-segment.ts'
 import {
-  findHead,
+  findTag,
+  hasBrokenHead,
   headAt,
   type RecordHead,
   recordHeadBytes,
@@ -12,12 +14,13 @@ import {
   segmentBytes,
 } from './record.ts'
 import {
+  encodeIdentity,
   headerBytes,
   type JournalKind,
   misfitOf,
   seedOf,
   segmentDamage,
-  sequenceOf,
+  segmentName,
 } from './segment-header.ts'
 
 export interface FoundJournal {
@@ -35,6 +38,9 @@ export interface FoundJournal {
   readonly tornEnd: number
   /** Up to here there may be such pieces in the file for the next segment. */
   readonly nextTornEnd: number
+  /** The incomplete commits after `end`, if any can be recognized. */
+  readonly discardedTail: DiscardedTail | undefined
+  readonly reserveBytes: number | undefined
   /** The segments before it whose files are there, needed or not. */
   readonly older: readonly number[]
 }
@@ -53,15 +59,8 @@ export interface Baseline {
 }
 
 /** The numbers of the segments in `directory`, ascending; none when there is no such directory. */
-export function listSegments(directory: string): number[] {
-  try {
-    return readdirSync(directory)
-      .flatMap((name) => sequenceOf(name) ?? [])
-      .sort((a, b) => a - b)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
-    throw error
-  }
+export function listSegments(directory: Path): number[] {
+  return parseNumberedNames('segment', directory.names())
 }
 
 /**
@@ -70,9 +69,11 @@ export function listSegments(directory: string): number[] {
  * @throws {FormatVersionError} a later version of Holdfast wrote it
  */
 export function findJournal(
-  directory: string,
+  directory: Path,
   { log, kind }: { readonly log: string; readonly kind: JournalKind },
 ): FoundJournal {
+  // Read this first: a running owner may advance it beyond the segments read below.
+  const { store, durableEnd: [durableSequence, durableOffset] = [0, 0] } = readLockFile(directory)
   const sequences = listSegments(directory)
   let newest = readWholeSegment(directory, log, sequences.at(-1) ?? 0)
   // Files for segments to come: one that was made ready, or all that a crash came before.
@@ -87,19 +88,33 @@ export function findJournal(
   const journalId = header?.journalId ?? Buffer.alloc(0)
   const misfit = misfitOf(header, { kind, journalId, sequence }, bytes.length)
   if (misfit !== undefined) throw segmentDamage(log, sequence, misfit, 0)
-  const tornEnds = unused.map((one) => tornEndOfUnused(log, one, journalId))
-  const tail = readTail(log, sequence, segmentBytes(bytes, seedOf({ journalId, sequence })))
-  // Damage can take the last records with all that proves them, also the mark that the journal was closed.
-  const [closedSequence, closedEnd] = closedAt(directory) ?? [0, 0]
-  if (sequence < closedSequence || (sequence === closedSequence && tail.end < closedEnd))
+  if (store !== undefined && store !== encodeIdentity({ kind, journalId }))
+    throw segmentDamage(log, sequence, 'belongs to another store')
+  const next = unused.map((one) => scanUnused(log, one, journalId)).at(-1)
+  const { tornBytes, ...tail } = readTail(log, sequence, segmentBytes(bytes, seedOf({ journalId, sequence })))
+  if (sequence < durableSequence || (sequence === durableSequence && tail.end < durableOffset)) {
+    const expected = `offset ${durableOffset} of ${segmentName(durableSequence)}`
     throw segmentDamage(
       log,
       sequence,
-      `ends at ${tail.end}, before the journal did when it was closed`,
+      `ends at offset ${tail.end}, but the journal was durable up to ${expected}`,
       tail.end,
     )
-  const older = sequences.filter((one) => one < sequence)
-  return { ...tail, journalId, sequence, nextTornEnd: tornEnds.at(-1) ?? 0, older }
+  }
+  const discarded = {
+    file: segmentName(sequence),
+    offset: tail.end,
+    bytes: tornBytes + (next?.tornBytes ?? 0),
+  }
+  return {
+    ...tail,
+    journalId,
+    sequence,
+    reserveBytes: header?.reserveBytes,
+    nextTornEnd: next?.tornEnd ?? 0,
+    discardedTail: discarded.bytes > 0 ? discarded : undefined,
+    older: sequences.filter((one) => one < sequence),
+  }
 }
 
 /** Whether its first commit is there. A file that is used again still has the header of its earlier use. */
@@ -109,37 +124,48 @@ function isBegun({ sequence, bytes, header }: WholeSegment): boolean {
   return done !== true
 }
 
-/** A first commit that a crash cut short leaves nothing that was on disk before something else was written. */
-function tornEndOfUnused(log: string, { sequence, bytes }: WholeSegment, journalId: Buffer): number {
-  const { proof, tornEnd } = findPieces(segmentBytes(bytes, seedOf({ journalId, sequence })), 0)
-  if (proof === undefined) return tornEnd
-  const what = `is damaged at its beginning: a record at ${proof.offset} came after it`
-  throw segmentDamage(log, sequence, what, 0)
+/** Scans a file without a valid baseline, which may hold a torn first write but nothing that followed one. */
+function scanUnused(log: string, { sequence, bytes }: WholeSegment, journalId: Buffer): TornRecords {
+  const torn = scanTornRecords(segmentBytes(bytes, seedOf({ journalId, sequence })), 0)
+  if (torn.proof === undefined) return torn
+  throw segmentDamage(
+    log,
+    sequence,
+    `is damaged at its beginning: a record at ${torn.proof.offset} came after it`,
+    0,
+  )
 }
 
-/**
- * Looks for heads of records behind the end: they would be taken for records again, once the journal has grown up to them. `proof` is one
- * that was written when there was more before it.
- */
-function findPieces(
-  segment: SegmentBytes,
-  end: number,
-): { readonly proof: RecordHead | undefined; readonly tornEnd: number } {
+interface TornRecords {
+  /** A record showing that data after the last valid commit was durable, and is therefore corrupt, not torn. */
+  readonly proof: RecordHead | undefined
+  /** The end of the last header, including erased ones. */
+  readonly tornEnd: number
+  readonly tornBytes: number
+}
+
+function scanTornRecords(segment: SegmentBytes, end: number): TornRecords {
+  const from = Math.max(end, headerBytes)
   let proof: RecordHead | undefined
-  let tornEnd = end
-  findHead(segment, Math.max(end, headerBytes), (head) => {
+  let tornEnd = hasBrokenHead(segment, from) ? from + recordHeadBytes : end
+  let tornBytes = tornEnd - end
+  for (let at = findTag(segment, from); at !== undefined; at = findTag(segment, at + 1)) {
+    tornEnd = at + recordHeadBytes
+    const head = headAt(segment, at)
+    if (head === undefined) continue
     if (head.durableBefore > end) proof ??= head
-    tornEnd = head.offset + recordHeadBytes
-    return false
-  })
-  return { proof, tornEnd }
+    tornBytes = head.end - end
+  }
+  return { proof, tornEnd, tornBytes }
 }
 
 function readTail(
   log: string,
   sequence: number,
   segment: SegmentBytes,
-): Pick<FoundJournal, 'segment' | 'baseline' | 'end' | 'durableBefore' | 'tornEnd'> {
+): Pick<FoundJournal, 'segment' | 'baseline' | 'end' | 'durableBefore' | 'tornEnd'> & {
+  readonly tornBytes: number
+} {
   let first: Commit | undefined
   let last: Commit | undefined
   for (const commit of commitsFrom(segment, headerBytes)) {
@@ -147,7 +173,7 @@ function readTail(
     last = commit
   }
   const end = last?.last.end ?? headerBytes
-  const { proof, tornEnd } = findPieces(segment, end)
+  const { proof, tornEnd, tornBytes } = scanTornRecords(segment, end)
   if (proof !== undefined || first === undefined || last === undefined) {
     const why = proof === undefined ? '' : `: a record at ${proof.offset} proves that it was whole`
     throw segmentDamage(log, sequence, `is damaged at ${end}${why}`, end)
@@ -159,6 +185,7 @@ function readTail(
     end,
     durableBefore: last.last.durableBefore,
     tornEnd,
+    tornBytes,
   }
 }
 

@@ -11,6 +11,7 @@ export { commitsSince, type JournalPlace } from './commits-since.ts'
 export { type FoundJournal, findJournal, listSegments, type SealedSegment } from './find-journal.ts'
 export { Journal, type JournalOptions, type JournalSite } from './journal.ts'
 export { identifyJournal, journalRemains } from './journal-remains.ts'
+export { readBesideOwner } from './read-beside-owner.ts'
 export { readSegmentPart } from './read-segment.ts'
 export {
   bodyOf,
@@ -21,6 +22,7 @@ export {
   type SegmentBytes,
   uncheckedBodyBytes,
 } from './record.ts'
+export type { WritePriority } from './reserve.ts'
+export { isTemporaryName } from './segment-file.ts'
 export { headerBytes, segmentDamage, segmentName } from './segment-header.ts'
-export { reserveCount } from './spare-segments.ts'
 export { checkSegmentBytes, type StoreOptions } from './store-options.ts'

@@ -1,18 +1,17 @@
 /** Reads what is left of a journal whose files are damaged: every whole record, also behind the damage. */
 
-import { closeSync, openSync } from 'node:fs'
-import { join } from 'node:path'
 import { CorruptionError } from '../errors.ts'
-import { readFully } from '../files/index.ts'
+import { type Path, readFileSync, readLockFile } from '../files/index.ts'
 import type { JournalRecord } from './commits.ts'
 import { type Baseline, decodeBaseline, listSegments } from './find-journal.ts'
 import { readWholeSegment } from './read-segment.ts'
 import { bodyOf, findHead, segmentBytes } from './record.ts'
 import {
   decodeHeader,
+  decodeIdentity,
   headerBytes,
+  type JournalIdentity,
   type JournalKind,
-  type SegmentHeader,
   seedOf,
   segmentName,
 } from './segment-header.ts'
@@ -27,15 +26,19 @@ export interface SegmentRemains {
   readonly baseline: Baseline | undefined
   /** The others that are whole, in order. Valid until the next segment is asked for. */
   readonly records: readonly JournalRecord[]
+  /** The unreadable byte ranges before `end`. */
+  readonly gaps: readonly { readonly from: number; readonly to: number }[]
 }
 
-/** What kind of journal is in `directory`, and its identity: by the first header that can be read. `undefined`: by none. */
-export function identifyJournal(
-  directory: string,
-  sequences: readonly number[] = listSegments(directory),
-): Pick<SegmentHeader, 'kind' | 'journalId'> | undefined {
-  for (const sequence of sequences) {
-    const header = decodeHeader(directory, readHead(join(directory, segmentName(sequence))))
+/** Reads the journal's identity from the lock file, or else from the first valid segment header. */
+export function identifyJournal(directory: Path): JournalIdentity | undefined {
+  const recorded = decodeIdentity(readLockFile(directory).store)
+  if (recorded !== undefined) return recorded
+  for (const sequence of listSegments(directory)) {
+    const header = decodeHeader(
+      directory.absolute,
+      readFileSync(directory.join(segmentName(sequence)), 0, headerBytes),
+    )
     if (header !== undefined) return header
   }
   return undefined
@@ -46,7 +49,7 @@ export function identifyJournal(
  * @throws {CorruptionError} no header can be read, so that no record can be told from other bytes
  */
 export function* journalRemains(
-  directory: string,
+  directory: Path,
   { log, kind }: { readonly log: string; readonly kind: JournalKind },
 ): Generator<SegmentRemains> {
   const identity = identifyJournal(directory)
@@ -59,26 +62,18 @@ export function* journalRemains(
     const { bytes } = readWholeSegment(directory, log, sequence)
     const segment = segmentBytes(bytes, seedOf({ journalId: identity.journalId, sequence }))
     let baseline: Baseline | undefined
-    let end = 0
+    let end = headerBytes
+    const gaps = []
     const records: JournalRecord[] = []
     for (let head = findHead(segment, headerBytes); head !== undefined; head = findHead(segment, head.end)) {
       const body = bodyOf(segment, head)
       if (body === undefined) continue
+      if (head.offset > end) gaps.push({ from: end, to: head.offset })
       end = head.end
       if (head.offset === headerBytes) baseline = decodeBaseline(body)
       else if (body.length > 0) records.push({ offset: head.offset, body })
     }
-    if (end > 0)
-      yield { journalId: identity.journalId, sequence, fileBytes: bytes.length, end, baseline, records }
-  }
-}
-
-function readHead(path: string): Buffer {
-  const descriptor = openSync(path, 'r')
-  try {
-    const bytes = Buffer.alloc(headerBytes)
-    return bytes.subarray(0, readFully(descriptor, bytes, 0))
-  } finally {
-    closeSync(descriptor)
+    if (end > headerBytes)
+      yield { journalId: identity.journalId, sequence, fileBytes: bytes.length, end, baseline, records, gaps }
   }
 }

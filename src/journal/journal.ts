@@ -1,17 +1,19 @@
 /**
- * A sequence of commits in files, durable with one flush each.
+ * A write-ahead log of commits in preallocated segment files. A commit costs one durable write.
  *
- * The files are segments, allocated ahead of time, so that a commit is one write into a file whose length and place on disk stay as they
- * are. At most one write is under way, so a crash can cut short only what was added last. A new segment begins with a record, the
- * baseline, that says everything which is needed of older ones; so only the last segment is read through when a journal is opened.
+ * Invariants:
+ * - Segments are written in order, so a crash can tear only the end of the journal.
+ * - Each segment starts with a baseline that summarizes the older ones, so recovery replays only the last.
+ * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
+ * - After a failed flush, nothing more is written or acknowledged.
  *
- * Assumes of the disk: what a write with `O_DSYNC` returned from stays, and a write that is cut short changes no byte outside of it.
+ * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its range.
  */
-import { closeSync, unlinkSync } from 'node:fs'
-import { join } from 'node:path'
-import { freeBytes, type OwnerLock, removeFile } from '../files/index.ts'
+import assert from 'node:assert/strict'
+import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../files/index.ts'
 import { classifyWriteFailure } from '../write-failure.ts'
 import { Batch } from './batch.ts'
+import { DurableEndRecorder } from './durable-end.ts'
 import { encodeBaseline, type FoundJournal, type SealedSegment } from './find-journal.ts'
 import { readSegmentPart } from './read-segment.ts'
 import {
@@ -22,345 +24,368 @@ import {
   sealRecord,
   segmentBytes,
 } from './record.ts'
-import {
-  assertNamed,
-  openSegmentFile,
-  type SegmentFile,
-  writeDurably,
-  writeDurablySync,
-  writeLazily,
-} from './segment-file.ts'
+import type { WritePriority } from './reserve.ts'
+import { SegmentAllocator } from './segment-allocator.ts'
+import { roundUpToPage, SegmentFile } from './segment-file.ts'
 import {
   encodeHeader,
+  encodeIdentity,
   headerBytes,
   type JournalKind,
   seedOf,
   segmentDamage,
   segmentName,
 } from './segment-header.ts'
-import { SpareSegments } from './spare-segments.ts'
+import { stabilizeTail } from './stabilize-tail.ts'
 
-/** Where a failpoint may end a process, or fail a step: the user of the journal has a site for each. */
+/** Failpoints, which each kind of store exposes under its own prefix. */
 export type JournalSite = 'segment.next' | 'segment.remove'
 
 export interface JournalOptions {
-  readonly directory: string
-  /** What errors call the journal. */
+  readonly directory: Path
+  /** The store's name in errors. */
   readonly log: string
   readonly kind: JournalKind
-  /** Released when the journal has ended, and no thread writes to it any more. */
+  /** Released when the journal is closed. */
   readonly lock: OwnerLock
-  /** The segments whose records are needed. Other old ones are removed. */
+  /** The segments that hold live records. Other sealed segments are deleted. */
   readonly needed: ReadonlySet<number>
-  /** How long the files of new segments are to be, in a journal that has so many bytes in use. */
+  /** Returns the size for new segments, given the bytes in use. */
   readonly fileBytes: (usedBytes: number) => number
-  /** Everything that is needed of older segments' records: the first record of each segment. */
+  /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly baseline: () => Uint8Array
   readonly onSite: (site: JournalSite) => void
 }
 
-/** A segment that may be written to, or is being written to. All its bytes are in memory. */
-interface OpenSegment extends SegmentFile {
-  readonly memory: SegmentBytes
-  /** Where the next record goes. */
+/** The tail, or an earlier segment that is not sealed yet. */
+interface OpenSegment {
+  readonly sequence: number
+  readonly file: SegmentFile
+  readonly fileBytes: number
+  /** In-memory copy of the file, valid below `end`. */
+  readonly image: SegmentBytes
   end: number
-  /** What lies below is on disk. */
   durableEnd: number
 }
 
-/**
- * How often to look whether the files are still there. Not with each write: once somebody asked for a file's times, Linux has to write them
- * down with the next write, which takes a tenth longer then.
- */
-const lookEveryMs = 100
+/** After an fstat, Linux persists the timestamps with the next write, so checking every commit costs 10%. */
+const linkCheckIntervalMs = 100
 
-/** With room for so many more files, the disk is not about to be full. */
-const plentyOfFiles = 16
-
-/** For a seal, and for the mark that the journal was closed. */
-const marksBytes = 2 * recordHeadBytes
+/** Space kept in every segment for the close marker and the seal. */
+const trailerBytes = 2 * recordHeadBytes
 
 export class Journal {
   readonly #options: JournalOptions
+  readonly #clock: Clock
   readonly #journalId: Buffer
-  readonly #spares: SpareSegments
-  /** Older segments that are needed. */
+  readonly #allocator: SegmentAllocator
+  readonly #durableEnd: DurableEndRecorder
+  /** The live segments before the tail. */
   readonly #sealed = new Map<number, SealedSegment>()
-  /** Segments up to this one were there before this owner. */
-  readonly #foundSequence: number
-  /** The last of those that are open. */
+  /** In order, ending with the tail. */
+  readonly #open: OpenSegment[]
   #tail: OpenSegment
-  #open: OpenSegment[]
-  /** Of the segment that was sealed last. */
-  #spareMemory: Buffer | undefined
-  /** What waits for the next write. */
+  #baselineBytes: number
+  /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
+  #spareBuffer: Buffer | undefined
   #waiting = new Batch()
-  /** How long the last write on another thread took. */
-  #writeMs = Number.POSITIVE_INFINITY
-  /** What another thread is writing. */
-  #flying: Batch | undefined
+  #inFlight: Batch | undefined
+  #lastWriteMs = Number.POSITIVE_INFINITY
   #isScheduled = false
-  /** Freed segments whose files are still there. */
-  #removable: number[] = []
-  #lookedAt = Number.NEGATIVE_INFINITY
-  #isMarkedClosed: boolean
+  readonly #obsolete: number[]
+  /** Obsolete segments whose disposal failed. It is retried when space is needed. */
+  readonly #undisposed: number[] = []
+  #linksCheckedAtMs = Number.NEGATIVE_INFINITY
+  #hasCloseMarker: boolean
   #isEnded = false
   #failure: { readonly cause: unknown } | undefined
 
   /**
-   * Goes on where `found` ends. What a crash cut short is wiped, and what may only have been in the kernel's memory is written again, so
-   * that nothing is shown that a loss of power could take back.
-   * @throws {CorruptionError} a needed segment is missing
+   * Resumes the journal at the end of `found`, all of which is durable on return.
+   * @throws {CorruptionError} If a needed segment is missing.
    */
   constructor(found: FoundJournal, options: JournalOptions) {
-    const { directory, log, lock, needed } = options
-    const { segment, sequence, end, durableBefore, tornEnd, older } = found
+    const { directory, log, kind, lock, needed } = options
+    const { segment: image, sequence, end, older, journalId } = found
     for (const [number, sealed] of found.baseline.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
     for (const number of needed)
       if (number !== sequence && !older.includes(number)) throw segmentDamage(log, number, 'is missing')
-    const id = found.journalId.toString('hex')
-    if ((lock.store ?? id) !== id) throw segmentDamage(log, sequence, 'belongs to another store')
-    if (lock.store === undefined) lock.markStore(id)
+    stabilizeTail(directory, found)
     this.#options = options
-    this.#journalId = found.journalId
-    this.#foundSequence = sequence
-    this.#isMarkedClosed = durableBefore + recordHeadBytes === end
-    this.#tail = { ...openSegmentFile(directory, sequence), memory: segment, end, durableEnd: end }
+    this.#clock = directory.fileSystem.clock
+    this.#journalId = journalId
+    this.#baselineBytes = found.baseline.end
+    this.#hasCloseMarker = found.durableBefore + recordHeadBytes === end
+    this.#obsolete = older.filter((number) => !needed.has(number))
+    const file = new SegmentFile(directory.join(segmentName(sequence)))
+    this.#tail = { sequence, file, fileBytes: image.bytes.length, image, end, durableEnd: end }
     this.#open = [this.#tail]
-    this.#spares = new SpareSegments({
-      directory,
-      fileBytes: () => options.fileBytes(this.usedBytes),
-      nextSequence: () => this.#tail.sequence + 1,
-      makeSpace: () => this.#removeAll(),
-    })
     try {
-      segment.bytes.fill(0, end, tornEnd)
-      writeDurablySync(this.#tail, segment.bytes, durableBefore, tornEnd)
-      const hasSpare = this.#spares.adopt(found.nextTornEnd)
-      // A new journal has nothing that could be trimmed on a full disk: it begins with all that it needs.
-      if (sequence === 1 && !hasSpare) this.#spares.makeSync()
+      this.#allocator = new SegmentAllocator({
+        directory,
+        sequence,
+        reserveBytes: found.reserveBytes,
+        // Grow with the baseline, or a large one would leave room for only one commit per segment.
+        fileBytes: () => Math.max(options.fileBytes(this.usedBytes), roundUpToPage(3 * this.#baselineBytes)),
+        reclaim: () => this.#reclaim(),
+        onFlushFailure: (cause) => this.fail(cause),
+      })
+      if (lock.store === undefined) {
+        // The mark can also be missing from a store with data, which must open even on a full disk.
+        bestEffort(() => this.#allocator.prepareSync())
+        bestEffort(() => lock.markStore(encodeIdentity({ kind, journalId })))
+      }
     } catch (error) {
-      closeSync(this.#tail.descriptor)
+      file.close()
       throw error
     }
-    this.#removable = older.filter((number) => !needed.has(number))
-    this.#tidy()
+    this.#durableEnd = new DurableEndRecorder(lock, this.#clock)
+    this.#durableEnd.advance(sequence, end)
+    this.#cleanUp()
   }
 
-  /** Why nothing can be written any more, once a write has failed. */
+  /** The failure that poisoned the journal, if any. */
   get failure(): { readonly cause: unknown } | undefined {
     return this.#failure
   }
 
-  /** The number of the segment that the next record goes to. */
+  /** The number of the tail segment. */
   get sequence(): number {
     return this.#tail.sequence
   }
 
   get isDurable(): boolean {
-    return this.#open.every(({ durableEnd, end }) => durableEnd === end)
+    return this.#tail.durableEnd === this.#tail.end
   }
 
-  /** Bytes of the files that hold records. */
   get usedBytes(): number {
     return this.#segments.reduce((sum, { end }) => sum + end, 0)
   }
 
-  /** Length of all files, those for segments to come included. */
+  /** Total size of all files, including preallocated ones. */
   get fileBytes(): number {
-    return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, this.#spares.fileBytes)
+    return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, this.#allocator.totalBytes)
+  }
+
+  /** The space available for a baseline and a commit on a full disk. */
+  get reserveBytes(): number {
+    return this.#allocator.reserve.fileBytes
   }
 
   /**
-   * Makes sure that records of `bytes` in all, as {@link recordBytes} counts them, fit into the present segment, or goes on in the next.
-   * `reserveLeft`: on a full disk they may use the reserve, as long as so many of its {@link reserveCount} files stay.
-   * @throws errors of the file system; nothing has changed then
+   * Ensures that records totalling `bytes` (see {@link recordBytes}) fit into the tail, rotating if necessary.
+   * @param reserveBytes The minimum {@link reserveBytes} required after this commit.
+   * @throws A system error. The journal is unchanged, unless {@link failure} is set.
    */
-  makeRoom(bytes: number, reserveLeft: number): void {
-    const { end, fileBytes } = this.#tail
-    if (fileBytes - end < bytes + marksBytes) this.#goOn(bytes, reserveLeft)
+  makeRoom(bytes: number, priority: WritePriority, reserveBytes = 0): void {
+    const { reserve } = this.#allocator
+    if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes) {
+      this.#reclaim()
+      reserve.replenish(reserveBytes)
+    }
+    if (this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes) this.#rotate(bytes, priority)
+    if (this.#failure !== undefined) throw this.#failure.cause
   }
 
-  /**
-   * Adds a record, whose body `fill` writes into `memory` from `at` on. There must be room for it. Returns its offset. It can be read at
-   * once, and is on disk after the next flush.
-   */
-  add(bodyBytes: number, role: RecordRole, fill: (memory: SegmentBytes, at: number) => void): number {
-    const { memory, end: offset, durableEnd } = this.#tail
-    fill(memory, offset + recordHeadBytes)
-    this.#tail.end = sealRecord(memory, { offset, bodyBytes, durableBefore: durableEnd, role })
-    this.#isMarkedClosed = false
+  /** Appends a record whose body `fill` writes at `at`, and returns its offset. Durable after the next flush. */
+  add(bodyBytes: number, role: RecordRole, fill: (image: SegmentBytes, at: number) => void): number {
+    const { image, end: offset, durableEnd, fileBytes } = this.#tail
+    assert(!this.#isEnded, 'the journal is open')
+    assert(offset + recordBytes(bodyBytes) + recordHeadBytes <= fileBytes, 'the record and a seal fit')
+    fill(image, offset + recordHeadBytes)
+    this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role })
+    this.#hasCloseMarker = false
     return offset
   }
 
-  /** Writes everything that was added: also what another thread is writing just now, since the same bytes do no harm. */
+  /** Makes all records durable. It cannot wait for a write in flight, so it writes those same bytes again. */
   flushSync(): void {
+    if (this.#failure !== undefined) throw this.#failure.cause
     try {
-      this.#assertFiles()
+      this.#checkLinks()
       for (const segment of this.#open) {
-        const { memory, durableEnd, end } = segment
-        if (durableEnd < end) writeDurablySync(segment, memory.bytes, durableEnd, end)
-        segment.durableEnd = end
+        const { file, image, durableEnd, end } = segment
+        if (durableEnd < end) file.writeSync(image.bytes, durableEnd, end)
+        this.#markDurable(segment, end)
       }
     } catch (cause) {
       this.fail(cause)
       throw cause
     }
-    this.#flying?.succeed()
-    this.#settle(this.#takeWaiting())
+    this.#inFlight?.succeed()
+    this.#acknowledge(this.#takeWaiting())
   }
 
-  /** Resolves when everything that was added is on disk. All who wait share the next write. */
+  /** Resolves when all records added so far are durable. Concurrent callers share one write. */
   flush(): Promise<void> {
     if (this.isDurable) return Promise.resolve()
     if (this.#failure !== undefined) return Promise.reject(this.#failure.cause)
-    const { written } = this.#waiting
-    if (this.#flying !== undefined) return written
-    // Whoever writes in the same turn of the event loop shares the write, unless the turn takes longer than that.
-    if (this.#waiting.waitedMs > this.#writeMs) void this.#fly()
+    const written = this.#waiting.wait(this.#clock.now())
+    if (this.#inFlight !== undefined) return written
+    // Collect the commits of this tick, unless that takes longer than a write.
+    if (this.longestWaitMs > this.#lastWriteMs) void this.#writeBatches()
     else if (!this.#isScheduled) {
       this.#isScheduled = true
       setImmediate(() => {
         this.#isScheduled = false
-        void this.#fly()
+        void this.#writeBatches()
       })
     }
     return written
   }
 
-  /** Resolves when the file for the next segment is ready: until then, whoever needs it has to wait for the disk. */
+  /** Resolves when the background allocation of the next segment has finished. */
   nextReady(): Promise<void> {
-    return this.#spares.prepared()
+    return this.#allocator.prepared()
   }
 
-  /** Segment `sequence` is not needed any more once what was added so far is on disk: its file goes then. */
+  /** Disposes of a sealed segment once the current commit is durable. Ignores the tail. */
   free(sequence: number): void {
-    if (this.#sealed.delete(sequence)) this.whenDurable(() => this.#removable.push(sequence))
+    if (this.#sealed.delete(sequence)) this.whenDurable(() => this.#obsolete.push(sequence))
   }
 
-  /** How long the oldest call of {@link flush} has waited, in milliseconds; 0 when none waits. */
+  /** Age of the oldest pending {@link flush}, or 0. */
   get longestWaitMs(): number {
-    return this.#flying?.waitedMs ?? this.#waiting.waitedMs
+    const { awaitedSinceMs } = this.#inFlight ?? this.#waiting
+    return awaitedSinceMs === undefined ? 0 : this.#clock.now() - awaitedSinceMs
   }
 
-  /** Remembers `mark` until what was added so far is on disk. */
+  /** Associates a number with the current commit until it is durable. */
   mark(mark: number): void {
     if (mark < this.#waiting.lowestMark) this.#waiting.lowestMark = mark
   }
 
-  /** The lowest mark of what may not be on disk yet; `Infinity` when there is none. */
+  /** The lowest mark among the commits that are not durable yet, or `Infinity`. */
   get lowestMark(): number {
-    return Math.min(this.#waiting.lowestMark, this.#flying?.lowestMark ?? Number.POSITIVE_INFINITY)
+    return Math.min(this.#waiting.lowestMark, this.#inFlight?.lowestMark ?? Number.POSITIVE_INFINITY)
   }
 
-  /** Calls `then` once everything that was added so far is on disk. */
-  whenDurable(then: () => void): void {
-    this.#waiting.afterwards.push(then)
+  whenDurable(callback: () => void): void {
+    this.#waiting.onDurable.push(callback)
   }
 
-  /** The bytes of segment `sequence` from `from` to `to`, at least. Fewer when its file was cut. Good until the next segment begins. */
+  /** Returns at least `[from, to)` of a segment, unless its file is truncated. Valid until the next rotation. */
   read(sequence: number, from: number, to: number): SegmentBytes {
     const open = this.#open.find((segment) => segment.sequence === sequence)
     return (
-      open?.memory ??
+      open?.image ??
       readSegmentPart(this.#options.directory, { journalId: this.#journalId, sequence, from, to })
     )
   }
 
-  /** Where the commits of segment `sequence` end. */
+  /** Returns the offset after the last commit of a live segment. */
   endOf(sequence: number): number {
-    return sequence === this.#tail.sequence ? this.#tail.end : (this.#sealed.get(sequence)?.end ?? 0)
+    const segment = sequence === this.#tail.sequence ? this.#tail : this.#sealed.get(sequence)
+    assert(segment !== undefined, 'the segment is live')
+    return segment.end
   }
 
-  /** Writes what is left, and a mark that proves at the next open that all of it was on disk. */
+  /** Flushes, then appends an empty record that proves to recovery that all earlier ones were durable. */
   close(): void {
     try {
       if (!this.isDurable) this.flushSync()
-      if (!this.#isMarkedClosed) {
+      if (!this.#hasCloseMarker) {
         this.add(0, 'last', () => undefined)
         this.flushSync()
       }
-      this.#options.lock.markClosed([this.#tail.sequence, this.#tail.end])
+      this.#options.lock.recordDurableEndSync([this.#tail.sequence, this.#tail.end])
+      this.#reclaim()
     } finally {
       this.#end()
     }
   }
 
-  /** Leaves the files as SIGKILL would. */
+  /** Closes the files as SIGKILL would. */
   abandon(): void {
-    // What another thread has begun it will end, and the next owner must not have written other bytes there meanwhile.
-    if (this.#flying !== undefined && this.#failure === undefined) {
-      try {
-        this.flushSync()
-      } catch {
-        // Then the lock is kept until that thread is done.
-      }
-    }
+    // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's records.
+    if (this.#inFlight !== undefined && !this.#isEnded) this.#tryTo(() => this.flushSync())
     this.#end()
+  }
+
+  /** Poisons the journal and rejects all pending flushes. */
+  fail(cause: unknown): void {
+    this.#failure ??= { cause }
+    this.#inFlight?.fail(cause)
+    this.#takeWaiting().fail(cause)
   }
 
   get #segments(): readonly SealedSegment[] {
     return [...this.#sealed.values(), this.#tail]
   }
 
-  #goOn(bytes: number, reserveLeft: number): void {
+  get #isWritable(): boolean {
+    return !this.#isEnded && this.#failure === undefined
+  }
+
+  #rotate(bytes: number, priority: WritePriority): void {
     this.#options.onSite('segment.next')
-    const { sequence, end, fileBytes } = this.#tail
-    const sealed = new Map([...this.#sealed, [sequence, { end, fileBytes }]])
+    const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
+    const sealed = new Map([...this.#sealed, [this.sequence, previous]])
     const baseline = encodeBaseline({ sealed, body: this.#options.baseline() })
-    const least = headerBytes + recordBytes(baseline.length) + bytes + marksBytes
-    const file = this.#spares.take(least, reserveLeft)
-    const identity = { journalId: this.#journalId, sequence: file.sequence }
-    const memory = segmentBytes(this.#memoryOf(file.fileBytes), seedOf(identity))
-    encodeHeader(memory.bytes, { ...identity, kind: this.#options.kind, fileBytes: file.fileBytes })
-    this.#sealed.set(sequence, { end, fileBytes })
-    this.#tail = { ...file, memory, end: headerBytes, durableEnd: 0 }
+    this.#baselineBytes = headerBytes + recordBytes(baseline.length)
+    const minBytes = this.#baselineBytes + bytes + trailerBytes
+    const preferredBytes = Math.max(minBytes, 2 * this.#baselineBytes)
+    const { file, fileBytes } = this.#allocator.take({ minBytes, preferredBytes, priority })
+    assert(fileBytes >= minBytes, 'the new segment holds the baseline and the commit')
+    const header = {
+      kind: this.#options.kind,
+      journalId: this.#journalId,
+      sequence: this.sequence + 1,
+      reserveBytes: this.reserveBytes,
+      fileBytes,
+    }
+    const buffer =
+      this.#spareBuffer?.length === fileBytes ? this.#spareBuffer : Buffer.allocUnsafeSlow(fileBytes)
+    this.#spareBuffer = undefined
+    encodeHeader(buffer, header)
+    this.#sealed.set(this.sequence, previous)
+    const image = segmentBytes(buffer, seedOf(header))
+    this.#tail = { sequence: header.sequence, file, fileBytes, image, end: headerBytes, durableEnd: 0 }
     this.#open.push(this.#tail)
-    this.add(baseline.length, 'last', ({ bytes }, at) => bytes.set(baseline, at))
-    this.#spares.prepare()
+    this.add(baseline.length, 'last', (_, at) => buffer.set(baseline, at))
+    this.#allocator.prepare()
   }
 
-  /** That of an older segment where it fits: the collector holds up the event loop for new memory of that size. */
-  #memoryOf(bytes: number): Buffer {
-    const memory = this.#spareMemory
-    this.#spareMemory = undefined
-    return memory?.length === bytes ? memory : Buffer.allocUnsafeSlow(bytes)
-  }
-
-  async #fly(): Promise<void> {
-    // When it has ended, its files are closed.
-    if (this.#flying !== undefined || this.#isEnded) return
-    // What nobody waits for is written with what somebody does.
-    while (this.#waiting.isAwaited && !this.isDurable && !this.#isEnded && this.#failure === undefined) {
+  async #writeBatches(): Promise<void> {
+    if (this.#inFlight !== undefined || this.#isEnded) return
+    while (this.#waiting.awaitedSinceMs !== undefined && !this.isDurable && this.#isWritable) {
       const batch = this.#takeWaiting()
-      const parts = this.#open.map((segment) => ({ segment, to: segment.end }))
-      this.#flying = batch
-      const startedAt = performance.now()
+      const ranges = this.#open.map((segment) => ({ segment, to: segment.end }))
+      this.#inFlight = batch
+      const startedAtMs = this.#clock.now()
       try {
-        this.#assertFiles()
-        for (const { segment, to } of parts) {
-          const from = segment.durableEnd
-          if (from < to) await writeDurably(segment, segment.memory.bytes, from, to)
-          segment.durableEnd = Math.max(segment.durableEnd, to)
+        this.#checkLinks()
+        for (const { segment, to } of ranges) {
+          if (segment.durableEnd < to) await segment.file.write(segment.image.bytes, segment.durableEnd, to)
+          if (!this.#isWritable) break
+          this.#markDurable(segment, to)
         }
       } catch (cause) {
         this.fail(cause)
       }
-      this.#flying = undefined
-      this.#writeMs = performance.now() - startedAt
-      if (this.#failure === undefined) this.#settle(batch)
+      this.#inFlight = undefined
+      this.#lastWriteMs = this.#clock.now() - startedAtMs
+      if (this.#isWritable) this.#acknowledge(batch)
     }
     if (this.#isEnded) this.#closeFiles()
-    // Who asked during the last write, and had added nothing more, waits no longer.
-    else if (this.isDurable && this.#failure === undefined) this.#settle(this.#takeWaiting())
+    // Callers that flushed during the last write without adding records are covered by it.
+    else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
   }
 
-  #assertFiles(): void {
-    const now = performance.now()
-    if (now - this.#lookedAt < lookEveryMs) return
-    this.#lookedAt = now
-    for (const segment of this.#open) assertNamed(segment)
+  #markDurable(segment: OpenSegment, end: number): void {
+    if (end <= segment.durableEnd) return
+    const oldest = this.#open.find((open) => open.durableEnd < open.end)
+    assert(segment === oldest && end <= segment.end, 'records become durable in order')
+    segment.durableEnd = end
+    this.#durableEnd.advance(segment.sequence, end)
+  }
+
+  #checkLinks(): void {
+    const nowMs = this.#clock.now()
+    if (nowMs - this.#linksCheckedAtMs < linkCheckIntervalMs) return
+    this.#linksCheckedAtMs = nowMs
+    for (const { file } of this.#open) file.assertLinked()
   }
 
   #takeWaiting(): Batch {
@@ -369,86 +394,78 @@ export class Journal {
     return batch
   }
 
-  #settle(batch: Batch): void {
+  #acknowledge(batch: Batch): void {
+    assert(this.#failure === undefined, 'nothing is acknowledged after a failed flush')
     batch.succeed()
-    for (const then of batch.afterwards) then()
-    this.#tidy()
+    this.#cleanUp()
   }
 
-  /** Nothing is written from here on, and whoever waits is told. */
-  fail(cause: unknown): void {
-    this.#failure ??= { cause }
-    this.#flying?.fail(cause)
-    this.#takeWaiting().fail(cause)
+  /** Seals finished segments and disposes of obsolete ones, but never under a write in flight. */
+  #cleanUp(): void {
+    if (this.#inFlight !== undefined || !this.#isWritable) return
+    while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
+    const sequence = this.#obsolete.pop()
+    if (sequence !== undefined) this.#dispose(sequence)
+    // One per tick, so that a large purge does not block the event loop.
+    if (this.#obsolete.length > 0) setImmediate(() => this.#cleanUp())
+    else this.#allocator.prepare()
   }
 
-  /** Closes what is on disk, and removes what is not needed: never while another thread may still be writing to it. */
-  #tidy(): void {
-    if (this.#flying !== undefined || this.#isEnded) return
-    // A seal proves that the next segment was on disk.
-    for (let [first, next] = this.#open; next !== undefined; [first, next] = this.#open) {
-      if (first === undefined || first.durableEnd < first.end || next.durableEnd === 0) break
-      this.#open.shift()
-      this.#seal(first)
+  #reclaim(): void {
+    for (const sequence of [...this.#obsolete.splice(0), ...this.#undisposed.splice(0)]) {
+      if (this.#open.some((segment) => segment.sequence === sequence)) this.#obsolete.push(sequence)
+      else this.#dispose(sequence)
     }
-    const next = this.#removable.pop()
-    if (next !== undefined) this.#remove(next)
-    // Each takes some time, and nobody waits for them: one in each turn of the event loop.
-    if (this.#removable.length > 0) setImmediate(() => this.#tidy())
-    else this.#spares.prepare()
   }
 
-  #removeAll(): void {
-    if (this.#flying === undefined) for (const sequence of this.#removable.splice(0)) this.#remove(sequence)
+  /** Records that a durable successor exists, so that recovery notices its loss. The seal need not be durable. */
+  #seal({ file, image, end: offset, durableEnd }: OpenSegment): void {
+    assert(durableEnd === offset, 'a segment is durable before it is sealed')
+    const end = sealRecord(image, { offset, bodyBytes: 0, durableBefore: offset, role: 'seal' })
+    file.close()
+    this.#tryTo(() =>
+      file.path.withFile('write', (buffered) =>
+        writeFullySync(buffered, image.bytes.subarray(offset, end), offset),
+      ),
+    )
+    this.#spareBuffer = image.bytes
   }
 
-  /** Says in the segment that another one follows. So a last segment that is missing is noticed. Nothing depends on its being on disk. */
-  #seal(segment: OpenSegment): void {
-    const { memory, end: offset, descriptor } = segment
-    const end = sealRecord(memory, { offset, bodyBytes: 0, durableBefore: offset, role: 'seal' })
-    closeSync(descriptor)
-    this.#tryTo(() => writeLazily(segment, memory.bytes, offset, end))
-    this.#spareMemory = memory.bytes
-  }
-
-  /** What cannot be removed now is removed at the next open. */
-  #remove(sequence: number): void {
-    const path = join(this.#options.directory, segmentName(sequence))
-    this.#tryTo(() => {
+  #dispose(sequence: number): void {
+    assert(sequence < this.sequence && !this.#sealed.has(sequence), 'only obsolete segments are deleted')
+    const isDisposed = this.#tryTo(() => {
       this.#options.onSite('segment.remove')
-      // An earlier owner in this process may have left a write behind that another thread has yet to do: never reuse its files.
-      if (sequence <= this.#foundSequence || !this.#spares.reuse(path)) this.#unlink(path)
+      return this.#allocator.dispose(sequence)
     })
+    if (!isDisposed) this.#undisposed.push(sequence)
   }
 
-  /** Nothing depends on `body`, which the system may refuse. Any other error is a defect, and nobody may be there to catch it. */
-  #tryTo(body: () => void): void {
+  /** Ignores I/O errors. Any other error is a bug that may have no caller to catch it, so it poisons the journal. */
+  #tryTo<T>(work: () => T): T | undefined {
     try {
-      body()
+      return work()
     } catch (error) {
       if (classifyWriteFailure(error) === undefined) this.fail(error)
+      return undefined
     }
-  }
-
-  /** The name is gone at once. To give the space back takes some milliseconds: another thread does it, unless it may be needed at once. */
-  #unlink(path: string): void {
-    const { directory, fileBytes } = this.#options
-    if (freeBytes(directory) > plentyOfFiles * fileBytes(this.usedBytes)) removeFile(path)
-    else unlinkSync(path)
   }
 
   #end(): void {
     if (this.#isEnded) return
-    this.#removeAll()
     this.#isEnded = true
-    this.#spares.end()
+    this.#allocator.close()
+    this.#durableEnd.stop()
     this.#takeWaiting().fail(new Error('the journal was abandoned'))
-    if (this.#flying === undefined) this.#closeFiles()
-    else if (this.#failure === undefined) this.#options.lock.release()
+    if (this.#inFlight === undefined) this.#closeFiles()
+    // After a failure the write in flight may change the file, so the lock is kept until it completes.
+    else if (this.#failure === undefined) {
+      for (const { file } of this.#open) file.pin()
+      this.#options.lock.release()
+    }
   }
 
   #closeFiles(): void {
-    for (const { descriptor } of this.#open) closeSync(descriptor)
+    for (const { file } of this.#open) file.close()
     this.#options.lock.release()
   }
 }

@@ -1,7 +1,5 @@
 /** Reads segments that are not open for writing. */
-import { closeSync, fstatSync, openSync } from 'node:fs'
-import { join } from 'node:path'
-import { readFully } from '../files/index.ts'
+import { type Path, readFileSync } from '../files/index.ts'
 import { type SegmentBytes, segmentBytes } from './record.ts'
 import { decodeHeader, type SegmentHeader, seedOf, segmentName } from './segment-header.ts'
 
@@ -13,25 +11,19 @@ export interface WholeSegment {
 }
 
 /** @throws {FormatVersionError} */
-export function readWholeSegment(directory: string, log: string, sequence: number): WholeSegment {
-  const bytes = readPart(directory, sequence, 0)
+export function readWholeSegment(directory: Path, log: string, sequence: number): WholeSegment {
+  const bytes = readFileSync(directory.join(segmentName(sequence)))
   return { sequence, bytes, header: decodeHeader(log, bytes) }
 }
 
 /** The bytes of segment `sequence` from `from` to `to`; fewer when its file ends before. */
 export function readSegmentPart(
-  directory: string,
+  directory: Path,
   { journalId, sequence, from, to }: { journalId: Buffer; sequence: number; from: number; to: number },
 ): SegmentBytes {
-  return segmentBytes(readPart(directory, sequence, from, to), seedOf({ journalId, sequence }), from)
-}
-
-function readPart(directory: string, sequence: number, from: number, to?: number): Buffer {
-  const descriptor = openSync(join(directory, segmentName(sequence)), 'r')
-  try {
-    const memory = Buffer.allocUnsafeSlow((to ?? fstatSync(descriptor).size) - from)
-    return memory.subarray(0, readFully(descriptor, memory, from))
-  } finally {
-    closeSync(descriptor)
-  }
+  return segmentBytes(
+    readFileSync(directory.join(segmentName(sequence)), from, to),
+    seedOf({ journalId, sequence }),
+    from,
+  )
 }

@@ -4,7 +4,7 @@
  *      0  u32  checksum of the other 20 bytes of the head
  *      4  u32  checksum of the body
  *      8  u32  length of the body
- *     12  u32  offset of this record in its segment, in units of 8 bytes
+ *     12  u32  tag: the record's offset in units of 8 bytes, XOR the seed, with the top bit set
  *     16  u32  offset below which the segment was on disk when this record was made, in units of 8 bytes
  *     20  u32  what follows: see `recordRoles`
  *
@@ -47,7 +47,7 @@ export function segmentBytes(bytes: Buffer, seed: number, base = 0): SegmentByte
 
 /** What a record with a body of `bodyBytes` takes of its segment. */
 export function recordBytes(bodyBytes: number): number {
-  return (recordHeadBytes + bodyBytes + unit - 1) & -unit
+  return Math.ceil((recordHeadBytes + bodyBytes) / unit) * unit
 }
 
 /** Writes the head in front of a body that is in place already, and the zeros behind it. Returns the offset of the next record. */
@@ -62,7 +62,7 @@ export function sealRecord(
   for (let padding = body + bodyBytes; padding < end; padding++) bytes[padding] = 0
   view.setUint32(at + 4, checksumOf(segment, body, body + bodyBytes), true)
   view.setUint32(at + 8, bodyBytes, true)
-  view.setUint32(at + 12, offset / unit, true)
+  view.setInt32(at + 12, tagOf(segment, offset), true)
   view.setUint32(at + 16, durableBefore / unit, true)
   view.setUint32(at + 20, recordRoles.indexOf(role), true)
   view.setUint32(at, checksumOf(segment, at + 4, body), true)
@@ -78,9 +78,7 @@ function checksumOf({ view, seed }: SegmentBytes, from: number, to: number): num
 export function headAt(segment: SegmentBytes, offset: number): RecordHead | undefined {
   const { view, base } = segment
   const at = offset - base
-  // The offset is compared first: it is cheap, and rules out nearly everything.
-  if (at + recordHeadBytes > view.byteLength || view.getUint32(at + 12, true) !== offset / unit)
-    return undefined
+  if (!hasTag(segment, offset)) return undefined
   if (view.getUint32(at, true) !== checksumOf(segment, at + 4, at + recordHeadBytes)) return undefined
   const bodyBytes = view.getUint32(at + 8, true)
   return {
@@ -110,18 +108,53 @@ export function bodyOf(segment: SegmentBytes, head: RecordHead): Buffer | undefi
     : undefined
 }
 
-/** The first head at or after `offset` that `accept` takes. */
-export function findHead(
-  segment: SegmentBytes,
-  offset: number,
-  accept: (head: RecordHead) => boolean = () => true,
-): RecordHead | undefined {
-  const { view, base } = segment
-  const last = base + view.byteLength - recordHeadBytes
-  for (let at = offset; at <= last; at += unit) {
-    if (view.getUint32(at - base + 12, true) !== at / unit) continue
+/** Returns the first valid header at or after `offset`. */
+export function findHead(segment: SegmentBytes, offset: number): RecordHead | undefined {
+  for (let at = findTag(segment, offset); at !== undefined; at = findTag(segment, at + unit)) {
     const head = headAt(segment, at)
-    if (head !== undefined && accept(head)) return head
+    if (head !== undefined) return head
   }
   return undefined
+}
+
+/** Returns the first offset from `offset` on that has a header, whether valid, torn or erased. */
+export function findTag(segment: SegmentBytes, offset: number): number | undefined {
+  const { view, base } = segment
+  const last = base + view.byteLength - recordHeadBytes
+  for (let at = Math.ceil(offset / unit) * unit; at <= last; at += unit)
+    if (view.getInt32(at - base + 12, true) === tagOf(segment, at)) return at
+  return undefined
+}
+
+/** Distinguishes a partial or corrupt header from zeros, erased records and the old content of a recycled file. */
+export function hasBrokenHead(segment: SegmentBytes, offset: number): boolean {
+  const { view, base } = segment
+  const at = offset - base
+  const body = at + recordHeadBytes
+  if (body > view.byteLength) return false
+  if (hasTag(segment, offset)) return view.getUint32(at, true) !== 0 || view.getUint32(at + 16, true) !== 0
+  const bodyEnd = body + view.getUint32(at + 8, true)
+  return bodyEnd <= view.byteLength && checksumOf(segment, body, bodyEnd) === view.getUint32(at + 4, true)
+}
+
+/**
+ * Zeroes `[from, to)`, which ends with a header, except for that header's tag. If the erasure reaches only the
+ * page cache, the tag makes the next recovery repeat it.
+ */
+export function eraseRecords(segment: SegmentBytes, from: number, to: number): void {
+  const { bytes, view, base } = segment
+  const last = to - recordHeadBytes
+  bytes.fill(0, from - base, to - base)
+  view.setInt32(last - base + 12, tagOf(segment, last), true)
+}
+
+function hasTag(segment: SegmentBytes, offset: number): boolean {
+  const { view, base } = segment
+  const at = offset - base
+  return at + recordHeadBytes <= view.byteLength && view.getInt32(at + 12, true) === tagOf(segment, offset)
+}
+
+/** The top bit keeps zeros from matching. */
+function tagOf({ seed }: SegmentBytes, offset: number): number {
+  return ((offset / unit) ^ seed) | (1 << 31)
 }

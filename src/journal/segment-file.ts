@@ -1,122 +1,111 @@
-/** Files for segments: as long as they will ever be, so that a later write changes neither their length nor where they lie. */
+/** Segment files are preallocated, so that a commit changes neither their size nor their block allocation. */
+import { randomUUID } from 'node:crypto'
 import {
-  closeSync,
-  constants,
-  fstatSync,
-  fsyncSync,
-  ftruncateSync,
-  openSync,
-  renameSync,
-  writeSync,
-} from 'node:fs'
-import { join } from 'node:path'
-import { syncDescriptor, writeAll } from '../files/index.ts'
+  assertSpace,
+  bestEffort,
+  type OpenFile,
+  type Path,
+  tryLockIfSupported,
+  writeFully,
+  writeFullySync,
+} from '../files/index.ts'
 import { DiskChangedError } from '../write-failure.ts'
-import { segmentName } from './segment-header.ts'
+
+/** Linux caches a large write as one folio and scans it on each later write, which slows small commits by 10%. */
+const zeros = Buffer.alloc(64 * 1024)
+
+/** A segment file that is open for durable writes. */
+export class SegmentFile {
+  readonly path: Path
+  // Linux reports a writeback error only once per open file. If the main thread and the thread pool shared a
+  // descriptor, one of them could consume the error and the other would acknowledge a lost write.
+  readonly #forSyncWrites: OpenFile
+  readonly #forAsyncWrites: OpenFile
+
+  constructor(path: Path) {
+    this.path = path
+    this.#forSyncWrites = path.open('write-durable')
+    try {
+      this.#forAsyncWrites = path.open('write-durable')
+    } catch (error) {
+      this.#forSyncWrites.closeSync()
+      throw error
+    }
+  }
+
+  /** Durably writes the range `[from, to)` of the segment's image, which must not change meanwhile. */
+  write(image: Buffer, from: number, to: number): Promise<void> {
+    return writeFully(this.#forAsyncWrites, [image.subarray(from, to)], from)
+  }
+
+  writeSync(image: Buffer, from: number, to: number): void {
+    writeFullySync(
+      this.#forSyncWrites,
+      new Uint8Array(image.buffer, image.byteOffset + from, to - from),
+      from,
+    )
+  }
+
+  /** @throws {DiskChangedError} If the file was deleted, so that writes to it would be lost. */
+  assertLinked(): void {
+    if (this.#forSyncWrites.statSync().links === 0) throw new DiskChangedError(`${this.path} was removed`)
+  }
+
+  /** Prevents the next owner from recycling the file until it is closed. */
+  pin(): void {
+    tryLockIfSupported(this.#forAsyncWrites, 'shared')
+  }
+
+  close(): void {
+    this.#forSyncWrites.closeSync()
+    this.#forAsyncWrites.closeSync()
+  }
+}
+
+/** The name is unique, because a previous owner in this process may still be writing to its own file. */
+export function temporaryPath(directory: Path): Path {
+  return directory.join(`new-${randomUUID()}`)
+}
+
+export function isTemporaryName(name: string): boolean {
+  return /^new-[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(name)
+}
 
 /**
- * Linux keeps what comes with one call together in memory, and looks through all of it with each later write: in a file that was filled
- * with 4 MiB at a time, a small commit takes a tenth longer.
+ * Atomically creates or replaces `target` with `prefix`, padded with zeros to `bytes`. The content is durable;
+ * the caller flushes the directory.
  */
-const fillBytes = 64 * 1024
-const zeros = Buffer.alloc(fillBytes)
-
-/**
- * Where a write can be durable by itself. macOS has `O_DSYNC` too, but there it leaves the bytes in the drive's cache: only `fsync`,
- * which Node makes `F_FULLFSYNC`, empties that.
- */
-const hasDurableWrites = process.platform === 'linux'
-const flags = constants.O_RDWR | (hasDurableWrites ? constants.O_DSYNC : 0)
-
-export interface SegmentFile {
-  readonly sequence: number
-  readonly path: string
-  readonly descriptor: number
-  readonly fileBytes: number
-}
-
-export function openSegmentFile(directory: string, sequence: number): SegmentFile {
-  const path = join(directory, segmentName(sequence))
-  const descriptor = openSync(path, flags)
-  return { sequence, path, descriptor, fileBytes: fstatSync(descriptor).size }
-}
-
-/** Gives the file at `from` the name of segment `sequence`. On disk once the directory was synced. */
-export function nameSegmentFile(directory: string, from: string, sequence: number): SegmentFile {
-  renameSync(from, join(directory, segmentName(sequence)))
-  return openSegmentFile(directory, sequence)
-}
-
-/** Makes the file at `path` `bytes` long, with zeros. On disk when it returns; after a failure it is as long as it was. */
-export function fillFileSync(path: string, bytes: number): void {
-  const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT)
-  const { size } = fstatSync(descriptor)
+export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Array): void {
+  assertSpace(target.parent, bytes)
+  const temporary = temporaryPath(target.parent)
   try {
-    for (let at = size; at < bytes; at += fillBytes)
-      writeFully(descriptor, zeros, 0, Math.min(fillBytes, bytes - at), at)
-    fsyncSync(descriptor)
+    temporary.withFile('create-new', (file) => {
+      for (let at = 0; at < bytes; at += zeros.length) writeFullySync(file, zeros.subarray(0, bytes - at), at)
+      if (prefix !== undefined) writeFullySync(file, prefix, 0)
+      file.flushSync()
+    })
+    temporary.renameTo(target)
   } catch (error) {
-    ftruncateSync(descriptor, size)
+    bestEffort(() => temporary.unlink())
     throw error
-  } finally {
-    closeSync(descriptor)
   }
 }
 
-/** Makes a new file of `bytes` zeros at `path`, on other threads. */
-export async function fillFile(path: string, bytes: number): Promise<void> {
-  const descriptor = openSync(path, 'w')
+/** Creates a file of `bytes` durable zeros. */
+export async function fillFile(path: Path, bytes: number): Promise<void> {
+  assertSpace(path.parent, bytes)
+  const file = path.open('create-new')
   try {
-    // One after the other, each part would wait for a turn of a busy event loop.
-    const parts = Array.from({ length: Math.ceil(bytes / fillBytes) }, (_, part) => part * fillBytes)
-    const writes = parts.map((at) => writeAll(descriptor, [zeros.subarray(0, bytes - at)], at))
-    // All of them have to end before the file is closed.
+    // Issue the writes together: in sequence, each would wait for a tick of a busy event loop.
+    const offsets = Array.from({ length: Math.ceil(bytes / zeros.length) }, (_, part) => part * zeros.length)
+    const writes = offsets.map((at) => writeFully(file, [zeros.subarray(0, bytes - at)], at))
     for (const write of await Promise.allSettled(writes)) if (write.status === 'rejected') throw write.reason
-    await syncDescriptor(descriptor)
+    await file.flush()
   } finally {
-    closeSync(descriptor)
+    file.closeSync()
   }
 }
 
-/** Writes `bytes` from `from` to `to` at the same offsets of the file. On disk when it returns. */
-export function writeDurablySync(file: SegmentFile, bytes: Buffer, from: number, to: number): void {
-  writeFully(file.descriptor, bytes, from, to, from)
-  if (!hasDurableWrites) fsyncSync(file.descriptor)
-}
-
-/** As {@link writeDurablySync}, on another thread. The bytes must stay as they are until it is done. */
-export async function writeDurably(
-  file: SegmentFile,
-  bytes: Buffer,
-  from: number,
-  to: number,
-): Promise<void> {
-  await writeAll(file.descriptor, [bytes.subarray(from, to)], from)
-  if (!hasDurableWrites) await syncDescriptor(file.descriptor)
-}
-
-/** Writes as {@link writeDurablySync}, and waits for no disk. */
-export function writeLazily({ path }: SegmentFile, bytes: Buffer, from: number, to: number): void {
-  const descriptor = openSync(path, 'r+')
-  try {
-    writeFully(descriptor, bytes, from, to, from)
-  } finally {
-    closeSync(descriptor)
-  }
-}
-
-/** Writes `bytes` from `from` to `to` at `position`: the system may take fewer at a time. */
-export function writeFully(
-  descriptor: number,
-  bytes: Buffer,
-  from: number,
-  to: number,
-  position: number,
-): void {
-  for (let at = from; at < to; ) at += writeSync(descriptor, bytes, at, to - at, position + at - from)
-}
-
-/** @throws {DiskChangedError} somebody removed the file: what is written to it is gone with this process */
-export function assertNamed({ descriptor, path }: SegmentFile): void {
-  if (fstatSync(descriptor).nlink === 0) throw new DiskChangedError(`${path} was removed`)
+export function roundUpToPage(bytes: number): number {
+  return Math.ceil(bytes / 4096) * 4096
 }

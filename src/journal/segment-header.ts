@@ -7,16 +7,19 @@
  *     16  16 random bytes, made when the journal was created: all its segments have them
  *     32  u64  number of this segment, from 1
  *     40  u64  length of the file
- *     48  zeros
+ *     48  u64  size of the reserve files, or 0 for the default
+ *     56  zeros
  *     60  u32  checksum of what comes before
  */
+
 import { crc32 } from 'node:zlib'
 import { CorruptionError, FormatVersionError } from '../errors.ts'
+import { numberedName } from '../files/index.ts'
 
 export const headerBytes = 64
 export const journalIdBytes = 16
 const magic = Buffer.from('HOLDFAST')
-const version = 1
+const version = 2
 
 export const journalKinds = ['log', 'state machine'] as const
 export type JournalKind = (typeof journalKinds)[number]
@@ -26,18 +29,25 @@ export interface SegmentHeader {
   readonly journalId: Buffer
   readonly sequence: number
   readonly fileBytes: number
+  /** Recovery needs this when every reserve file is in use as a segment. */
+  readonly reserveBytes?: number | undefined
 }
 
-const namePattern = /^segment-(\d{10,})$/
+export type JournalIdentity = Pick<SegmentHeader, 'kind' | 'journalId'>
+
+/** Formats the identity for the lock file, from which it can be recovered if all headers are corrupt. */
+export function encodeIdentity({ kind, journalId }: JournalIdentity): string {
+  return `${kind}:${journalId.toString('hex')}`
+}
+
+export function decodeIdentity(text = ''): JournalIdentity | undefined {
+  const [name, id = ''] = text.split(':')
+  const kind = journalKinds.find((known) => known === name)
+  return kind && { kind, journalId: Buffer.from(id, 'hex') }
+}
 
 export function segmentName(sequence: number): string {
-  return `segment-${String(sequence).padStart(10, '0')}`
-}
-
-/** The number in a segment's name; `undefined` when `name` is another file's. */
-export function sequenceOf(name: string): number | undefined {
-  const digits = namePattern.exec(name)?.[1]
-  return digits === undefined ? undefined : Number(digits)
+  return numberedName('segment', sequence)
 }
 
 /** What the checksums of a segment's records start from: no two segments of a journal have the same. */
@@ -47,7 +57,10 @@ export function seedOf({ journalId, sequence }: Pick<SegmentHeader, 'journalId' 
   return crc32(bytes, crc32(journalId))
 }
 
-export function encodeHeader(bytes: Buffer, { kind, journalId, sequence, fileBytes }: SegmentHeader): void {
+export function encodeHeader(
+  bytes: Buffer,
+  { kind, journalId, sequence, fileBytes, reserveBytes = 0 }: SegmentHeader,
+): void {
   bytes.fill(0, 0, headerBytes)
   magic.copy(bytes)
   bytes.writeUInt32LE(version, 8)
@@ -55,6 +68,7 @@ export function encodeHeader(bytes: Buffer, { kind, journalId, sequence, fileByt
   journalId.copy(bytes, 16)
   bytes.writeBigUInt64LE(BigInt(sequence), 32)
   bytes.writeBigUInt64LE(BigInt(fileBytes), 40)
+  bytes.writeBigUInt64LE(BigInt(reserveBytes), 48)
   bytes.writeUInt32LE(crc32(bytes.subarray(0, 60)), 60)
 }
 
@@ -69,6 +83,7 @@ export function decodeHeader(log: string, bytes: Buffer): SegmentHeader | undefi
     journalId: Buffer.from(bytes.subarray(16, 32)),
     sequence: Number(bytes.readBigUInt64LE(32)),
     fileBytes: Number(bytes.readBigUInt64LE(40)),
+    reserveBytes: Number(bytes.readBigUInt64LE(48)) || undefined,
   }
 }
 

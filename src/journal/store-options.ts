@@ -1,8 +1,10 @@
 /** What can be chosen for every store that lies in a journal. */
+
 import { show } from '../arguments.ts'
 import { InvalidArgumentError } from '../errors.ts'
+import type { FileSystemOptions } from '../files/index.ts'
 
-export interface StoreOptions {
+export interface StoreOptions extends FileSystemOptions {
   /** This is the first start of this node: create the store if none is there. Default false. */
   readonly create?: boolean | undefined
   /**

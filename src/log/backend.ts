@@ -1,4 +1,5 @@
 /** What the one implementation of a log needs of the place where bytes are kept: a journal, LMDB, or memory. */
+import type { DiscardedTail } from '../observer.ts'
 import type { Cursor } from './cursor.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 
@@ -34,6 +35,10 @@ export interface LogBackend {
   readonly isPoisoned: boolean
   /** The lowest index whose entry may not be on disk yet; `Infinity` when all are. */
   readonly undurableFrom: number
+  readonly discardedTail?: DiscardedTail | undefined
+
+  /** Returns whether `meta` is certain to fit into a later commit, even if the disk is full by then. */
+  canDefer(meta: LogWrites['meta']): boolean
 
   /** Throws `LogClosedError` or `PoisonedError` when no call is taken any more. */
   assertUsable(operation: string): void

@@ -1,5 +1,5 @@
 export { metaKeyBytesMax, valueBytesMax } from './check-arguments.ts'
-export { type LogView, openLogView } from './journal/log-view.ts'
+export { type LogView, type LogViewOptions, openLogView } from './journal/log-view.ts'
 export { type OpenLogOptions, openLog } from './journal/open-log.ts'
 export type {
   AppendOp,
@@ -16,7 +16,6 @@ export type {
   SetMetaOp,
   TrimOp,
 } from './log-store.ts'
-export { MemoryDisk } from './memory/memory-backend.ts'
-export { MemoryLog, type MemoryLogOptions } from './memory/memory-log.ts'
+export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
 export { logSites } from './sites.ts'
 export type { StoredLogOptions } from './stored-log.ts'

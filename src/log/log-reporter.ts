@@ -24,7 +24,7 @@ export class LogReporter {
   /** `startedAt` is by the process's clock. */
   opened(
     startedAt: number,
-    found: Pick<OpenEvent, 'firstIndex' | 'nextIndex' | 'compactedIndex' | 'stats'>,
+    found: Pick<OpenEvent, 'firstIndex' | 'nextIndex' | 'compactedIndex' | 'stats' | 'discardedTail'>,
   ): void {
     const durationMs = performance.now() - startedAt
     notify(() => this.#observer.onOpen?.({ log: this.#log, durationMs, ...found }))

@@ -2,6 +2,7 @@
  * What was given to the backend, beside it what is pending (the effect of the operations deferred so far), and the one path between them:
  * plan, write, adopt. Nothing here changes before the backend has taken the write.
  */
+import assert from 'node:assert/strict'
 import { WriteFailedError } from '../errors.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
@@ -48,10 +49,11 @@ export class LogState {
     return this.#oldestDeferredAt === undefined ? 0 : performance.now() - this.#oldestDeferredAt
   }
 
-  /** Makes `ops` visible, once `beforeVisible` has returned. Their bytes are copied. */
-  defer(ops: readonly DeferrableOp[], beforeVisible: () => void): PlanCounts {
+  /** Makes `ops` visible, once `beforeVisible` has returned. Returns `undefined` if they must be committed instead. */
+  defer(ops: readonly DeferrableOp[], beforeVisible: () => void): PlanCounts | undefined {
     const { cursor, meta, counts } = planOps(this.#pending, ops.map(withOwnBytes))
     beforeVisible()
+    if (!this.#backend.canDefer(meta)) return undefined
     this.#pending = { cursor, meta }
     this.#deferredOps += ops.length
     if (ops.length > 0) this.#oldestDeferredAt ??= performance.now()
@@ -78,6 +80,7 @@ export class LogState {
 
   #give(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
     const plan = planOps(this.#pending, ops)
+    assert(cursors.isCoherent(plan.cursor), 'the bounds of the log are ordered')
     const isOwed = this.#isOwed(plan)
     if (isOwed) {
       this.#onWrite(operation)

@@ -5,7 +5,7 @@
  * Indexes are absolute, as if nothing had ever been trimmed, and are safe integers >= 0. Ranges are half-open.
  */
 
-import type { LogStats } from '../observer.ts'
+import type { DiscardedTail, LogStats } from '../observer.ts'
 
 export type { LogStats } from '../observer.ts'
 
@@ -93,6 +93,8 @@ export interface LogStore {
   readonly compactedIndex: number
   /** Every entry below this index is on disk: what a leader may count itself for. At most `nextIndex`. */
   readonly durableIndex: number
+  /** The torn write that recovery discarded when the log was opened, if any. */
+  readonly discardedTail?: DiscardedTail | undefined
 
   /**
    * Makes `ops`, and before them everything deferred, durable in one step. All or nothing, also across a crash. The bytes are
@@ -109,7 +111,11 @@ export interface LogStore {
    */
   write(ops: readonly LogOp[], operation?: string): Promise<void>
 
-  /** Makes `ops` visible now, and durable no later than the next `commit` or `flush`. All or nothing. The bytes are copied. */
+  /**
+   * Makes `ops` visible now, and durable no later than the next `commit` or `flush`. Atomic; the bytes are copied.
+   * Metadata that would need new disk space, such as a value above 4 KiB, is committed at once instead, so that a
+   * full disk rejects this call and not a later vote.
+   */
   defer(ops: readonly DeferrableOp[], operation?: string): void
 
   /** Makes everything deferred durable. */

@@ -2,10 +2,11 @@
  * The log: one implementation for every backend. It keeps the port's contract at the edge: what is refused, what can be made to
  * fail, what an observer is told. What a write does in between is in {@link LogState}.
  */
+import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import { checkIndex } from '../arguments.ts'
 import { CorruptionError, LogClosedError } from '../errors.ts'
-import { type StoreObserver, silentObserver, type WriteClass } from '../observer.ts'
+import { type DiscardedTail, type StoreObserver, silentObserver, type WriteClass } from '../observer.ts'
 import { failIfAsked, InjectedFailure, refusingCleanly } from '../write-failure.ts'
 import { WriteGuard } from '../write-guard.ts'
 import { auditLog } from './audit.ts'
@@ -60,12 +61,23 @@ export class StoredLog implements LogStore {
       () => this.#state.pending.cursor,
       (index, body) => this.#reading(index, body),
     )
-    const { firstIndex, nextIndex, compactedIndex } = this
-    this.#reporter.opened(startedAt, { firstIndex, nextIndex, compactedIndex, stats: () => this.stats() })
+    const { firstIndex, nextIndex, compactedIndex, discardedTail } = this
+    this.#reporter.opened(startedAt, {
+      firstIndex,
+      nextIndex,
+      compactedIndex,
+      discardedTail,
+      stats: () => this.stats(),
+    })
   }
 
   get name(): string {
     return this.#backend.name
+  }
+
+  get discardedTail(): DiscardedTail | undefined {
+    this.#assertUsable('read the discarded tail')
+    return this.#backend.discardedTail
   }
 
   get firstIndex(): number {
@@ -112,7 +124,10 @@ export class StoredLog implements LogStore {
       this.#backend.assertUsable(operation)
       checkOps(ops)
       checkDeferrable(ops)
-      return this.#state.defer(ops, () => this.#failIfAsked('log.defer', operation))
+      return (
+        this.#state.defer(ops, () => this.#failIfAsked('log.defer', operation)) ??
+        this.#commit(ops, operation)
+      )
     })
   }
 
@@ -231,6 +246,7 @@ export class StoredLog implements LogStore {
   #commit(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
     const counts = this.#take(ops, operation)
     if (!this.#isOnDisk) this.#backend.flushSync(operation)
+    assert(this.#isOnDisk, 'a commit is durable when it returns')
     return counts
   }
 

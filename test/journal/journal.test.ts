@@ -1,4 +1,5 @@
 /** A log in its files: what a crash leaves, what damage is, and what is never taken for a log. */
+
 import {
   appendFileSync,
   chmodSync,
@@ -24,6 +25,7 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../../src/errors.ts'
+import { Path } from '../../src/files/index.ts'
 import { listSegments, segmentName } from '../../src/journal/index.ts'
 import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
 import { FileStateMachine } from '../../src/state-machine/index.ts'
@@ -55,7 +57,7 @@ const expectedTexts = (from: number, to: number): string[] =>
 
 /** The file of the last segment that has `text`. */
 function fileWith(directory: string, text: string): string {
-  const paths = listSegments(directory).map((sequence) => join(directory, segmentName(sequence)))
+  const paths = listSegments(new Path(directory)).map((sequence) => join(directory, segmentName(sequence)))
   return paths.findLast((path) => readFileSync(path).includes(text)) ?? 'none'
 }
 
@@ -80,14 +82,14 @@ describe('a store never appears out of nothing', () => {
 
   test('a log whose segments are gone is damaged, also with `create`', () => {
     const directory = logOf(3)
-    for (const sequence of listSegments(directory)) rmSync(join(directory, segmentName(sequence)))
+    for (const sequence of listSegments(new Path(directory))) rmSync(join(directory, segmentName(sequence)))
     expect(() => open(directory)).toThrow(CorruptionError)
     expect(() => open(directory, true)).toThrow(/all of its segments are missing/)
   })
 
   test('what a crash during creation leaves is no log, and the next first start goes on', () => {
     const directory = logOf(0)
-    for (const sequence of listSegments(directory)) rmSync(join(directory, segmentName(sequence)))
+    for (const sequence of listSegments(new Path(directory))) rmSync(join(directory, segmentName(sequence)))
     writeFileSync(join(directory, 'holdfast.lock'), '')
     expect(() => open(directory)).toThrow(LogNotFoundError)
     expect(open(directory, true).nextIndex).toBe(0)
@@ -228,7 +230,7 @@ describe('files that are not what they were', () => {
     [
       'the newest segment is missing, and the one made ready',
       (directory) => {
-        for (const sequence of listSegments(directory).slice(-2))
+        for (const sequence of listSegments(new Path(directory)).slice(-2))
           rmSync(join(directory, segmentName(sequence)))
       },
     ],
@@ -370,7 +372,7 @@ describe('space', () => {
     log.close()
     // The entries lie in one or two segments; one is ready, and three are the reserve.
     const sizes = readdirSync(directory).map((name) => statSync(join(directory, name)).size)
-    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(6 * segmentBytes + 256)
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(3 * segmentBytes + 3 * 16_384 + 512)
     expect(texts(open(directory))).toEqual(expectedTexts(990, 1000))
   })
 

@@ -1,12 +1,14 @@
 /** What can still be read of a log with damaged files, and how it is ended before the damage. */
+
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { CorruptionError } from '../../src/errors.ts'
+import { Path } from '../../src/files/index.ts'
 import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
-import { cutLog, openDamagedLogView } from '../../src/log/journal/damaged-log.ts'
+import { cutLog, openDamagedLog } from '../../src/log/journal/damaged-log.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { errorOf } from '../thrown-by.ts'
+import { errorOf, thrownBy } from '../thrown-by.ts'
 
 const entry = (index: number): Buffer => Buffer.from(`entry ${index}.`.padEnd(200, '-'))
 
@@ -35,27 +37,31 @@ function damage(directory: string, index: number): string {
   return name
 }
 
-const indexesOf = (log: LogStore): number[] => Array.from(log.entries(), ({ index }) => index)
+/** Lists the readable entries. A lost entry must throw, not read as absent. */
+function indexesOf(log: LogStore): number[] {
+  const indexes = Array.from({ length: log.nextIndex - log.firstIndex }, (_, at) => log.firstIndex + at)
+  return indexes.filter((index) => !(thrownBy(() => log.get(index)) instanceof CorruptionError))
+}
 const all = Array.from({ length: 97 }, (_, at) => at + 3)
 
-test('openDamagedLogView() reads what is behind the damage, with the newest bounds and metadata', () => {
+test('openDamagedLog() reads what is behind the damage, with the newest bounds and metadata', () => {
   const directory = writtenLog()
   damage(directory, 97)
   expect(errorOf(() => openLogView(directory))).toBeInstanceOf(CorruptionError)
-  const view = openDamagedLogView(directory)
+  const view = openDamagedLog(new Path(directory)).view
   expect(indexesOf(view)).toEqual(all.filter((index) => index !== 97))
   expect(view.get(99)).toEqual(new Uint8Array(entry(99)))
   expect([view.firstIndex, view.nextIndex]).toEqual([3, 100])
   expect(view.getMeta('term')).toEqual(new Uint8Array(Buffer.from('7')))
 })
 
-test('openDamagedLogView() goes on behind a segment that is missing', () => {
+test('openDamagedLog() goes on behind a segment that is missing', () => {
   const directory = writtenLog()
   const missing = damage(directory, 50)
   const bytes = readFileSync(join(directory, missing)).toString('latin1')
   rmSync(join(directory, missing))
   expect(errorOf(() => openLogView(directory))).toBeInstanceOf(CorruptionError)
-  expect(indexesOf(openDamagedLogView(directory))).toEqual(
+  expect(indexesOf(openDamagedLog(new Path(directory)).view)).toEqual(
     all.filter((index) => index !== 50 && !bytes.includes(`entry ${index}.`)),
   )
 })
@@ -63,7 +69,12 @@ test('openDamagedLogView() goes on behind a segment that is missing', () => {
 test('cutLog() ends a log before its damage, and it can be opened and written to again', () => {
   const directory = writtenLog()
   damage(directory, 97)
-  cutLog(directory, 97, [{ kind: 'setMeta', key: 'term', value: Buffer.from('8') }])
+  cutLog(new Path(directory), {
+    from: 3,
+    to: 97,
+    compactedIndex: 0,
+    meta: new Map([['term', Buffer.from('8')]]),
+  })
   for (let opening = 0; opening < 2; opening++) {
     using log = openLog(directory)
     expect(indexesOf(log)).toEqual(all.filter((index) => index < 97 + opening))
@@ -78,13 +89,15 @@ test('cutLog() refuses to end a log behind entries that are missing, and changes
   const directory = writtenLog()
   damage(directory, 97)
   const before = readdirSync(directory)
-  expect(errorOf(() => cutLog(directory, 99, []))).toMatchObject({ index: 97 })
+  expect(
+    errorOf(() => cutLog(new Path(directory), { from: 3, to: 99, compactedIndex: 0, meta: new Map() })),
+  ).toMatchObject({ index: 97 })
   expect(readdirSync(directory)).toEqual(before)
 })
 
 test('cutLog() leaves an empty log that knows where it was, when everything is cut', () => {
   const directory = writtenLog()
-  cutLog(directory, 3, [])
+  cutLog(new Path(directory), { from: 3, to: 3, compactedIndex: 0, meta: new Map() })
   using log = openLog(directory)
   expect([log.firstIndex, log.nextIndex, indexesOf(log).length]).toEqual([3, 3, 0])
 })

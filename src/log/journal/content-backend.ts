@@ -1,6 +1,8 @@
 /** Reads what a log in a journal holds. Writes are refused: its owner does them. */
+
 import { LogClosedError, WriteFailedError } from '../../errors.ts'
-import { freeBytes } from '../../files/index.ts'
+import { knownFreeBytes, type Path } from '../../files/index.ts'
+import type { DiscardedTail } from '../../observer.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
 import type { Cursor } from '../cursor.ts'
 import type { AuditFinding } from '../log-store.ts'
@@ -9,9 +11,12 @@ import type { ValueFiles } from './value-files.ts'
 
 export interface ContentParts {
   readonly name: string
-  readonly directory: string
+  readonly directory: Path
   readonly content: LogContent
   readonly values: ValueFiles
+  readonly discardedTail?: DiscardedTail | undefined
+  /** Called when the backend is closed. */
+  readonly release?: () => void
   readonly sizes: () => { readonly fileBytes: number; readonly usedBytes: number }
 }
 
@@ -31,6 +36,14 @@ export class ContentBackend implements LogBackend {
 
   get undurableFrom(): number {
     return Number.POSITIVE_INFINITY
+  }
+
+  get discardedTail(): DiscardedTail | undefined {
+    return this.#parts.discardedTail
+  }
+
+  canDefer(_meta: LogWrites['meta']): boolean {
+    return false
   }
 
   assertUsable(operation: string): void {
@@ -82,12 +95,13 @@ export class ContentBackend implements LogBackend {
       sizeBytes: fileBytes,
       usedBytes,
       mapSizeBytes: undefined,
-      filesystemAvailBytes: freeBytes(this.#parts.directory),
+      filesystemAvailBytes: knownFreeBytes(this.#parts.directory),
       openReadTransactions: undefined,
     }
   }
 
   end(_how: 'close' | 'abandon'): void {
     this.isEnded = true
+    this.#parts.release?.()
   }
 }

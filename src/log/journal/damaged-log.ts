@@ -1,85 +1,98 @@
-/** A log whose files are damaged: what can still be read of it, and how to end it before the damage. */
-import { resolve } from 'node:path'
+/** Reads a log that recovery rejects, and cuts it down to an intact range. */
 import { CorruptionError } from '../../errors.ts'
-import { OwnerLock } from '../../files/index.ts'
+import { type Path, readLockFile } from '../../files/index.ts'
 import {
   continueJournal,
   fileBytesFor,
   type JournalRecord,
   journalRemains,
   readSegmentPart,
+  recordBytes,
   type SealedSegment,
+  segmentDamage,
 } from '../../journal/index.ts'
-import type { Cursor } from '../cursor.ts'
-import type { SetMetaOp } from '../log-store.ts'
+import { append, type Cursor, nextIndex } from '../cursor.ts'
 import { StoredLog } from '../stored-log.ts'
-import { decodeChange } from './change.ts'
+import { decodeChange, isFile, type MetaValue } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
-import type { EntryRange } from './entry-index.ts'
+import { type EntryRange, lostSequence } from './entry-index.ts'
 import { readPart } from './entry-records.ts'
 import { emptyBaseline, encodeBaseline, LogContent } from './log-content.ts'
 import type { LogView } from './log-view.ts'
 import { ValueFiles } from './value-files.ts'
 
-/**
- * Opens a view of all that can still be read of the log in `directory`, also behind the damage. Entries may be missing between others,
- * and one that was replaced may be back, if what replaced it is lost. Takes no lock and changes nothing.
- * @throws {CorruptionError} nothing can be read
- */
-export function openDamagedLogView(
-  directory: string,
-  options: { readonly name?: string | undefined } = {},
-): LogView {
-  const { name = 'log' } = options
-  const path = resolve(directory)
-  const { content, segments } = remainsOf(path, name)
-  const total = (of: keyof SealedSegment): number =>
-    [...segments.values()].reduce((sum, one) => sum + one[of], 0)
-  const sizes = { fileBytes: total('fileBytes'), usedBytes: total('end') }
-  const values = new ValueFiles(path, name)
-  return new StoredLog(new ContentBackend({ name, directory: path, content, values, sizes: () => sizes }))
+const log = 'log'
+
+/** The log just before the first lost commit whose effect no later baseline records. */
+export interface LastCertainState {
+  /** Entries from here on may not follow from the ones before, which the lost commit may have replaced. */
+  readonly nextIndex: number
+  readonly meta: ReadonlyMap<string, Uint8Array>
+}
+
+export interface DamagedLog {
+  /** Has the original bounds, as far as they are known. Reading a lost entry throws `CorruptionError`. */
+  readonly view: LogView
+  /** The regions that held commits with unknown effects. */
+  readonly lostCommits: readonly CorruptionError[]
+  readonly lastCertain: LastCertainState | undefined
+}
+
+/** The part of a log to keep, and the metadata changes that go with it. */
+export interface LogCut {
+  readonly from: number
+  readonly to: number
+  readonly compactedIndex: number
+  /** `undefined` deletes a key. */
+  readonly meta: ReadonlyMap<string, Uint8Array | undefined>
 }
 
 /**
- * Ends the log in `directory` before index `from`, whatever is wrong with its files behind that. What is left is on disk, in one step,
- * when this returns, and can be opened again. `metadata` is changed with it.
- * @throws {LogLockedError} it has an owner
- * @throws {CorruptionError} entries below `from` are missing
+ * Opens a view of every intact record, including those after corrupt ones. Changes nothing.
+ * @throws {CorruptionError} If the journal cannot be identified.
  */
-export function cutLog(directory: string, from: number, metadata: readonly SetMetaOp[]): void {
-  const path = resolve(directory)
-  const log = 'log'
-  const lock = OwnerLock.acquire(path)
-  try {
-    const { content, segments } = remainsOf(path, log)
-    const meta = new Map(metadata.map(({ key, value }) => [key, value]))
-    const { first, floor } = content.cursor
-    content.change({ cursor: content.cursor, truncateFrom: from, meta })
-    const { ranges, sequences } = content.entries
-    let next = first
-    for (const range of ranges) if (range.from === next) next = range.to
-    if (next !== from)
-      throw new CorruptionError({ log, index: next }, `entry ${next} is missing: it cannot end at ${from}`)
-    const cursor = { first, denseFrom: first, end: from, floor: Math.min(floor, from) }
-    continueJournal(path, {
-      kind: 'log',
-      fileBytes: fileBytesFor(path, 0),
-      baseline: {
-        sealed: new Map([...segments].filter(([sequence]) => sequences.has(sequence))),
-        body: encodeBaseline(cursor, content.meta, ranges),
-      },
-    })
-  } finally {
-    lock.release()
+export function openDamagedLog(directory: Path): DamagedLog {
+  const { content, segments, lostCommits, lastCertain } = replayRemains(directory)
+  const total = (field: keyof SealedSegment): number =>
+    [...segments.values()].reduce((sum, one) => sum + one[field], 0)
+  const sizes = () => ({ fileBytes: total('fileBytes'), usedBytes: total('end') })
+  const values = new ValueFiles(directory, log)
+  return {
+    view: new StoredLog(new ContentBackend({ name: log, directory, content, values, sizes })),
+    lostCommits,
+    lastCertain,
   }
 }
 
-interface Remains {
-  readonly content: LogContent
-  readonly segments: ReadonlyMap<number, SealedSegment>
+/**
+ * Applies `cut` atomically and durably, by starting a new segment. The caller holds the owner lock.
+ * @throws {CorruptionError} If an entry in the range is lost. Nothing has changed.
+ */
+export function cutLog(directory: Path, { from, to, compactedIndex, meta }: LogCut): void {
+  const { content } = replayRemains(directory)
+  const denseFrom = Math.min(Math.max(content.cursor.denseFrom, from), to)
+  content.change({
+    cursor: { first: from, denseFrom, end: to, floor: compactedIndex },
+    truncateFrom: to,
+    meta,
+  })
+  const { ranges, sequences } = content.entries
+  for (const range of ranges) for (let index = range.from; index < range.to; index++) content.entry(index)
+  const sealed = new Map<number, SealedSegment>()
+  for (const { sequence, fileBytes, records } of journalRemains(directory, { log, kind: 'log' })) {
+    // End each segment at its last needed record, so that later reads do not touch a bad sector after it.
+    const last = records.findLast(({ body }) => readPart(body).count > 0 && readPart(body).from < to)
+    if (last && sequences.has(sequence))
+      sealed.set(sequence, { end: last.offset + recordBytes(last.body.length), fileBytes })
+  }
+  continueJournal(directory, {
+    kind: 'log',
+    fileBytes: fileBytesFor(directory, 0),
+    baseline: { sealed, body: content.baseline() },
+  })
 }
 
-function remainsOf(directory: string, log: string): Remains {
+function replayRemains(directory: Path) {
   const segments = new Map<number, SealedSegment>()
   let journalId: Buffer = Buffer.alloc(0)
   const source = {
@@ -88,35 +101,105 @@ function remainsOf(directory: string, log: string): Remains {
       readSegmentPart(directory, { journalId, sequence, from, to }),
   }
   let content = new LogContent(log, source, emptyBaseline)
+  let baselineSequence = 0
+  let lostCommits: CorruptionError[] = []
+  let lastCertain: LastCertainState | undefined
+  const currentState = (): LastCertainState => ({
+    nextIndex: nextIndex(content.cursor),
+    meta: inlineValues(content.meta),
+  })
   for (const found of journalRemains(directory, { log, kind: 'log' })) {
-    const { sequence, end, fileBytes, baseline, records } = found
+    const { sequence, end, fileBytes, baseline, records, gaps } = found
     journalId = found.journalId
     segments.set(sequence, { end, fileBytes })
-    // It says what is needed of all segments before.
-    if (baseline !== undefined) content = new LogContent(log, source, baseline.body)
-    for (const record of records) replay(content, sequence, record)
+    if (baseline !== undefined) {
+      content = new LogContent(log, source, baseline.body)
+      for (const [number, sealed] of baseline.sealed) if (segments.has(number)) segments.set(number, sealed)
+      baselineSequence = sequence
+      lostCommits = []
+      lastCertain = undefined
+    }
+    for (const { from, to } of gaps) {
+      const problem = `has lost the commits in bytes ${from} to ${to - 1}, with any votes, metadata and truncations in them`
+      lostCommits.push(segmentDamage(log, sequence, problem, from))
+    }
+    for (const record of records) {
+      if (record.offset > (gaps[0]?.from ?? end)) lastCertain ??= currentState()
+      const truncatedFrom = replay(
+        content,
+        sequence,
+        record,
+        gaps.some(({ to }) => to === record.offset),
+      )
+      if (lastCertain && truncatedFrom < lastCertain.nextIndex)
+        lastCertain = { ...lastCertain, nextIndex: truncatedFrom }
+    }
+    if (gaps.length > 0) lastCertain ??= currentState()
   }
-  // Otherwise all entries before a lost record would be hidden that may have replaced them.
-  const ranges = content.entries.ranges
-    .filter(({ sequence }) => segments.has(sequence))
-    .map((range) => ({ ...range, hasReplaced: false }))
-  const body = encodeBaseline(cursorOf(content.cursor, ranges), content.meta, ranges)
-  return { content: new LogContent(log, source, body), segments }
+  if (lastCertain !== undefined)
+    lostCommits.push(
+      new CorruptionError(
+        { log },
+        `from entry ${lastCertain.nextIndex} on the log may be discontinuous, and earlier uncommitted entries may be stale`,
+      ),
+    )
+  const [durableSequence = 0, durableOffset = 0] = readLockFile(directory).durableEnd ?? []
+  if (durableSequence >= baselineSequence && source.endOf(durableSequence) < durableOffset)
+    lostCommits.push(
+      new CorruptionError(
+        { log },
+        `the last commits are lost, with any votes in them and everything from entry ${nextIndex(content.cursor)} on`,
+      ),
+    )
+  const ranges = content.entries.ranges.map((range) => ({
+    ...range,
+    sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
+    // After the last baseline, `lastCertain` accounts for lost replacements.
+    hasReplaced: range.hasReplaced && range.sequence < baselineSequence,
+  }))
+  const body = encodeBaseline(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
+  return { content: new LogContent(log, source, body), segments, lostCommits, lastCertain }
 }
 
-/** As `LogContent.replay`, where what removed the entries that these replace may be lost. */
-function replay(content: LogContent, sequence: number, { offset, body }: JournalRecord): void {
-  const { change, from, count } = readPart(body)
-  if (change !== undefined) content.change(decodeChange(change))
-  if (count > 0) content.change({ cursor: content.cursor, truncateFrom: from, meta: new Map() })
+/** Applies a record whose predecessors may be lost. Returns the index from which it supersedes earlier entries. */
+function replay(
+  content: LogContent,
+  sequence: number,
+  { offset, body }: JournalRecord,
+  followsGap: boolean,
+): number {
+  const { change: encoded, from, count } = readPart(body)
+  const change = encoded && decodeChange(encoded)
+  let cursor = change?.cursor ?? content.cursor
+  if (change === undefined && from === nextIndex(cursor)) cursor = append(cursor, count)
+  else if (change === undefined && (followsGap || from + count > cursor.end))
+    cursor = {
+      ...cursor,
+      first: Math.min(cursor.first, from),
+      denseFrom: Math.min(cursor.denseFrom, from),
+      end: from + count,
+    }
+  const truncateFrom = Math.min(change?.truncateFrom ?? cursor.end, count > 0 ? from : cursor.end)
+  content.change({ cursor, truncateFrom, meta: change?.meta ?? new Map() })
   content.addEntries(sequence, offset, from, count)
+  return truncateFrom
 }
 
-/** With the bounds of the entries that there are. */
-function cursorOf({ first, end, floor }: Cursor, ranges: readonly Readonly<EntryRange>[]): Cursor {
-  const last = ranges.at(-1)
-  if (last === undefined) return { first: end, denseFrom: end, end, floor }
-  const gap = ranges.findLastIndex((range, at) => at > 0 && ranges[at - 1]?.to !== range.from)
-  const denseFrom = ranges[Math.max(gap, 0)]?.from ?? first
-  return { first: ranges[0]?.from ?? first, denseFrom, end: last.to, floor }
+/** Adds a placeholder for each run of entries that the cursor promises but no record holds. */
+function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Cursor): EntryRange[] {
+  const all: EntryRange[] = []
+  const fillUpTo = (to: number): void => {
+    const from = Math.max(denseFrom, all.at(-1)?.to ?? 0)
+    if (from < to) all.push({ sequence: lostSequence, from, to, hasReplaced: false })
+  }
+  for (const range of ranges) {
+    fillUpTo(range.from)
+    all.push(range)
+  }
+  fillUpTo(end)
+  return all
+}
+
+function inlineValues(meta: ReadonlyMap<string, MetaValue>): Map<string, Uint8Array> {
+  return new Map([...meta].flatMap(([key, value]) => (isFile(value) ? [] : [[key, value] as const])))
 }

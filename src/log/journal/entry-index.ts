@@ -3,6 +3,9 @@
  * segment.
  */
 
+import assert from 'node:assert/strict'
+import { CorruptionError } from '../../errors.ts'
+
 /** Neighbouring entries `[from, to)` in one segment. */
 export interface EntryRange {
   readonly sequence: number
@@ -10,6 +13,25 @@ export interface EntryRange {
   to: number
   /** The segment also has entries that were removed or replaced: of two with the same index the later one counts. */
   hasReplaced: boolean
+}
+
+/** In a view of a corrupt log, the segment number of entries whose records are lost. */
+export const lostSequence = 0
+
+/** The entries in `[from, to)` are missing or corrupt. */
+export class LostEntriesError extends CorruptionError {
+  readonly from: number
+  readonly to: number
+
+  constructor(log: string, { from, to }: Pick<EntryRange, 'from' | 'to'>, cause?: CorruptionError) {
+    const entries = to === from + 1 ? `entry ${from} is` : `entries ${from} to ${to - 1} are`
+    const reason = cause === undefined || cause instanceof LostEntriesError ? '' : ` (${cause.detail})`
+    super({ log, index: from, file: cause?.file, offset: cause?.offset }, `${entries} lost${reason}`, {
+      cause,
+    })
+    this.from = from
+    this.to = to
+  }
 }
 
 export class EntryIndex {
@@ -33,6 +55,7 @@ export class EntryIndex {
   /** Adds `count` entries from `from` on, which lies above all others. */
   add(sequence: number, from: number, count: number): void {
     const last = this.#ranges.at(-1)
+    assert(last === undefined || (last.to <= from && last.sequence <= sequence), 'entries are added in order')
     if (last?.sequence === sequence && last.to === from) last.to += count
     else if (count > 0) this.#ranges.push({ sequence, from, to: from + count, hasReplaced: false })
     if (sequence !== this.#truncatedSequence || this.#ranges.at(-1)?.hasReplaced) return

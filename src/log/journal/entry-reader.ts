@@ -1,4 +1,5 @@
 /** Finds entries in segments: in memory where they are there, else by one read of the file. */
+import assert from 'node:assert/strict'
 import {
   bodyOf,
   findHead,
@@ -10,7 +11,7 @@ import {
   segmentDamage,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
-import type { EntryRange } from './entry-index.ts'
+import { type EntryRange, LostEntriesError, lostSequence } from './entry-index.ts'
 import { uncheckedPart } from './entry-records.ts'
 import { Landmarks } from './landmarks.ts'
 
@@ -77,9 +78,10 @@ export class EntryReader {
   read(range: Readonly<EntryRange>, index: number): Uint8Array {
     const place = this.#next(range.sequence, index) ?? this.#find(range, index)
     this.#place = place
-    const { bytes, view } = place.region.segment
+    const { bytes, view, base } = place.region.segment
     const start = place.at + 4
     const end = start + view.getUint32(place.at, true)
+    assert(place.index === index && base + end <= place.recordEnd, 'the entry lies in a verified record')
     place.index += 1
     place.at = end
     return copyOf(bytes.subarray(start, end))
@@ -95,6 +97,7 @@ export class EntryReader {
 
   #find(range: Readonly<EntryRange>, index: number): Place {
     const { sequence } = range
+    if (sequence === lostSequence) throw new LostEntriesError(this.#log, { from: index, to: range.to })
     const [before, behind] = this.#landmarksOf(range).around(index)
     const from = before?.offset
     const place =

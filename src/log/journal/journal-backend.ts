@@ -1,14 +1,17 @@
 /** A log in a journal, as its owner has it: one record a commit. */
+import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { PoisonedError, WriteFailedError } from '../../errors.ts'
-import { type Journal, recordBytes, reserveCount } from '../../journal/index.ts'
+import { type Journal, recordBytes } from '../../journal/index.ts'
 import { asCleanRefusal, classifyWriteFailure, hitSite } from '../../write-failure.ts'
 import type { BackendStats, LogWrites } from '../backend.ts'
 import type { LogSite } from '../sites.ts'
+import { fitsReserve, requiredReserveBytes } from './baseline-budget.ts'
 import { type Change, encodeChange, isFile, type MetaValue } from './change.ts'
 import { ContentBackend, type ContentParts } from './content-backend.ts'
 import { partsOf, type RecordPart, writePart } from './entry-records.ts'
 import type { Replaced } from './log-content.ts'
+import { maxInlineBytes } from './value-files.ts'
 
 export interface JournalBackendParts extends Omit<ContentParts, 'sizes'> {
   readonly journal: Journal
@@ -39,22 +42,23 @@ export class JournalBackend extends ContentBackend {
     if (failure !== undefined) throw new PoisonedError(this.name, operation, failure.cause)
   }
 
+  override canDefer(meta: LogWrites['meta']): boolean {
+    const { content, journal } = this.#parts
+    for (const value of meta.values()) if (value !== undefined && value.length > maxInlineBytes) return false
+    return fitsReserve(content, meta, journal.reserveBytes)
+  }
+
   override write(writes: LogWrites, operation: string): void {
     const { journal, content } = this.#parts
     this.#hit('log.commit.before', operation)
     const change = content.onlyAppends(writes) ? undefined : this.#changeOf(writes, operation)
     const encoded = change && encodeChange(change)
     const parts = partsOf(writes.runs, encoded?.length ?? 0)
-    const before = journal.sequence
     try {
-      this.#makeRoom(parts, writes, operation)
+      this.#makeRoom(parts, writes, change, operation)
     } catch (error) {
       this.#drop(change?.meta)
       throw error
-    }
-    if (journal.sequence !== before) {
-      content.forgetPlace()
-      if (!content.entries.sequences.has(before)) journal.free(before)
     }
     if (change === undefined) content.moveTo(writes.cursor)
     else this.#free(content.change(change))
@@ -66,6 +70,7 @@ export class JournalBackend extends ContentBackend {
       )
       content.addEntries(journal.sequence, offset, part.from, part.end - part.start)
     }
+    assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.cursor.end, 'no entry lies beyond the end')
     journal.mark(Math.min(writes.truncateFrom, writes.runs[0]?.from ?? writes.truncateFrom))
   }
 
@@ -107,10 +112,9 @@ export class JournalBackend extends ContentBackend {
 
   /** Large values are in their files when this returns. */
   #changeOf({ cursor, truncateFrom, meta }: LogWrites, operation: string): Change {
-    const { values } = this.#parts
     const kept = new Map<string, MetaValue | undefined>()
     try {
-      for (const [key, value] of meta) kept.set(key, value && values.keep(value))
+      for (const [key, value] of meta) kept.set(key, value && this.#storeValue(key, value))
     } catch (error) {
       this.#drop(kept)
       throw asCleanRefusal({ log: this.name, operation }, error)
@@ -118,23 +122,49 @@ export class JournalBackend extends ContentBackend {
     return { cursor, truncateFrom, meta: kept }
   }
 
+  #storeValue(key: string, value: Uint8Array): MetaValue {
+    const { values, content } = this.#parts
+    try {
+      return values.store(value)
+    } catch (error) {
+      // A purge rewrites Raft's table of terms, which can be large. On a full disk, a value that does not grow
+      // is therefore stored inline, if the reserve can hold it.
+      const previous = content.meta.get(key)
+      const previousBytes = isFile(previous) ? previous.bytes : (previous?.length ?? 0)
+      if (classifyWriteFailure(error)?.reason !== 'no_space' || value.length > previousBytes) throw error
+      return new Uint8Array(value)
+    }
+  }
+
   /** Of a commit that was refused. */
   #drop(meta: Change['meta'] | undefined): void {
     for (const value of meta?.values() ?? []) if (isFile(value)) this.#parts.values.remove(value)
   }
 
-  #makeRoom(parts: readonly RecordPart[], { truncateFrom, runs }: LogWrites, operation: string): void {
+  #makeRoom(
+    parts: readonly RecordPart[],
+    { truncateFrom, runs }: LogWrites,
+    change: Change | undefined,
+    operation: string,
+  ): void {
     const { journal, content } = this.#parts
     let added = 0
     for (const { entries } of runs) added += entries.length
     let bytes = 0
     for (const { bodyBytes } of parts) bytes += recordBytes(bodyBytes)
     const truncated = this.#truncated + Math.max(0, content.cursor.end - truncateFrom)
-    const reserveLeft = added === 0 ? 0 : added > truncated ? reserveCount : reserveCount - 1
+    const priority = added === 0 ? 'essential' : added <= truncated ? 'replacement' : 'normal'
+    const previousTail = journal.sequence
     try {
-      journal.makeRoom(bytes, reserveLeft)
+      journal.makeRoom(bytes, priority, requiredReserveBytes(content, change?.meta, priority === 'normal'))
     } catch (cause) {
-      throw asCleanRefusal({ log: this.name, operation }, cause)
+      throw this.isPoisoned
+        ? this.#doubt(cause, operation)
+        : asCleanRefusal({ log: this.name, operation }, cause)
+    }
+    if (journal.sequence !== previousTail) {
+      content.forgetPlace()
+      if (!content.entries.sequences.has(previousTail)) journal.free(previousTail)
     }
     this.#hit('log.commit.inside', operation)
     this.#truncated = Math.max(0, truncated - added)

@@ -1,7 +1,9 @@
 /** What a log in a journal holds: built from its records when it is opened, and changed as new ones are added. */
+
 import { type Commit, commitsFrom, type FoundJournal } from '../../journal/index.ts'
 import type { LogWrites } from '../backend.ts'
 import { append, type Cursor, emptyCursor, isSame } from '../cursor.ts'
+import { budgetOf } from './baseline-budget.ts'
 import { type Change, decodeChange, encodeChange, isFile, type MetaValue, type ValueFile } from './change.ts'
 import { EntryIndex, type EntryRange } from './entry-index.ts'
 import { EntryReader, type SegmentSource } from './entry-reader.ts'
@@ -24,6 +26,7 @@ export class LogContent {
   readonly #entries: EntryIndex
   readonly #reader: EntryReader
   readonly #meta: Map<string, MetaValue>
+  #metaBudget = 0
   #cursor: Cursor
 
   /** `body`: what the first record of the tail says. */
@@ -40,6 +43,7 @@ export class LogContent {
       })
     this.#cursor = cursor
     this.#meta = meta as Map<string, MetaValue>
+    for (const [key, value] of meta) this.#metaBudget += budgetOf(key, value)
     this.#entries = new EntryIndex(ranges)
     this.#reader = new EntryReader(log, source)
   }
@@ -54,6 +58,11 @@ export class LogContent {
 
   get entries(): EntryIndex {
     return this.#entries
+  }
+
+  /** An upper bound on the size of the next baseline, including the journal's headers and segment table. */
+  get baselineBudget(): number {
+    return 512 + this.#metaBudget + 2 * rangeBytes * this.#entries.ranges.length
   }
 
   /** Everything but the entries themselves, for the first record of the next segment. */
@@ -97,6 +106,7 @@ export class LogContent {
     const files: ValueFile[] = []
     for (const [key, value] of meta) {
       const before = this.#meta.get(key)
+      this.#metaBudget += budgetOf(key, value) - budgetOf(key, before)
       if (isFile(before)) files.push(before)
       if (value === undefined) this.#meta.delete(key)
       else this.#meta.set(key, value)

@@ -1,106 +1,78 @@
-/** A log as it is at one moment, for tools: beside its running owner, as any user, from any container, on a read-only disk. */
-import { resolve } from 'node:path'
-import { CompactedError, CorruptionError } from '../../errors.ts'
-import { assertThere, findJournal, readSegmentPart, segmentDamage } from '../../journal/index.ts'
+import { checkDirectory } from '../../arguments.ts'
+import { CorruptionError } from '../../errors.ts'
+import { type FileSystemOptions, Path, type PinnedFiles } from '../../files/index.ts'
+import {
+  assertThere,
+  findJournal,
+  readBesideOwner,
+  readSegmentPart,
+  segmentDamage,
+  segmentName,
+} from '../../journal/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
-import { ContentBackend, type ContentParts } from './content-backend.ts'
-import { contentOf, type LogContent } from './log-content.ts'
-import { ValueFiles } from './value-files.ts'
+import { isFile } from './change.ts'
+import { ContentBackend } from './content-backend.ts'
+import type { SegmentSource } from './entry-reader.ts'
+import { contentOf } from './log-content.ts'
+import { ValueFiles, valueFileName } from './value-files.ts'
 
-/** A log that cannot be written to, and can say what metadata it holds. */
+/** A read-only, point-in-time view of a log. */
 export interface LogView extends LogStore {
-  /** The keys of all metadata, sorted. */
+  /** Returns all metadata keys, sorted. */
   metaKeys(): string[]
 }
 
+export interface LogViewOptions extends FileSystemOptions {
+  /** The log's name in errors. Default: `log`. */
+  readonly name?: string | undefined
+}
+
 /**
- * Opens a view of the log in `directory`, as of now. It takes no lock and creates nothing; writes throw `WriteFailedError` with reason
- * `read_only`. What the owner trims meanwhile cannot be read any more: `CompactedError`.
- * @throws {LogNotFoundError} no log is there
- * @throws {CorruptionError} @throws {FormatVersionError} as `openLog`
+ * Opens a point-in-time view of the log in `directory`. It needs only read access and never blocks the owner.
+ * Writes throw `WriteFailedError` with reason `read_only`.
+ *
+ * Close the view promptly: it holds one descriptor per segment, and keeps the space of trimmed segments in use.
+ * @throws {LogNotFoundError} If the directory has no log.
+ * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
+ * @throws {FormatVersionError} If the log has another format version.
  */
-export function openLogView(
-  directory: string,
-  options: { readonly name?: string | undefined } = {},
-): LogView {
-  const { name = 'log' } = options
-  const path = resolve(directory)
-  const look = (): Look => settled(() => lookAt(path, name))
-  const first = look()
-  return new StoredLog(new ViewBackend({ name, directory: path }, first, look))
+export function openLogView(directory: string, { name = 'log', fileSystem }: LogViewOptions = {}): LogView {
+  checkDirectory(directory)
+  return new StoredLog(readBesideOwner(new Path(directory, fileSystem), (pins) => pinLog(pins, name)))
 }
 
-interface Look {
-  readonly content: LogContent
-  readonly values: ValueFiles
-  readonly sizes: { readonly fileBytes: number; readonly usedBytes: number }
-}
-
-function lookAt(directory: string, log: string): Look {
+function pinLog(pins: PinnedFiles, log: string): ContentBackend {
+  const { directory } = pins
   assertThere(directory, { log, kind: 'log' })
   const found = findJournal(directory, { log, kind: 'log' })
-  const { journalId, sequence: tail, segment, end, baseline, older } = found
-  const endOf = (sequence: number): number =>
-    sequence === tail ? end : (baseline.sealed.get(sequence)?.end ?? 0)
-  const content = contentOf(
-    log,
-    {
-      endOf,
-      read: (sequence, from, to) =>
-        sequence === tail ? segment : readSegmentPart(directory, { journalId, sequence, from, to }),
-    },
-    found,
-  )
+  const { journalId, sequence: tail, segment, end, baseline, discardedTail } = found
+  const source: SegmentSource = {
+    endOf: (sequence) => (sequence === tail ? end : (baseline.sealed.get(sequence)?.end ?? 0)),
+    read: (sequence, from, to) =>
+      sequence === tail ? segment : readSegmentPart(directory, { journalId, sequence, from, to }),
+  }
+  const content = contentOf(log, source, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   for (const sequence of needed)
-    if (!older.includes(sequence)) throw segmentDamage(log, sequence, 'is missing')
+    if (!pins.pin(segmentName(sequence))) throw segmentDamage(log, sequence, 'is missing')
+  for (const { number } of [...content.meta.values()].filter(isFile)) {
+    const file = valueFileName(number)
+    if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
+  }
   const sealed = needed.flatMap((sequence) => baseline.sealed.get(sequence) ?? [])
-  return {
+  const sizes = {
+    fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
+    usedBytes: sealed.reduce((sum, one) => sum + one.end, end),
+  }
+  const values = new ValueFiles(directory, log)
+  return new ContentBackend({
+    name: log,
+    directory,
     content,
-    values: new ValueFiles(directory, log),
-    sizes: {
-      fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
-      usedBytes: sealed.reduce((sum, one) => sum + one.end, end),
-    },
-  }
-}
-
-class ViewBackend extends ContentBackend {
-  readonly #again: () => Look
-
-  constructor(at: Pick<ContentParts, 'name' | 'directory'>, look: Look, again: () => Look) {
-    super({ ...at, ...look, sizes: () => look.sizes })
-    this.#again = again
-  }
-
-  /** What cannot be read may have been trimmed a moment ago, and its file used again. */
-  override entry(index: number): Uint8Array | undefined {
-    try {
-      return super.entry(index)
-    } catch (error) {
-      if (!isPassing(error)) throw error
-      const { content } = this.#again()
-      const { first, floor } = content.cursor
-      if (index < first) throw new CompactedError({ index, firstIndex: first, compactedIndex: floor })
-      return content.entry(index)
-    }
-  }
-}
-
-const looksMax = 10
-
-/** Files change while they are read: what looks damaged, and is not when it is read again, was not. */
-function settled<T>(look: () => T): T {
-  for (let left = looksMax; ; left--) {
-    try {
-      return look()
-    } catch (error) {
-      if (left === 0 || !isPassing(error)) throw error
-    }
-  }
-}
-
-function isPassing(error: unknown): boolean {
-  return error instanceof CorruptionError || (error as NodeJS.ErrnoException).code === 'ENOENT'
+    values,
+    discardedTail,
+    sizes: () => sizes,
+    release: () => pins.release(),
+  })
 }

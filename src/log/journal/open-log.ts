@@ -1,6 +1,7 @@
 /** The default store: a log in files of its own. */
-import { resolve } from 'node:path'
+
 import { checkDirectory } from '../../arguments.ts'
+import { Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
@@ -39,16 +40,24 @@ export function openLog(directory: string, options: OpenLogOptions = {}): LogSto
   const failpoints = failpointsOr(options.failpoints)
   checkDirectory(directory)
   checkSegmentBytes(segmentBytes)
-  // The process may go to another working directory later.
-  const path = resolve(directory)
   try {
-    return refusingCleanly(name, () => openIn(path, { ...options, name, failpoints }))
+    return new StoredLog(openJournalBackend(directory, { ...options, name, failpoints }), {
+      ...options,
+      failpoints,
+    })
   } catch (error) {
     throw toldOpenFailure(options.observer, { log: name, store: 'log' }, error)
   }
 }
 
-function openIn(path: string, options: OpenLogOptions & { readonly name: string }): LogStore {
+type BackendOptions = OpenLogOptions & { readonly name: string }
+
+/** Locks and recovers the log's files. */
+export function openJournalBackend(directory: string, options: BackendOptions): JournalBackend {
+  return refusingCleanly(options.name, () => recover(new Path(directory, options.fileSystem), options))
+}
+
+function recover(path: Path, options: BackendOptions): JournalBackend {
   const { name, create = false, allowUnlocked, segmentBytes, failpoints } = options
   const lock = claimJournal(path, {
     log: name,
@@ -66,7 +75,6 @@ function openIn(path: string, options: OpenLogOptions & { readonly name: string 
       endOf: (one: number) => journal.endOf(one),
     }
     const content = contentOf(name, source, found)
-    values.tidy(content.meta.values())
     const journal: Journal = new Journal(found, {
       directory: path,
       log: name,
@@ -77,10 +85,15 @@ function openIn(path: string, options: OpenLogOptions & { readonly name: string 
       baseline: () => content.baseline(),
       onSite: (site) => hitSite(failpoints, `log.${site}`),
     })
-    return new StoredLog(
-      new JournalBackend({ name, directory: path, journal, content, values, failpoints }),
-      options,
-    )
+    try {
+      // Not before now: until the journal has rewritten its tail, a crash could bring an older value back.
+      values.removeOrphans(content.meta.values())
+    } catch (error) {
+      journal.abandon()
+      throw error
+    }
+    const { discardedTail } = found
+    return new JournalBackend({ name, directory: path, journal, content, values, failpoints, discardedTail })
   } catch (error) {
     lock.release()
     throw error

@@ -155,6 +155,10 @@ export class LmdbBackend implements LogBackend {
     }
   }
 
+  canDefer(meta: LogWrites['meta']): boolean {
+    return isSmallChange(meta, 1)
+  }
+
   flushSync(): void {}
 
   async flush(): Promise<void> {}
@@ -196,7 +200,8 @@ export class LmdbBackend implements LogBackend {
   /** With it go up to `limit` entries that were trimmed, and one for each that is added. */
   #commit({ cursor, truncateFrom, runs, meta }: LogWrites, operation: string, limit: number): void {
     const { environment, database } = this.#parts
-    const transaction = { log: this.name, operation, isSmall: runs.length === 0, sites: this.#sites }
+    const isSmall = runs.length === 0 && isSmallChange(meta, 2)
+    const transaction = { log: this.name, operation, isSmall, sites: this.#sites }
     let storedFrom = this.#storedFrom
     environment.transact(transaction, () => {
       this.#putCursor(cursor)
@@ -279,4 +284,11 @@ export class LmdbBackend implements LogBackend {
 
 function malformed(key: Uint8Array): AuditFinding {
   return { kind: 'malformedKey', detail: `key ${Buffer.from(key).toString('hex')} belongs to no log` }
+}
+
+/** Limits the metadata that may use the file's reserve: one share is for deferred changes, one for a vote. */
+function isSmallChange(meta: LogWrites['meta'], shares: number): boolean {
+  let bytes = 0
+  for (const value of meta.values()) bytes += value?.length ?? 0
+  return meta.size <= 8 * shares && bytes <= 32 * 1024 * shares
 }

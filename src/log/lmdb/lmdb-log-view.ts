@@ -40,9 +40,16 @@ export function openLmdbLogView(directory: string, { name = 'log' }: LmdbLogView
  * @throws {LogNotFoundError} @throws {CorruptionError} @throws {FormatVersionError} as {@link openLmdbLogView}
  */
 export function listLmdbLogs(directory: string): string[] {
+  return listLmdbDatabases(directory).logs
+}
+
+/** Separates the logs in an environment from the embedder's own databases. */
+export function listLmdbDatabases(directory: string): { logs: string[]; others: string[] } {
   const environment = LmdbView.open(directory)
   try {
-    return environment.databaseNames().filter((name) => isLog(environment.openDatabase(name)))
+    const names = environment.databaseNames()
+    const logs = names.filter((name) => isLog(environment.openDatabase(name)))
+    return { logs, others: names.filter((name) => !logs.includes(name)) }
   } finally {
     environment.close()
   }

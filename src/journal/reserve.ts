@@ -1,0 +1,94 @@
+/**
+ * Preallocated files that keep votes and purges working on a full disk.
+ *
+ * Two files suffice indefinitely: a segment without entries is obsolete as soon as the next one is durable, and
+ * then returns to the reserve. The third is for entries that replace truncated ones. New entries are accepted
+ * only while the reserve is complete, so they can never use it up.
+ */
+import assert from 'node:assert/strict'
+import { numberedName, type OpenFile, type Path } from '../files/index.ts'
+import { allocateFileSync, roundUpToPage } from './segment-file.ts'
+
+/** A write's claim on the reserve. */
+export type WritePriority = 'normal' | 'replacement' | 'essential'
+
+/** The number of files that must remain after a write of each priority. */
+const filesToKeep: Readonly<Record<WritePriority, number>> = { normal: 3, replacement: 2, essential: 0 }
+const minFileBytes = 16 * 1024
+
+/** Follows `segmentBytes` if that is small, as it is on a small disk. */
+export function defaultReserveBytes(segmentBytes: number): number {
+  return Math.max(minFileBytes, Math.min(256 * 1024, segmentBytes))
+}
+
+export class Reserve {
+  readonly #present: Path[] = []
+  readonly #missing: Path[] = []
+  #fileBytes: number
+
+  /** @param fileBytes The file size, in case no file is present. */
+  constructor(directory: Path, fileBytes: number) {
+    const sizes: number[] = []
+    for (let number = 1; number <= filesToKeep.normal; number++) {
+      const path = directory.join(numberedName('reserve', number))
+      const size = path.stat()?.size ?? 0
+      if (size < minFileBytes) this.#missing.push(path)
+      else {
+        this.#present.push(path)
+        sizes.push(size)
+      }
+    }
+    this.#fileBytes = sizes.length > 0 ? Math.min(...sizes) : fileBytes
+  }
+
+  /** Minimum size of each file. */
+  get fileBytes(): number {
+    return this.#fileBytes
+  }
+
+  get totalBytes(): number {
+    return this.#present.length * this.#fileBytes
+  }
+
+  /** Returns whether a write of `priority` may proceed after taking `files` files. */
+  admits(priority: WritePriority, files = 0): boolean {
+    return this.#present.length - files >= filesToKeep[priority]
+  }
+
+  /** Allocates the missing files, and enlarges all of them if they are smaller than `minBytes`. */
+  replenish(minBytes = 0): void {
+    while (this.#missing.length > 0) this.#add((path) => allocateFileSync(path, this.#fileBytes))
+    if (minBytes <= this.#fileBytes) return
+    const fileBytes = roundUpToPage(1.5 * minBytes)
+    for (const path of this.#present)
+      if ((path.stat()?.size ?? 0) < fileBytes) allocateFileSync(path, fileBytes)
+    this.#fileBytes = fileBytes
+  }
+
+  moveTo(target: Path): void {
+    const path = this.#present.at(-1)
+    assert(path !== undefined, 'the reserve has a file')
+    path.renameTo(target)
+    this.#present.pop()
+    this.#missing.push(path)
+  }
+
+  needs(fileBytes: number): boolean {
+    return this.#missing.length > 0 && fileBytes >= this.#fileBytes
+  }
+
+  /** Takes over an obsolete segment. Deleting it and allocating a file could lose the space to another process. */
+  adopt(segment: Path, file: OpenFile): void {
+    file.truncateSync(this.#fileBytes)
+    file.flushSync()
+    this.#add((path) => segment.renameTo(path))
+  }
+
+  #add(create: (path: Path) => void): void {
+    const path = this.#missing.at(-1)
+    assert(path !== undefined, 'the reserve is incomplete')
+    create(path)
+    this.#missing.pop()
+    this.#present.push(path)
+  }
+}

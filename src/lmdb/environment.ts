@@ -17,7 +17,7 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../errors.ts'
-import { OwnerLock, thisProcess } from '../files/index.ts'
+import { OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
 import { TimeSlice } from '../time-slice.ts'
 import { classifyWriteFailure, DiskChangedError, hitSite, refusingCleanly } from '../write-failure.ts'
 import { WriteGuard } from '../write-guard.ts'
@@ -26,7 +26,7 @@ import { bytesToWrite, LmdbDatabase } from './database.ts'
 import { readImage } from './file-image.ts'
 import { FileRoom } from './file-room.ts'
 import { checkMarker, writeMarker } from './marker.ts'
-import { databasesMax, type NativeRoot, openNamed, openRoot } from './native.ts'
+import { databasesMax, type NativeRoot, type NativeTransaction, openNamed, openRoot } from './native.ts'
 import { checkDatabaseName, dataFileIn, prepareDataFile, prepareDirectory } from './opening.ts'
 import { type EnvironmentStats, statsOf } from './stats.ts'
 
@@ -89,6 +89,8 @@ export class LmdbEnvironment {
   #isClosed = false
   /** Pins, and a transaction of another thread: LMDB ends the process when it is closed while there are any. */
   #pins = 0
+  /** Keeps pages from being reused while another process copies the data file. */
+  #copyGuard: NativeTransaction | undefined
   #onGivenUp: () => void = () => undefined
   /** Resolves when the file and the lock are given up. */
   readonly closed: Promise<void> = new Promise((resolve) => {
@@ -115,7 +117,7 @@ export class LmdbEnvironment {
     const path = resolve(directory)
     return refusingCleanly(path, () => {
       prepareDirectory(path, create)
-      const lock = OwnerLock.acquire(path, { allowUnlocked })
+      const lock = OwnerLock.acquire(new Path(path), { allowUnlocked })
       try {
         prepareDataFile(path, create)
         return new LmdbEnvironment(path, lock)
@@ -320,7 +322,7 @@ export class LmdbEnvironment {
     if (this.#isClosed) return
     this.#guard.assertOutside('close')
     this.#isClosed = true
-    if (!this.isPoisoned) this.#lock.markClosed([this.#transaction, 0])
+    if (!this.isPoisoned) this.#lock.recordDurableEndSync([this.#transaction, 0])
     if (this.#pins === 0) this.#giveUp()
   }
 
@@ -335,6 +337,7 @@ export class LmdbEnvironment {
 
   #giveUp(): void {
     try {
+      this.#copyGuard?.done()
       void this.#root.close()
       this.#room.close()
     } finally {
@@ -350,7 +353,21 @@ export class LmdbEnvironment {
     // The owner lock is advisory: a second owner that came by without it would be overwritten.
     if (this.#root.env.info().lastTxnId !== this.#transaction)
       throw new DiskChangedError(`another process has written to ${this.#dataFile}`)
+    this.#guardCopies()
     this.#room.begin(!isSmall)
+  }
+
+  /** Holds a read transaction on behalf of any `LmdbView` that has pinned the data file. */
+  #guardCopies(): void {
+    const isPinned = new Path(this.#dataFile).withFile(
+      'write',
+      (file) => tryLockIfSupported(file, 'exclusive') === false,
+    )
+    if (isPinned) this.#copyGuard ??= this.#root.useReadTransaction()
+    else {
+      this.#copyGuard?.done()
+      this.#copyGuard = undefined
+    }
   }
 }
 

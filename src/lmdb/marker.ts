@@ -1,7 +1,9 @@
 /** The record in the root database that says that a data file is ours. */
+
 import { decodeFrame, describeDefect, encodeFrame, readU32, writeU32 } from '../codec/index.ts'
 import { CorruptionError, FormatVersionError, LogNotFoundError } from '../errors.ts'
-import { closedAt, hasStoreMark } from '../files/index.ts'
+import { hasStoreMark, Path, readLockFile } from '../files/index.ts'
+import { LmdbDatabase } from './database.ts'
 import type { NativeRoot } from './native.ts'
 
 /** The other keys of the root database are the names of databases. */
@@ -22,9 +24,9 @@ export function writeMarker(root: NativeRoot): void {
  * @throws {FormatVersionError} a newer version made it
  */
 export function checkMarker(directory: string, root: NativeRoot): void {
-  const stored = root.getBinaryFast(markerKey)
+  const stored = new LmdbDatabase(root).peek(markerKey)
   if (stored === undefined) {
-    if (hasStoreMark(directory))
+    if (hasStoreMark(new Path(directory)))
       throw new CorruptionError({ log: directory }, "the environment's marker is missing")
     throw new LogNotFoundError(
       directory,
@@ -38,7 +40,7 @@ export function checkMarker(directory: string, root: NativeRoot): void {
   if (version !== environmentVersion)
     throw new FormatVersionError(directory, version, environmentVersion, 'the data file')
   const { lastTxnId } = root.env.info()
-  const [closed] = closedAt(directory) ?? [0]
+  const [closed] = readLockFile(new Path(directory)).durableEnd ?? [0]
   if (lastTxnId >= closed) return
   const what = `its data file ends with transaction ${lastTxnId}, and had ${closed} when it was closed`
   throw new CorruptionError({ log: directory }, what)

@@ -1,9 +1,10 @@
 /** Everything that must hold before LMDB is let near the files of an environment. */
+
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { show } from '../arguments.ts'
 import { CorruptionError, InvalidArgumentError, LogNotFoundError } from '../errors.ts'
-import { hasStoreMark, makeDirectoryDurable, publishFile, syncDirectory } from '../files/index.ts'
+import { flushDirectorySync, hasStoreMark, makeDirectoryDurable, Path, publishFile } from '../files/index.ts'
 import { readDataFile } from './data-file.ts'
 import { openRoot } from './native.ts'
 
@@ -24,7 +25,7 @@ export function checkDatabaseName(name: unknown): asserts name is string {
 
 /** Makes the directory, if it may. @throws {LogNotFoundError} no data file is in it, and none is to be made */
 export function prepareDirectory(directory: string, create: boolean): void {
-  if (create) makeDirectoryDurable(directory)
+  if (create) makeDirectoryDurable(new Path(directory))
   // Before there is an owner lock: its file would be left in a directory that is none of ours.
   else if (!hasDataFile(directory)) throw notFound(directory)
 }
@@ -38,7 +39,7 @@ export function prepareDataFile(directory: string, create: boolean): void {
     createDataFile(directory, staging)
   }
   // A crash may have come between the new name and its sync.
-  syncDirectory(directory)
+  flushDirectorySync(new Path(directory))
   readDataFile(dataFileIn(directory))
   replaceReaders(directory)
 }
@@ -57,7 +58,7 @@ export function hasDataFile(directory: string): boolean {
       `No LMDB file is in ${directory}: a log in files is; use \`openLog\``,
     )
   const left = names.find((name) => name.endsWith('.mdb'))
-  if (left === undefined && !hasStoreMark(directory)) return false
+  if (left === undefined && !hasStoreMark(new Path(directory))) return false
   const what = `its data file is missing, and ${left ?? 'the mark of a store'} is there (is a volume not mounted?)`
   throw new CorruptionError({ log: directory }, what)
 }
@@ -68,7 +69,7 @@ function createDataFile(directory: string, staging: string): void {
   replaceReaders(staging)
   void openRoot(staging).close()
   try {
-    publishFile(dataFileIn(staging), dataFileIn(directory))
+    publishFile(new Path(dataFileIn(staging)), new Path(dataFileIn(directory)))
   } catch (error) {
     // Its name may not be durable, and no later sync can be trusted to make it so. Nothing is in it yet.
     rmSync(dataFileIn(directory), { force: true })

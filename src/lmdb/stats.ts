@@ -1,5 +1,7 @@
 /** What an environment says of its sizes. */
-import { statfsSync, statSync } from 'node:fs'
+
+import { statSync } from 'node:fs'
+import { knownFreeBytes, Path } from '../files/index.ts'
 import { databaseNames, type NativeRoot, type NativeTree, openNamed } from './native.ts'
 import { dataFileIn } from './opening.ts'
 
@@ -7,7 +9,7 @@ export interface EnvironmentStats {
   readonly sizeBytes: number
   readonly usedBytes: number
   readonly mapSizeBytes: number
-  readonly filesystemAvailBytes: number
+  readonly filesystemAvailBytes: number | undefined
   /** Read transactions of this process. */
   readonly openReadTransactions: number
 }
@@ -16,7 +18,6 @@ export interface EnvironmentStats {
 const pageBytes = new WeakMap<NativeRoot, number>()
 
 export function statsOf(directory: string, root: NativeRoot, openReadTransactions: number): EnvironmentStats {
-  const { bavail, bsize } = statfsSync(directory)
   const { mapSize, lastPageNumber } = root.env.info()
   const pageSize = pageBytes.get(root) ?? root.getStats().pageSize
   pageBytes.set(root, pageSize)
@@ -24,7 +25,7 @@ export function statsOf(directory: string, root: NativeRoot, openReadTransaction
     sizeBytes: statSync(dataFileIn(directory)).size,
     usedBytes: (lastPageNumber + 1) * pageSize,
     mapSizeBytes: mapSize,
-    filesystemAvailBytes: bavail * bsize,
+    filesystemAvailBytes: knownFreeBytes(new Path(directory)),
     openReadTransactions,
   }
 }

@@ -4,12 +4,14 @@
  * LMDB's own way to read beside an owner is a table of readers in `lock.mdb`: it knows them by their pid, which in another container is
  * another process, and it must be written to.
  */
+
 import { constants, copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { checkDirectory } from '../arguments.ts'
 import { LogClosedError, LogLockedError, LogNotFoundError, WriteFailedError } from '../errors.ts'
-import { findOwner } from '../files/index.ts'
+import { findOwner, Path, readLockFile, tryLockIfSupported } from '../files/index.ts'
 import { refusingCleanly } from '../write-failure.ts'
 import { readDataFile } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
@@ -93,16 +95,25 @@ function openCopy(directory: string): NativeRoot {
   try {
     for (let copy = 0; copy < copiesMax; copy++)
       if (copyDataFile(dataFileIn(directory), dataFileIn(aside))) return openRoot(aside, true)
-    throw new LogLockedError(directory, findOwner(directory))
+    throw new LogLockedError(directory, findOwner(new Path(directory)))
   } finally {
     rmSync(aside, { recursive: true })
   }
 }
 
-/** False: pages were used again meanwhile. LMDB does so two commits after the one that gave them back. */
+/**
+ * Returns false if pages may have been reused during the copy. LMDB reuses a page two commits after freeing it,
+ * but an owner that sees the pin suspends reuse from its next transaction on.
+ */
 function copyDataFile(from: string, to: string): boolean {
-  const { metaPages, transaction } = readDataFile(from)
-  copyFileSync(from, to, constants.COPYFILE_FICLONE)
-  writeFileSync(to, metaPages, { flag: 'r+' })
-  return readDataFile(from).transaction <= transaction + 1
+  const source = new Path(from)
+  return source.withFile('read', (file) => {
+    const isPinned = tryLockIfSupported(file, 'shared') === true
+    const { owner } = readLockFile(source.parent)
+    const { metaPages, transaction } = readDataFile(from)
+    copyFileSync(from, to, constants.COPYFILE_FICLONE)
+    writeFileSync(to, metaPages, { flag: 'r+' })
+    const hasSameOwner = owner !== undefined && isDeepStrictEqual(owner, readLockFile(source.parent).owner)
+    return (isPinned && hasSameOwner) || readDataFile(from).transaction <= transaction + 1
+  })
 }

@@ -28,7 +28,7 @@ export interface PaxosStorageOptions<T, S> {
   readonly observer?: StoreObserver | undefined
 }
 
-const metaKeys = {
+export const metaKeys = {
   promise: 'paxos.promise',
   acceptedRound: 'paxos.accepted_round',
   decidedIdx: 'paxos.decided_idx',

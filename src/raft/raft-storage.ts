@@ -2,11 +2,13 @@
  * Everything that one Raft node must not lose, in one directory: the log with its hard state, and below it the snapshots, in
  * `snapshots`. The log's owner owns both.
  */
+
 import { join } from 'node:path'
 import { checkDirectory, checkObject, show } from '../arguments.ts'
 import { SnapshotError } from '../errors.ts'
+import type { StoreOptions } from '../journal/index.ts'
 import { type LogStore, openLog } from '../log/index.ts'
-import { toldOpenFailure } from '../observer.ts'
+import { type DiscardedTail, toldOpenFailure } from '../observer.ts'
 import type { RaftCore, RaftLogOptions } from './core.ts'
 import type { LogId } from './entry.ts'
 import { HardStateStore } from './hard-state-store.ts'
@@ -26,11 +28,9 @@ import {
 import { checkMeta } from './snapshots/snapshot-info.ts'
 import { setFitting } from './snapshots/snapshot-store.ts'
 
-export interface RaftStorageOptions<T> extends RaftLogOptions<T> {
+export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
   /** The log's name, in errors and metrics. Default `log`. */
   readonly name?: string | undefined
-  /** This is the first start of this node: create the storage if none is there. Default false. */
-  readonly create?: boolean | undefined
 }
 
 export interface RaftStorageParts {
@@ -62,6 +62,8 @@ export interface RaftRecovery {
   readonly snapshot: SnapshotInfo | undefined
   /** Newer ones that cannot be used. They are kept for the operator to decide. */
   readonly unusable: readonly UnusableSnapshot[]
+  /** The torn write that was discarded when the log was opened, if any. */
+  readonly discardedTail: DiscardedTail | undefined
 }
 
 export class RaftStorage<T = Uint8Array> {
@@ -99,10 +101,10 @@ export class RaftStorage<T = Uint8Array> {
    */
   static open<T = Uint8Array>(directory: string, options: RaftStorageOptions<T> = {}): RaftStorage<T> {
     checkDirectory(directory)
-    const { name = 'log', create, failpoints, observer } = options
-    const shared = { name, failpoints, observer }
+    const { name = 'log', failpoints, observer, fileSystem } = options
+    const shared = { name, failpoints, observer, fileSystem }
     // The log comes first: its lock is what keeps another owner from the snapshots too.
-    const log = openLog(directory, { ...shared, create })
+    const log = openLog(directory, options)
     try {
       return new RaftStorage(
         { log, snapshots: SnapshotStore.open(join(directory, 'snapshots'), shared) },
@@ -169,6 +171,7 @@ export class RaftStorage<T = Uint8Array> {
       membership: snapshot === undefined ? this.state?.membership?.()?.bytes : snapshot.membership,
       snapshot,
       unusable,
+      discardedTail: this.#core.log.discardedTail,
     }
   }
 

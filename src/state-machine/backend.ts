@@ -10,6 +10,8 @@
  * everything else.
  */
 
+import type { FileSystem } from '../files/index.ts'
+import type { DiscardedTail } from '../observer.ts'
 import type { PackedRow } from './core/packed-row.ts'
 import type { BatchPlan, PlanReader } from './core/plan-batch.ts'
 import type { AppliedState, Lease, Row, StateFormat, StateHead, StoredCounts } from './core/values.ts'
@@ -78,8 +80,8 @@ export interface BackendRecovery {
   readonly isNew: boolean
   /** Entries that were applied again, from a journal. */
   readonly replayedEntries: number
-  /** Bytes of a torn end that were cut off. */
-  readonly droppedBytes: number
+  /** The torn write that recovery discarded, if any. */
+  readonly discardedTail?: DiscardedTail | undefined
   /** Names of what a crash left and this open removed. */
   readonly removed: readonly string[]
 }
@@ -136,6 +138,8 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'rowToPlan'>
   readonly name: string
   /** The node's directory for this state machine: absolute. Staging files and snapshots live in it as well. */
   readonly directory: string
+  /** The file system of `directory`. Default: `nodeFileSystem`. */
+  readonly fileSystem?: FileSystem | undefined
   /** What it was created with. */
   readonly format: StateFormat
   /** What a loss of power would leave now. */

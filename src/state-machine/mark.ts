@@ -2,32 +2,30 @@
  * The mark of something that has begun and must be ended by whoever opens the directory next: a file without content, that is there
  * before the first step, and until the last.
  */
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { syncDirectory } from '../files/index.ts'
+import { flushDirectorySync, type Path } from '../files/index.ts'
 
 export class Mark {
-  readonly #directory: string
-  readonly #path: string
+  readonly #directory: Path
+  readonly #path: Path
 
-  constructor(directory: string, name: string) {
+  constructor(directory: Path, name: string) {
     this.#directory = directory
-    this.#path = join(directory, name)
+    this.#path = directory.join(name)
   }
 
   get isSet(): boolean {
-    return existsSync(this.#path)
+    return this.#path.exists()
   }
 
   /** Durable when it returns. */
   set(): void {
-    writeFileSync(this.#path, '')
-    syncDirectory(this.#directory)
+    this.#path.open('create').closeSync()
+    flushDirectorySync(this.#directory)
   }
 
   /** Durable when it returns. */
   clear(): void {
-    rmSync(this.#path, { force: true })
-    syncDirectory(this.#directory)
+    if (this.isSet) this.#path.unlink()
+    flushDirectorySync(this.#directory)
   }
 }

@@ -1,15 +1,18 @@
 /** A state machine's state as it is on disk, for tools: beside its running owner, as any user, on a read-only disk. */
-import { resolve } from 'node:path'
+
 import { CorruptionError, type FormatVersionError } from '../errors.ts'
+import type { Path } from '../files/index.ts'
+import { findJournal, readBesideOwner, segmentName } from '../journal/index.ts'
 import { LmdbView } from '../lmdb/index.ts'
+import type { DiscardedTail } from '../observer.ts'
 import type { RowLimit, StateBackend } from './backend.ts'
 import { keyAfter } from './canonical/encode-state.ts'
 import type { Row, StateFormat, StateHead, StoredCounts } from './core/values.ts'
-import { CheckpointFiles } from './files/checkpoint-files.ts'
+import { CheckpointFiles, checkpointName } from './files/checkpoint-files.ts'
 import { recoverDamagedState } from './files/damaged-state.ts'
 import { FilesBackend } from './files/files-backend.ts'
 import type { MapState } from './files/map-state.ts'
-import { recoverState } from './files/recover-state.ts'
+import { newestBaseline, recoverState } from './files/recover-state.ts'
 import { LmdbStateDisk } from './lmdb/lmdb-state-disk.ts'
 import { databaseNames } from './lmdb/records.ts'
 import { LmdbTables } from './lmdb/tables.ts'
@@ -18,36 +21,45 @@ export interface StateOnDisk {
   readonly head: StateHead
   readonly counts: StoredCounts
   readonly format: StateFormat
+  readonly discardedTail?: DiscardedTail | undefined
   /** In the order of their keys. In the place of one that cannot be read is why. */
   rows(): Iterable<Row | CorruptionError | FormatVersionError>
   /** A place for a copy of it, of the same kind. */
-  createIn(directory: string): Pick<StateBackend, 'recover' | 'build' | 'close'>
+  createIn(directory: Path): Pick<StateBackend, 'recover' | 'build' | 'close'>
   close(): void
 }
 
 const log = 'state'
-const looksMax = 10
 
 /**
  * The state on files in `directory`. What is read of it stays in memory.
  * @throws {CorruptionError} @throws {FormatVersionError}
  */
-export async function openFileState(directory: string): Promise<StateOnDisk> {
-  const place = placeIn(directory)
-  for (let left = looksMax; ; left--) {
-    try {
-      const { state, baseline } = await recoverState(place)
-      return onFiles(state, baseline.format)
-    } catch (error) {
-      // Its owner changes the files meanwhile: what looks damaged, and is not when it is read again, was not.
-      const isPassing = error instanceof CorruptionError || (error as NodeJS.ErrnoException).code === 'ENOENT'
-      if (left === 0 || !isPassing) throw error
+export async function openFileState(directory: Path): Promise<StateOnDisk> {
+  const { journal, pins } = readBesideOwner(directory, (pins) => {
+    const journal = findJournal(directory, { log, kind: 'state machine' })
+    const { checkpoint, from } = newestBaseline(journal)
+    const files = checkpoint === undefined ? [] : [checkpointName(checkpoint.number)]
+    for (let { sequence } = from; sequence < journal.sequence; sequence++) files.push(segmentName(sequence))
+    for (const file of files)
+      if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
+    return { journal, pins }
+  })
+  try {
+    const { state, baseline } = await recoverState(placeIn(pins.directory), journal)
+    const close = (): void => {
+      state.release()
+      pins.release()
     }
+    return { ...onFiles(state, baseline.format), discardedTail: journal.discardedTail, close }
+  } catch (error) {
+    pins.release()
+    throw error
   }
 }
 
 /** As {@link openFileState}, of damaged files: the newest state that can still be had. */
-export async function openDamagedFileState(directory: string): Promise<StateOnDisk> {
+export async function openDamagedFileState(directory: Path): Promise<StateOnDisk> {
   const { state, baseline } = await recoverDamagedState(placeIn(directory))
   return onFiles(state, baseline.format)
 }
@@ -70,7 +82,7 @@ export function openLmdbState(directory: string): StateOnDisk {
       createIn: (to) =>
         new LmdbStateDisk({
           name: log,
-          directory: to,
+          directory: to.absolute,
           failpoints: undefined,
           allowUnlocked: false,
           create: true,
@@ -83,9 +95,8 @@ export function openLmdbState(directory: string): StateOnDisk {
   }
 }
 
-function placeIn(directory: string) {
-  const path = resolve(directory)
-  return { directory: path, log, checkpoints: new CheckpointFiles(path, log, undefined) }
+function placeIn(directory: Path) {
+  return { directory, log, checkpoints: new CheckpointFiles(directory, log, undefined) }
 }
 
 function onFiles(state: MapState, format: StateFormat): StateOnDisk {
@@ -94,7 +105,7 @@ function onFiles(state: MapState, format: StateFormat): StateOnDisk {
     counts: state.counts,
     format,
     rows: () => rowsOf(state),
-    createIn: (to) => new FilesBackend(to, { create: true }),
+    createIn: (to) => new FilesBackend(to.absolute, { fileSystem: to.fileSystem, create: true }),
     close: () => state.release(),
   }
 }

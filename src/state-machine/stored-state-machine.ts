@@ -253,7 +253,13 @@ export class StoredStateMachine implements StateMachine {
       this.#condition.to('stopped')
       const { applied } = this.#backend.head
       const durationMs = performance.now() - startedAt
-      const event = { log: this.name, durationMs, appliedIndex: applied.index, stats: () => this.#stats() }
+      const event = {
+        log: this.name,
+        durationMs,
+        appliedIndex: applied.index,
+        discardedTail: recovery.discardedTail,
+        stats: () => this.#stats(),
+      }
       notify(() => this.#observer.onStateOpen?.(event))
       return { ...recovery, applied, durationMs, unusableSnapshots }
     } catch (error) {

@@ -1,15 +1,14 @@
 /** Snapshots in the files of a directory. */
-import { closeSync, fstatSync, lstatSync, openSync, readSync, renameSync, type Stats } from 'node:fs'
-import { join } from 'node:path'
 import {
-  closeLater,
+  type FileStats,
+  flushDirectory,
+  flushDirectorySync,
   makeDirectoryDurable,
-  openToRead,
-  readInto,
-  syncDirectory,
-  syncDirectoryLater,
+  type OpenFile,
+  openPinned,
+  type Path,
+  readFileSync,
 } from '../../files/index.ts'
-import type { SnapshotBackend, SnapshotData, StagedSnapshot } from './backend.ts'
 import {
   dataName,
   discard,
@@ -17,7 +16,6 @@ import {
   listOurNames,
   metadataName,
   ours,
-  readDirectory,
   removedSuffix,
 } from './directory-names.ts'
 import { isAbsent, isLoss, snapshotDefect, snapshotNotFound } from './snapshot-defects.ts'
@@ -26,12 +24,12 @@ import type { SnapshotHead, SnapshotInfo } from './snapshot-info.ts'
 import { decodeSnapshotMetadata, metadataBytesMax } from './snapshot-metadata.ts'
 import { StagedDirectory } from './staged-directory.ts'
 
-export class DirectoryBackend implements SnapshotBackend {
-  readonly #directory: string
+export class DirectoryBackend {
+  readonly #directory: Path
   /** Of the store, for errors. */
   readonly #name: string
 
-  constructor(directory: string, name: string) {
+  constructor(directory: Path, name: string) {
     this.#directory = directory
     this.#name = name
   }
@@ -42,8 +40,8 @@ export class DirectoryBackend implements SnapshotBackend {
     makeDirectoryDurable(directory)
     // A snapshot that was published right before a crash may not be durable yet; and the files of one that was being removed may go only
     // when its name is gone for good.
-    syncDirectory(directory)
-    for (const left of listOurNames(directory)) if (idOf(left) !== left) discard(join(directory, left))
+    flushDirectorySync(directory)
+    for (const left of listOurNames(directory)) if (idOf(left) !== left) discard(directory.join(left))
     return this
   }
 
@@ -61,7 +59,7 @@ export class DirectoryBackend implements SnapshotBackend {
 
   inspect(id: string, operation: string): SnapshotInfo {
     const path = this.#pathOf(id, operation)
-    const foreign = readDirectory(path).find(({ name }) => !ours.includes(name))
+    const foreign = path.entries().find(({ name }) => !ours.includes(name))
     if (foreign !== undefined) {
       const what = `its directory has ${JSON.stringify(foreign.name)}, which is not of it`
       throw snapshotDefect(id, 'corrupt', what)
@@ -75,17 +73,8 @@ export class DirectoryBackend implements SnapshotBackend {
     return info
   }
 
-  stage(head: SnapshotHead): StagedSnapshot {
+  stage(head: SnapshotHead): StagedDirectory {
     return new StagedDirectory(this.#directory, head)
-  }
-
-  openData(id: string): SnapshotData {
-    const descriptor = this.#openData(id)
-    return {
-      read: (memory, position) => readInto(memory, descriptor, position),
-      size: () => fstatSync(descriptor).size,
-      close: () => closeLater(descriptor),
-    }
   }
 
   /**
@@ -97,53 +86,47 @@ export class DirectoryBackend implements SnapshotBackend {
     const removed = ids.map((id) => {
       beforeEach()
       const path = this.#pathOf(id, 'remove')
-      renameSync(path, path + removedSuffix)
-      return path + removedSuffix
+      const renamed = this.#directory.join(id + removedSuffix)
+      path.renameTo(renamed)
+      return renamed
     })
-    await syncDirectoryLater(this.#directory)
+    await flushDirectory(this.#directory)
     for (const path of removed) discard(path)
   }
 
-  #openData(id: string): number {
+  /** Pins the data, so that it stays readable if the snapshot is removed. */
+  openData(id: string): OpenFile {
     try {
-      return openToRead(join(this.#directory, id, dataName))
+      return openPinned(this.#directory.join(id, dataName))
     } catch (error) {
       if (isAbsent(error)) throw snapshotNotFound(id, 'open')
       throw isLoss(error) ? snapshotDefect(id, 'corrupt', 'its data cannot be read', error) : error
     }
   }
 
-  #pathOf(id: string, operation: string): string {
-    const path = join(this.#directory, String(id))
-    const isOurs = typeof id === 'string' && parseSnapshotId(id) !== undefined
-    if (isOurs && lstatSync(path, { throwIfNoEntry: false })?.isDirectory()) return path
+  #pathOf(id: string, operation: string): Path {
+    if (this.ids().includes(id)) return this.#directory.join(id)
     throw snapshotNotFound(id, operation)
   }
 }
 
-function readMetadata(path: string, id: string): Uint8Array {
+function readMetadata(path: Path, id: string): Uint8Array {
   const { size } = fileIn(path, id, metadataName)
   if (size > metadataBytesMax) throw snapshotDefect(id, 'corrupt', `its metadata have ${size} bytes`)
-  const descriptor = openSync(join(path, metadataName), 'r')
   try {
-    const bytes = Buffer.alloc(fstatSync(descriptor).size)
-    return bytes.subarray(0, readSync(descriptor, bytes))
+    return readFileSync(path.join(metadataName))
   } catch (error) {
     if (!isLoss(error)) throw error
     throw snapshotDefect(id, 'corrupt', 'its metadata cannot be read', error)
-  } finally {
-    closeSync(descriptor)
   }
 }
 
 /** Looked at before it is opened: opening a pipe would wait for its other end. */
-function fileIn(path: string, id: string, name: string): Stats {
-  try {
-    const stats = lstatSync(join(path, name))
-    if (stats.isFile()) return stats
-  } catch (error) {
-    if (!isAbsent(error)) throw error
-    throw snapshotDefect(id, 'incomplete', `its ${name} file is missing`, error)
-  }
-  throw snapshotDefect(id, 'corrupt', `its ${name} is not a file`)
+function fileIn(path: Path, id: string, name: string): FileStats {
+  const entry = path.entries().find((found) => found.name === name)
+  if (entry !== undefined && entry.kind !== 'file')
+    throw snapshotDefect(id, 'corrupt', `its ${name} is not a file`)
+  const stats = path.join(name).stat()
+  if (stats === undefined) throw snapshotDefect(id, 'incomplete', `its ${name} file is missing`)
+  return stats
 }

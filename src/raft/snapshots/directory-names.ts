@@ -3,10 +3,8 @@
  * `.staging` after its name and what is being removed `.removed`: both mean nothing, and are cleared when they are found. Nothing else in
  * it is ours, and nothing else is touched.
  */
-import { type Dirent, readdirSync, rmdirSync } from 'node:fs'
-import { join } from 'node:path'
-import { unlinkFile } from '../../files/index.ts'
-import { codeOf, isAbsent } from './snapshot-defects.ts'
+import { hasCode, type Path, unlinkFile } from '../../files/index.ts'
+import { isAbsent } from './snapshot-defects.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
 
 export const dataName = 'data'
@@ -16,9 +14,10 @@ export const stagingSuffix = '.staging'
 export const removedSuffix = '.removed'
 
 /** The names that are ours: published or not. */
-export function listOurNames(directory: string): string[] {
-  return readDirectory(directory)
-    .filter((entry) => entry.isDirectory() && parseSnapshotId(idOf(entry.name)) !== undefined)
+export function listOurNames(directory: Path): string[] {
+  return directory
+    .entries()
+    .filter((entry) => entry.kind === 'directory' && parseSnapshotId(idOf(entry.name)) !== undefined)
     .map(({ name }) => name)
 }
 
@@ -28,24 +27,14 @@ export function idOf(name: string): string {
   return name.slice(0, name.length - suffix.length)
 }
 
-/** An absent directory is an empty one: it is made again with the next snapshot. */
-export function readDirectory(path: string): Dirent[] {
-  try {
-    return readdirSync(path, { withFileTypes: true })
-  } catch (error) {
-    if (isAbsent(error)) return []
-    throw error
-  }
-}
-
 /** Removes our files in the directory at `path`, and the directory if that was all: a file of another's stays. */
-export function discard(path: string): void {
+export function discard(path: Path): void {
   const giveBack: ((() => void) | undefined)[] = []
   try {
-    for (const name of ours) giveBack.push(unlessAbsent(() => unlinkFile(join(path, name))))
-    unlessAbsent(() => rmdirSync(path))
+    for (const name of ours) giveBack.push(unlessAbsent(() => unlinkFile(path.join(name))))
+    unlessAbsent(() => path.rmdir())
   } catch (error) {
-    if (codeOf(error) !== 'ENOTEMPTY' && codeOf(error) !== 'EEXIST') throw error
+    if (!hasCode(error, 'ENOTEMPTY', 'EEXIST')) throw error
   } finally {
     // Last, and by other threads: until gigabytes are given back, the removal of their directory would have to wait.
     for (const give of giveBack) give?.()

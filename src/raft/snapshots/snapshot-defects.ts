@@ -1,5 +1,7 @@
 /** What can be wrong with a snapshot, in one wording. */
+
 import { FormatVersionError, SnapshotError } from '../../errors.ts'
+import { hasCode } from '../../files/index.ts'
 import type { UnusableSnapshot } from './snapshot-info.ts'
 
 /** The error of a snapshot that is there and is not what was written. */
@@ -36,13 +38,9 @@ export function saysUnusable(error: unknown): error is UnusableSnapshot['error']
 
 /** Whether the disk says that it lost what was on it; anything else (too many open files) says nothing of the snapshot. */
 export function isLoss(error: unknown): boolean {
-  return codeOf(error) === 'EIO'
+  return hasCode(error, 'EIO')
 }
 
 export function isAbsent(error: unknown): boolean {
-  return codeOf(error) === 'ENOENT'
-}
-
-export function codeOf(error: unknown): unknown {
-  return error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined
+  return hasCode(error, 'ENOENT')
 }

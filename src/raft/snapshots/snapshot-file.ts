@@ -1,5 +1,5 @@
 /** The data of one snapshot, read in any order. */
-import type { SnapshotData } from './backend.ts'
+import { type OpenFile, readFully } from '../../files/index.ts'
 import { isLoss, snapshotDefect, snapshotsClosed } from './snapshot-defects.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
 
@@ -9,13 +9,13 @@ import type { SnapshotInfo } from './snapshot-info.ts'
  */
 export class SnapshotFile {
   readonly info: SnapshotInfo
-  readonly #data: SnapshotData
+  readonly #data: OpenFile
   readonly #onDamage: () => void
   readonly #reads = new Set<Promise<unknown>>()
   #isClosed = false
 
   /** `SnapshotStore.openFile` is the way to one. */
-  constructor(info: SnapshotInfo, data: SnapshotData, onDamage: () => void) {
+  constructor(info: SnapshotInfo, data: OpenFile, onDamage: () => void) {
     this.info = info
     this.#data = data
     this.#onDamage = onDamage
@@ -31,7 +31,7 @@ export class SnapshotFile {
     memory: Uint8Array = Buffer.allocUnsafeSlow(bytes),
   ): Promise<Uint8Array> {
     if (this.#isClosed) throw snapshotsClosed(this.info.id, 'read')
-    const reading = this.#data.read(memory.subarray(0, bytes), position)
+    const reading = readFully(this.#data, memory.subarray(0, bytes), position)
     this.#reads.add(reading)
     try {
       const piece = await reading

@@ -1,7 +1,8 @@
 /** The stream that a snapshot is read from. */
+
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
-import type { SnapshotData } from './backend.ts'
+import { type OpenFile, readFully } from '../../files/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import { isLoss, saysUnusable, snapshotDefect } from './snapshot-defects.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
@@ -13,7 +14,7 @@ const waitingBytesMax = 512 * 1024
 export interface SnapshotReading {
   readonly context: SnapshotContext
   readonly info: SnapshotInfo
-  readonly data: SnapshotData
+  readonly data: OpenFile
   /** Aborting it destroys the stream with an `AbortError`. */
   readonly signal: AbortSignal | undefined
   /** Told whether every byte of it was right. */
@@ -59,7 +60,7 @@ async function* verified(
       // Another thread reads it while this one hashes the chunk before.
       ahead = isAtEnd ? undefined : readChunk(reading, position)
       hash.update(chunk)
-      if (isAtEnd) checkEnd(info, data.size(), hash.digest('hex'))
+      if (isAtEnd) checkEnd(info, data.statSync().size, hash.digest('hex'))
       if (isAtEnd) onRead(true)
       if (chunk.length > 0) yield chunk
     }
@@ -80,7 +81,7 @@ async function* verified(
 
 function readChunk({ info, data }: SnapshotReading, position: number): Promise<Uint8Array> {
   const memory = Buffer.allocUnsafeSlow(Math.min(chunkBytes, info.bytes - position))
-  const reading = data.read(memory, position).then((chunk) => {
+  const reading = readFully(data, memory, position).then((chunk) => {
     if (chunk.length === memory.length) return chunk
     const bytes = position + chunk.length
     throw snapshotDefect(info.id, 'incomplete', `its data have ${bytes} bytes of ${info.bytes}`)

@@ -5,14 +5,15 @@
  * Assumes that a directory has one store at a time, in all processes: who opens the log beside it holds the lock for both.
  * Assumes of the disk what `src/files` does, and does not believe it of what is read back: see {@link SnapshotReader}.
  */
+
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { checkDirectory, checkIndex } from '../../arguments.ts'
+import { SimulatedDisk } from '../../disk/index.ts'
 import { InvalidArgumentError, SnapshotError } from '../../errors.ts'
+import { type FileSystemOptions, Path } from '../../files/index.ts'
 import { type SnapshotOperation, type StoreObserver, silentObserver } from '../../observer.ts'
 import { failpointsOr } from '../../process-failpoints.ts'
-import type { SnapshotBackend } from './backend.ts'
 import { DirectoryBackend } from './directory-backend.ts'
-import { MemoryBackend } from './memory-backend.ts'
 import { snapshotSites } from './sites.ts'
 import { SnapshotContext } from './snapshot-context.ts'
 import { saysUnusable, snapshotNotFound, snapshotsClosed } from './snapshot-defects.ts'
@@ -22,7 +23,7 @@ import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot 
 import { createReader, type SnapshotReader } from './snapshot-reader.ts'
 import { SnapshotWriter } from './snapshot-writer.ts'
 
-export interface SnapshotStoreOptions {
+export interface SnapshotStoreOptions extends FileSystemOptions {
   /** In errors, events and metrics: the name of the log that the snapshots are of. Default `log`. */
   readonly name?: string | undefined
   readonly observer?: StoreObserver | undefined
@@ -52,7 +53,7 @@ export let setFitting: (store: SnapshotStore, isFitting: (info: SnapshotInfo) =>
 
 /** The snapshots of one node. Every method throws {@link SnapshotError} of kind `closed` after `close`. */
 export class SnapshotStore {
-  readonly #backend: SnapshotBackend
+  readonly #backend: DirectoryBackend
   readonly #context: SnapshotContext
   /** Writers and readers that are not at their end. */
   readonly #streams = new Set<SnapshotWriter | SnapshotReader>()
@@ -73,7 +74,7 @@ export class SnapshotStore {
 
   /** `open`, or a {@link MemorySnapshotStore}, is the way to one. */
   protected constructor(
-    openBackend: (name: string) => SnapshotBackend,
+    openBackend: (name: string) => DirectoryBackend,
     { name = 'log', observer = silentObserver, ...options }: SnapshotStoreOptions,
   ) {
     const failpoints = failpointsOr(options.failpoints)
@@ -95,12 +96,18 @@ export class SnapshotStore {
    */
   static open(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     checkDirectory(directory)
-    return new SnapshotStore((name) => new DirectoryBackend(directory, name).prepare(), options)
+    return new SnapshotStore(
+      (name) => new DirectoryBackend(new Path(directory, options.fileSystem), name).prepare(),
+      options,
+    )
   }
 
   /** Looks at the snapshots in `directory`, also beside their owner: nothing is made, cleared or synced. Only to read from. */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
-    return new SnapshotStore((name) => new DirectoryBackend(directory, name), options)
+    return new SnapshotStore(
+      (name) => new DirectoryBackend(new Path(directory, options.fileSystem), name),
+      options,
+    )
   }
 
   /**
@@ -324,20 +331,24 @@ export class SnapshotStore {
   }
 }
 
-/** Snapshots in memory, for tests: with a `MemoryLog`, a whole node fits into one process. */
+/** Shorthand for tests: the real snapshot store, in `/snapshots` on a {@link SimulatedDisk}. */
 export class MemorySnapshotStore extends SnapshotStore {
-  readonly #backend: MemoryBackend
+  readonly #disk: SimulatedDisk
   readonly #options: SnapshotStoreOptions
 
-  constructor(options: SnapshotStoreOptions = {}, backend: MemoryBackend = new MemoryBackend()) {
-    super(() => backend, options)
-    this.#backend = backend
+  constructor(
+    options: Omit<SnapshotStoreOptions, 'fileSystem'> = {},
+    disk: SimulatedDisk = new SimulatedDisk(),
+  ) {
+    super((name) => new DirectoryBackend(new Path('/snapshots', disk), name).prepare(), options)
+    this.#disk = disk
     this.#options = options
   }
 
-  /** Drops what is being written, as a loss of power would, and opens a store on what was published. This one is closed by it. */
+  /** Simulates a power failure, closes this store, and returns the recovered one. */
   crash(): MemorySnapshotStore {
+    const disk = this.#disk.crash()
     this.close()
-    return new MemorySnapshotStore(this.#options, this.#backend)
+    return new MemorySnapshotStore(this.#options, disk)
   }
 }

@@ -3,11 +3,11 @@ import { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { HoldfastError } from '../../errors.ts'
 import type { SnapshotOperation } from '../../observer.ts'
-import type { StagedSnapshot } from './backend.ts'
 import type { SnapshotSite } from './sites.ts'
 import type { ReportedOperation, SnapshotContext } from './snapshot-context.ts'
 import { writingEnded } from './snapshot-defects.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
+import type { StagedDirectory } from './staged-directory.ts'
 
 /** Bytes that wait for the disk before a writer is told to wait itself. */
 const waitingBytesMax = 1024 * 1024
@@ -17,7 +17,7 @@ export interface SnapshotWriting {
   readonly context: SnapshotContext
   readonly id: string
   readonly operation: SnapshotOperation & ('create' | 'install')
-  readonly stage: () => StagedSnapshot
+  readonly stage: () => StagedDirectory
   /** Ids that are not to be shown: not durable yet, or not known to be. */
   readonly hidden: Set<string>
 }
@@ -34,7 +34,7 @@ export class SnapshotWriter extends Writable {
   /** The id that the snapshot will have. */
   readonly id: string
   readonly #writing: SnapshotWriting
-  readonly #staged: StagedSnapshot
+  readonly #staged: StagedDirectory
   readonly #startedAt = performance.now()
   /** Resolves with what went wrong when the rest was cleared away, if something did. */
   readonly #ended: Promise<Error | undefined>

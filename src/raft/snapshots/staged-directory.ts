@@ -2,33 +2,37 @@
  * A snapshot on its way in files: a staging directory that becomes the snapshot by one rename. By then its files and its own entries are
  * synced, so that whoever finds it under its name, also after a loss of power, finds it whole.
  */
+
 import { createHash } from 'node:crypto'
-import { mkdirSync, renameSync } from 'node:fs'
-import { open } from 'node:fs/promises'
-import { join } from 'node:path'
-import { GrowingFile, makeDirectoryDurable, syncDirectory, syncDirectoryLater } from '../../files/index.ts'
-import type { StagedSnapshot } from './backend.ts'
+import {
+  flushDirectory,
+  flushDirectorySync,
+  GrowingFile,
+  makeDirectoryDurable,
+  type Path,
+  writeFully,
+} from '../../files/index.ts'
 import { dataName, discard, metadataName, removedSuffix, stagingSuffix } from './directory-names.ts'
 import { isAbsent } from './snapshot-defects.ts'
 import type { SnapshotHead, SnapshotInfo } from './snapshot-info.ts'
 import { encodeSnapshotMetadata } from './snapshot-metadata.ts'
 
-export class StagedDirectory implements StagedSnapshot {
-  readonly #directory: string
+export class StagedDirectory {
+  readonly #directory: Path
   readonly #head: SnapshotHead
-  readonly #path: string
+  readonly #path: Path
   readonly #data: GrowingFile
   readonly #hash = createHash('sha256')
   #closing: Promise<void> | undefined
 
   /** Makes the staging directory, and its parents if somebody removed them. */
-  constructor(directory: string, head: SnapshotHead) {
+  constructor(directory: Path, head: SnapshotHead) {
     this.#directory = directory
     this.#head = head
-    this.#path = join(directory, head.id + stagingSuffix)
+    this.#path = directory.join(head.id + stagingSuffix)
     makeStagingDirectory(directory, this.#path)
     try {
-      this.#data = new GrowingFile(join(this.#path, dataName))
+      this.#data = new GrowingFile(this.#path.join(dataName))
     } catch (error) {
       discard(this.#path)
       throw error
@@ -46,24 +50,24 @@ export class StagedDirectory implements StagedSnapshot {
     await this.#data.seal()
     const info = { ...this.#head, bytes: this.#data.bytes, sha256: this.#hash.digest('hex') }
     await this.closed()
-    // Behind gigabytes that were just synced, a file system may take its time to make a file.
-    const file = await open(join(this.#path, metadataName), 'wx')
+    const file = this.#path.join(metadataName).open('create-new')
     try {
-      await file.writeFile(encodeSnapshotMetadata(info))
-      await file.sync()
+      await writeFully(file, [encodeSnapshotMetadata(info)], 0)
+      await file.flush()
     } finally {
       await file.close()
     }
-    await syncDirectoryLater(this.#path)
+    await flushDirectory(this.#path)
     return info
   }
 
+  /** Renames the snapshot to its id. The name is durable after {@link settle}. */
   publish(): void {
-    renameSync(this.#path, join(this.#directory, this.#head.id))
+    this.#path.renameTo(this.#directory.join(this.#head.id))
   }
 
   settle(): Promise<void> {
-    return syncDirectoryLater(this.#directory)
+    return flushDirectory(this.#directory)
   }
 
   /**
@@ -71,12 +75,13 @@ export class StagedDirectory implements StagedSnapshot {
    * This sync is not the one that failed: the rename has changed the directory anew.
    */
   takeBack(): void {
-    const removed = join(this.#directory, this.#head.id + removedSuffix)
-    renameSync(join(this.#directory, this.#head.id), removed)
-    syncDirectory(this.#directory)
+    const removed = this.#directory.join(this.#head.id + removedSuffix)
+    this.#directory.join(this.#head.id).renameTo(removed)
+    flushDirectorySync(this.#directory)
     discard(removed)
   }
 
+  /** Deletes the snapshot unless it was published. Idempotent. */
   discard(): void {
     discard(this.#path)
   }
@@ -87,12 +92,12 @@ export class StagedDirectory implements StagedSnapshot {
   }
 }
 
-function makeStagingDirectory(directory: string, path: string): void {
+function makeStagingDirectory(directory: Path, path: Path): void {
   try {
-    mkdirSync(path)
+    path.mkdir()
   } catch (error) {
     if (!isAbsent(error)) throw error
     makeDirectoryDurable(directory)
-    mkdirSync(path)
+    path.mkdir()
   }
 }

@@ -1,26 +1,33 @@
 /** Files with a whole state each. One counts when the journal names it. */
-import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
+
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { crc32, GrowingMemory } from '../../codec/index.ts'
 import { FormatVersionError } from '../../errors.ts'
-import { assertSpace, GrowingFile, syncDirectoryLater, unlinkFile } from '../../files/index.ts'
+import {
+  assertSpace,
+  bestEffort,
+  flushDirectory,
+  GrowingFile,
+  numberedName,
+  type Path,
+  parseNumberedNames,
+  removeFile,
+} from '../../files/index.ts'
 import { hitSite } from '../../write-failure.ts'
 import type { Checkpoint } from './baseline.ts'
 import { addMembership, checkpointVersion, encodePages, IndexReader } from './checkpoint-format.ts'
 import { CheckpointReader } from './checkpoint-reader.ts'
 import { MapState } from './map-state.ts'
 
-const prefix = 'checkpoint-'
 const firstIndexBytes = 4096
 
 export class CheckpointFiles {
-  readonly #directory: string
+  readonly #directory: Path
   readonly #log: string
   readonly #failpoints: FailpointRegistry | undefined
   #last = 0
 
-  constructor(directory: string, log: string, failpoints: FailpointRegistry | undefined) {
+  constructor(directory: Path, log: string, failpoints: FailpointRegistry | undefined) {
     this.#directory = directory
     this.#log = log
     this.#failpoints = failpoints
@@ -28,13 +35,11 @@ export class CheckpointFiles {
 
   /** Removes the files that a crash left: all but the needed one. Returns their names. */
   tidy(needed: Checkpoint | undefined): string[] {
-    const numbers = readdirSync(this.#directory)
-      .filter((name) => name.startsWith(prefix))
-      .map((name) => Number(name.slice(prefix.length)))
+    const numbers = parseNumberedNames('checkpoint', this.#directory.names())
     this.#last = Math.max(0, ...numbers)
     const left = numbers.filter((number) => number !== needed?.number)
     for (const number of left) this.remove({ number })
-    return left.map(nameOf)
+    return left.map(checkpointName)
   }
 
   /**
@@ -57,7 +62,7 @@ export class CheckpointFiles {
       const part = { offset: file.bytes, bytes: index.length, checksum: crc32(index.bytes, 0) }
       await append([index.bytes])
       await file.seal()
-      await syncDirectoryLater(this.#directory)
+      await flushDirectory(this.#directory)
       signal.throwIfAborted()
       hitSite(this.#failpoints, 'state.files.checkpoint.written')
       return { version: checkpointVersion, number, index: part, applied: head.applied, counts }
@@ -78,8 +83,8 @@ export class CheckpointFiles {
   async read(checkpoint: Checkpoint, isAllNeeded: boolean): Promise<MapState> {
     const { version = 1, number, index, applied, counts } = checkpoint
     if (version !== checkpointVersion)
-      throw new FormatVersionError(this.#log, version, checkpointVersion, nameOf(number))
-    const file = new CheckpointReader(this.#pathOf(number), { log: this.#log, file: nameOf(number) })
+      throw new FormatVersionError(this.#log, version, checkpointVersion, checkpointName(number))
+    const file = new CheckpointReader(this.#pathOf(number), { log: this.#log, file: checkpointName(number) })
     try {
       const reader = new IndexReader(await file.read(index))
       const rows = await reader.map(counts.keys, (page) => file.readSync(page))
@@ -95,17 +100,14 @@ export class CheckpointFiles {
 
   /** What cannot be removed now is removed at the next open. */
   remove({ number }: Pick<Checkpoint, 'number'>): void {
-    try {
-      // Whoever reads it beside its owner begins anew when it is cut short.
-      unlinkFile(this.#pathOf(number))()
-    } catch {}
+    bestEffort(() => removeFile(this.#pathOf(number)))
   }
 
-  #pathOf(number: number): string {
-    return join(this.#directory, nameOf(number))
+  #pathOf(number: number): Path {
+    return this.#directory.join(checkpointName(number))
   }
 }
 
-function nameOf(number: number): string {
-  return prefix + String(number).padStart(10, '0')
+export function checkpointName(number: number): string {
+  return numberedName('checkpoint', number)
 }

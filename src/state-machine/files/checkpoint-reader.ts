@@ -1,7 +1,8 @@
 /** The open file of a checkpoint, of which parts are read when they are needed. */
+
 import { crc32 } from '../../codec/index.ts'
 import { CorruptionError } from '../../errors.ts'
-import { closeLater, openToRead, readFully, readInto } from '../../files/index.ts'
+import { type OpenFile, openPinned, type Path, readFully, readFullySync } from '../../files/index.ts'
 
 export interface FilePart {
   readonly offset: number
@@ -18,15 +19,15 @@ const shared = Buffer.allocUnsafeSlow(256 * 1024)
 export class CheckpointReader {
   readonly #log: string
   readonly #file: string
-  readonly #descriptor: number
+  readonly #handle: OpenFile
   #users = 1
 
   /** `file` is its name, for errors. @throws {CorruptionError} it is missing */
-  constructor(path: string, { log, file }: { readonly log: string; readonly file: string }) {
+  constructor(path: Path, { log, file }: { readonly log: string; readonly file: string }) {
     this.#log = log
     this.#file = file
     try {
-      this.#descriptor = openToRead(path)
+      this.#handle = openPinned(path)
     } catch (cause) {
       if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause
       throw new CorruptionError({ log, file }, `${file} is missing`, { cause })
@@ -40,7 +41,7 @@ export class CheckpointReader {
 
   release(): void {
     this.#users -= 1
-    if (this.#users === 0) closeLater(this.#descriptor).catch(() => undefined)
+    if (this.#users === 0) this.#handle.close().catch(() => undefined)
   }
 
   /**
@@ -52,7 +53,7 @@ export class CheckpointReader {
     this.share()
     try {
       for (let at = 0; at < bytes && this.#users > 1; at += memory.length)
-        await readInto(memory, this.#descriptor, at)
+        await readFully(this.#handle, memory, at)
     } finally {
       this.release()
     }
@@ -61,7 +62,7 @@ export class CheckpointReader {
   /** @throws {CorruptionError} it is not what was written @throws errors of the file system as they are */
   async read(part: FilePart): Promise<Buffer> {
     const memory = Buffer.allocUnsafeSlow(part.bytes)
-    await readInto(memory, this.#descriptor, part.offset)
+    await readFully(this.#handle, memory, part.offset)
     return this.#checked(part, memory)
   }
 
@@ -70,7 +71,7 @@ export class CheckpointReader {
     const { bytes, offset } = part
     const memory = bytes > shared.length ? Buffer.allocUnsafeSlow(bytes) : shared.subarray(0, bytes)
     try {
-      readFully(this.#descriptor, memory, offset)
+      readFullySync(this.#handle, memory, offset)
     } catch (cause) {
       throw this.#defect(offset, 'cannot be read', cause)
     }

@@ -4,16 +4,17 @@
  *
  * After a crash the state is as it was after some batch: the last one that was durable, or a later one.
  */
-import { resolve } from 'node:path'
+
 import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { checkDirectory } from '../../arguments.ts'
 import { LogClosedError, reasonOf } from '../../errors.ts'
-import type { OwnerLock } from '../../files/index.ts'
+import { type FileSystem, type OwnerLock, Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
   fileBytesFor,
+  findJournal,
   type JournalPlace,
   listSegments,
   type StoreOptions,
@@ -53,6 +54,8 @@ const flushAfterMs = 1000
 export class FilesBackend implements StateBackend {
   readonly name: string
   readonly directory: string
+  readonly fileSystem: FileSystem
+  readonly #path: Path
   readonly #options: FilesBackendOptions
   readonly #checkpoints: CheckpointFiles
   /** Ends the checkpoint that is being written. */
@@ -65,7 +68,7 @@ export class FilesBackend implements StateBackend {
   #attempted = 0
   /** The last flush that nobody asked for. */
   #flushing: Promise<void> | undefined
-  #flushTimer: NodeJS.Timeout | undefined
+  #cancelFlushTimer: (() => void) | undefined
   #isOpen = false
 
   /** Nothing is touched before {@link recover}. @throws {InvalidArgumentError} an option is out of its range */
@@ -75,10 +78,11 @@ export class FilesBackend implements StateBackend {
     checkSegmentBytes(segmentBytes)
     failpoints?.declare(fileStateSites)
     this.name = name
-    // The process may go to another working directory later.
-    this.directory = resolve(directory)
+    this.#path = new Path(directory, options.fileSystem)
+    this.directory = this.#path.absolute
+    this.fileSystem = this.#path.fileSystem
     this.#options = options
-    this.#checkpoints = new CheckpointFiles(this.directory, name, failpoints)
+    this.#checkpoints = new CheckpointFiles(this.#path, name, failpoints)
   }
 
   get head(): StateHead {
@@ -94,7 +98,8 @@ export class FilesBackend implements StateBackend {
   }
 
   async recover(format: StateFormat): Promise<BackendRecovery> {
-    const { name: log, directory } = this
+    const log = this.name
+    const directory = this.#path
     const { create = false, allowUnlocked } = this.#options
     try {
       const isNew = listSegments(directory).length === 0
@@ -151,7 +156,7 @@ export class FilesBackend implements StateBackend {
     }
     this.collect(collected)
     this.#state.setHead(after)
-    this.#flushTimer ??= setTimeout(() => this.#flushInBackground(), flushAfterMs).unref()
+    this.#cancelFlushTimer ??= this.fileSystem.clock.setTimer(flushAfterMs, () => this.#flushInBackground())
     if (this.#journal.end.sequence !== sequence) return this.#onSegmentFilled()
     // A caller that never waits for anything else must not keep a checkpoint from being written.
     if (this.#checkpointing !== undefined) return setImmediate()
@@ -209,25 +214,31 @@ export class FilesBackend implements StateBackend {
   }
 
   async #recover(format: StateFormat, lock: OwnerLock): Promise<Omit<BackendRecovery, 'isNew'>> {
-    const { name: log, directory } = this
+    const log = this.name
+    const directory = this.#path
     const { failpoints } = this.#options
     const place = { directory, log, checkpoints: this.#checkpoints }
-    const found = await recoverState(place, format)
+    const found = await recoverState(place, findJournal(directory, { log, kind: 'state machine' }), format)
     const fileBytes = (usedBytes: number): number => this.#fileBytes(usedBytes)
-    this.#journal = new StateJournal(found, { ...place, lock, fileBytes, failpoints })
+    try {
+      this.#journal = new StateJournal(found, { ...place, lock, fileBytes, failpoints })
+    } catch (error) {
+      found.state.release()
+      throw error
+    }
     this.#isOpen = true
     this.#state = found.state
     this.#durable = found.state.head.applied
     this.#attempted = found.baseline.from.sequence
     return {
       replayedEntries: found.replayedEntries,
-      droppedBytes: found.journal.tornEnd - found.journal.end,
+      discardedTail: found.journal.discardedTail,
       removed: this.#checkpoints.tidy(found.baseline.checkpoint),
     }
   }
 
   #fileBytes(usedBytes: number): number {
-    return this.#options.segmentBytes ?? fileBytesFor(this.directory, usedBytes)
+    return this.#options.segmentBytes ?? fileBytesFor(this.#path, usedBytes)
   }
 
   get #checkpointBytes(): number {
@@ -242,8 +253,8 @@ export class FilesBackend implements StateBackend {
   }
 
   #flushInBackground(): void {
-    clearTimeout(this.#flushTimer)
-    this.#flushTimer = undefined
+    this.#cancelFlushTimer?.()
+    this.#cancelFlushTimer = undefined
     // The journal keeps what went wrong, for whoever writes next.
     this.#flushing = this.#flush('flush').catch(() => undefined)
   }
@@ -318,7 +329,7 @@ export class FilesBackend implements StateBackend {
   #end(): void {
     this.#isOpen = false
     this.#state.releaseFile()
-    clearTimeout(this.#flushTimer)
+    this.#cancelFlushTimer?.()
     this.#ending.abort(new LogClosedError(this.name, 'write a checkpoint'))
   }
 }

@@ -1,11 +1,6 @@
 /** Finds out what a state machine's files hold, and changes nothing. */
-import {
-  commitsFrom,
-  commitsSince,
-  type FoundJournal,
-  findJournal,
-  segmentDamage,
-} from '../../journal/index.ts'
+import type { Path } from '../../files/index.ts'
+import { commitsFrom, commitsSince, type FoundJournal, segmentDamage } from '../../journal/index.ts'
 import { TimeSlice } from '../../time-slice.ts'
 import { decodeAppliedEntry, rollOn } from '../core/effects.ts'
 import type { StateFormat } from '../core/values.ts'
@@ -22,7 +17,7 @@ export interface FoundState {
 }
 
 export interface StatePlace {
-  readonly directory: string
+  readonly directory: Path
   readonly log: string
   readonly checkpoints: CheckpointFiles
 }
@@ -31,10 +26,13 @@ export interface StatePlace {
  * @throws {CorruptionError} @throws {FormatVersionError} what is there is not what was written
  * @throws {ForeignStateError} it was created with another format than `format`
  */
-export async function recoverState(place: StatePlace, format?: StateFormat): Promise<FoundState> {
+export async function recoverState(
+  place: StatePlace,
+  journal: FoundJournal,
+  format?: StateFormat,
+): Promise<FoundState> {
   const { directory, log, checkpoints } = place
   const at = { log, kind: 'state machine' } as const
-  const journal = findJournal(directory, at)
   const baseline = newestBaseline(journal)
   if (format !== undefined) assertSameFormat(log, baseline.format, format)
   const { checkpoint, from } = baseline
@@ -66,7 +64,7 @@ async function redoCommits(
   }
 }
 
-function newestBaseline({ baseline, segment }: FoundJournal): Baseline {
+export function newestBaseline({ baseline, segment }: FoundJournal): Baseline {
   let newest = decodeBaseline(baseline.body) as Baseline
   for (const { records } of commitsFrom(segment, baseline.end))
     for (const { body } of records) newest = decodeBaseline(body) ?? newest

@@ -1,15 +1,16 @@
 /** The journal of a state machine: what its records mean, and what it means when one cannot be written. */
+
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { PoisonedError, WriteFailedError } from '../../errors.ts'
-import type { OwnerLock } from '../../files/index.ts'
-import { Journal, type JournalPlace, recordBytes, reserveCount } from '../../journal/index.ts'
+import type { OwnerLock, Path } from '../../files/index.ts'
+import { Journal, type JournalPlace, recordBytes, type WritePriority } from '../../journal/index.ts'
 import { asCleanRefusal, classifyWriteFailure, hitSite } from '../../write-failure.ts'
 import { type Baseline, type Checkpoint, encodeBaseline } from './baseline.ts'
 import type { CheckpointFiles } from './checkpoint-files.ts'
 import type { FoundState } from './recover-state.ts'
 
 export interface StateJournalOptions {
-  readonly directory: string
+  readonly directory: Path
   readonly log: string
   readonly lock: OwnerLock
   readonly checkpoints: CheckpointFiles
@@ -54,7 +55,7 @@ export class StateJournal {
 
   /** Adds a batch, whose entries `encoded` are. On disk with the next flush. @throws {WriteFailedError} nothing has changed */
   addBatch(encoded: readonly Uint8Array[]): void {
-    this.#add('apply', encoded, reserveCount)
+    this.#add('apply', encoded, 'normal')
   }
 
   /**
@@ -66,7 +67,7 @@ export class StateJournal {
     const before = this.#baseline
     const next = { ...before, checkpoint, from }
     try {
-      this.#add('checkpoint', [encodeBaseline(next)], 0)
+      this.#add('checkpoint', [encodeBaseline(next)], 'essential')
     } catch (error) {
       checkpoints.remove(checkpoint)
       throw error
@@ -104,13 +105,13 @@ export class StateJournal {
     this.#journal.abandon()
   }
 
-  /** `reserveLeft`: see {@link Journal.makeRoom}. */
-  #add(operation: string, parts: readonly Uint8Array[], reserveLeft: number): void {
+  #add(operation: string, parts: readonly Uint8Array[], priority: WritePriority): void {
     this.#assertUsable(operation)
     const bytes = parts.reduce((sum, { length }) => sum + length, 0)
     try {
-      this.#journal.makeRoom(recordBytes(bytes), reserveLeft)
+      this.#journal.makeRoom(recordBytes(bytes), priority)
     } catch (cause) {
+      this.#assertUsable(operation)
       throw asCleanRefusal({ log: this.#options.log, operation }, cause)
     }
     this.#journal.add(bytes, 'last', ({ bytes: memory }, at) => {

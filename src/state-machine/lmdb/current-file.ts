@@ -1,9 +1,10 @@
 /** The file that says which generation is in use: `gen-00000007`, a space, and the checksum of that in hexadecimal digits. */
+
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from '../../codec/index.ts'
 import { CorruptionError } from '../../errors.ts'
-import { syncDirectory, syncFile } from '../../files/index.ts'
+import { flushDirectorySync, flushFileSync, Path } from '../../files/index.ts'
 
 const fileName = 'CURRENT'
 const newFileName = 'CURRENT.new'
@@ -39,8 +40,8 @@ export function readCurrent(name: string, directory: string): number | undefined
 export function prepareCurrent(directory: string, number: number): void {
   const path = join(directory, newFileName)
   writeFileSync(path, lineOf(number))
-  syncFile(path)
-  syncDirectory(directory)
+  flushFileSync(new Path(path))
+  flushDirectorySync(new Path(directory))
 }
 
 /** The commit point: from here on the new file is what is read, and after {@link syncCurrent} also after a loss of power. */
@@ -49,7 +50,7 @@ export function renameCurrent(directory: string): void {
 }
 
 export function syncCurrent(directory: string): void {
-  syncDirectory(directory)
+  flushDirectorySync(new Path(directory))
 }
 
 export function dropPrepared(directory: string): void {

@@ -3,11 +3,12 @@
  * Each step is one fully synced transaction of it. A new whole state is another generation, complete and durable before CURRENT is
  * renamed over.
  */
+
 import { existsSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { checkDirectory } from '../../arguments.ts'
 import { CorruptionError, LogNotFoundError } from '../../errors.ts'
-import { makeDirectoryDurable, OwnerLock, syncDirectory } from '../../files/index.ts'
+import { flushDirectorySync, makeDirectoryDurable, OwnerLock, Path } from '../../files/index.ts'
 import { refusingCleanly } from '../../write-failure.ts'
 import type { BackendRecovery, PinnedState, StateDisk, StateStep } from '../backend.ts'
 import {
@@ -68,11 +69,11 @@ export class LmdbStateDisk implements StateDisk {
   recover(format: StateFormat): BackendRecovery {
     return refusingCleanly(this.name, () => {
       this.#assertThere()
-      makeDirectoryDurable(this.directory)
-      this.#lock = OwnerLock.acquire(this.directory, this.#place)
+      makeDirectoryDurable(new Path(this.directory))
+      this.#lock = OwnerLock.acquire(new Path(this.directory), this.#place)
       try {
         // A CURRENT that was renamed right before a crash is seen, and must stay before what it replaced is removed.
-        syncDirectory(this.directory)
+        flushDirectorySync(new Path(this.directory))
         return this.#recover(format)
       } catch (error) {
         this.abandon()
@@ -141,7 +142,7 @@ export class LmdbStateDisk implements StateDisk {
   #recover(format: StateFormat): BackendRecovery {
     const current = readCurrent(this.name, this.directory)
     const numbers = listGenerations(this.directory)
-    const creating = new Mark(this.directory, 'creating')
+    const creating = new Mark(new Path(this.directory), 'creating')
     // A crash while the first generation was created leaves a mark.
     if (current === undefined && !creating.isSet && numbers.length > 0)
       throw new CorruptionError({ log: this.name }, 'its file CURRENT is missing, and a state is there')
@@ -153,7 +154,7 @@ export class LmdbStateDisk implements StateDisk {
       this.#create(format)
     }
     if (creating.isSet) creating.clear()
-    return { isNew: current === undefined, replayedEntries: 0, droppedBytes: 0, removed }
+    return { isNew: current === undefined, replayedEntries: 0, removed }
   }
 
   #open(number: number, format: StateFormat): void {

@@ -24,7 +24,7 @@ async function fromNative(
 ): Promise<StateBuilder> {
   const { native } = backend
   if (native?.kind !== manifest.kind) throw snapshotMismatch(manifest.id, `its kind is ${manifest.kind}`)
-  const builder = await native.build(imagePath)
+  const builder = await native.build(imagePath.absolute)
   return discardingOnError(builder, async () => {
     checkContent(manifest, builder)
     await builder.finish(builder.head)

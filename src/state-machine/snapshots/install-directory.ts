@@ -2,10 +2,19 @@
  * What was received of another replica's snapshot: the manifest, and an image with holes. It stays over a restart, and nothing in
  * it is believed: what is there is checked again.
  */
-import { existsSync, ftruncateSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+
 import { crc32 } from '../../codec/index.ts'
-import { closeLater, readAhead, readInto, syncDescriptor, unlinkFile, writeAll } from '../../files/index.ts'
+import {
+  createFileSync,
+  type OpenFile,
+  type Path,
+  readAhead,
+  readFileSync,
+  readFully,
+  removeTree,
+  unlinkFile,
+  writeFully,
+} from '../../files/index.ts'
 import { blockBytes, type SnapshotManifest } from './manifest.ts'
 import { blockLength, decodeManifest, encodeManifest } from './manifest-codec.ts'
 
@@ -19,28 +28,28 @@ export interface CheckedBlock {
 
 export class InstallDirectory {
   readonly manifest: SnapshotManifest
-  readonly #path: string
+  readonly #path: Path
   /** Nothing of it was received by another process. */
   readonly #isNew: boolean
-  #descriptor: number | undefined
+  #file: OpenFile | undefined
   readonly #uses = new Set<Promise<unknown>>()
 
   /** Takes over what is at `path` if it is of the same image, and else begins anew. */
-  constructor(path: string, manifest: SnapshotManifest) {
+  constructor(path: Path, manifest: SnapshotManifest) {
     this.manifest = manifest
     this.#path = path
     this.#isNew = !isOfSameImage(path, manifest)
     if (this.#isNew) {
       this.#clear()
-      mkdirSync(path, { recursive: true })
-      writeFileSync(join(path, manifestName), encodeManifest(manifest))
+      path.mkdir()
+      createFileSync(path.join(manifestName), Buffer.from(encodeManifest(manifest)))
     }
-    this.#descriptor = openSync(this.imagePath, existsSync(this.imagePath) ? 'r+' : 'w+')
-    ftruncateSync(this.#descriptor, manifest.bytes)
+    this.imagePath.withFile('create', (file) => file.truncateSync(manifest.bytes))
+    this.#file = this.imagePath.open('write')
   }
 
-  get imagePath(): string {
-    return join(this.#path, imageName)
+  get imagePath(): Path {
+    return this.#path.join(imageName)
   }
 
   /** The blocks that are there and right. */
@@ -69,23 +78,23 @@ export class InstallDirectory {
       const position = block * blockBytes
       const length = blockLength(bytes, block)
       block += 1
-      return this.#use((descriptor) => readInto(memory.subarray(0, length), descriptor, position))
+      return this.#use((file) => readFully(file, memory.subarray(0, length), position))
     })
   }
 
   /** Durable when it resolves: left to the end, gigabytes would go to the disk at once, and the log beside them would wait. */
   async writeBlock(block: number, bytes: Uint8Array): Promise<void> {
-    await this.#use(async (descriptor) => {
-      await writeAll(descriptor, [bytes], block * blockBytes)
-      await syncDescriptor(descriptor)
+    await this.#use(async (file) => {
+      await writeFully(file, [bytes], block * blockBytes)
+      await file.flush()
     })
   }
 
   async close(): Promise<void> {
-    const descriptor = this.#descriptor
-    this.#descriptor = undefined
+    const file = this.#file
+    this.#file = undefined
     await Promise.allSettled(this.#uses)
-    if (descriptor !== undefined) await closeLater(descriptor)
+    await file?.close()
   }
 
   async remove(): Promise<void> {
@@ -94,14 +103,17 @@ export class InstallDirectory {
   }
 
   #clear(): void {
-    const giveBack = existsSync(this.imagePath) ? unlinkFile(this.imagePath) : undefined
-    rmSync(this.#path, { recursive: true, force: true })
-    giveBack?.()
+    const freeSpace = this.imagePath.exists() ? unlinkFile(this.imagePath) : undefined
+    try {
+      removeTree(this.#path)
+    } finally {
+      freeSpace?.()
+    }
   }
 
-  async #use<T>(use: (descriptor: number) => Promise<T>): Promise<T> {
-    if (this.#descriptor === undefined) throw new Error('the installation has ended')
-    const used = use(this.#descriptor)
+  async #use<T>(use: (file: OpenFile) => Promise<T>): Promise<T> {
+    if (this.#file === undefined) throw new Error('the installation has ended')
+    const used = use(this.#file)
     this.#uses.add(used)
     try {
       return await used
@@ -111,9 +123,9 @@ export class InstallDirectory {
   }
 }
 
-function isOfSameImage(path: string, manifest: SnapshotManifest): boolean {
+function isOfSameImage(path: Path, manifest: SnapshotManifest): boolean {
   try {
-    const found = decodeManifest(readFileSync(join(path, manifestName), 'utf8'))
+    const found = decodeManifest(readFileSync(path.join(manifestName)).toString())
     return (
       found.root === manifest.root &&
       found.kind === manifest.kind &&

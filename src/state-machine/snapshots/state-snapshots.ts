@@ -1,6 +1,7 @@
 /** Snapshots of one state machine: made, listed, read, received, put in use. One is made, and one is received, at a time. */
-import { join } from 'node:path'
+
 import { HoldfastError, reasonOf, SnapshotError, WriteFailedError } from '../../errors.ts'
+import { Path } from '../../files/index.ts'
 import { notify, type StoreObserver } from '../../observer.ts'
 import { SnapshotStore, type UnusableSnapshot } from '../../raft/index.ts'
 import { failIfAsked } from '../../write-failure.ts'
@@ -37,6 +38,7 @@ export interface SnapshotsParts {
 
 export class StateSnapshots {
   readonly #parts: SnapshotsParts
+  readonly #directory: Path
   /** From before the empty state is in use until the old snapshots are gone: none of a state that was given up stays. */
   readonly #resetMark: Mark
   #store: SnapshotStore | undefined
@@ -47,7 +49,8 @@ export class StateSnapshots {
 
   constructor(parts: SnapshotsParts) {
     this.#parts = parts
-    this.#resetMark = new Mark(parts.backend.directory, 'reset')
+    this.#directory = new Path(parts.backend.directory, parts.backend.fileSystem)
+    this.#resetMark = new Mark(this.#directory, 'reset')
   }
 
   /** Opens the store, and ends a reset that a crash cut short. Returns what cannot be used. */
@@ -56,7 +59,12 @@ export class StateSnapshots {
     const { failpoints } = settings
     this.#store =
       settings.snapshots ??
-      SnapshotStore.open(join(backend.directory, 'snapshots'), { name: backend.name, observer, failpoints })
+      SnapshotStore.open(this.#directory.join('snapshots').absolute, {
+        fileSystem: backend.fileSystem,
+        name: backend.name,
+        observer,
+        failpoints,
+      })
     if (this.#resetMark.isSet) await this.#endReset()
     return this.#store.unusable()
   }
@@ -254,7 +262,7 @@ export class StateSnapshots {
   }
 
   #openInstallDirectory(manifest: SnapshotManifest): InstallDirectory {
-    return new InstallDirectory(join(this.#parts.backend.directory, 'install'), manifest)
+    return new InstallDirectory(this.#directory.join('install'), manifest)
   }
 
   /** After the empty state is in use, or after it is known that it never was. */

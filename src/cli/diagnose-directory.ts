@@ -1,8 +1,9 @@
 /** What `holdfast doctor` says of the directory that it is given. */
+
 import { accessSync, constants, existsSync, readdirSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { describeOwner } from '../errors.ts'
-import { findOwner } from '../files/index.ts'
+import { findOwner, Path } from '../files/index.ts'
 import { findStores, type StorePlace } from './stores/find-stores.ts'
 import { isDefect, laterOrDefect } from './stores/store.ts'
 import { UsageError } from './usage-error.ts'
@@ -62,7 +63,8 @@ function whyNotWritable(path: string): string | undefined {
 async function diagnoseStores(directory: string): Promise<Diagnosis[]> {
   try {
     const diagnoses: Diagnosis[] = []
-    for (const place of await findStores(directory)) diagnoses.push(await diagnoseStore(place))
+    for (const place of (await findStores(new Path(directory))).places)
+      diagnoses.push(await diagnoseStore(place))
     return diagnoses
   } catch (error) {
     if (!(error instanceof UsageError)) throw error
@@ -72,7 +74,7 @@ async function diagnoseStores(directory: string): Promise<Diagnosis[]> {
 
 async function diagnoseStore({ directory, open }: StorePlace): Promise<Diagnosis> {
   const store = await laterOrDefect(open)
-  const damage = isDefect(store) ? store : store.damage
+  const damage = isDefect(store) ? store : store.damage[0]
   if (damage !== undefined) return { subject: 'store', outcome: 'bad', says: damage.message }
   if (isDefect(store)) throw store
   store.close()
@@ -110,10 +112,10 @@ const fileSystems: Readonly<Record<number, { readonly name: string; readonly war
 const freeBytesWanted = 64 * 1024 * 1024
 
 export function diagnoseFileSystem(place: string): Diagnosis {
-  const { type, bavail, bsize } = statfsSync(place)
+  const { type } = statfsSync(place)
   const { name, warning } = fileSystems[type] ?? { name: `of type 0x${type.toString(16)}` }
-  const free = bavail * bsize
-  const says = `${name}, ${(free / 1e9).toFixed(1)} GB free`
+  const free = new Path(place).space().freeBytes
+  const says = `${name}, ${Number.isFinite(free) ? `${(free / 1e9).toFixed(1)} GB free` : 'size unknown'}`
   const isFull = free < freeBytesWanted
   const why = warning ?? (isFull ? 'new entries will soon be refused' : undefined)
   return why === undefined

@@ -3,6 +3,7 @@
 import { closeSync, constants, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Path } from '../files/index.ts'
 import { addressSpaceMax, fileSizeMax } from '../lmdb/process-limits.ts'
 import { type Diagnosis, diagnoseDirectory, diagnoseFileSystem, existingPart } from './diagnose-directory.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
@@ -98,9 +99,9 @@ async function diagnoseInside(place: string): Promise<Diagnosis[]> {
 async function diagnoseLock(inside: string): Promise<Diagnosis> {
   const { OwnerLock } = await import('../files/index.ts')
   try {
-    const lock = OwnerLock.acquire(inside)
+    const lock = OwnerLock.acquire(new Path(inside))
     try {
-      OwnerLock.acquire(inside).release()
+      OwnerLock.acquire(new Path(inside)).release()
       return {
         subject: 'lock',
         outcome: 'bad',

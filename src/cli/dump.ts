@@ -1,7 +1,10 @@
 /** `holdfast dump`: what a store holds, one item a line. */
+
+import { Path } from '../files/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import type { LookOptions } from './inspect.ts'
+import { noProgress } from './progress.ts'
 import { asJson, inWords } from './show.ts'
 import { findStores } from './stores/find-stores.ts'
 import { type IndexRange, isDefect } from './stores/store.ts'
@@ -12,8 +15,8 @@ import { writeLines } from './write-lines.ts'
 export async function dump(directory: string, options: LookOptions & IndexRange): Promise<ExitCode> {
   const { log, json, from, to } = options
   const decode = await loadDecoder(options.decode)
-  const places = await findStores(directory, log)
-  const here = places.filter((place) => place.directory === directory)
+  const { places } = await findStores(new Path(directory), log)
+  const here = places.filter((place) => place.relativePath === '.')
   const [place, other] = here.length > 0 ? here : places
   if (place === undefined || other !== undefined) {
     const names = places.map((one) => (one.log === undefined ? one.directory : `--log ${one.log}`))
@@ -28,8 +31,8 @@ export async function dump(directory: string, options: LookOptions & IndexRange)
   }
   const lines = async function* (): AsyncIterable<string> {
     const range = from === undefined && to === undefined ? undefined : { from, to }
-    for await (const item of store.items(range)) yield show(item)
-    if (store.damage !== undefined) yield show(store.damage)
+    for await (const item of store.items(noProgress, range)) yield show(item)
+    yield* store.damage.map(show)
   }
   await writeLines(lines())
   store.close()

@@ -1,6 +1,7 @@
 /** What a run of the command line tells the program that started it. */
 import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../errors.ts'
-import { UsageError } from './usage-error.ts'
+import { isDefect } from './stores/store.ts'
+import { InconclusiveError, UsageError } from './usage-error.ts'
 
 export const exitCodes = {
   fine: 0,
@@ -20,8 +21,8 @@ export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 export function exitCodeOf(error: unknown): ExitCode {
   const isWrong = [UsageError, InvalidArgumentError, LogNotFoundError].some((kind) => error instanceof kind)
   if (isWrong) return exitCodes.usage
-  if (error instanceof HoldfastError)
-    return error.reason === 'corrupt' ? exitCodes.bad : exitCodes.inconclusive
+  if (isDefect(error)) return exitCodes.bad
+  if (error instanceof HoldfastError || error instanceof InconclusiveError) return exitCodes.inconclusive
   return isOfSystem(error) ? exitCodes.inconclusive : exitCodes.ourBug
 }
 

@@ -1,6 +1,7 @@
 /** `holdfast inspect`: what is in a directory, beside its owner if it has one. */
+import { join } from 'node:path'
 import { describeOwner, type Owner } from '../errors.ts'
-import { backupTime, findOwner } from '../files/index.ts'
+import { findOwner, Path, readLockFile } from '../files/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { asJson, factsInWords } from './show.ts'
@@ -20,7 +21,8 @@ export interface LookOptions {
 export async function inspect(directory: string, options: LookOptions): Promise<ExitCode> {
   const decode = await loadDecoder(options.decode)
   const found = []
-  for (const place of await findStores(directory, options.log)) found.push(await look(place))
+  for (const place of (await findStores(new Path(directory), options.log)).places)
+    found.push(await look(directory, place))
   await writeLines(
     options.json
       ? [JSON.stringify({ directory, stores: asJson(found, decode) }, undefined, 2)]
@@ -29,7 +31,8 @@ export async function inspect(directory: string, options: LookOptions): Promise<
   return found.some(isDamaged) ? exitCodes.bad : exitCodes.fine
 }
 
-interface Found extends Pick<StorePlace, 'directory' | 'log'> {
+interface Found extends Pick<StorePlace, 'log'> {
+  readonly directory: string
   readonly kind: string
   readonly owner: Owner | undefined
   /** When it was taken. */
@@ -37,11 +40,20 @@ interface Found extends Pick<StorePlace, 'directory' | 'log'> {
   readonly facts: Facts
 }
 
-async function look({ directory, log, open }: StorePlace): Promise<Found> {
-  const place = { directory, log, owner: findOwner(directory), backup: backupTime(directory) }
+async function look(root: string, { directory, relativePath, log, open }: StorePlace): Promise<Found> {
+  const place = {
+    directory: join(root, relativePath),
+    log,
+    owner: findOwner(directory),
+    backup: readLockFile(directory).backup,
+  }
   const store = await laterOrDefect(open)
   if (isDefect(store)) return { ...place, kind: 'store', facts: { damage: store } }
-  const { kind, facts, damage } = store
+  const {
+    kind,
+    damage: [damage],
+  } = store
+  const facts = store.facts()
   store.close()
   return { ...place, kind, facts: damage === undefined ? facts : { damage, ...facts } }
 }

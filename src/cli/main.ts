@@ -17,6 +17,7 @@ Look at a store: a log, Raft or Paxos storage, snapshots, a state machine, or a 
 
 Copy a store
   backup DIR TO        copy a node, also while it runs, and check the copy
+                         --external-state: the application backs up its own state (also for salvage)
   restore BACKUP TO    begin a new cluster with what is in a backup
                          --new-cluster: the old cluster is gone for good
   copy DIR TO          take a log over from LMDB into files of its own
@@ -55,6 +56,7 @@ const options = {
   lmdb: { type: 'boolean' },
   yes: { type: 'boolean' },
   'new-cluster': { type: 'boolean' },
+  'external-state': { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
   version: { type: 'boolean' },
 } as const
@@ -87,8 +89,9 @@ const commands: Readonly<Record<string, Command>> = {
   },
   backup: {
     takes: [2, 2],
-    allows: [],
-    run: async ([from = '', to = '']) => (await import('./backup.ts')).backup(from, to),
+    allows: ['external-state'],
+    run: async ([from = '', to = ''], given) =>
+      (await import('./backup.ts')).backup(from, to, given['external-state']),
   },
   restore: {
     takes: [2, 2],
@@ -103,8 +106,9 @@ const commands: Readonly<Record<string, Command>> = {
   },
   salvage: {
     takes: [2, 2],
-    allows: [],
-    run: async ([from = '', to = '']) => (await import('./backup.ts')).salvage(from, to),
+    allows: ['external-state'],
+    run: async ([from = '', to = ''], given) =>
+      (await import('./backup.ts')).salvage(from, to, given['external-state']),
   },
   truncate: {
     takes: [1, 1],

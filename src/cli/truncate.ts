@@ -1,45 +1,121 @@
-/** `holdfast truncate`: ends a log before an entry, on purpose. */
+/** `holdfast truncate`: cuts a log in place, so that its node can start again. */
 import { createInterface } from 'node:readline/promises'
-import { cutLog } from '../log/journal/damaged-log.ts'
+import { OwnerLock, Path } from '../files/index.ts'
+import { identifyJournal } from '../journal/index.ts'
+import { openLog } from '../log/index.ts'
+import { cutLog, type LogCut } from '../log/journal/damaged-log.ts'
+import { checkStores } from './check-stores.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
+import { noProgress, type Progress, withProgress } from './progress.ts'
+import { BadSectors } from './stores/bad-sectors.ts'
+import { type Capture, withCapture } from './stores/capture.ts'
 import { findStores } from './stores/find-stores.ts'
-import { endOfWhole, isLog } from './stores/log-store.ts'
+import { coveredPosition, usableRange } from './stores/nodes.ts'
 import { UsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 export interface TruncateOptions {
-  /** The first entry to go. Default: the first that cannot be read. */
+  /** The first entry to remove. Default: the first corrupt one that no state or snapshot covers. */
   readonly from?: number | undefined
-  /** Do not ask. */
-  readonly yes?: boolean | undefined
+  readonly progress?: Progress | undefined
+  /** Receives a description of the change, and rejects to cancel it. */
+  readonly confirm?: ((description: readonly string[]) => Promise<void>) | undefined
 }
 
-/** @throws {UsageError} there is no such log, or nobody agreed @throws {LogLockedError} it is open */
-export async function truncate(directory: string, { from, yes }: TruncateOptions): Promise<ExitCode> {
-  const store = await (await findStores(directory)).find((place) => place.directory === directory)?.open()
-  if (store === undefined || !isLog(store) || !store.isInFiles)
-    throw new UsageError(`No log in files of its own is in ${directory}: nothing else can be truncated`)
-  const { view, engine, damage } = store
-  const end = from ?? endOfWhole(store) ?? (damage === undefined ? undefined : view.nextIndex)
-  if (end === undefined)
-    throw new UsageError('No entry is damaged: say with --from which is the first to remove')
-  const last = view.nextIndex - 1
-  const readable = last < end ? '' : `, also what can still be read, to entry ${last}`
-  await writeLines([
-    `This removes everything from entry ${end} on from the log in ${directory}${readable}.`,
-    'Other nodes may count on these entries, and on votes that were written with them. If there are other nodes, replace this one instead.',
-  ])
-  if (!yes) await assertAgreed()
-  cutLog(directory, end, engine.cut(end))
-  await writeLines([`The log ends before entry ${end} now.`])
+export async function truncate(
+  directory: string,
+  { from, yes }: { readonly from?: number | undefined; readonly yes?: boolean | undefined },
+): Promise<ExitCode> {
+  const confirm = async (description: readonly string[]): Promise<void> => {
+    if (process.stderr.isTTY) process.stderr.write('\n')
+    await writeLines([
+      ...description,
+      'Other nodes may rely on these entries, and on votes that are lost with them. If there are other nodes, replace this one instead.',
+    ])
+    if (!yes) await askForConfirmation()
+  }
+  const { to } = await withProgress((progress) =>
+    truncateLog(new Path(directory), { from, progress, confirm }),
+  )
+  await writeLines([`The log now ends before entry ${to}.`])
   return exitCodes.fine
 }
 
-async function assertAgreed(): Promise<void> {
+/**
+ * Cuts the only journal log in `root`, or the one at its top level, and verifies the result.
+ * @throws {UsageError} If there is no such log, nothing to repair, or `from` is out of range.
+ * @throws {LogLockedError} If the log is open.
+ */
+export async function truncateLog(root: Path, options: TruncateOptions = {}): Promise<LogCut> {
+  const { progress = noProgress } = options
+  const badSectors = new BadSectors(root)
+  const logs = (await findStores(badSectors.root)).places.filter(({ role }) => role === 'log')
+  const place = logs.length === 1 ? logs[0] : logs.find(({ relativePath }) => relativePath === '.')
+  if (place === undefined || identifyJournal(place.directory) === undefined)
+    throw new UsageError(
+      `Expected exactly one log with segment files in ${root}: nothing else can be truncated`,
+    )
+  const lock = OwnerLock.acquire(place.directory)
+  let cut: LogCut
+  try {
+    cut = await withCapture(badSectors.root, {}, (capture) =>
+      planCut(capture, place.relativePath, badSectors, options),
+    )
+    cutLog(place.directory, cut)
+  } finally {
+    lock.release()
+  }
+  openLog(place.directory.absolute, { fileSystem: root.fileSystem }).close()
+  const checks = await withCapture(root, {}, (capture) => checkStores(capture, progress))
+  for (const { defects } of checks) if (defects[0] !== undefined) throw defects[0]
+  return cut
+}
+
+async function planCut(
+  capture: Capture,
+  relativePath: string,
+  badSectors: BadSectors,
+  { from, progress = noProgress, confirm }: TruncateOptions,
+): Promise<LogCut> {
+  const node = capture.nodes.find(({ place }) => place.relativePath === relativePath)
+  // The cut relies on the other stores, and cannot repair them or a large metadata value.
+  const others = await checkStores(
+    { ...capture, stores: capture.stores.filter(({ store }) => store !== node?.log) },
+    progress,
+  )
+  const [defect] = [...others.flatMap(({ defects }) => defects), ...(node?.log.corruptMetadata() ?? [])]
+  if (node === undefined || defect !== undefined) throw defect
+  const { log, place } = node
+  progress.begin(`Reading ${place.directory}`, log.workUnits)
+  const gaps = log.findGaps(progress)
+  if (from === undefined && gaps.length + log.damage.length + badSectors.defects().length === 0)
+    throw new UsageError('The log is intact: specify the first entry to remove with --from')
+  const range = usableRange(node, gaps)
+  const covered = coveredPosition(node)
+  const lowest = Math.max(
+    range.from,
+    log.view.compactedIndex,
+    (covered && log.engine.positions?.indexAfter(covered)) ?? 0,
+  )
+  if (from !== undefined && (from < lowest || from > range.to))
+    throw new UsageError(
+      `Invalid --from ${from}: expected ${lowest} to ${range.to}. Earlier entries are compacted or applied, and later ones are not intact`,
+    )
+  const cut = log.planCut({ ...range, to: from ?? range.to })
+  await confirm?.([
+    `This removes every entry from ${cut.to} on from the log in ${place.directory}, whose last known entry is ${log.view.nextIndex - 1}.`,
+    ...(cut.from > log.view.firstIndex
+      ? [`It also purges the entries before ${cut.from}, which a state machine or snapshot covers.`]
+      : []),
+  ])
+  return cut
+}
+
+async function askForConfirmation(): Promise<void> {
   const { stdin: input, stderr: output } = process
-  if (!input.isTTY) throw new UsageError('This needs your consent: say --yes')
-  const asked = createInterface({ input, output })
-  const answer = await asked.question('Type "yes" to go on: ')
-  asked.close()
+  if (!input.isTTY) throw new UsageError('Confirmation required: pass --yes')
+  const prompt = createInterface({ input, output })
+  const answer = await prompt.question('Type "yes" to continue: ')
+  prompt.close()
   if (answer.trim() !== 'yes') throw new UsageError('Nothing was changed')
 }

@@ -1,4 +1,9 @@
-/** The command was understood, and asks for something that cannot be done. */
+/** The command line or a path is wrong. Nothing was changed. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
+}
+
+/** The command could not reach a result, although it found no corruption. */
+export class InconclusiveError extends Error {
+  override readonly name = 'InconclusiveError'
 }

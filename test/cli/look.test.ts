@@ -20,12 +20,12 @@ import { testAsNobody } from '../test-as-nobody.ts'
 import { openDirectory, run } from './command.ts'
 import { damage, startNode, stoppedNode } from './nodes.ts'
 
-/** Every path below `directory` with its bytes. */
+/** Reads every file except the lock files, which a running owner updates in the background. */
 function contentOf(directory: string): Record<string, string> {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true })
   return Object.fromEntries(
     files
-      .filter((file) => file.isFile())
+      .filter((file) => file.isFile() && file.name !== 'holdfast.lock')
       .map((file) => join(file.parentPath, file.name))
       .map((path) => [path, readFileSync(path).toString('latin1')]),
   )
@@ -144,7 +144,17 @@ test('damage ends with 1, is told in JSON too, and the rest is shown', async () 
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line))
-  expect(lines.map(({ index, error }) => index ?? error)).toEqual([16, 17, 18, 19, 20, 'HOLDFAST_CORRUPTION'])
+  expect(lines.map(({ index, error }) => index ?? error)).toEqual([
+    16,
+    17,
+    18,
+    19,
+    20,
+    21,
+    'HOLDFAST_CORRUPTION',
+    'HOLDFAST_CORRUPTION',
+  ])
+  expect(lines[5].message).toContain('entries 21 to 30 are lost')
 })
 
 test('of a state whose checkpoint is damaged everything before the damage is shown', async () => {

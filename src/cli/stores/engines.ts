@@ -1,165 +1,202 @@
-/** What a log's metadata and entries mean to the engine that wrote them. */
+/** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
 import { ownerCodec, ownerKey } from '../../cluster/owner.ts'
 import { decodeProposal, showId } from '../../cluster/proposal.ts'
 import { CorruptionError } from '../../errors.ts'
-import type { LogOp, LogView } from '../../log/index.ts'
+import type { LogEntry, LogView } from '../../log/index.ts'
+import type { DamagedLog, LogCut } from '../../log/journal/damaged-log.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
+import { metaKeys as paxosKeys } from '../../paxos/paxos-storage.ts'
 import { dataOf, decodeHeader } from '../../raft/entry.ts'
-import { HardStateStore, type LogId, RaftLog } from '../../raft/index.ts'
-import { decodeHead, encodeHead, encodeNumber, encodeVote, metaKeys } from '../../raft/records.ts'
-import { entriesOf } from './entries.ts'
+import type { ComparedLog, LogId } from '../../raft/index.ts'
+import { committedIndex, type RaftState } from '../../raft/raft-state.ts'
+import {
+  decodeHead,
+  decodeNumber,
+  decodeVote,
+  encodeHead,
+  encodeNumber,
+  encodeVote,
+  metaKeys,
+  noLogId,
+} from '../../raft/records.ts'
 import { type Item, isDefect, orDefect } from './store.ts'
+
+export interface CutRequest {
+  readonly from: number
+  readonly to: number
+  /** The state or snapshot that covers everything before `from`, if the log's start moves. */
+  readonly base?: LogId | undefined
+  /** Prepares the log to start a new cluster, in a term above this one. */
+  readonly newClusterAfterTerm?: number | undefined
+}
 
 export interface Engine {
   readonly kind: string
-  /** Its keys of metadata begin so. */
+  /** The prefix of its metadata keys. */
   readonly prefix: string
   readonly facts: Readonly<Record<string, () => unknown>>
-  readonly raft?: RaftLog
-  /** Whether every entry between the first and the last must be there. */
+  /** Whether every index within the bounds must have an entry. */
   readonly isDense: boolean
-  /** @throws {CorruptionError} it is no entry of this engine */
-  item(index: number, value: Uint8Array): Item
-  /** What has to change with it when the log is to end before `end`. */
-  cut(end: number): readonly (LogOp & { readonly kind: 'setMeta' })[]
-  /** What has to change for a new cluster to begin with this log. */
-  begin(): readonly LogOp[]
+  /** The log's bounds in a state machine's numbering. Absent for a plain log. */
+  readonly positions?: ComparedLog & { indexAfter(applied: LogId): number }
+  readonly raft?: RaftState & { readonly isClusterMember: boolean }
+  /** @throws {CorruptionError} If the entry contradicts the metadata. */
+  validate(entry: LogEntry): void
+  item(entry: LogEntry): Item
+  /** Adjusts the metadata to a log that has only the requested range, whose entries are `kept`. */
+  cut(request: CutRequest, kept: Iterable<LogEntry | CorruptionError>): LogCut
 }
 
-/** `isDamaged`: metadata may be lost with entries, and is put together again from those that are left. */
-export function engineOf(view: LogView, isDamaged: boolean): Engine {
-  const keys = view.metaKeys()
-  const engine = [raft, paxos].find(({ prefix }) => keys.some((key) => key.startsWith(prefix)))
-  if (engine === raft && isDamaged) mendHead(view)
-  return (engine?.of ?? plain)(view)
+export function engineOf(view: LogView, damaged: DamagedLog | undefined): Engine {
+  const has = (prefix: string): boolean => view.metaKeys().some((key) => key.startsWith(prefix))
+  return has('raft.') ? raft(view, damaged) : has('paxos.') ? paxos(view, damaged) : plain(view)
 }
 
 function plain(view: LogView): Engine {
   return {
     kind: 'log',
     prefix: '',
-    facts: boundsOf(view),
+    facts: {
+      firstIndex: () => view.firstIndex,
+      nextIndex: () => view.nextIndex,
+      compactedIndex: () => view.compactedIndex,
+    },
     isDense: false,
-    item: (index, data) => ({ index, data }),
-    cut: () => [],
-    begin: () => [],
+    validate() {},
+    item: ({ index, value }) => ({ index, data: value }),
+    cut: ({ from, to }) => ({ from, to, compactedIndex: view.compactedIndex, meta: new Map() }),
   }
 }
 
-const raft = {
-  prefix: 'raft.',
-  of(view: LogView): Engine {
-    const log = new RaftLog(view)
-    const owner = view.getMeta(ownerKey)
-    const contentOf = (value: Uint8Array): Item => (owner ? proposed(dataOf(value)) : { data: dataOf(value) })
-    const hardState = new HardStateStore(log)
-    const head = (): ReturnType<typeof decodeHead> =>
-      decodeHead(view.getMeta(metaKeys.head) ?? new Uint8Array())
-    return {
-      kind: 'Raft storage',
-      prefix: raft.prefix,
-      raft: log,
-      isDense: true,
-      facts: {
-        term: () => hardState.load()?.currentTerm ?? 0,
-        votedFor: () => hardState.load()?.votedFor ?? null,
-        // What was purged is committed, whatever the engine has saved since.
-        committedIndex: () => Math.max(hardState.load()?.commit ?? 0, log.purgeBoundary.index) || undefined,
-        firstIndex: () => log.firstIndex,
-        lastEntry: () => log.lastLogId,
-        boundary: () => log.purgeBoundary,
-        [owner ? 'lastChangeOfMembers' : 'members']: () => newestConfig(view, contentOf),
-      },
-      item(index, value) {
-        const header = decodeHeader(value)
-        const term = log.term(index)
-        if (header?.term === term)
-          return { index, ...header, ...(owner && header.kind === 'noop' ? undefined : contentOf(value)) }
-        const what =
-          header === undefined
-            ? 'is no Raft entry'
-            : `has term ${header.term}, where term ${term} was written`
-        throw new CorruptionError({ log: view.name, index }, `entry ${index} ${what}`)
-      },
-      cut(end) {
-        const { boundary, terms } = head() ?? { boundary: { index: 0, term: 0 }, terms: [] }
-        const left = { boundary, terms: terms.filter(({ index }) => index < end) }
-        const commit = hardState.load()?.commit
-        return [
-          { kind: 'setMeta', key: metaKeys.head, value: encodeHead(left) },
-          ...(commit === undefined || commit < end
-            ? []
-            : [{ kind: 'setMeta', key: metaKeys.commit, value: encodeNumber(end - 1) } as const]),
-        ]
-      },
-      begin() {
-        const currentTerm = Math.max(hardState.load()?.currentTerm ?? 0, log.lastLogId.term) + 1
-        const restored = owner && ownerCodec.encode({ ...ownerCodec.decode(owner), isRestored: true })
-        return [
-          { kind: 'setMeta', key: metaKeys.vote, value: encodeVote({ currentTerm, votedFor: undefined }) },
-          ...(restored ? [{ kind: 'setMeta', key: ownerKey, value: restored } as const] : []),
-        ]
-      },
-    }
-  },
+function raft(view: LogView, damaged: DamagedLog | undefined): Engine {
+  const owner = readMeta(view, ownerKey, ownerCodec.decode)
+  const head = readMeta(view, metaKeys.head, decodeHead) ?? { boundary: noLogId, terms: [] }
+  const vote = readMeta(view, metaKeys.vote, decodeVote) ?? { currentTerm: 0, votedFor: undefined }
+  const commit = readCommitIndex(view, metaKeys.commit, damaged)
+  const term = (index: number): number =>
+    (head.terms.findLast((first) => first.index <= index) ?? head.boundary).term
+  const boundaryIndex = Math.max(0, view.compactedIndex - 1)
+  const boundary = { index: boundaryIndex, term: term(boundaryIndex) }
+  const lastIndex = Math.max(0, view.nextIndex - 1)
+  const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms: head.terms, lastIndex }
+  const contentOf = (value: Uint8Array): Item => (owner ? proposed(dataOf(value)) : { data: dataOf(value) })
+  return {
+    kind: 'Raft storage',
+    prefix: 'raft.',
+    isDense: true,
+    raft: { ...state, isClusterMember: owner !== undefined },
+    positions: {
+      name: view.name,
+      purgeBoundary: boundary,
+      lastIndex,
+      term,
+      indexAfter: ({ index }) => index + 1,
+    },
+    facts: {
+      term: () => vote.currentTerm,
+      votedFor: () => vote.votedFor ?? null,
+      committedIndex: () => committedIndex(state) || undefined,
+      firstIndex: () => boundary.index + 1,
+      lastEntry: () => ({ index: lastIndex, term: term(lastIndex) }),
+      boundary: () => boundary,
+      [owner ? 'lastChangeOfMembers' : 'members']: () => newestConfig(view, contentOf),
+    },
+    validate({ index, value }) {
+      const found = decodeHeader(value)?.term
+      // In a corrupt log, the commit that recorded a newer term may be lost.
+      if (found === term(index) || (damaged && found !== undefined && found > term(index))) return
+      const problem =
+        found === undefined ? 'is not a Raft entry' : `has term ${found}, expected ${term(index)}`
+      throw new CorruptionError({ log: view.name, index }, `entry ${index} ${problem}`)
+    },
+    item({ index, value }) {
+      const header = decodeHeader(value)
+      return { index, ...header, ...(owner && header?.kind === 'noop' ? undefined : contentOf(value)) }
+    },
+    cut({ from, to, base = boundary, newClusterAfterTerm }, kept) {
+      const terms: LogId[] = []
+      for (const entry of kept) {
+        const index = entry.index ?? from
+        const previous = terms.at(-1)?.term ?? -1
+        const current = isDefect(entry)
+          ? Math.max(previous, term(index))
+          : (decodeHeader(entry.value)?.term ?? 0)
+        if (current !== previous) terms.push({ index, term: current })
+      }
+      const meta = new Map<string, Uint8Array>([[metaKeys.head, encodeHead({ boundary: base, terms })]])
+      let currentTerm = Math.max(vote.currentTerm, (terms.at(-1) ?? base).term)
+      if (newClusterAfterTerm !== undefined) {
+        currentTerm = Math.max(currentTerm, newClusterAfterTerm) + 1
+        if (owner) meta.set(ownerKey, ownerCodec.encode({ ...owner, isRestored: true }))
+      }
+      if (currentTerm > vote.currentTerm)
+        meta.set(metaKeys.vote, encodeVote({ currentTerm, votedFor: undefined }))
+      if (commit !== undefined)
+        meta.set(metaKeys.commit, encodeNumber(Math.max(base.index, Math.min(commit, to - 1))))
+      return { from, to, compactedIndex: base.index + 1, meta }
+    },
+  }
 }
 
-/** What a member of `holdfast/cluster` has put into an entry. */
+function paxos(view: LogView, damaged: DamagedLog | undefined): Engine {
+  const storage = new PaxosStorage<unknown>(view)
+  const common = plain(view)
+  return {
+    ...common,
+    kind: 'Paxos storage',
+    prefix: 'paxos.',
+    positions: {
+      name: view.name,
+      purgeBoundary: { index: view.firstIndex, term: 0 },
+      lastIndex: view.nextIndex,
+      term: () => 0,
+      indexAfter: ({ index }) => index,
+    },
+    facts: {
+      promise: () => storage.getPromise(),
+      acceptedRound: () => storage.getAcceptedRound(),
+      decidedIndex: () => storage.getDecidedIdx(),
+      ...common.facts,
+      stopSign: () => storage.getStopsign(),
+      snapshotBytes: () => view.getMeta(paxosKeys.snapshot)?.length,
+    },
+    cut({ from, to, base = noLogId }) {
+      const compactedIndex = Math.max(view.compactedIndex, base.index)
+      const end = Math.max(to, compactedIndex)
+      const meta = new Map<string, Uint8Array | undefined>()
+      if (end < view.nextIndex || base.index > 0 || damaged) {
+        const decided = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, damaged) ?? 0, end)
+        meta.set(paxosKeys.decidedIdx, encodeNumber(Math.max(decided, base.index)))
+      }
+      // A stop sign follows the last entry, so it cannot outlive it.
+      if (end < view.nextIndex) meta.set(paxosKeys.stopsign, undefined)
+      return { from, to, compactedIndex, meta }
+    },
+  }
+}
+
+/** Treats a corrupt value as absent. The store reports it separately. */
+function readMeta<T>(view: LogView, key: string, decode: (bytes: Uint8Array) => T): T | undefined {
+  const bytes = orDefect(() => view.getMeta(key))
+  return bytes === undefined || isDefect(bytes) ? undefined : decode(bytes)
+}
+
+/** A commit index saved after a lost commit may refer to entries that the lost commit replaced. */
+function readCommitIndex(view: LogView, key: string, damaged: DamagedLog | undefined): number | undefined {
+  const latest = readMeta(view, key, decodeNumber)
+  if (latest === undefined || damaged?.lastCertain === undefined) return latest
+  return decodeNumber(damaged.lastCertain.meta.get(key) ?? encodeNumber(0))
+}
+
+/** Decodes an entry written by `holdfast/cluster`. */
 function proposed(data: Uint8Array): Item {
   const { command, ...id } = decodeProposal(data)
   return { proposal: showId(id), data: command }
 }
 
-/** Where the log begins, and the terms of its entries, as its entries have them. It is not written: a view keeps it to itself. */
-function mendHead(view: LogView): void {
-  const { firstIndex } = view
-  const old = orDefect(() => decodeHead(view.getMeta(metaKeys.head) ?? new Uint8Array()))
-  const known = old === undefined || isDefect(old) ? [] : [old.boundary, ...old.terms]
-  const terms: LogId[] = []
-  for (const entry of entriesOf(view, false)) {
-    const term = isDefect(entry) ? undefined : decodeHeader(entry.value)?.term
-    if (!isDefect(entry) && term !== undefined && terms.at(-1)?.term !== term)
-      terms.push({ index: entry.index, term })
-  }
-  const term = known.findLast(({ index }) => index < firstIndex)?.term ?? terms[0]?.term ?? 0
-  const head = { boundary: { index: firstIndex - 1, term }, terms }
-  view.defer([
-    { kind: 'compact', index: firstIndex },
-    { kind: 'setMeta', key: metaKeys.head, value: encodeHead(head) },
-  ])
-}
-
-const paxos = {
-  prefix: 'paxos.',
-  of(view: LogView): Engine {
-    const storage = new PaxosStorage<unknown>(view)
-    return {
-      ...plain(view),
-      kind: 'Paxos storage',
-      prefix: paxos.prefix,
-      facts: {
-        promise: () => storage.getPromise(),
-        acceptedRound: () => storage.getAcceptedRound(),
-        decidedIndex: () => storage.getDecidedIdx(),
-        ...boundsOf(view),
-        stopSign: () => storage.getStopsign(),
-        snapshotBytes: () => view.getMeta('paxos.snapshot')?.length,
-      },
-    }
-  },
-}
-
-function boundsOf(view: LogView): Engine['facts'] {
-  return {
-    firstIndex: () => view.firstIndex,
-    nextIndex: () => view.nextIndex,
-    compactedIndex: () => view.compactedIndex,
-  }
-}
-
 const entriesPerStep = 1000
 
-/** The last entry that changed the members. A log is read forwards faster than backwards. */
+/** Searches backwards in blocks, because the log reads much faster forwards. */
 function newestConfig(view: LogView, contentOf: (value: Uint8Array) => Item): Item | undefined {
   for (let to = view.nextIndex; to > view.firstIndex; to -= entriesPerStep) {
     let found: Item | undefined

@@ -1,43 +1,48 @@
-/** The entries of a log, with what is wrong in its place. */
-import { CompactedError, CorruptionError } from '../../errors.ts'
-import type { LogView } from '../../log/index.ts'
-import { type Defect, type IndexRange, isDefect } from './store.ts'
+import { CorruptionError } from '../../errors.ts'
+import type { LogEntry, LogView } from '../../log/index.ts'
+import { LostEntriesError } from '../../log/journal/entry-index.ts'
+import type { Engine } from './engines.ts'
+import type { IndexRange } from './store.ts'
 
-export interface Entry {
-  readonly index: number
-  readonly value: Uint8Array
-}
-
-/** The entries there are in a range. What cannot be read, or is missing where one must be, is a defect in its place. */
+/** Yields the valid entries in a range, and one error for each run of missing or corrupt ones. */
 export function* entriesOf(
   view: LogView,
-  isDense: boolean,
+  engine: Engine,
   { from = 0, to = Number.MAX_SAFE_INTEGER }: IndexRange = {},
-): Generator<Entry | Defect> {
+): Generator<LogEntry | LostEntriesError> {
   const end = Math.min(to, view.nextIndex)
-  let at = Math.max(from, view.firstIndex)
-  for (let entries = view.entries(at, end); at < end; ) {
-    try {
-      const next = entries.next().value as Entry | undefined
-      const index = next?.index ?? end
-      if (isDense && index > at) yield missing(view, at, index)
-      if (next !== undefined) yield next
-      at = index + 1
-    } catch (error) {
-      if (error instanceof CompactedError) at = error.firstIndex
-      else if (!isDefect(error)) throw error
-      else {
-        yield error
-        at = ('index' in error ? (error.index as number | undefined) : undefined) ?? at
-        at += 1
-      }
-      entries = view.entries(at, end)
+  let lost: { from: number; to: number; cause?: CorruptionError | undefined } | undefined
+  function* reportLost(): Generator<LostEntriesError> {
+    if (lost !== undefined) yield new LostEntriesError(view.name, lost, lost.cause)
+    lost = undefined
+  }
+  for (let at = Math.max(from, view.firstIndex); at < end; ) {
+    const found = readNext(view, engine, at, end)
+    const index = found === undefined ? end : (found.index ?? at)
+    if (index > at && engine.isDense) lost = { from: at, ...lost, to: index }
+    else if (index > at) yield* reportLost()
+    at = found instanceof LostEntriesError ? found.to : index + 1
+    if (found instanceof CorruptionError) lost = { from: index, cause: found, ...lost, to: at }
+    else if (found !== undefined) {
+      yield* reportLost()
+      yield found
     }
   }
+  yield* reportLost()
 }
 
-function missing({ name }: LogView, from: number, to: number): Defect {
-  const what =
-    from === to - 1 ? `entry ${from} is missing` : `the entries from ${from} to ${to - 1} are missing`
-  return new CorruptionError({ log: name, index: from }, what)
+function readNext(
+  view: LogView,
+  engine: Engine,
+  from: number,
+  to: number,
+): LogEntry | CorruptionError | undefined {
+  try {
+    const [entry] = view.entries(from, to)
+    if (entry !== undefined) engine.validate(entry)
+    return entry
+  } catch (error) {
+    if (error instanceof CorruptionError) return error
+    throw error
+  }
 }

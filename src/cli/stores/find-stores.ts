@@ -1,9 +1,14 @@
-/** Recognises the stores in a directory, and in the directories below it: a node has its log, its snapshots and its state in one. */
-import { type Dirent, readdirSync, statSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+/** Discovers stores by their files, at any depth and through symbolic links. */
+import { join } from 'node:path'
 import { CorruptionError } from '../../errors.ts'
-import { hasStoreMark } from '../../files/index.ts'
-import { identifyJournal } from '../../journal/index.ts'
+import {
+  type DirectoryEntry,
+  hasStoreMark,
+  lockFileName,
+  type Path,
+  parseNumberedNames,
+} from '../../files/index.ts'
+import { identifyJournal, isTemporaryName } from '../../journal/index.ts'
 import { idOf } from '../../raft/snapshots/directory-names.ts'
 import { parseSnapshotId } from '../../raft/snapshots/snapshot-id.ts'
 import { generationName, listGenerations, readCurrent } from '../../state-machine/lmdb/current-file.ts'
@@ -11,88 +16,152 @@ import { UsageError } from '../usage-error.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
-import type { Store } from './store.ts'
+import { isDefect, orDefect, type Store } from './store.ts'
+
+export const manifestName = 'holdfast.manifest'
+export const stagingInfix = '.unfinished-'
 
 export interface StorePlace {
-  readonly directory: string
-  /** Of a log in LMDB, which may lie beside others: its name. */
+  readonly directory: Path
+  /** Relative to the searched directory, which is `.`. */
+  readonly relativePath: string
+  readonly role: 'log' | 'state' | 'snapshots'
+  /** The log's name in an LMDB environment. */
   readonly log?: string | undefined
-  /** @throws {CorruptionError} nothing of it can be read */
+  /** @throws {CorruptionError} If nothing can be read. */
   readonly open: () => Store | Promise<Store>
 }
 
-const levelsMax = 2
+export interface Survey {
+  readonly places: StorePlace[]
+  /** Files and LMDB databases that belong to no store. */
+  readonly others: string[]
+}
 
 /**
- * Those in `directory` and below it. `log`: only the one that is called so in LMDB.
- * @throws {UsageError} there is none
+ * @param log Restricts the result to the LMDB log of this name.
+ * @throws {UsageError} If there is no store.
  */
-export async function findStores(directory: string, log?: string): Promise<readonly StorePlace[]> {
-  const at = statSync(directory, { throwIfNoEntry: false })
-  if (at?.isFile()) throw new UsageError(`${directory} is a file: give the directory that it is in`)
-  if (at === undefined)
-    throw new UsageError(`There is no directory ${directory}: check the path, and that its volume is mounted`)
-  const found = (await placesIn(directory, levelsMax)).filter(
-    (place) => log === undefined || place.log === log,
+export async function findStores(root: Path, log?: string): Promise<Survey> {
+  const kind = root.stat()?.kind
+  const advice = 'check the path, and that its volume is mounted'
+  if (kind === undefined) throw new UsageError(`There is no directory ${root}: ${advice}`)
+  if (kind !== 'directory') throw new UsageError(`${root} is a file: specify the directory that contains it`)
+  const others: string[] = []
+  const places: StorePlace[] = []
+  for (const listing of walk(root, others))
+    places.push(...(await storesIn(listing, others)), ...snapshotsIn(listing))
+  const selected = places.filter((place) => log === undefined || place.log === log)
+  if (selected.length > 0) return { places: selected, others }
+  throw new UsageError(
+    `${log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`} is in ${root}: ${advice}`,
   )
-  if (found.length > 0) return found
-  const what = log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`
-  throw new UsageError(`${what} is in ${directory}: check the path, and that its volume is mounted`)
 }
 
-async function placesIn(directory: string, levels: number): Promise<StorePlace[]> {
-  const entries = readdirSync(directory, { withFileTypes: true })
-  const here = await placesAt(directory, entries)
-  for (const { name } of entries.filter((entry) => levels > 0 && entry.isDirectory() && !isOfStore(entry)))
-    here.push(...(await placesIn(join(directory, name), levels - 1)))
-  return here
+export function findSnapshotStores(root: Path): StorePlace[] {
+  return [...walk(root, [])].flatMap(snapshotsIn)
 }
 
-function isOfStore({ name }: Dirent): boolean {
-  return /^(\.|gen-|holdfast)/.test(name) || parseSnapshotId(idOf(name)) !== undefined
+/** Returns whether a store creates files or directories of this name. */
+export function isStoreName(name: string): boolean {
+  const pattern =
+    /^((segment|value|reserve|checkpoint)-\d{10,}|gen-\d{8}|CURRENT(\.new)?|(data|lock)\.mdb|holdfast\.staging)$/
+  return (
+    pattern.test(name) ||
+    name === lockFileName ||
+    isTemporaryName(name) ||
+    parseSnapshotId(idOf(name)) !== undefined
+  )
 }
 
-async function placesAt(directory: string, entries: readonly Dirent[]): Promise<StorePlace[]> {
-  const has = (pattern: RegExp): boolean => entries.some(({ name }) => pattern.test(name))
-  if (has(/^(CURRENT$|gen-\d)/)) return [{ directory, open: () => openStateInLmdb(generationIn(directory)) }]
-  if (has(/^segment-\d/)) {
-    const kind = identifyJournal(directory)?.kind ?? (has(/^checkpoint-/) ? 'state machine' : 'log')
+interface Listing extends Pick<StorePlace, 'directory' | 'relativePath'> {
+  readonly names: readonly string[]
+}
+
+function* walk(root: Path, others: string[]): Generator<Listing> {
+  const visited = new Set<string>()
+  // Links come last, so that a directory with two names is found under its real one.
+  const queues: Record<DirectoryEntry['kind'], string[]> = { directory: ['.'], other: [], file: others }
+  for (;;) {
+    const relativePath = queues.directory.shift() ?? queues.other.shift()
+    if (relativePath === undefined) return
+    const directory = root.join(relativePath)
+    const stats = directory.stat()
+    const id = `${stats?.device}:${stats?.inode}`
+    if (
+      stats?.kind !== 'directory' ||
+      visited.has(id) ||
+      (relativePath !== '.' && directory.join(manifestName).exists())
+    ) {
+      others.push(relativePath)
+      continue
+    }
+    visited.add(id)
+    const entries = directory.entries().sort((a, b) => (a.name < b.name ? -1 : 1))
+    const names = entries.map(({ name }) => name)
+    yield { directory, relativePath, names }
+    for (const { name, kind } of entries) {
+      if (isStoreName(name) || name === manifestName || name === 'lost+found' || name.includes(stagingInfix))
+        continue
+      queues[kind].push(join(relativePath, name))
+    }
+  }
+}
+
+function snapshotsIn({ directory, relativePath, names }: Listing): StorePlace[] {
+  if (!names.some((name) => parseSnapshotId(name) !== undefined)) return []
+  return [{ directory, relativePath, role: 'snapshots', open: () => openSnapshots(directory) }]
+}
+
+async function storesIn(
+  { directory, relativePath, names }: Listing,
+  others: string[],
+): Promise<StorePlace[]> {
+  const at = { directory, relativePath }
+  const has = (pattern: RegExp): boolean => names.some((name) => pattern.test(name))
+  if (parseNumberedNames('segment', names).length > 0) {
+    const identity = orDefect(() => identifyJournal(directory))
+    const isState =
+      identity === undefined || isDefect(identity) ? has(/^checkpoint-/) : identity.kind !== 'log'
     return [
-      { directory, open: () => (kind === 'log' ? openFileLog(directory) : openStateInFiles(directory)) },
+      isState
+        ? { ...at, role: 'state', open: () => openStateInFiles(directory) }
+        : { ...at, role: 'log', open: () => openFileLog(directory) },
     ]
   }
-  if (has(/^(data|lock)\.mdb$/)) return await placesInLmdb(directory)
-  if (entries.some(({ name }) => parseSnapshotId(name) !== undefined))
-    return [{ directory, open: () => openSnapshots(directory) }]
-  if (hasStoreMark(directory)) return [{ directory, open: () => lost(directory) }]
-  return []
+  // LevelDB and RocksDB also have a file called CURRENT.
+  if (has(/^gen-\d{8}$/) || (has(/^CURRENT$/) && names.includes(lockFileName)))
+    return [{ ...at, role: 'state', open: () => openStateInLmdb(currentGeneration(directory.absolute)) }]
+  if (has(/^(data|lock)\.mdb$/)) {
+    if (/[\\/]gen-\d{8}$/.test(directory.absolute))
+      return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
+    const { listLmdbDatabases } = await import('../../log/lmdb/lmdb-log-view.ts')
+    try {
+      const databases = listLmdbDatabases(directory.absolute)
+      others.push(...databases.others.map((name) => `${join(relativePath, 'data.mdb')}, database "${name}"`))
+      return databases.logs.map((log) => ({
+        ...at,
+        role: 'log',
+        log,
+        open: () => openLogInLmdb(directory, log),
+      }))
+    } catch (error) {
+      if (isDefect(error) || names.includes(lockFileName))
+        return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
+      others.push(join(relativePath, 'data.mdb'))
+    }
+  }
+  if (!hasStoreMark(directory)) return []
+  const error = new CorruptionError({ log: directory.absolute }, 'all of its files are missing')
+  return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
 }
 
-function generationIn(directory: string): string {
+function currentGeneration(directory: string): string {
   const current = readCurrent(directory, directory)
   if (current !== undefined) return join(directory, generationName(current))
   const count = listGenerations(directory).length
-  throw new CorruptionError({ log: directory }, `its file CURRENT is missing, beside ${count} generations`)
-}
-
-async function placesInLmdb(directory: string): Promise<StorePlace[]> {
-  if (listGenerations(dirname(resolve(directory))).length > 0)
-    return [{ directory, open: () => openStateInLmdb(directory) }]
-  const { listLmdbLogs } = await import('../../log/lmdb/index.ts')
-  try {
-    return listLmdbLogs(directory).map((log) => ({
-      directory,
-      log,
-      open: () => openLogInLmdb(directory, log),
-    }))
-  } catch (error) {
-    return [{ directory, open: () => Promise.reject(error) }]
-  }
-}
-
-function lost(directory: string): never {
   throw new CorruptionError(
     { log: directory },
-    `${directory} has had a store, and all of its files are missing`,
+    `its file CURRENT is missing, although it has ${count} generations`,
   )
 }

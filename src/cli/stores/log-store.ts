@@ -1,9 +1,10 @@
-/** A log, in files of its own or in LMDB, with whatever engine it is of. */
+/** A log in a journal or in LMDB, as the tools see it. */
 import { CorruptionError } from '../../errors.ts'
+import type { Path } from '../../files/index.ts'
 import { type LogOp, type LogStore, type LogView, openLog, openLogView } from '../../log/index.ts'
-import { openDamagedLogView } from '../../log/journal/damaged-log.ts'
-import { type LogId, RaftLog } from '../../raft/index.ts'
-import { type Engine, engineOf } from './engines.ts'
+import { type DamagedLog, type LogCut, openDamagedLog } from '../../log/journal/damaged-log.ts'
+import type { Progress } from '../progress.ts'
+import { type CutRequest, type Engine, engineOf } from './engines.ts'
 import { entriesOf } from './entries.ts'
 import {
   type Defect,
@@ -15,187 +16,202 @@ import {
   type Store,
 } from './store.ts'
 
-export interface LogOnDisk extends Store {
-  items(range?: IndexRange): Iterable<Item | Defect>
+/** A half-open range of unusable entries. If empty, it marks a point at which the log may be discontinuous. */
+export interface Gap {
+  readonly from: number
+  readonly to: number
+}
+
+type CreateLog = (directory: Path) => { readonly log: LogStore; close(): void }
+
+/** The amount of data copied per commit. */
+const stepBytes = 1024 * 1024
+
+export class LogOnDisk implements Store {
+  readonly unit = 'entries'
   readonly view: LogView
   readonly engine: Engine
-  /** Of its own, rather than in LMDB. */
-  readonly isInFiles: boolean
-  /** Opens a log of the same kind and name in another directory, and creates it if need be. */
-  readonly openIn: (directory: string) => OpenLog
-}
+  readonly damage: readonly Defect[]
+  readonly #create: CreateLog
+  readonly #damaged: DamagedLog | undefined
 
-interface OpenLog {
-  readonly log: LogStore
-  readonly close: () => void
-}
-
-export function isLog(store: Store): store is LogOnDisk {
-  return 'engine' in store
-}
-
-/** The log in the files of `directory`; of one that its owner could not open, what is left. @throws {CorruptionError} nothing is */
-export function openFileLog(directory: string): LogOnDisk {
-  const found = orDefect(() => openLogView(directory))
-  const damage = isDefect(found) ? found : undefined
-  const view = isDefect(found) ? openDamagedLogView(directory) : found
-  return storeOf({ view, damage, isInFiles: true, openIn: createLog })
-}
-
-export function createLog(directory: string): OpenLog {
-  const log = openLog(directory, { create: true })
-  return { log, close: () => log.close() }
-}
-
-/** The log called `name` in the LMDB environment in `directory`. */
-export async function openLogInLmdb(directory: string, name: string): Promise<LogOnDisk> {
-  const { openLmdbLogView } = await import('../../log/lmdb/index.ts')
-  const createLmdbLog = await lmdbCreator(name)
-  const view = openLmdbLogView(directory, { name })
-  return storeOf({ view, damage: undefined, isInFiles: false, openIn: createLmdbLog })
-}
-
-/** What creates a log called `name` in an LMDB environment, beside others that are there. */
-export async function lmdbCreator(name: string): Promise<(directory: string) => OpenLog> {
-  const { LmdbEnvironment, openLmdbLogIn } = await import('../../log/lmdb/index.ts')
-  return (directory) => {
-    const environment = LmdbEnvironment.open(directory, { create: true })
-    const log = openLmdbLogIn(environment, name, { create: true })
-    const close = (): void => {
-      log.close()
-      environment.close()
-    }
-    return { log, close }
+  constructor(view: LogView, create: CreateLog, damaged?: DamagedLog & { readonly error: Defect }) {
+    this.view = view
+    this.engine = engineOf(view, damaged)
+    this.damage = damaged ? [damaged.error, ...damaged.lostCommits] : []
+    this.#create = create
+    this.#damaged = damaged
   }
-}
 
-interface LogParts extends Pick<LogOnDisk, 'view' | 'isInFiles' | 'openIn'> {
-  readonly damage: Defect | undefined
-}
+  get kind(): string {
+    return this.engine.kind
+  }
 
-function storeOf({ view, damage, isInFiles, openIn }: LogParts): LogOnDisk {
-  const engine = engineOf(view, damage !== undefined)
-  // What was trimmed away is not missing; behind damage everything is.
-  const isDense = engine.isDense || damage !== undefined
-  const { entries, sizeBytes, usedBytes } = view.stats()
-  const others = view.metaKeys().filter((key) => engine.prefix === '' || !key.startsWith(engine.prefix))
-  const store: LogOnDisk = {
-    ...{ view, engine, isInFiles, openIn, kind: engine.kind, unit: 'entries' },
-    ...(engine.raft && { raft: engine.raft }),
-    ...(damage && { damage }),
-    facts: {
+  get isJournal(): boolean {
+    return this.#create === createLog
+  }
+
+  get workUnits(): number {
+    return this.view.stats().entries
+  }
+
+  get discardedTail(): Store['discardedTail'] {
+    return this.view.discardedTail
+  }
+
+  facts(): ReturnType<Store['facts']> {
+    const { view, engine } = this
+    const { entries, sizeBytes, usedBytes } = view.stats()
+    const others = view.metaKeys().filter((key) => engine.prefix === '' || !key.startsWith(engine.prefix))
+    return {
       ...readFacts(engine.facts),
       entries,
       fileBytes: sizeBytes,
       usedBytes,
       ...readFacts(Object.fromEntries(others.map((key) => [`"${key}"`, () => view.getMeta(key)]))),
-    },
-    *items(range) {
-      for (const found of entriesOf(view, isDense, range))
-        yield isDefect(found) ? found : orDefect(() => engine.item(found.index, found.value))
-      if (range === undefined && !isInFiles) yield* strays(view)
-    },
-    async copyTo(directory) {
-      const { log, close } = openIn(directory)
-      try {
-        return copyLog(store, log)
-      } finally {
-        close()
-      }
-    },
-    // Whatever was put together for it is for nobody else.
-    close: () => view.abandon(),
+    }
   }
-  return store
+
+  *items(progress: Progress, range?: IndexRange): Generator<Item | Defect> {
+    for (const found of entriesOf(this.view, this.engine, range)) {
+      progress.advance(1)
+      yield isDefect(found) ? found : this.engine.item(found)
+    }
+    if (range !== undefined) return
+    yield* this.corruptMetadata()
+    if (!this.isJournal) yield* strayRecords(this.view)
+  }
+
+  corruptMetadata(): Defect[] {
+    return this.view
+      .metaKeys()
+      .map((key) => orDefect(() => this.view.getMeta(key)))
+      .filter(isDefect)
+  }
+
+  /** Reads every entry. The result is sorted. */
+  findGaps(progress: Progress): Gap[] {
+    const uncertainFrom = this.#damaged?.lastCertain?.nextIndex
+    const gaps = uncertainFrom === undefined ? [] : [{ from: uncertainFrom, to: uncertainFrom }]
+    for (const found of entriesOf(this.view, this.engine)) {
+      progress.advance(1)
+      if (isDefect(found)) gaps.push({ from: found.from, to: found.to })
+    }
+    return gaps.sort((a, b) => a.from - b.from)
+  }
+
+  /** By default the cut keeps every entry, and only makes the metadata agree with them. */
+  planCut(request: Partial<CutRequest> = {}): LogCut {
+    const complete = { from: this.view.firstIndex, to: this.view.nextIndex, ...request }
+    return this.engine.cut(complete, entriesOf(this.view, this.engine, complete))
+  }
+
+  async copyTo(
+    directory: Path,
+    progress: Progress,
+    {
+      cut = this.#defaultCut(),
+      create = this.#create,
+    }: { readonly cut?: LogCut; readonly create?: CreateLog } = {},
+  ): Promise<Defect[]> {
+    const { log, close } = create(directory)
+    try {
+      const lost = this.#copyEntries(log, cut, progress)
+      const ops: LogOp[] = [{ kind: 'compact', index: cut.compactedIndex }]
+      for (const key of new Set([...this.view.metaKeys(), ...cut.meta.keys()])) {
+        const value = cut.meta.has(key) ? cut.meta.get(key) : orDefect(() => this.view.getMeta(key))
+        if (isDefect(value)) lost.push(value)
+        else if (value !== undefined) ops.push({ kind: 'setMeta', key, value })
+      }
+      log.commit(ops)
+      return lost
+    } finally {
+      close()
+    }
+  }
+
+  close(): void {
+    this.view.abandon()
+  }
+
+  #defaultCut(): LogCut {
+    const { firstIndex, nextIndex, compactedIndex } = this.view
+    return this.#damaged
+      ? this.planCut()
+      : { from: firstIndex, to: nextIndex, compactedIndex, meta: new Map() }
+  }
+
+  #copyEntries(target: LogStore, { from, to }: LogCut, progress: Progress): Defect[] {
+    // Raising the compaction floor moves the next append to that index.
+    const appendAt = (index: number, entries: readonly Uint8Array[]): LogOp[] => [
+      { kind: 'compact', index },
+      { kind: 'append', entries },
+    ]
+    // Placeholders just outside the range reproduce its bounds even if it starts or ends with a hole.
+    const placeholder = [new Uint8Array()]
+    if (from > 0) target.commit(appendAt(from - 1, placeholder))
+    const lost: Defect[] = []
+    let run = { from, entries: [] as Uint8Array[], bytes: 0 }
+    for (const found of entriesOf(this.view, this.engine, { from, to })) {
+      progress.advance(1)
+      if (isDefect(found)) {
+        lost.push(found)
+        continue
+      }
+      if (found.index !== run.from + run.entries.length || run.bytes >= stepBytes) {
+        target.commit(appendAt(run.from, run.entries))
+        run = { from: found.index, entries: [], bytes: 0 }
+      }
+      run.entries.push(found.value)
+      run.bytes += found.value.length + 4
+    }
+    target.commit(appendAt(run.from, run.entries))
+    if (target.nextIndex < to)
+      target.commit([...appendAt(to, placeholder), { kind: 'replaceSuffix', from: to, entries: [] }])
+    target.commit([{ kind: 'trim', upTo: from }])
+    return lost
+  }
 }
 
-/** What is in a database, and no entry shows. */
-function* strays(view: LogView): Generator<Defect> {
+/** Opens a journal log, or its remains if it is corrupt. @throws {CorruptionError} If nothing can be read. */
+export function openFileLog(directory: Path): LogOnDisk {
+  try {
+    return new LogOnDisk(openLogView(directory.absolute, { fileSystem: directory.fileSystem }), createLog)
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error
+    const damaged = openDamagedLog(directory)
+    return new LogOnDisk(damaged.view, createLog, { ...damaged, error })
+  }
+}
+
+export const createLog: CreateLog = ({ absolute, fileSystem }) => {
+  const log = openLog(absolute, { create: true, fileSystem })
+  return { log, close: () => log.close() }
+}
+
+export async function openLogInLmdb(directory: Path, name: string): Promise<LogOnDisk> {
+  const { openLmdbLogView } = await import('../../log/lmdb/index.ts')
+  return new LogOnDisk(openLmdbLogView(directory.absolute, { name }), await lmdbCreator(name))
+}
+
+/** The returned function adds the log to an LMDB environment, which may already hold others. */
+export async function lmdbCreator(name: string): Promise<CreateLog> {
+  const { openLmdbLog } = await import('../../log/lmdb/index.ts')
+  return (directory) => {
+    const log = openLmdbLog(directory.absolute, { name, create: true })
+    return { log, close: () => log.close() }
+  }
+}
+
+/** Reports LMDB records that are invisible through the log's bounds. */
+function* strayRecords(view: LogView): Generator<Defect> {
   for (const finding of view.audit()) {
     if (finding.kind === 'beyondTail')
       yield new CorruptionError(
         { log: view.name, index: finding.index },
         `entry ${finding.index} is beyond the end`,
       )
-    else if ('detail' in finding && !('index' in finding && finding.index !== undefined))
+    else if (finding.kind === 'cursor' || finding.kind === 'malformedKey')
       yield new CorruptionError({ log: view.name }, finding.detail)
   }
-}
-
-/** Where the first entry that cannot be read would be; `undefined` when there is none. */
-export function endOfWhole(store: LogOnDisk): number | undefined {
-  for (const found of store.items())
-    if (found instanceof CorruptionError && found.index !== undefined) return found.index
-  return undefined
-}
-
-/**
- * Makes of the copy of a node in `directory` the first node of a new cluster. `applied`: the last entry that its state machine has, which
- * may be more than what is left of its log.
- */
-export function beginCluster(directory: string, store: LogOnDisk, applied: LogId | undefined): void {
-  const { view, engine, openIn } = store
-  const end = endOfWhole(store) ?? view.nextIndex
-  const { log, close } = openIn(directory)
-  try {
-    log.commit([{ kind: 'replaceSuffix', from: end, entries: [] }, ...engine.cut(end), ...engine.begin()])
-    if (engine.raft && applied && applied.index >= end) new RaftLog(log).installSnapshot(applied)
-  } finally {
-    close()
-  }
-}
-
-/** Of entries in one commit. */
-const stepBytes = 1024 * 1024
-
-/** Copies entries, bounds and metadata into the new log `target`. Returns what cannot be read. */
-export function copyLog(store: LogOnDisk, target: LogStore): Defect[] {
-  const { view, engine } = store
-  const defects: Defect[] = []
-  let entries: Uint8Array[] = []
-  let from = view.firstIndex
-  let bytes = 0
-  const write = (next: number): void => {
-    // The floor brings the next entry to its index.
-    if (entries.length > 0)
-      target.commit([
-        { kind: 'compact', index: from },
-        { kind: 'append', entries },
-      ])
-    entries = []
-    bytes = 0
-    from = next
-  }
-  for (const found of entriesOf(view, engine.isDense || store.damage !== undefined)) {
-    if (isDefect(found)) {
-      defects.push(found)
-      continue
-    }
-    if (found.index !== from + entries.length || bytes >= stepBytes) write(found.index)
-    entries.push(found.value)
-    bytes += found.value.length
-  }
-  write(from)
-  target.commit(boundsAndMetadata(view, target, defects))
-  return defects
-}
-
-function boundsAndMetadata(view: LogView, target: LogStore, defects: Defect[]): LogOp[] {
-  const last = view.nextIndex - 1
-  // A log that was trimmed whole still knows how far it had got.
-  const end: LogOp[] = [
-    { kind: 'compact', index: last },
-    { kind: 'append', entries: [new Uint8Array()] },
-    { kind: 'trim', upTo: last + 1 },
-  ]
-  const metadata = view.metaKeys().flatMap((key): LogOp[] => {
-    const value = orDefect(() => view.getMeta(key))
-    if (isDefect(value)) defects.push(value)
-    return value === undefined || isDefect(value) ? [] : [{ kind: 'setMeta', key, value }]
-  })
-  return [
-    ...(target.stats().entries === 0 && last >= 0 ? end : []),
-    ...metadata,
-    { kind: 'compact', index: view.compactedIndex },
-  ]
 }

@@ -1,69 +1,109 @@
-/** The snapshots of a node. */
+import { createHash } from 'node:crypto'
 import { SnapshotError } from '../../errors.ts'
-import { SnapshotStore } from '../../raft/index.ts'
+import { hasCode, type Path } from '../../files/index.ts'
+import { type SnapshotFile, SnapshotStore } from '../../raft/index.ts'
+import { idOf, listOurNames } from '../../raft/snapshots/directory-names.ts'
 import { StagedDirectory } from '../../raft/snapshots/staged-directory.ts'
+import type { Progress } from '../progress.ts'
 import { type Defect, isDefect, laterOrDefect, type Store } from './store.ts'
 
-export function openSnapshots(directory: string): Store {
-  const snapshots = SnapshotStore.view(directory, { name: directory })
-  const list = snapshots.list()
+const chunkBytes = 1024 * 1024
+
+/** Pins the current snapshots, so that they stay readable if their owner removes them. */
+export function openSnapshots(directory: Path): Store {
+  const { files, damage } = pinSnapshots(directory)
+  const list = files.map(({ info }) => info)
   const [newest] = list
-  const [unusable] = snapshots.unusable()
+  const fileBytes = list.reduce((sum, { bytes }) => sum + bytes, 0)
   return {
     kind: 'snapshots',
     unit: 'snapshots',
     snapshots: list,
-    facts: {
+    workUnits: fileBytes,
+    damage,
+    facts: () => ({
       snapshots: list.length,
       newest: newest && { index: newest.index, term: newest.term },
       members: newest?.membership && { index: newest.index, data: newest.membership },
-      fileBytes: list.reduce((sum, { bytes }) => sum + bytes, 0),
-    },
-    ...(unusable && { damage: unusable.error as Defect }),
-    async *items() {
-      for (const { id, index, term, bytes, createdAt, membership } of list) {
-        const found = await reading(() => snapshots.verify(id))
-        if (isDefect(found)) yield found
-        else if (found !== undefined)
-          yield {
-            index,
-            term,
-            fileBytes: bytes,
-            createdAt: new Date(createdAt).toISOString(),
-            id,
-            data: membership,
-          }
+      fileBytes,
+    }),
+    async *items(progress) {
+      for (const file of files) {
+        const { id, index, term, bytes, createdAt, membership } = file.info
+        const defect = await laterOrDefect(() => readVerified(file, progress))
+        yield defect ?? {
+          index,
+          term,
+          fileBytes: bytes,
+          createdAt: new Date(createdAt).toISOString(),
+          id,
+          data: membership,
+        }
       }
     },
-    async copyTo(to) {
-      const copies = []
-      for (const { id } of list) copies.push(await reading(() => copySnapshot(snapshots, id, to)))
-      return [...snapshots.unusable().map(({ error }) => error as Defect), ...copies.filter(isDefect)]
+    async copyTo(target, progress) {
+      const results = []
+      for (const file of files) results.push(await laterOrDefect(() => copySnapshot(file, target, progress)))
+      return results.filter(isDefect)
     },
-    close: () => snapshots.close(),
+    close() {
+      for (const file of files) void file.close()
+    },
   }
 }
 
-/** `undefined`: its owner has removed it meanwhile. */
-async function reading<T>(read: () => Promise<T>): Promise<T | Defect | undefined> {
-  try {
-    return await laterOrDefect(read)
-  } catch (error) {
-    if (error instanceof SnapshotError && error.kind === 'notFound') return undefined
-    throw error
+function pinSnapshots(directory: Path): { files: SnapshotFile[]; damage: Defect[] } {
+  const store = SnapshotStore.view(directory.absolute, {
+    name: directory.absolute,
+    fileSystem: directory.fileSystem,
+  })
+  const files: SnapshotFile[] = []
+  const damage: Defect[] = []
+  const tried = new Set<string>()
+  // If a snapshot vanishes before it is pinned, list again to find the one that superseded it.
+  for (let isOutdated = true; isOutdated; ) {
+    isOutdated = false
+    for (const id of listOurNames(directory).filter((name) => idOf(name) === name && !tried.has(name))) {
+      tried.add(id)
+      try {
+        files.push(store.openFile(id))
+      } catch (error) {
+        if ((error instanceof SnapshotError || hasCode(error, 'ENOENT')) && !directory.join(id).exists())
+          isOutdated = true
+        else if (isDefect(error)) damage.push(error)
+        else throw error
+      }
+    }
   }
+  return { files: files.sort((a, b) => (a.info.id < b.info.id ? 1 : -1)), damage }
 }
 
-/** Durable, and under its name, when it resolves. */
-async function copySnapshot(snapshots: SnapshotStore, id: string, to: string): Promise<void> {
-  const reader = snapshots.open(id)
-  const staged = new StagedDirectory(to, reader.info)
+async function readVerified(
+  file: SnapshotFile,
+  progress: Progress,
+  sink?: StagedDirectory,
+): Promise<undefined> {
+  const { bytes, sha256 } = file.info
+  const hash = createHash('sha256')
+  for (let position = 0; position < bytes; position += chunkBytes) {
+    const chunk = await file.read(position, Math.min(chunkBytes, bytes - position))
+    hash.update(chunk)
+    await sink?.append([chunk])
+    progress.advance(chunk.length)
+  }
+  const actual = hash.digest('hex')
+  if (actual !== sha256) throw file.damaged('corrupt', `its data has SHA-256 ${actual}, expected ${sha256}`)
+}
+
+async function copySnapshot(file: SnapshotFile, target: Path, progress: Progress): Promise<void> {
+  const staged = new StagedDirectory(target, file.info)
   try {
-    for await (const chunk of reader) await staged.append([chunk])
+    await readVerified(file, progress, staged)
     await staged.seal()
     staged.publish()
     await staged.settle()
   } finally {
+    await staged.closed()
     staged.discard()
   }
 }

@@ -1,17 +1,24 @@
 /** The state of a state machine, on files or on LMDB. */
+import { CorruptionError } from '../../errors.ts'
+import type { Path } from '../../files/index.ts'
 import type { Row } from '../../state-machine/core/values.ts'
 import type { StateOnDisk } from '../../state-machine/state-on-disk.ts'
 import { type Defect, isDefect, type Store } from './store.ts'
 
 const rowsPerStep = 1000
 
-export async function openStateInFiles(directory: string): Promise<Store> {
+export async function openStateInFiles(directory: Path): Promise<Store> {
   const { openDamagedFileState, openFileState } = await import('../../state-machine/state-on-disk.ts')
   try {
     return storeOf(await openFileState(directory), 'state machine on files')
   } catch (error) {
     if (!isDefect(error)) throw error
-    return { ...storeOf(await openDamagedFileState(directory), 'state machine on files'), damage: error }
+    const state = await openDamagedFileState(directory)
+    const extent = new CorruptionError(
+      { log: 'state' },
+      `changes after index ${state.head.applied.index} are lost, unless the log still has them`,
+    )
+    return { ...storeOf(state, 'state machine on files'), damage: [error, extent] }
   }
 }
 
@@ -28,16 +35,20 @@ function storeOf(state: StateOnDisk, kind: string): Store {
     kind,
     unit: 'keys',
     applied,
-    facts: {
+    workUnits: counts.keys,
+    damage: [],
+    discardedTail: state.discardedTail,
+    facts: () => ({
       applied: { index: applied.index, term: applied.term },
       checksum: applied.chain.toString(16).padStart(8, '0'),
       ...(applied.clock > 0 && { clock: new Date(applied.clock).toISOString() }),
       cluster: format.clusterId || undefined,
       members: membership && { index: membership.at.index, data: membership.bytes },
       ...counts,
-    },
-    *items() {
+    }),
+    *items(progress) {
       for (const row of state.rows()) {
+        progress.advance(1)
         if (row instanceof Error) yield row as Defect
         else {
           const { key, createIndex, modIndex, expireAt, value } = row
@@ -45,9 +56,17 @@ function storeOf(state: StateOnDisk, kind: string): Store {
         }
       }
     },
-    async copyTo(to) {
+    async copyTo(to, progress) {
       // Without one key it would be another state than that of the other replicas: then there is no copy.
-      for (const row of state.rows()) if (row instanceof Error) return [row as Defect]
+      for (const row of state.rows())
+        if (row instanceof Error)
+          return [
+            row,
+            new CorruptionError(
+              { log: 'state' },
+              'the entire state is lost, and must be rebuilt from a snapshot and the log',
+            ),
+          ]
       const target = state.createIn(to)
       await target.recover(format)
       try {
@@ -56,6 +75,7 @@ function storeOf(state: StateOnDisk, kind: string): Store {
         for (const row of state.rows()) {
           if (rows.push(row as Row) < rowsPerStep) continue
           await builder.add(rows)
+          progress.advance(rows.length)
           rows = []
         }
         await builder.add(rows)

@@ -1,27 +1,48 @@
-/** What a command knows of a store, whatever kind it is. */
-import { HoldfastError, ReplicaMismatchError } from '../../errors.ts'
-import type { LogId, RaftLog } from '../../raft/index.ts'
+import { CorruptionError, HoldfastError, ReplicaMismatchError } from '../../errors.ts'
+import type { Path } from '../../files/index.ts'
+import type { DiscardedTail } from '../../observer.ts'
+import type { LogId, SnapshotInfo } from '../../raft/index.ts'
+import type { Progress } from '../progress.ts'
 
+/** A point-in-time view of any kind of store. */
 export interface Store {
-  /** In words: "Raft storage". */
+  /** A label such as "Raft storage". */
   readonly kind: string
-  /** What its items are, in words. */
+  /** A plural noun for its items. */
   readonly unit: string
-  /** What it says of itself. A fact that cannot be read is a {@link Defect}. */
-  readonly facts: Facts
-  /** Why its owner cannot open it, if so: everything else is what is left of it. */
-  readonly damage?: Defect
-  /** Of Raft storage: its log. */
-  readonly raft?: RaftLog
-  /** Of a state machine: the last entry that it has. */
+  /** The total that `items` and `copyTo` report as progress. */
+  readonly workUnits: number
+  /** Corruption found while opening. The view then shows the remaining data. */
+  readonly damage: readonly Defect[]
+  readonly discardedTail?: DiscardedTail | undefined
+  /** A state machine's last applied entry. */
   readonly applied?: LogId
-  readonly snapshots?: readonly LogId[]
-  /** What it holds, in order, read and checked. In the place of what cannot be read is why. */
-  items(range?: IndexRange): AsyncIterable<Item | Defect> | Iterable<Item | Defect>
-  /** Writes a store of the same kind, with all that can be read, into a new directory. Returns what cannot. */
-  copyTo(directory: string): Promise<readonly Defect[]>
-  /** Twice is fine. */
+  readonly snapshots?: readonly SnapshotInfo[]
+  /** Returns a summary. An unreadable value is a {@link Defect}. */
+  facts(): Facts
+  /** Reads and verifies the content in order, yielding a defect for each unreadable part. */
+  items(progress: Progress, range?: IndexRange): AsyncIterable<Item | Defect> | Iterable<Item | Defect>
+  /** Creates a store of the same kind with all readable data. Returns the defects met. */
+  copyTo(directory: Path, progress: Progress): Promise<readonly Defect[]>
   close(): void
+}
+
+/** Represents a store of which nothing can be read. */
+export function unreadableStore(defect: Defect): Store {
+  return {
+    kind: 'store',
+    unit: 'items',
+    workUnits: 0,
+    damage: [defect],
+    facts: () => ({}),
+    items: () => [],
+    copyTo: async () => [],
+    close() {},
+  }
+}
+
+export function describeDefect(defect: Defect): string {
+  return defect instanceof CorruptionError ? defect.detail : defect.message
 }
 
 export type Facts = Readonly<Record<string, unknown>>

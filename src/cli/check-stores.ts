@@ -1,0 +1,90 @@
+import { findOwner, type Path, readLockFile } from '../files/index.ts'
+import type { DiscardedTail } from '../observer.ts'
+import { checkManifest } from './manifest.ts'
+import { noProgress, type Progress } from './progress.ts'
+import { BadSectors } from './stores/bad-sectors.ts'
+import { type Capture, withCapture } from './stores/capture.ts'
+import { manifestName } from './stores/find-stores.ts'
+import { findInconsistency, needsExternalState } from './stores/nodes.ts'
+import { type Defect, isDefect, orDefect } from './stores/store.ts'
+
+export interface StoreCheck {
+  /** Relative to the verified directory. */
+  readonly directory: string
+  readonly log?: string | undefined
+  readonly kind: string
+  readonly unit: string
+  /** The number of valid entries, snapshots or keys. */
+  readonly items: number
+  readonly defects: Defect[]
+  /** A torn write that the next recovery will discard. */
+  readonly discardedTail?: DiscardedTail | undefined
+  /** Properties that could not be checked. */
+  readonly warnings: readonly string[]
+}
+
+const maxDefectsPerStore = 1000
+
+/** Verifies every store in `root`, their consistency, and the manifest if `root` is a backup. */
+export async function verifyStores(
+  root: Path,
+  progress: Progress = noProgress,
+  log?: string,
+): Promise<StoreCheck[]> {
+  const badSectors = new BadSectors(root)
+  const checks = await withCapture(badSectors.root, { log, allowsRaces: true }, (capture) =>
+    checkStores(capture, progress),
+  )
+  const isBackup =
+    root.join(manifestName).exists() ||
+    checks.some(({ directory }) => readLockFile(badSectors.root.join(directory)).backup)
+  const manifest = isBackup
+    ? orDefect(() => checkManifest(findManifest(badSectors.root), progress))
+    : undefined
+  checks[0]?.defects.push(...[manifest].filter(isDefect), ...badSectors.defects())
+  return checks
+}
+
+export async function checkStores({ stores, nodes }: Capture, progress: Progress): Promise<StoreCheck[]> {
+  const checks: StoreCheck[] = []
+  for (const { place, store } of stores) {
+    progress.begin(`Verifying ${place.directory}`, store.workUnits)
+    const defects = [...store.damage]
+    const warnings: string[] = []
+    let items = 0
+    for await (const item of store.items(progress)) {
+      if (!isDefect(item)) items += 1
+      else if (defects.push(item) >= maxDefectsPerStore) break
+    }
+    const node = nodes.find(({ log }) => log === store)
+    if (node?.isRacing)
+      warnings.push('the log was trimmed during the check, so it was not compared with its state')
+    else if (node !== undefined && node.rebase === undefined && defects.length === 0) {
+      if (needsExternalState(node))
+        warnings.push(
+          'no state machine or snapshot here covers the purged entries: the node can start only with a state kept elsewhere',
+        )
+      else defects.push(...[findInconsistency(node)].filter(isDefect))
+    }
+    // Under a running owner, an incomplete record is a write in progress.
+    const discardedTail = store.discardedTail && !findOwner(place.directory) ? store.discardedTail : undefined
+    checks.push({
+      directory: place.relativePath,
+      log: place.log,
+      kind: store.kind,
+      unit: store.unit,
+      items,
+      defects,
+      discardedTail,
+      warnings,
+    })
+  }
+  return checks
+}
+
+/** Returns the root of the backup that contains `start`, or `start` if there is no manifest. */
+function findManifest(start: Path): Path {
+  for (let directory = start; directory.parent.absolute !== directory.absolute; directory = directory.parent)
+    if (directory.join(manifestName).exists()) return directory
+  return start
+}

@@ -1,0 +1,172 @@
+/** Backup, salvage and restore. Each rewrites the stores through their own code, then verifies the result. */
+import { sep } from 'node:path'
+import { markBackup, type Path } from '../files/index.ts'
+import { checkStores } from './check-stores.ts'
+import { type BackupInfo, checkManifest, writeManifest } from './manifest.ts'
+import { noProgress, type Progress } from './progress.ts'
+import { withStaging } from './staging.ts'
+import { BadSectors } from './stores/bad-sectors.ts'
+import { type Capture, withCapture } from './stores/capture.ts'
+import type { CutRequest } from './stores/engines.ts'
+import { findStores, manifestName, type StorePlace } from './stores/find-stores.ts'
+import type { Gap } from './stores/log-store.ts'
+import { findInconsistency, needsExternalState, usableRange } from './stores/nodes.ts'
+import { type Defect, describeDefect, isDefect, orDefect } from './stores/store.ts'
+import { InconclusiveError } from './usage-error.ts'
+
+export interface CopyOptions {
+  readonly progress?: Progress | undefined
+  /** Accepts a purged Raft log without the state that covers it, because the application keeps that elsewhere. */
+  readonly hasExternalState?: boolean | undefined
+}
+
+export interface CopyReport {
+  /** Descriptions of the data that the copy lacks. */
+  readonly lost: readonly string[]
+  /** Files that belong to no store, and were not copied. */
+  readonly others: readonly string[]
+}
+
+/** Resolves only if the copy is durable, can start, and has everything committed before the call. */
+export async function createBackup(
+  source: Path,
+  target: Path,
+  { progress = noProgress, hasExternalState = false }: CopyOptions = {},
+): Promise<CopyReport> {
+  if (source.join(manifestName).exists()) checkManifest(source, progress)
+  return await withCapture(source, {}, async (capture) => {
+    throwFirst(capture.stores.flatMap(({ store }) => store.damage))
+    assertStartable(capture, hasExternalState)
+    await withStaging(source, target, async (staging) => {
+      throwFirst([...(await copyAll(capture, staging, progress)).values()].flat())
+      await verifyCopy(staging, hasExternalState, progress)
+      finishBackup(capture, staging, { hasExternalState, lost: [], gaps: {} }, progress)
+    })
+    return { lost: [], others: capture.others }
+  })
+}
+
+/** Copies everything readable into a backup, whose manifest lists the losses. */
+export async function salvageStores(
+  source: Path,
+  target: Path,
+  { progress = noProgress, hasExternalState = false }: CopyOptions = {},
+): Promise<CopyReport> {
+  const badSectors = new BadSectors(source)
+  const { root } = badSectors
+  const previous = root.join(manifestName).exists()
+    ? orDefect(() => checkManifest(root, progress))
+    : undefined
+  return await withCapture(root, {}, (capture) =>
+    withStaging(source, target, async (staging) => {
+      const defects = await copyAll(capture, staging, progress)
+      const gaps: Record<string, readonly Gap[]> = isDefect(previous) ? {} : { ...previous?.gaps }
+      for (const node of capture.nodes) {
+        const own = defects.get(node.place) ?? []
+        if (own.length > 0) gaps[keyOf(node.place)] = node.log.findGaps(noProgress)
+        else if (!node.rebase && !(hasExternalState && needsExternalState(node)))
+          own.push(...[findInconsistency(node)].filter(isDefect))
+      }
+      const lost = [
+        ...(isDefect(previous) ? [describeDefect(previous)] : (previous?.lost ?? [])),
+        ...[...defects].flatMap(([place, own]) =>
+          own.map((defect) => `${labelOf(place)}: ${describeDefect(defect)}`),
+        ),
+        ...badSectors.defects().map(describeDefect),
+      ]
+      finishBackup(capture, staging, { hasExternalState, lost, gaps }, progress)
+      return { lost, others: capture.others }
+    }),
+  )
+}
+
+/** Creates the first node of a new cluster. A salvaged log is cut to its usable range. */
+export async function restoreBackup(
+  source: Path,
+  target: Path,
+  progress: Progress = noProgress,
+): Promise<CopyReport> {
+  // Report a wrong path as a usage error, not as a corrupt backup.
+  if (!source.join(manifestName).exists()) await findStores(source)
+  const info = checkManifest(source, progress)
+  const lost = [...info.lost]
+  return await withCapture(source, {}, (capture) =>
+    withStaging(source, target, async (staging) => {
+      const defects = await copyAll(capture, staging, progress, (node) => {
+        const newClusterAfterTerm = Math.max(0, ...node.snapshots.map(({ term }) => term))
+        if (info.lost.length === 0) return { newClusterAfterTerm }
+        const range = usableRange(node, info.gaps[keyOf(node.place)] ?? [])
+        const last = node.log.view.nextIndex - 1
+        if (range.to <= last)
+          lost.push(
+            `${labelOf(node.place)}: entries ${range.to} to ${last} were not restored, because the log must be contiguous`,
+          )
+        return { ...range, newClusterAfterTerm }
+      })
+      throwFirst([...defects.values()].flat())
+      await verifyCopy(staging, info.hasExternalState, progress)
+      return { lost, others: capture.others }
+    }),
+  )
+}
+
+/** Returns the defects of each store. */
+async function copyAll(
+  { stores, nodes }: Capture,
+  staging: Path,
+  progress: Progress,
+  requestCut = (node: Capture['nodes'][number]): Partial<CutRequest> | undefined => node.rebase,
+): Promise<Map<StorePlace, Defect[]>> {
+  const defects = new Map<StorePlace, Defect[]>()
+  for (const { place, store } of stores) {
+    progress.begin(`Copying ${labelOf(place)}`, store.workUnits)
+    const target = staging.join(place.relativePath)
+    const node = nodes.find(({ log }) => log === store)
+    const request = node && requestCut(node)
+    const copying =
+      node && request
+        ? node.log.copyTo(target, progress, { cut: node.log.planCut(request) })
+        : store.copyTo(target, progress)
+    defects.set(place, [...store.damage, ...(await copying)])
+  }
+  return defects
+}
+
+async function verifyCopy(staging: Path, hasExternalState: boolean, progress: Progress): Promise<void> {
+  await withCapture(staging, {}, async (capture) => {
+    throwFirst((await checkStores(capture, progress)).flatMap(({ defects }) => defects))
+    assertStartable(capture, hasExternalState)
+  })
+}
+
+function assertStartable({ nodes }: Capture, hasExternalState: boolean): void {
+  for (const node of nodes.filter(({ rebase }) => rebase === undefined)) {
+    if (!needsExternalState(node)) throwFirst([findInconsistency(node)].filter(isDefect))
+    else if (!hasExternalState)
+      throw new InconclusiveError(
+        `The copy could not start: the log in "${node.place.relativePath}" is purged through index ${node.log.view.firstIndex - 1}, ` +
+          'and no state machine or snapshot in the directory reaches that index. Copy a directory that includes them. ' +
+          'If the application backs up its own state, pass --external-state to backup or salvage',
+      )
+  }
+}
+
+function finishBackup({ stores }: Capture, staging: Path, info: BackupInfo, progress: Progress): void {
+  for (const { place } of stores) {
+    const directory = staging.join(place.relativePath)
+    if (directory.exists()) markBackup(directory)
+  }
+  writeManifest(staging, info, progress)
+}
+
+function throwFirst([defect]: readonly Defect[]): void {
+  if (defect !== undefined) throw defect
+}
+
+function keyOf({ relativePath, log = '' }: StorePlace): string {
+  return `${relativePath.replaceAll(sep, '/')}:${log}`
+}
+
+function labelOf({ directory, log }: StorePlace): string {
+  return log === undefined ? directory.absolute : `${directory}, log "${log}"`
+}

@@ -1,0 +1,110 @@
+/**
+ * Opens mutually consistent, pinned views of all stores in a directory, without stopping their owner.
+ *
+ * Each log is opened twice: before and after the state machines and snapshots. These only advance, so they are
+ * not behind the start of the first view, and not beyond the end of the second. The second view is used unless
+ * the node has meanwhile purged past them. The first view is then advanced to their position, like the log of a
+ * follower that installs a snapshot. Either way, everything committed before the capture is included.
+ */
+import { type Path, readLockFile } from '../../files/index.ts'
+import { InconclusiveError } from '../usage-error.ts'
+import type { CutRequest } from './engines.ts'
+import { findSnapshotStores, findStores, type StorePlace } from './find-stores.ts'
+import { LogOnDisk } from './log-store.ts'
+import {
+  coveredPosition,
+  findInconsistency,
+  groupIntoNodes,
+  isGap,
+  type NodeStores,
+  type OpenStore,
+  usableRange,
+} from './nodes.ts'
+import { isDefect, laterOrDefect, unreadableStore } from './store.ts'
+
+export interface Capture {
+  readonly stores: readonly OpenStore[]
+  /** `rebase` is the cut that makes the log consistent, if it was captured before its state. */
+  readonly nodes: readonly (NodeStores & { readonly rebase?: CutRequest; readonly isRacing?: boolean })[]
+  readonly others: readonly string[]
+}
+
+export interface CaptureOptions {
+  /** Selects one log of an LMDB environment. */
+  readonly log?: string | undefined
+  /** Accepts nodes that are marked `isRacing`, whose stores may be from different points in time. */
+  readonly allowsRaces?: boolean | undefined
+}
+
+const maxAttempts = 100
+/** A running node can be inconsistent for a moment, for example while it installs a snapshot. */
+const attemptsToConfirm = 3
+
+/** The stores are open until `use` settles. */
+export async function withCapture<T>(
+  root: Path,
+  options: CaptureOptions,
+  use: (capture: Capture) => Promise<T>,
+): Promise<T> {
+  for (let attempt = 1; attempt <= maxAttempts; attempt++) {
+    const opened: OpenStore[] = []
+    try {
+      const capture = await captureOnce(root, options, opened)
+      if (!options.allowsRaces && capture.nodes.some(({ isRacing }) => isRacing)) continue
+      if (attempt < attemptsToConfirm && hasSuspectRunningStore(capture)) continue
+      return await use(capture)
+    } finally {
+      for (const { store } of opened) store.close()
+    }
+  }
+  throw new InconclusiveError(
+    `A log in ${root} is trimmed continuously, and its state or snapshots cannot be identified. Give each node a directory of its own, or retry when it is less busy`,
+  )
+}
+
+async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStore[]): Promise<Capture> {
+  const open = async (places: readonly StorePlace[]): Promise<OpenStore[]> => {
+    const first = opened.length
+    for (const place of places) {
+      const store = await laterOrDefect(place.open)
+      opened.push({ place, store: isDefect(store) ? unreadableStore(store) : store })
+    }
+    return opened.slice(first)
+  }
+  const { places, others } = await findStores(root, log)
+  const logPlaces = places.filter(({ role }) => role === 'log')
+  const before = await open(logPlaces)
+  const states = await open(places.filter(({ role }) => role === 'state'))
+  // Search again, because the node may have taken its first snapshot since.
+  const companions = [...(log === undefined ? await open(findSnapshotStores(root)) : []), ...states]
+  const after = companions.length === 0 ? before : await open(logPlaces)
+  const nodes = groupIntoNodes([...after, ...companions]).map((node) => {
+    const earlier = before.find(({ place }) => place === node.place)?.store
+    return earlier instanceof LogOnDisk ? reconcile(node, earlier) : node
+  })
+  const logs = after.map(({ place, store }) => ({
+    place,
+    store: nodes.find((node) => node.place === place)?.log ?? store,
+  }))
+  return { stores: [...logs, ...companions], nodes, others }
+}
+
+function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][number] {
+  if (earlier.view.firstIndex === node.log.view.firstIndex) return node
+  if (node.states.length + node.snapshots.length === 0) return { ...node, log: earlier }
+  if (!node.isPaired) return { ...node, isRacing: true }
+  if (!isGap(findInconsistency(node))) return node
+  const older = { ...node, log: earlier }
+  const start = earlier.engine.positions?.purgeBoundary.index
+  if (start === undefined) return { ...node, isRacing: true }
+  return (coveredPosition(older)?.index ?? -1) < start
+    ? node
+    : { ...older, rebase: usableRange(older, [], true) }
+}
+
+function hasSuspectRunningStore({ stores, nodes }: Capture): boolean {
+  const isSuspect =
+    stores.some(({ store }) => store.damage.length > 0) ||
+    nodes.some((node) => !node.rebase && findInconsistency(node))
+  return isSuspect && stores.some(({ place }) => readLockFile(place.directory).owner !== undefined)
+}

@@ -1,4 +1,5 @@
 /** The public entry: one call makes an observer whose numbers a prom-client registry exports. */
+
 import { setImmediate } from 'node:timers/promises'
 import { InvalidArgumentError } from '../errors.ts'
 import type { StoreObserver } from '../observer.ts'
@@ -6,6 +7,7 @@ import { type MetricDefinition, metricDefinitions } from './definitions.ts'
 import { Durations } from './durations.ts'
 import { LogTally, type SharedTally } from './log-tally.ts'
 import { observerOf } from './observer-of.ts'
+import { threadPoolProbe } from './thread-pool.ts'
 
 /** A `Registry` of prom-client, of any version from 14 on. */
 export interface MetricsRegistry {
@@ -52,6 +54,7 @@ export function createMetrics({
   const metrics = shared.get(prefix) ?? new LogMetrics(prefix)
   metrics.register(registry)
   shared.set(prefix, metrics)
+  threadPoolProbe.start()
   return metrics.observer(perLog)
 }
 

@@ -1,9 +1,11 @@
 /** Every metric, once: what is exported, documented and tested is read from this table. */
+
 import { failpoints } from '../../failpoints/index.ts'
 import type { LogStats, MemberStats, ReplicaStats, StateStats } from '../observer.ts'
 import type { Durations } from './durations.ts'
 import type { Failures, Labels, LogStores, LogTally, SharedTally } from './log-tally.ts'
 import type { StoreStates } from './store-states.ts'
+import { threadPoolProbe } from './thread-pool.ts'
 import { packageVersion } from './version.ts'
 
 /** How values of several stores under one label, or of several workers of a cluster, become one. */
@@ -81,6 +83,16 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     ...counter('snapshots_total'),
     help: 'Snapshots written, own and received. Absent before the first.',
     collect: ofTally(({ snapshots }) => (snapshots > 0 ? snapshots : undefined)),
+  },
+  {
+    ...counter('discarded_tails_total'),
+    help: 'Recoveries that discarded a torn write at the end of a journal. Absent before the first.',
+    collect: ofTally(({ discardedTails }) => discardedTails || undefined),
+  },
+  {
+    ...counter('discarded_tail_bytes_total'),
+    help: 'Bytes discarded by those recoveries, as a lower bound.',
+    collect: ofTally(({ discardedTailBytes }) => discardedTailBytes || undefined),
   },
   ofLog({
     name: 'first_index',
@@ -203,6 +215,11 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Seconds from a proposal to its result, of all members in the process. Only applied ones count.',
     collect: (tallies, { proposals }, fullName) =>
       tallies.some(hasMember) ? histogramOf(proposals, fullName) : [],
+  },
+  {
+    ...gauge('thread_pool_wait_seconds', 'max', []),
+    help: "Longest round trip of an empty job through Node's thread pool in the last 5 to 10 minutes. Asynchronous writes wait in the same queue.",
+    collect: () => [sample({}, threadPoolProbe.longestWaitSeconds)],
   },
   {
     ...gauge('failpoints_armed', 'sum', []),

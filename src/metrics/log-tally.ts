@@ -1,6 +1,7 @@
 /** What is counted under one value of the label `log`. */
 import type { FailureReason } from '../errors.ts'
 import {
+  type DiscardedTail,
   type LogStats,
   type MemberStats,
   type ProposalEvent,
@@ -59,6 +60,8 @@ export class LogTally {
   appendedEntries = 0
   appendedBytes = 0
   snapshots = 0
+  discardedTails = 0
+  discardedTailBytes = 0
 
   constructor(label: string, shared: SharedTally) {
     this.labels = { log: label }
@@ -77,7 +80,11 @@ export class LogTally {
 
   /** Whether it is exported: while anything is open, and from then on if anything has failed, so that no scrape comes too late. */
   get isKnown(): boolean {
-    return this.failures.size > 0 || Object.values(this.stores).some(({ isKnown }) => isKnown)
+    return (
+      this.failures.size > 0 ||
+      this.discardedTails > 0 ||
+      Object.values(this.stores).some(({ isKnown }) => isKnown)
+    )
   }
 
   /** Of the last minutes, those included that still wait. */
@@ -92,6 +99,12 @@ export class LogTally {
     if (writeClass !== 'commit') return
     this.#shared.commits.observe(durationMs / 1000)
     this.longestCommit.note(durationMs / 1000)
+  }
+
+  recovered(tail: DiscardedTail | undefined): void {
+    if (tail === undefined) return
+    this.discardedTails += 1
+    this.discardedTailBytes += tail.bytes
   }
 
   proposed({ outcome, durationMs }: ProposalEvent): void {

@@ -9,7 +9,10 @@ export function observerOf(tallyOf: (event: LogEvent) => LogTally): StoreObserve
     (event: LogEvent & { readonly reason: FailureReason }): void =>
       tallyOf(event).failed(op, event.reason)
   return {
-    onOpen: (event) => tallyOf(event).stores.log.opened(event),
+    onOpen: (event) => {
+      tallyOf(event).stores.log.opened(event)
+      tallyOf(event).recovered(event.discardedTail)
+    },
     onOpenFailure: (event) => {
       const tally = tallyOf(event)
       tally.stores[event.store].openFailed(event.log)
@@ -30,7 +33,10 @@ export function observerOf(tallyOf: (event: LogEvent) => LogTally): StoreObserve
       tally.succeeded('snapshot')
     },
     onSnapshotFailure: failed('snapshot'),
-    onStateOpen: (event) => tallyOf(event).stores.state.opened(event),
+    onStateOpen: (event) => {
+      tallyOf(event).stores.state.opened(event)
+      tallyOf(event).recovered(event.discardedTail)
+    },
     onApplyFailure: failed('apply'),
     onInstall: (event) => tallyOf(event).succeeded('install'),
     onInstallFailure: failed('install'),

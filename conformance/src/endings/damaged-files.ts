@@ -1,12 +1,14 @@
 /** The files of closed storage are damaged. It shows what it held, or refuses with an error: it shows nothing else, and ends no process. */
+
 import { join } from 'node:path'
+import type { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { Draw, recorded, type Source, type Step, seeded } from '../core/draw.ts'
 import { Judge } from '../core/judge.ts'
 import { inScratch } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { tell } from '../core/tell.ts'
-import { Disk } from '../disk/disk.ts'
+import { loadDisk } from '../trace/disk-image.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { Ending, Target, Trial } from './ending.ts'
 import { StorageProcess, whyNotKilled } from './storage-process.ts'
@@ -25,7 +27,7 @@ interface Closed {
   readonly subject: AnySubject
   readonly steps: readonly Step[]
   readonly judge: Judge
-  readonly disk: Disk
+  readonly disk: DiskState
 }
 
 async function close(target: Target, steps: readonly Step[]): Promise<Closed> {
@@ -37,13 +39,13 @@ async function close(target: Target, steps: readonly Step[]): Promise<Closed> {
     const life = { directory: join(root, storeName), steps }
     const lived = await process.live(life, (event) => judge.witness(event))
     if (lived !== undefined) process.rest()
-    return Disk.ofDirectory(root, new Set(volatileFiles))
+    return loadDisk(root, new Set(volatileFiles))
   })
   return { target, subject, steps, judge, disk }
 }
 
 /** Draws what is done to the files. Returns it in words as well. */
-function damage(disk: Disk, draw: Draw): readonly [string, Disk] {
+function damage(disk: DiskState, draw: Draw): readonly [string, DiskState] {
   const files = [...disk.paths()].filter(({ node }) => (disk.contentOf(node)?.size ?? 0) > 0)
   const file = files[draw.below(files.length)]
   const content = file && disk.contentOf(file.node)

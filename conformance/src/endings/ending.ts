@@ -30,6 +30,8 @@ export class CannotTryError extends Error {
 export interface Ending {
   /** Unique, as reports and replay tokens name it. */
   readonly name: string
+  /** Its share of a run's time, relative to the others. Default: 1. */
+  readonly weight?: number
   /** Why it cannot be tried here, as words that fit after the name: "strace is not installed". `undefined`: it can. */
   whyNot(target: Target): Promise<string | undefined>
   /**

@@ -1,10 +1,12 @@
 /** System calls of the storage fail, as on a broken disk or a full one. What it acks must be on disk all the same. */
+
 import { rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type Step, seeded } from '../core/draw.ts'
 import { inScratch } from '../core/scratch.ts'
-import { Disk } from '../disk/disk.ts'
+import { loadDisk } from '../trace/disk-image.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { Ending, Target, Trial } from './ending.ts'
 import { PoweredLife, tellFailure } from './powered-life.ts'
@@ -64,7 +66,7 @@ async function fail(target: Target, steps: readonly Step[], end: readonly number
   const { volatileFiles, syncsOnOpen, needsJournal } = await loadAdapter(target.adapterUrl)
   const subject = await loadSubject(target.kind, target.adapterUrl)
   const options = { target, subject, syncsOnOpen, volatileFiles: new Set(volatileFiles) }
-  const empty = new Disk(undefined, 0, needsJournal)
+  const empty = DiskState.empty(needsJournal)
   const life = await inScratch(async (root) => {
     const order = { steps, directory: join(root, storeName) }
     const files = isOnFiles || isLimited ? await filesOf({ ...options, order, disk: empty }) : new Map()
@@ -78,7 +80,7 @@ async function fail(target: Target, steps: readonly Step[], end: readonly number
       shell: `export UV_THREADPOOL_SIZE=1${isLimited ? `; prlimit --fsize=${bytesMax}: --pid $$` : ''}`,
     })
     await life.run(root, { steps, isUnderFaults: true }, empty)
-    await life.look(Disk.ofDirectory(root, options.volatileFiles))
+    await life.look(loadDisk(root, options.volatileFiles))
     return life
   })
   const { failure, failedCalls } = life

@@ -1,9 +1,10 @@
-/** The power goes, at any moment. What a disk may hold then is worked out from the system calls of the storage, see `disk/`. */
+/** The power goes, at any moment. What a disk may hold then is worked out from the system calls of the storage, see `holdfast/disk`. */
+
+import { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type Step, seeded } from '../core/draw.ts'
 import type { Event } from '../core/judge.ts'
 import { inScratch } from '../core/scratch.ts'
-import { Disk } from '../disk/disk.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { Ending, Target, Trial } from './ending.ts'
 import { kindOf, type Loss, PoweredLife, tellFailure } from './powered-life.ts'
@@ -51,7 +52,7 @@ async function* lose(target: Target, steps: readonly Step[], effort: Effort): As
     return { finding: failure?.finding, steps, end, told: tellFailure(failure), counts }
   }
   const life = new PoweredLife(options)
-  await inScratch((root) => life.run(root, { steps }, new Disk(undefined, 0, needsJournal)))
+  await inScratch((root) => life.run(root, { steps }, DiskState.empty(needsJournal)))
   yield trialOf(life, [])
   const losses = byKind(life.losses.filter((loss) => syncsOnOpen || !isKill(loss)))
   for (const loss of effort.restarted.choose(losses, restartsMax)) {

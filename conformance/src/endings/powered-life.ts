@@ -1,12 +1,13 @@
 /** Storage that is recorded while it lives, and that loses its power at each moment. */
+
 import { join } from 'node:path'
+import { chooseSurvivors, DiskState, type Survivors } from 'holdfast/disk'
 import type { Guarantees } from '../core/adapter.ts'
 import type { Source } from '../core/draw.ts'
 import { type Event, type Finding, Judge } from '../core/judge.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { tell } from '../core/tell.ts'
-import { Disk, type Survivors } from '../disk/disk.ts'
-import { chooseSurvivors } from '../disk/survivors.ts'
+import { saveDisk } from '../trace/disk-image.ts'
 import type { Order } from './child.ts'
 import type { Rarest } from './rarest.ts'
 import { type RecordingOptions, record } from './recorder.ts'
@@ -35,10 +36,10 @@ export interface PoweredLifeOptions
 /** A loss of power. */
 export interface Loss {
   /** When the power went. */
-  readonly disk: Disk
+  readonly disk: DiskState
   readonly survivors: Survivors
   /** When it came back. */
-  readonly left: Disk
+  readonly left: DiskState
   /** Of `left`. */
   readonly hash: string
   /** It has heard all that had happened before, and is asked by copies. */
@@ -62,7 +63,7 @@ export class PoweredLife {
   readonly #options: PoweredLifeOptions
   readonly #judge: Judge
   /** At the last moment. */
-  #disk = new Disk()
+  #disk = DiskState.empty()
   /** Those of the last moment. */
   #latest: Loss[] = []
   readonly #trying = new Set<Promise<void>>()
@@ -86,8 +87,8 @@ export class PoweredLife {
   }
 
   /** `root`: an empty directory. */
-  async run(root: string, history: Omit<Order, 'directory'>, disk: Disk): Promise<void> {
-    disk.save(root)
+  async run(root: string, history: Omit<Order, 'directory'>, disk: DiskState): Promise<void> {
+    saveDisk(disk, root)
     const order = { ...history, directory: join(root, storeName) }
     // To its end, whatever is found before: only then is it known that the recording is right.
     for await (const one of record({ ...this.#options, order, disk })) {
@@ -105,7 +106,7 @@ export class PoweredLife {
   }
 
   /** Opens what the process has left. */
-  async look(disk: Disk): Promise<void> {
+  async look(disk: DiskState): Promise<void> {
     if (this.failure !== undefined) return
     const judge = this.#judge.copy()
     await tryDisk({ ...this.#options, disk, judge, seed: 1 })
@@ -153,7 +154,7 @@ export class PoweredLife {
     for (const loss of this.#latest) this.#comparing.push(this.#compare({ ...loss, judge }))
   }
 
-  async #lose(disk: Disk): Promise<void> {
+  async #lose(disk: DiskState): Promise<void> {
     const { draw, disksPerMoment, shown, signal } = this.#options
     this.#latest = []
     this.#disk = disk

@@ -1,9 +1,11 @@
 /** Lets storage live under strace, so that at each moment it is known what is on the disk. */
+
 import { spawnSync } from 'node:child_process'
 import { realpathSync } from 'node:fs'
 import { dirname, relative } from 'node:path'
+import type { DiskState } from 'holdfast/disk'
 import type { Event } from '../core/judge.ts'
-import { Disk } from '../disk/disk.ts'
+import { loadDisk } from '../trace/disk-image.ts'
 import { Follower, followedCalls } from '../trace/follower.ts'
 import { bytesIn, CallReader, shownPathIn, type TracedCall } from '../trace/traced-call.ts'
 import type { Order, Said } from './child.ts'
@@ -15,7 +17,7 @@ const writeBytesMax = 16 * 2 ** 20
 
 export type Recorded =
   /** A loss of power may have another outcome than before. */
-  | { readonly kind: 'moment'; readonly disk: Disk }
+  | { readonly kind: 'moment'; readonly disk: DiskState }
   | { readonly kind: 'event'; readonly event: Event }
   /** A call that strace made to fail. */
   | { readonly kind: 'failed'; readonly call: string }
@@ -42,7 +44,7 @@ export interface RecordingOptions {
   readonly volatileFiles: ReadonlySet<string>
   readonly order: Order
   /** What is in the directory that holds the storage's own. */
-  readonly disk: Disk
+  readonly disk: DiskState
   /** More arguments of strace. */
   readonly strace?: readonly string[]
   /** By these it shows only some of the calls: then nothing is known of the disk. */
@@ -93,7 +95,7 @@ export async function* record(options: RecordingOptions): AsyncGenerator<Recorde
     else process.kill()
   }
   // Storage that could not be opened may still be closed, whenever its garbage is collected.
-  if (!isPartial && !hasFailed && Disk.ofDirectory(root, volatileFiles).hash() !== follower.disk.hash())
+  if (!isPartial && !hasFailed && loadDisk(root, volatileFiles).hash() !== follower.disk.hash())
     throw new CannotTryError('strace does not show all that it writes: it may use mapped memory or io_uring')
 }
 

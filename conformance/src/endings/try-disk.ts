@@ -1,9 +1,11 @@
 /** Opens the storage on a disk that an ending has left, compares it with what may be there, and goes on to use it. */
+
 import { join } from 'node:path'
+import type { DiskState } from 'holdfast/disk'
 import type { Event, Judge } from '../core/judge.ts'
 import { inScratch } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
-import type { Disk } from '../disk/disk.ts'
+import { saveDisk } from '../trace/disk-image.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { Target } from './ending.ts'
 import { StorageProcess, type Thrown } from './storage-process.ts'
@@ -17,7 +19,7 @@ export const stepsAfter = 1_000_000
 export interface DiskTrial {
   readonly target: Target
   readonly subject: AnySubject
-  readonly disk: Disk
+  readonly disk: DiskState
   /** It has heard what happened before. What is wrong, it has found when this is done. */
   readonly judge: Judge
   /** Decides what is written after the storage was opened. Default: it is only looked at. */
@@ -42,7 +44,7 @@ export async function tryDisk({ target, subject, disk, judge, seed }: DiskTrial)
     if (judge.finding !== undefined) refusal = thrown
   }
   const lived = await inScratch(async (root) => {
-    disk.save(root)
+    saveDisk(disk, root)
     const life = { directory: join(root, storeName), from: stepsAfter }
     if (seed === undefined) return await process.live({ ...life, steps: [] }, hear)
     // It goes on where it is in the state that was expected; otherwise it is opened again, as one that it may be in as well.

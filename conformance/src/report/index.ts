@@ -4,7 +4,7 @@ import { writeJunit } from './junit.ts'
 import type { Writer } from './row.ts'
 
 export { type Failure, type Host, isBad, type Row, type Writer } from './row.ts'
-export { rowLine, sum } from './text.ts'
+export { rowLine, sum, summarizeModes } from './text.ts'
 export { tellFailure } from './verdict.ts'
 
 /** Reports that are written to a file, by their names. */

@@ -6,7 +6,16 @@ import { pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
 import { listCases } from '../cases/index.ts'
 import { type Ending, endings } from '../endings/index.ts'
-import { type Host, isBad, type Row, rowLine, sum, tellFailure, writers } from '../report/index.ts'
+import {
+  type Host,
+  isBad,
+  type Row,
+  rowLine,
+  sum,
+  summarizeModes,
+  tellFailure,
+  writers,
+} from '../report/index.ts'
 import { checkAdapter } from './check-adapter.ts'
 import { readKnown, withKnown } from './known.ts'
 import { help, type Options, parseOptions, UsageError } from './options.ts'
@@ -60,6 +69,12 @@ async function main(words: readonly string[]): Promise<number> {
     const file = options[name as keyof typeof writers]
     if (file !== undefined) writeFileSync(file, write(rows, host))
   }
+  say(
+    `\n${summarizeModes(
+      rows,
+      chosen.map(({ name }) => name),
+    ).join('\n')}`,
+  )
   say(`\n${sum(rows, host)}`)
   return exitCodeOf(rows, options)
 }

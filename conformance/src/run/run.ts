@@ -56,7 +56,9 @@ export async function run(
     for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
       // What others did not use is for those that are left.
       const left = (endsAt - performance.now()) / 1000
-      options.onRow(await rowOf(job, options, Math.max(1, (left * lanes) / (jobs.length + lanes))))
+      const own = lanes * (job.ending.weight ?? 1)
+      const total = jobs.reduce((sum, { ending }) => sum + (ending.weight ?? 1), own)
+      options.onRow(await rowOf(job, options, Math.max(1, (left * own) / total)))
     }
   }
   await Promise.all(Array.from({ length: lanes }, work))

@@ -1,10 +1,13 @@
 /** The state machine in memory, with a log and checkpoints on files. */
+
 import { FileStateMachine } from 'holdfast/state-machine'
+import type { Adapter } from '../core/adapter.ts'
 import { stateMachineAdapter } from '../subjects/index.ts'
 import type { CreateStateMachine } from '../subjects/state-machine.ts'
 import { segmentBytes } from './log.ts'
 
 export const open: CreateStateMachine = (directory, options) =>
-  new FileStateMachine(directory, { ...options, segmentBytes, create: true })
+  new FileStateMachine(directory, { segmentBytes, ...options, create: true })
 
-export default stateMachineAdapter('file-state-machine', open)
+const adapter: Adapter = { ...stateMachineAdapter('file-state-machine', open), acceptsFileSystem: true }
+export default adapter

@@ -1,5 +1,7 @@
 /** The default log, on files. */
+
 import { openLog } from 'holdfast'
+import type { Adapter } from '../core/adapter.ts'
 import { logAdapter } from '../subjects/index.ts'
 import type { OpenLog } from '../subjects/log.ts'
 
@@ -7,6 +9,7 @@ import type { OpenLog } from '../subjects/log.ts'
 export const segmentBytes = 65_536
 
 export const open: OpenLog = (directory, options) =>
-  openLog(directory, { ...options, segmentBytes, create: true })
+  openLog(directory, { segmentBytes, ...options, create: true })
 
-export default logAdapter('log', open)
+const adapter: Adapter = { ...logAdapter('log', open), acceptsFileSystem: true }
+export default adapter

@@ -1,13 +1,15 @@
 /** The log in memory, which keeps what was committed for the next one that is opened in the same directory. */
-import { MemoryDisk, MemoryLog } from 'holdfast'
+
+import { MemoryLog } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import type { Adapter } from '../core/adapter.ts'
 import { logAdapter } from '../subjects/index.ts'
 import type { OpenLog } from '../subjects/log.ts'
 
-const disks = new Map<string, MemoryDisk>()
+const disks = new Map<string, SimulatedDisk>()
 
 export const open: OpenLog = (directory, options) => {
-  const disk = disks.get(directory) ?? new MemoryDisk()
+  const disk = disks.get(directory) ?? new SimulatedDisk()
   disks.set(directory, disk)
   return new MemoryLog({ ...options, disk })
 }

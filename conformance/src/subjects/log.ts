@@ -2,7 +2,15 @@
 import type { AuditFinding, DeferrableOp, LogOp, LogStore } from 'holdfast'
 import type { FailpointRegistry } from 'holdfast/failpoints'
 import type { Draw } from '../core/draw.ts'
-import { type Applied, type Facts, type Model, Pending, type Storage, type Subject } from '../core/subject.ts'
+import {
+  type Applied,
+  type Environment,
+  type Facts,
+  type Model,
+  Pending,
+  type Storage,
+  type Subject,
+} from '../core/subject.ts'
 import {
   applyOps,
   blankLog,
@@ -22,12 +30,17 @@ export type Call =
   | { readonly kind: 'commit' | 'write' | 'defer'; readonly ops: readonly Op[] }
   | { readonly kind: 'read'; readonly from: number; readonly to: number; readonly maxBytes?: number }
   | { readonly kind: 'get'; readonly index: number }
+  | { readonly kind: 'entries'; readonly from: number; readonly to: number }
   | { readonly kind: 'flush' }
+  | { readonly kind: 'stats' }
   /** Somebody else tries to open the log. */
   | { readonly kind: 'openAgain' }
 
 /** Opens a log in `directory`, and creates it where nothing is. */
-export type OpenLog = (directory: string, options: { readonly failpoints: FailpointRegistry }) => LogStore
+export type OpenLog = (
+  directory: string,
+  options: Environment & { readonly failpoints: FailpointRegistry },
+) => LogStore
 
 /** Mostly near the end; now and then anywhere, or beyond. */
 export function placeIn(log: LogState, draw: Draw): number {
@@ -74,8 +87,21 @@ export function logModel(): Model<LogState, Call> {
     next(log, draw, number): Call {
       const beginning = beginningOf(log, draw, number)
       if (beginning.length > 0) return { kind: 'commit', ops: beginning }
-      const kind = draw.weighted({ commit: 6, write: 4, defer: 4, read: 3, get: 1, flush: 1, openAgain: 1 })
-      if (kind === 'flush' || kind === 'openAgain') return { kind }
+      const kind = draw.weighted({
+        commit: 6,
+        write: 4,
+        defer: 4,
+        read: 3,
+        get: 1,
+        entries: 4,
+        stats: 1,
+        flush: 1,
+        openAgain: 1,
+      })
+      if (kind === 'flush' || kind === 'openAgain' || kind === 'stats') return { kind }
+      // The newest entries, as an apply loop reads them.
+      if (kind === 'entries')
+        return { kind, from: Math.max(0, draw.backFrom(nextIndexOf(log) - 1, 2)), to: nextIndexOf(log) }
       if (kind === 'get') return { kind, index: placeIn(log, draw) }
       if (kind === 'read') {
         const from = placeIn(log, draw)
@@ -94,6 +120,9 @@ export function logModel(): Model<LogState, Call> {
       const answered = (done: unknown) => ({ state: log, answer: { done }, isDurable: false })
       if (call.kind === 'flush') return { ...answered(undefined), isDurable: true }
       if (call.kind === 'openAgain') return { ...answered(undefined), answer: { threw: 'LogLockedError' } }
+      if (call.kind === 'stats') return answered(log.entries.length)
+      if (call.kind === 'entries')
+        return answered(log.entries.filter(({ index }) => index >= call.from && index < call.to))
       if (call.kind === 'get') return answered(readLog(log, call.index, call.index + 1)[0])
       if (call.kind === 'read') return answered(readLog(log, call.from, call.to, call.maxBytes))
       const state = applyOps(log, call.ops)
@@ -108,8 +137,8 @@ export function logModel(): Model<LogState, Call> {
 export function logSubject(open: OpenLog): Subject<LogState, Call> {
   return {
     ...logModel(),
-    open(directory, failpoints) {
-      const openOne = () => open(directory, { failpoints })
+    open(directory, failpoints, environment) {
+      const openOne = () => open(directory, { failpoints, ...environment })
       return storageOf(openOne(), openOne)
     },
   }
@@ -120,6 +149,12 @@ function storageOf(log: LogStore, openAgain: () => LogStore): Storage<Call> {
     perform(call) {
       if (call.kind === 'flush') return log.flush()
       if (call.kind === 'openAgain') return openAgain().close()
+      if (call.kind === 'stats') return log.stats().entries
+      if (call.kind === 'entries')
+        return Array.from(log.entries(call.from, call.to), ({ index, value }) => ({
+          index,
+          value: named(value),
+        }))
       if (call.kind === 'get') return named(log.get(call.index))
       if (call.kind === 'read') return log.read(call.from, call.to, { maxBytes: call.maxBytes }).map(named)
       return lending(call.ops, (ops) => {

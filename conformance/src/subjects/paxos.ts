@@ -150,8 +150,8 @@ export function paxosSubject(openLog: OpenLog): Subject<LogState, Call> {
   const codecs = { entryCodec: bytesCodec, snapshotCodec: bytesCodec }
   return {
     ...paxosModel,
-    open(directory, failpoints) {
-      const open = () => openLog(directory, { failpoints })
+    open(directory, failpoints, environment) {
+      const open = () => openLog(directory, { failpoints, ...environment })
       return storageOf(openOn(open, (log) => new PaxosStorage(log, { ...codecs, failpoints })))
     },
   }

@@ -24,7 +24,9 @@ type Call =
   | { readonly kind: 'truncate'; readonly from: number }
   | { readonly kind: 'purge' | 'installSnapshot'; readonly at: LogId }
   | { readonly kind: 'entries'; readonly low: number; readonly high: number; readonly maxBytes?: number }
-  | { readonly kind: 'term'; readonly index: number }
+  | { readonly kind: 'replaceSuffix'; readonly from: number; readonly entries: readonly Entry[] }
+  | { readonly kind: 'match'; readonly at: LogId }
+  | { readonly kind: 'term' | 'entry'; readonly index: number }
   | { readonly kind: 'flush' }
 
 const nowhere: LogId = { index: 0, term: 0 }
@@ -59,7 +61,7 @@ function nextCall(raft: RaftState, draw: Draw, number: number): Call {
     draw.list(3, (at) => ({ index: from + at, term: of, value: valueName(draw, number, at) }))
   const kind = draw.weighted({
     ...{ append: 6, vote: 3, leader: 3, saveLater: 5, commit: 2, purge: 2, read: 3 },
-    ...{ again: 1, truncate: 1, install: 1, flush: 1, wrong: 1 },
+    ...{ again: 1, truncate: 1, install: 1, flush: 1, wrong: 1, replaceSuffix: 1, match: 1, entry: 2 },
   })
   switch (kind) {
     case 'append':
@@ -101,6 +103,14 @@ function nextCall(raft: RaftState, draw: Draw, number: number): Call {
     }
     case 'truncate':
       return { kind, from: draw.backFrom(last + 1, last - committed) }
+    case 'replaceSuffix': {
+      const from = draw.backFrom(last + 1, last - committed)
+      return { kind, from, entries: entries(from, term) }
+    }
+    case 'match':
+      return { kind, at: { index: Math.max(1, draw.backFrom(last + 1, 4)), term } }
+    case 'entry':
+      return { kind, index: Math.max(1, draw.backFrom(last, 2)) }
     case 'read': {
       const isOld = draw.below(3) === 2
       const low = isOld ? draw.between(boundary.index, last) : Math.max(1, draw.backFrom(last + 2, 4))
@@ -166,6 +176,16 @@ function apply(raft: RaftState, call: Call): Applied<RaftState> {
       const found = entries.filter(({ index }) => index >= low && index < high).map(say)
       return read(maxBytes === undefined ? found : found.slice(0, 1))
     }
+    case 'replaceSuffix': {
+      const kept = entries.filter(({ index }) => index < call.from)
+      return done({ entries: [...kept, ...call.entries] }, call.from <= last.index || call.entries.length > 0)
+    }
+    case 'match':
+      if (call.at.index < boundary.index) return read('purged')
+      if (call.at.index > last.index) return read('beyond')
+      return read(termAt(raft, call.at.index) === call.at.term ? 'same' : 'conflict')
+    case 'entry':
+      return apply(raft, { kind: 'entries', low: call.index, high: call.index + 1 })
     case 'term':
       if (call.index < boundary.index) return threw('CompactedError')
       return call.index > last.index ? threw('UnavailableError') : read(termAt(raft, call.index))
@@ -207,10 +227,10 @@ export const raftModel: Model<RaftState, Call> = {
 export function raftSubject(openLog: OpenLog): Subject<RaftState, Call> {
   return {
     ...raftModel,
-    open(directory, failpoints) {
+    open(directory, failpoints, environment) {
       const options = { failpoints }
       const snapshots = new MemorySnapshotStore()
-      const open = () => openLog(directory, options)
+      const open = () => openLog(directory, { ...options, ...environment })
       return storageOf(openOn(open, (log) => new RaftStorage({ log, snapshots }, options)))
     },
   }
@@ -238,6 +258,12 @@ function storageOf(storage: RaftStorage): Storage<Call> {
           return log.truncate(call.from)
         case 'entries':
           return log.entries(call.low, call.high, { maxBytes: call.maxBytes }).map(entryOf).map(say)
+        case 'replaceSuffix':
+          return lending(call.entries, (entries) => log.replaceSuffix(call.from, entries))
+        case 'match':
+          return log.match(call.at).kind
+        case 'entry':
+          return [say(entryOf(log.entry(call.index)))]
         case 'term':
           return log.term(call.index)
         case 'flush':

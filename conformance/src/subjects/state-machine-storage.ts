@@ -1,6 +1,8 @@
 /** An open state machine, and the other replicas that it sends snapshots to and gets them from. */
+
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
+import { SimulatedDisk } from 'holdfast/disk'
 import type { FailpointRegistry } from 'holdfast/failpoints'
 import type {
   CreateSnapshotRequest,
@@ -10,7 +12,7 @@ import type {
   StateView,
 } from 'holdfast/state-machine'
 import { inScratch } from '../core/scratch.ts'
-import type { Facts, Storage } from '../core/subject.ts'
+import type { Environment, Facts, Storage } from '../core/subject.ts'
 import { type Call, entriesToFill } from './state-machine-calls.ts'
 import { realEntry, text, viewOf } from './state-machine-entries.ts'
 import { factsOf, type ModelEntry, sayResult } from './state-machine-model.ts'
@@ -19,7 +21,7 @@ import { ask } from './state-machine-questions.ts'
 /** Makes a state machine that keeps its state in `directory`. It is not opened yet. */
 export type CreateStateMachine = (
   directory: string,
-  options: { readonly failpoints?: FailpointRegistry },
+  options: Environment & { readonly failpoints?: FailpointRegistry },
 ) => StateMachine
 
 async function start(
@@ -40,9 +42,13 @@ export async function openStateMachine(
   create: CreateStateMachine,
   directory: string,
   failpoints: FailpointRegistry,
+  environment?: Environment,
 ): Promise<Storage<Call>> {
-  const open = () => start(create, directory, { failpoints })
-  return new OpenStateMachine(create, open, await open())
+  const open = () => start(create, directory, { failpoints, ...environment })
+  // Peers get disks of their own, which are free of faults.
+  const createPeer: CreateStateMachine = (path) =>
+    create(path, environment ? { fileSystem: new SimulatedDisk() } : {})
+  return new OpenStateMachine(createPeer, open, await open())
 }
 
 /** A snapshot on its way. */
@@ -171,6 +177,10 @@ class OpenStateMachine implements Storage<Call> {
     // A crash may leave the snapshot of an install that was not put in use.
     if (newest === undefined || newest.applied.index > this.#machine.applied().index) return 'the same'
     const { manifest, blocks } = await sendFrom(this.#machine, newest.id)
+    // Of an install that a crash has ended, the snapshot may be there, and the log has gone on with other entries.
+    const before = log.filter(({ index }) => index <= manifest.applied.index)
+    const own = await this.#sentBy(before, {})
+    if (own.manifest.applied.chain !== manifest.applied.chain) return 'the same'
     const [{ at, sha256 }, other] = await Promise.all([
       this.#machine.digest({ deep: true }),
       inScratch(async (directory) => {
@@ -187,10 +197,6 @@ class OpenStateMachine implements Storage<Call> {
       }),
     ])
     if (sha256 === other.sha256) return 'the same'
-    // Of an install that a crash has ended, the snapshot may be there, and the log has gone on with other entries.
-    const before = log.filter(({ index }) => index <= manifest.applied.index)
-    const own = await this.#sentBy(before, {})
-    if (own.manifest.applied.chain !== manifest.applied.chain) return 'the same'
     return `another, of the snapshot at ${manifest.applied.index}: ${JSON.stringify([at, other.at])}`
   }
 }

@@ -102,6 +102,7 @@ export function stateMachineSubject(
 ): Subject<MachineState, Call> {
   return {
     ...stateMachineModel(traits),
-    open: (directory, failpoints) => openStateMachine(create, directory, failpoints),
+    open: (directory, failpoints, environment) =>
+      openStateMachine(create, directory, failpoints, environment),
   }
 }

@@ -1,4 +1,6 @@
+import { resolve } from 'node:path'
 import { defineConfig } from 'vitest/config'
+import { plantBug } from './test/model/planted-bugs.ts'
 
 /** Where to write what happened to each test, for `.ci/run`, which counts them. */
 const report = process.env['HOLDFAST_TEST_REPORT']
@@ -35,6 +37,18 @@ export default defineConfig({
           include: ['test/**/*.property.ts'],
           testTimeout: hangsAfterMs,
         },
+      },
+      {
+        plugins: [plantBug(process.env['HOLDFAST_BUG'])],
+        // The conformance models import the package by name, and must get the same sources as the tests.
+        resolve: {
+          alias: [
+            { find: 'holdfast/failpoints', replacement: resolve('failpoints/index.ts') },
+            { find: 'holdfast/lmdb', replacement: resolve('src/log/lmdb/index.ts') },
+            { find: /^holdfast(\/.*)?$/, replacement: `${resolve('src')}$1/index.ts` },
+          ],
+        },
+        test: { name: 'model', include: ['test/**/*.model.ts'], testTimeout: slowHangsAfterMs },
       },
       processes('crash', hangsAfterMs),
       // Not in `npm test`: `npm run test:slow`.

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'vitest'
 import { FailpointRegistry } from '../failpoints/index.ts'
+import { SimulatedDisk } from '../src/disk/index.ts'
 import {
   CorruptionError,
   InvalidArgumentError,
@@ -8,7 +9,7 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../src/errors.ts'
-import { type DeferrableOp, MemoryDisk, MemoryLog } from '../src/log/index.ts'
+import { type DeferrableOp, MemoryLog } from '../src/log/index.ts'
 import { notify, type StoreObserver } from '../src/observer.ts'
 import { captureWarnings } from './captured.ts'
 import { errorOf } from './thrown-by.ts'
@@ -61,7 +62,7 @@ function observed(): { log: MemoryLog; recorder: Recorder; failpoints: Failpoint
 
 describe('onOpen()', () => {
   test('is told what recovery found', () => {
-    const disk = new MemoryDisk()
+    const disk = new SimulatedDisk()
     const first = new MemoryLog({ disk })
     first.commit([
       { kind: 'append', entries: bytes(1, 1, 1) },
@@ -71,7 +72,14 @@ describe('onOpen()', () => {
     first.close()
     const recorder = new Recorder()
     new MemoryLog({ disk, observer: recorder, name: 'mine' })
-    const expected = { kind: 'open', log: 'mine', firstIndex: 1, nextIndex: 3, compactedIndex: 2 }
+    const expected = {
+      kind: 'open',
+      log: 'mine',
+      firstIndex: 1,
+      nextIndex: 3,
+      compactedIndex: 2,
+      discardedTail: undefined,
+    }
     assert.deepEqual(recorder.take(), [expected])
   })
 
@@ -289,7 +297,7 @@ describe('an observer that throws', () => {
   }
 
   test('fails no write: each of its errors becomes a process warning', async () => {
-    const disk = new MemoryDisk()
+    const disk = new SimulatedDisk()
     const warnings = await warningsOf(() => {
       const observer = { onOpen: complain, onCommitStart: complain, onWrite: complain, onClose: complain }
       const log = new MemoryLog({ disk, observer })

@@ -9,13 +9,16 @@ export interface PropertyParameters {
   readonly numRuns: number
   readonly seed?: number
   readonly path?: string
+  readonly endOnFailure?: boolean
 }
 
 /** `numRuns` unless the environment asks for another number. */
 export function propertyParameters(numRuns: number): PropertyParameters {
-  const { HOLDFAST_RUNS, HOLDFAST_SEED, HOLDFAST_PATH } = process.env
+  const { HOLDFAST_RUNS, HOLDFAST_SEED, HOLDFAST_PATH, HOLDFAST_BUG } = process.env
   return {
     numRuns: HOLDFAST_RUNS ? Number(HOLDFAST_RUNS) : numRuns,
+    // A planted bug only has to be found, not shrunk.
+    ...(HOLDFAST_BUG && { endOnFailure: true }),
     ...(HOLDFAST_SEED && { seed: Number(HOLDFAST_SEED) }),
     ...(HOLDFAST_PATH && { path: HOLDFAST_PATH }),
   }

@@ -181,6 +181,7 @@ engineTest('a proposal that a snapshot covers is known to be applied', async () 
   const [again, id] = [put('again'), '1-17-1']
   for (let at = 0; at < 2; at++) expect(await cluster.until(cluster.member(1).propose(again, id))).toBe(1)
   for (let at = 0; at < 12; at++) await cluster.until(cluster.member(1).propose(put('a', 'x'.repeat(1000))))
+  await cluster.while(() => cluster.nodes.get(1)?.storage.snapshots.list()[0]?.index === 1)
   cluster.nodes.get(1)?.crash()
   await cluster.nodes.get(1)?.start()
   expect(await caught(cluster.until(cluster.member(1).propose(again, id)))).toBeInstanceOf(ResultLostError)
@@ -289,8 +290,8 @@ engineTest('every member awaits a lazy thenable returned by apply', async () => 
   const cluster = await TestCluster.start(1, 2, 3)
   for (const { machine } of cluster.nodes.values()) {
     const apply = machine.apply.bind(machine)
-    // biome-ignore lint/suspicious/noThenProperty: imitates a query builder, which runs when awaited.
     Object.assign(machine, {
+      // biome-ignore lint/suspicious/noThenProperty: imitates a query builder, which runs when awaited.
       apply: (command: Put) => ({ then: (resolve: (count: number) => void) => resolve(apply(command)) }),
     })
   }

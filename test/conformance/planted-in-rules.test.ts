@@ -1,5 +1,7 @@
 /** The named cases that are code: each finds the bug that it is for. The others are histories, and tried as those are. */
-import { type LogOp, type LogStore, MemoryDisk, MemoryLog } from 'holdfast'
+
+import { type LogOp, type LogStore, MemoryLog } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { Bench } from '../../conformance/src/cases/bench.ts'
 import { type PortOptions, ports } from '../../conformance/src/cases/ports.ts'
@@ -9,7 +11,7 @@ import { specialRules } from '../../conformance/src/cases/special.ts'
 interface Bug {
   /** The log's methods and properties with the bug in them. `log`: without it. */
   readonly methods?: (log: LogStore) => Partial<LogStore>
-  readonly options?: (options: PortOptions, disk: MemoryDisk) => PortOptions
+  readonly options?: (options: PortOptions, disk: SimulatedDisk) => PortOptions
 }
 
 const withoutErrors = <T>(body: () => T): T | undefined => {
@@ -83,10 +85,7 @@ const planted: Readonly<Record<string, readonly [words: string, bug: Bug]>> = {
   'LOG-OWNER-001': [
     'nobody asks who has the log',
     {
-      options(options, disk) {
-        disk.owner = undefined
-        return options
-      },
+      options: (options, disk) => ({ ...options, disk: disk.kill() }),
     },
   ],
   'LOG-READ-011': [
@@ -115,11 +114,11 @@ function keptMetadata(log: LogStore): Partial<LogStore> {
 async function tryRule(id: string, { methods, options: change }: Bug = {}): Promise<void> {
   const kind = id.startsWith('PAXOS') ? 'paxos' : 'log'
   const rule = [...rules, ...specialRules].find(({ ids }) => ids[kind] === id)
-  const disks = new Map<string, MemoryDisk>()
+  const disks = new Map<string, SimulatedDisk>()
   const bench = new Bench(ports[kind], (directory, options) => {
-    const disk = disks.get(directory) ?? new MemoryDisk()
+    const disk = disks.get(directory) ?? new SimulatedDisk()
     disks.set(directory, disk)
-    const log = new MemoryLog({ ...(change?.(options, disk) ?? options), disk })
+    const log = new MemoryLog({ disk, ...(change?.(options, disk) ?? options) })
     const bug = methods?.(log) ?? {}
     return new Proxy<LogStore>(log, {
       get(_, name) {

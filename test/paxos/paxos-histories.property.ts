@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { HoldfastError } from '../../src/errors.ts'
+import { MemoryLog } from '../../src/log/index.ts'
 import { type Ballot, type PaxosOp, PaxosStorage } from '../../src/paxos/index.ts'
-import { PrefixLog } from '../log/prefix-log.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 type Op = PaxosOp<string, string>
@@ -87,10 +87,11 @@ function startEngine(storage: PaxosStorage<string, string>): void {
 test('an engine can start from every history of accepted calls, wherever that is cut', () => {
   let [calls, accepted] = [0, 0]
   const property = fc.property(fc.array(draw, { maxLength: 30 }), fc.nat({ max: 9 }), (draws, lost) => {
-    let log = new PrefixLog()
+    let log = new MemoryLog()
     let storage = new PaxosStorage<string, string>(log)
     const crash = (steps: number): void => {
-      log = log.cut(Math.min(steps, log.atRisk))
+      if (steps % 2 === 0) log.flush()
+      log = log.crash()
       storage = new PaxosStorage<string, string>(log)
       startEngine(storage)
     }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { HoldfastError } from '../../src/errors.ts'
+import { MemoryLog } from '../../src/log/index.ts'
 import {
   HardStateStore,
   type LogId,
@@ -11,7 +12,6 @@ import {
   RaftLog,
   RaftStorage,
 } from '../../src/raft/index.ts'
-import { PrefixLog } from '../log/prefix-log.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { publish } from './node-directory.ts'
 
@@ -67,14 +67,14 @@ const call: fc.Arbitrary<Call> = fc.oneof(
 )
 
 class History {
-  log = new PrefixLog()
+  log = new MemoryLog()
   snapshots = new MemorySnapshotStore()
   storage = new RaftStorage(this)
   accepted = 0
 
   async make(call: Call): Promise<void> {
     if (call.kind === 'crash') {
-      await this.#crash(Math.min(call.lost, this.log.atRisk))
+      await this.#crash(call.lost)
       return
     }
     try {
@@ -96,7 +96,7 @@ class History {
       case 'save': {
         const changes = this.#changes(call.parts)
         if (call.isSync) this.storage.saveSync(changes)
-        // It is never durable by itself here, and rejects at once when it is refused.
+        // Leave the write in flight. A rejected one fails at once.
         else await Promise.race([this.storage.save(changes), Promise.resolve().then(() => undefined)])
         return
       }
@@ -159,7 +159,8 @@ class History {
   }
 
   async #crash(lost: number): Promise<void> {
-    this.log = this.log.cut(lost)
+    if (lost % 2 === 0) this.log.flush()
+    this.log = this.log.crash()
     this.snapshots = this.snapshots.crash()
     this.storage = new RaftStorage(this)
     await startEngine(this.storage)

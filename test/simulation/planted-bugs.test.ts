@@ -36,9 +36,10 @@ const bugs: Record<string, () => void> = {
       'crash',
       (crash) =>
         function (this: MemoryLog, options) {
-          const { cursor, entries } = this.disk
-          if (entries.delete(cursor.end - 1)) this.disk.cursor = { ...cursor, end: cursor.end - 1 }
-          return crash.call(this, options)
+          const log = crash.call(this, options)
+          if (log.nextIndex > log.firstIndex)
+            log.commit([{ kind: 'replaceSuffix', from: log.nextIndex - 1, entries: [] }])
+          return log
         },
     ),
   'the vote is not saved': () =>

@@ -102,7 +102,7 @@ export class MemoryStateDisk implements StateDisk {
   recover(format: StateFormat): BackendRecovery {
     mkdirSync(this.directory, { recursive: true })
     this.#format = format
-    return { isNew: false, replayedEntries: 0, droppedBytes: 0, removed: [] }
+    return { isNew: false, replayedEntries: 0, removed: [] }
   }
 
   row(key: Uint8Array): Row | undefined {

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { InvalidArgumentError, SnapshotError, WriteFailedError } from '../../../src/errors.ts'
 import { MemorySnapshotStore, membershipBytesMax, SnapshotStore } from '../../../src/raft/snapshots/index.ts'
-import { MemoryBackend } from '../../../src/raft/snapshots/memory-backend.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
 import { errorOf } from '../../thrown-by.ts'
 import { createRig, fileOf, openStore, readWhole, writeSnapshot } from './snapshots.ts'
@@ -34,14 +34,15 @@ describe('a new store', () => {
 })
 
 test('a snapshot that its owner removes while a tool looks is not listed', async () => {
-  const backend = new MemoryBackend()
-  await writeSnapshot(new MemorySnapshotStore({}, backend))
-  const inspect = backend.inspect.bind(backend)
-  backend.inspect = (id, operation) => {
-    void backend.remove([id], () => undefined)
-    return inspect(id, operation)
+  const disk = new SimulatedDisk()
+  const owner = new MemorySnapshotStore({}, disk)
+  const { id } = await writeSnapshot(owner)
+  disk.onCall = ({ path }) => {
+    if (!path.includes(id)) return
+    disk.onCall = undefined
+    void owner.remove(id)
   }
-  expect(new MemorySnapshotStore({}, backend).list()).toEqual([])
+  expect(SnapshotStore.view('/snapshots', { fileSystem: disk }).list()).toEqual([])
 })
 
 describe('a finished snapshot', () => {

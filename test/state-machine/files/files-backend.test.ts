@@ -10,6 +10,7 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../../../src/errors.ts'
+import { Path } from '../../../src/files/index.ts'
 import type { StoreObserver } from '../../../src/observer.ts'
 import { encodeState } from '../../../src/state-machine/canonical/encode-state.ts'
 import { ForeignStateError } from '../../../src/state-machine/errors.ts'
@@ -51,7 +52,7 @@ test('a state is created only with `create`', async () => {
   const directory = fastDirectory()
   await expect(openBackend(directory, { create: false })).rejects.toBeInstanceOf(LogNotFoundError)
   const { backend, recovery } = await openBackend(directory)
-  expect(recovery).toEqual({ isNew: true, replayedEntries: 0, droppedBytes: 0, removed: [] })
+  expect(recovery).toEqual({ isNew: true, replayedEntries: 0, removed: [] })
   backend.abandon()
   expect((await openBackend(directory, { create: false })).recovery.isNew).toBe(false)
 })
@@ -110,7 +111,7 @@ test('checkpoint() replaces the older one, and the journal before it', async () 
     await backend.checkpoint()
   }
   await eventually(() => expect(checkpointsIn(directory)).toHaveLength(1))
-  await eventually(() => expect(backend.sizeBytes()).toBeLessThan(9 * 4096))
+  await eventually(() => expect(backend.sizeBytes()).toBeLessThan(3 * 16_384 + 6 * 4096))
   const before = stateOf(backend)
   backend.abandon()
   const { backend: reopened, recovery } = await openBackend(directory)
@@ -226,7 +227,7 @@ test('a damaged part of a checkpoint is told to whoever needs it, and to nobody 
 
 test('a part of a checkpoint that the disk cannot read is damaged too', () => {
   // Of a directory nothing can be read.
-  const reader = new CheckpointReader(fastDirectory(), { log: 'state', file: 'checkpoint-1' })
+  const reader = new CheckpointReader(new Path(fastDirectory()), { log: 'state', file: 'checkpoint-1' })
   expect(thrownBy(() => reader.readSync({ offset: 7, bytes: 1, checksum: 0 }))).toMatchObject({
     code: 'HOLDFAST_CORRUPTION',
     offset: 7,
@@ -366,7 +367,7 @@ test('a piece of a snapshot stays as it is while another snapshot is taken', asy
 })
 
 test('a checkpoint of another format is refused', async () => {
-  const files = new CheckpointFiles(fastDirectory(), 'state', undefined)
+  const files = new CheckpointFiles(new Path(fastDirectory()), 'state', undefined)
   const { version = 0, ...first } = await files.write(new MapState(), new AbortController().signal)
   for (const other of [first, { ...first, version: version + 1 }])
     await expect(files.read(other, false)).rejects.toBeInstanceOf(FormatVersionError)

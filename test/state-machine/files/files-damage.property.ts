@@ -1,9 +1,12 @@
 /** Files that were damaged: what opens has an earlier state, and everything else is refused with the name of the file. */
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CorruptionError, FormatVersionError } from '../../../src/errors.ts'
+import { Path } from '../../../src/files/index.ts'
+import { findJournal } from '../../../src/journal/index.ts'
 import { CheckpointFiles } from '../../../src/state-machine/files/checkpoint-files.ts'
 import { recoverState } from '../../../src/state-machine/files/recover-state.ts'
 import { propertyParameters } from '../../property-parameters.ts'
@@ -22,8 +25,10 @@ test('a flipped bit in any file is found, unless it is in the last write', async
     states.push(stateOf(backend))
   }
   backend.abandon()
-  const checkpoints = new CheckpointFiles(directory, log, undefined)
-  const recover = () => recoverState({ directory, log, checkpoints }, format)
+  const checkpoints = new CheckpointFiles(new Path(directory), log, undefined)
+  const place = { directory: new Path(directory), log, checkpoints }
+  const recover = () =>
+    recoverState(place, findJournal(place.directory, { log, kind: 'state machine' }), format)
   const { journal, baseline } = await recover()
   const needed = filesIn(directory).filter((name) => /^(segment|checkpoint)-/.test(name))
   expect(journal.sequence - baseline.from.sequence).toBeGreaterThan(1)

@@ -1,7 +1,9 @@
 /** A node for tests: Raft storage whose log is in memory, and a state machine on files. It can die and be opened again. */
+
 import { join } from 'node:path'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import { MemoryDisk, MemoryLog } from '../../../src/log/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
+import { MemoryLog } from '../../../src/log/index.ts'
 import { type RaftEntry, RaftStorage, SnapshotStore } from '../../../src/raft/index.ts'
 import { decodeCommand } from '../../../src/state-machine/core/command.ts'
 import { planBatch } from '../../../src/state-machine/core/plan-batch.ts'
@@ -23,7 +25,7 @@ import { bytes, put } from '../files/files-rig.ts'
 /** What stays over the deaths of a node. */
 export interface NodeHome {
   readonly directory: string
-  readonly disk: MemoryDisk
+  readonly disk: SimulatedDisk
 }
 
 export interface NodeOptions {
@@ -42,7 +44,7 @@ export interface OpenedNode {
 export const noPolicy: ReplicaOptions = { snapshots: false, keepEntries: 0 }
 
 export function newHome(directory: string): NodeHome {
-  return { directory, disk: new MemoryDisk() }
+  return { directory, disk: new SimulatedDisk() }
 }
 
 export function openRaft(home: NodeHome, failpoints?: FailpointRegistry): RaftStorage {

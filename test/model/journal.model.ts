@@ -1,0 +1,149 @@
+/** Properties of the journal that need longer or denser histories than the general models produce. */
+import { setImmediate } from 'node:timers/promises'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { type LogOp, type LogStore, openLog, type SetMetaOp, WriteFailedError } from '../../src/index.ts'
+import { propertyParameters } from '../property-parameters.ts'
+
+const setMeta = (key: string, bytes: number): SetMetaOp => ({
+  kind: 'setMeta',
+  key,
+  value: Buffer.alloc(bytes, 1),
+})
+const append = (bytes: number): LogOp => ({ kind: 'append', entries: [Buffer.alloc(bytes, 1)] })
+const segmentSize = fc.constantFrom(4096, 16_384, 65_536)
+const steps = <T>(step: fc.Arbitrary<T>, maxLength: number) => fc.array(step, { maxLength, size: 'max' })
+
+test('a full disk never blocks votes, trims, close or reopen', async () => {
+  const step = fc.record({
+    kind: fc.constantFrom(
+      'append',
+      'replace',
+      'newKeys',
+      'defer',
+      'vote',
+      'asyncVote',
+      'trim',
+      'reopen',
+      'crash',
+      'space',
+    ),
+    bytes: fc.constantFrom(10, 400, 4000, 9000),
+    repeats: fc.integer({ min: 1, max: 60 }),
+  })
+  let rejections = 0
+  const mayBeRejected = (write: () => void): void => {
+    try {
+      write()
+    } catch (error) {
+      if (!(error instanceof WriteFailedError && error.reason === 'no_space' && !error.inDoubt)) throw error
+      rejections += 1
+    }
+  }
+  const property = fc.asyncProperty(
+    fc.nat(),
+    segmentSize,
+    steps(step, 50),
+    async (seed, segmentBytes, history) => {
+      let disk = new SimulatedDisk({ seed })
+      const open = () => openLog('/log', { fileSystem: disk, segmentBytes, create: true })
+      let log = open()
+      log.commit([setMeta('vote', 10)])
+      // Another process takes every byte that is freed.
+      disk.capacityBytes = 0
+      for (const [at, { kind, bytes, repeats }] of history.entries()) {
+        if (kind === 'space')
+          disk.capacityBytes = disk.capacityBytes > 0 ? 0 : disk.usedBytes + bytes * repeats
+        else if (kind === 'trim') log.commit([{ kind: 'trim', upTo: Math.max(0, log.nextIndex - repeats) }])
+        else if (kind === 'reopen' || kind === 'crash') {
+          if (kind === 'crash') disk = disk.crash()
+          log.close()
+          log = open()
+        }
+        for (let round = 0; round < repeats; round++) {
+          const from = Math.max(log.firstIndex, log.nextIndex - 1)
+          if (kind === 'append') mayBeRejected(() => log.commit([append(bytes)]))
+          if (kind === 'replace')
+            mayBeRejected(() => log.commit([{ kind: 'replaceSuffix', from, entries: [Buffer.alloc(bytes)] }]))
+          if (kind === 'newKeys') mayBeRejected(() => log.commit([setMeta(`${at}.${round}`, bytes)]))
+          if (kind === 'defer') mayBeRejected(() => log.defer([setMeta(`deferred ${round}`, bytes)]))
+          if (kind === 'vote') log.commit([setMeta('vote', 200 + round)])
+          if (kind === 'asyncVote') await log.write([setMeta('vote', 200 + round)])
+        }
+      }
+      disk.capacityBytes = Number.POSITIVE_INFINITY
+      log.commit([append(100)])
+      log.close()
+      await disk.idle()
+      expect(disk.openFiles).toBe(0)
+    },
+  )
+  // Regression: the crash leaves no reserve file from which to learn the reserve's size.
+  const emptyReserve = (
+    [
+      ['append', 1],
+      ['asyncVote', 8],
+      ['newKeys', 13],
+      ['replace', 1],
+      ['vote', 31],
+      ['asyncVote', 34],
+      ['crash', 1],
+      ['vote', 33],
+    ] as const
+  ).map(([kind, repeats]) => ({ kind, repeats, bytes: kind === 'newKeys' ? 400 : 10 }) as const)
+  await fc.assert(property, { ...propertyParameters(60), examples: [[942895292, 4096, emptyReserve]] })
+  expect(rejections).toBeGreaterThan(0)
+})
+
+test('disk usage is proportional to the data, however much metadata there is', () => {
+  const property = fc.property(
+    segmentSize,
+    fc.nat(30),
+    fc.nat(200),
+    fc.nat(3000),
+    (segmentBytes, keys, commits, bytes) => {
+      const disk = new SimulatedDisk()
+      using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
+      for (let key = 0; key < keys; key++) log.commit([setMeta(`${key}`, 4000)])
+      for (let commit = 0; commit < commits; commit++) log.commit([append(bytes)])
+      expect(disk.usedBytes).toBeLessThan(4 * commits * (bytes + 100) + 20 * (keys * 4000 + segmentBytes))
+    },
+  )
+  fc.assert(property, propertyParameters(30))
+})
+
+// Records of exactly one sector line up with discarded ones, and survive a crash independently.
+test('a discarded commit never reappears, even if recovery itself fails', async () => {
+  const round = fc.record({ writes: fc.integer({ min: 1, max: 4 }), failingFlush: fc.nat(6) })
+  const texts = (log: LogStore) =>
+    Array.from(log.entries(), ({ value }) => Buffer.from(value).toString().trim())
+  const property = fc.asyncProperty(fc.nat(), steps(round, 30), async (seed, rounds) => {
+    let disk = new SimulatedDisk({ seed })
+    const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
+    let written: string[] = []
+    for (const [at, { writes, failingFlush }] of rounds.entries()) {
+      let flushes = 0
+      disk.onCall = ({ syscall }) =>
+        syscall === 'fsync' && flushes++ === failingFlush ? { kind: 'error', code: 'EIO' } : undefined
+      await Promise.allSettled([(async () => open().abandon())()])
+      disk = disk.kill()
+      const log = open()
+      const recovered = texts(log)
+      expect(recovered).toEqual(written.slice(0, recovered.length))
+      const added = Array.from({ length: writes }, (_, write) => `${at}.${write}`)
+      written = [...recovered, ...added]
+      const running = disk
+      running.onCall = ({ syscall, path }) => {
+        if (syscall === 'fsync' && path.includes('segment')) disk = running.crash()
+        return undefined
+      }
+      await Promise.all(
+        added.map((text) => log.write([{ kind: 'append', entries: [Buffer.from(text.padEnd(468))] }])),
+      )
+      running.onCall = undefined
+      await setImmediate()
+    }
+  })
+  await fc.assert(property, propertyParameters(60))
+})

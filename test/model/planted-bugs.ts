@@ -1,0 +1,198 @@
+/** Bugs that the generated tests must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest run --project model`. */
+import assert from 'node:assert/strict'
+import type { Plugin } from 'vitest/config'
+
+/** `find` occurs exactly once in `src/file`. `test` is the file and the name of the property that must fail. */
+type Bug = readonly [test: readonly [file: string, name: string], file: string, find: string, replace: string]
+
+const log = ['stores', 'the log matches'] as const
+const snapshots = ['stores', 'the snapshot store matches'] as const
+const fullDisk = ['journal', 'a full disk'] as const
+const usage = ['journal', 'disk usage'] as const
+const discarded = ['journal', 'a discarded commit'] as const
+const backup = ['tools', 'a backup of busy nodes'] as const
+const interrupted = ['tools', 'is interrupted'] as const
+const manifest = ['tools', 'restore rejects'] as const
+const repair = ['tools', 'salvage accounts'] as const
+
+export const plantedBugs: Readonly<Record<string, Bug>> = {
+  // Each of these reverts the fix of a real bug.
+  'stale read cursor': [
+    log,
+    'log/journal/entry-reader.ts',
+    'if (from !== landmarks.next) this.forgetPlace()',
+    '',
+  ],
+  'shared descriptor': [
+    log,
+    'journal/segment-file.ts',
+    'writeFully(this.#forAsyncWrites',
+    'writeFully(this.#forSyncWrites',
+  ],
+  'durable end not recorded': [
+    log,
+    'journal/journal.ts',
+    'this.#durableEnd.advance(segment.sequence, end)',
+    '',
+  ],
+  'values deleted before the tail is durable': [
+    log,
+    'log/journal/open-log.ts',
+    'const journal: Journal =',
+    'values.removeOrphans(content.meta.values()); const journal: Journal =',
+  ],
+  'stray file names parsed': [
+    log,
+    'files/numbered-name.ts',
+    'Number.isSafeInteger(number) && number > 0 && name === numberedName(prefix, number)',
+    'name.startsWith(prefix)',
+  ],
+  'stray files deleted': [
+    log,
+    'journal/claim-journal.ts',
+    'filter(isTemporaryName)',
+    "filter((name) => name.startsWith('new-'))",
+  ],
+  'erasure leaves no tag': [
+    discarded,
+    'journal/record.ts',
+    'view.setInt32(last - base + 12, tagOf(segment, last), true)',
+    '',
+  ],
+  'appends use the reserve': [fullDisk, 'journal/journal.ts', '!reserve.admits(priority) ||', ''],
+  'large values deferred': [fullDisk, 'log/log-state.ts', '!this.#backend.canDefer(meta)', 'false'],
+  'metadata outgrows the reserve': [
+    fullDisk,
+    'journal/journal.ts',
+    '|| reserve.fileBytes < reserveBytes',
+    '',
+  ],
+  'segments ignore the baseline': [
+    usage,
+    'journal/journal.ts',
+    'this.#allocator.take({ minBytes, preferredBytes, priority })',
+    '((this.#baselineBytes = 0), this.#allocator.take({ minBytes, preferredBytes: minBytes, priority }))',
+  ],
+  'backup ignores a concurrent purge': [backup, 'cli/stores/capture.ts', 'reconcile(node, earlier)', 'node'],
+  'pinned segments recycled': [
+    backup,
+    'files/pins.ts',
+    "tryLockIfSupported(file, 'shared') !== false &&",
+    '',
+  ],
+  'logs paired with the first state': [
+    backup,
+    'cli/stores/nodes.ts',
+    'companions.filter(({ owners }) => owners.includes(node))',
+    'companions.filter((one) => !one.store.applied || one === companions.find(({ store }) => store.applied))',
+  ],
+  'lost+found searched': [backup, 'cli/stores/find-stores.ts', "name === 'lost+found' ||", ''],
+  'mount point replaced': [backup, 'cli/staging.ts', 'if (existing) moveContent', 'if (false) moveContent'],
+  'backup checksums ignored': [manifest, 'cli/manifest.ts', '!== sha256', "=== ''"],
+  'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', "!hasCode(error, 'EIO')", 'true'],
+  'salvage needs a header': [
+    repair,
+    'journal/journal-remains.ts',
+    'if (recorded !== undefined) return recorded',
+    '',
+  ],
+  'decided index not lowered': [
+    repair,
+    'cli/stores/engines.ts',
+    'meta.set(paxosKeys.decidedIdx,',
+    'void (0,',
+  ],
+  'truncate ignores the durable end': [
+    repair,
+    'journal/claim-journal.ts',
+    'Math.max(durableSequence,',
+    'Math.max(',
+  ],
+
+  'synchronous writes not durable': [
+    log,
+    'journal/segment-file.ts',
+    "#forSyncWrites = path.open('write-durable')",
+    "#forSyncWrites = path.open('write')",
+  ],
+  'asynchronous writes not durable': [
+    log,
+    'journal/segment-file.ts',
+    "#forAsyncWrites = path.open('write-durable')",
+    "#forAsyncWrites = path.open('write')",
+  ],
+  'allocation not flushed': [log, 'journal/segment-file.ts', 'await file.flush()', ''],
+  'segment name not flushed': [log, 'journal/segment-allocator.ts', '!this.#next?.isNameDurable', 'false'],
+  'tail not rewritten': [
+    log,
+    'journal/stabilize-tail.ts',
+    'segment, durableBefore, tornEnd)',
+    'segment, end, tornEnd)',
+  ],
+  'torn records not erased': [discarded, 'journal/stabilize-tail.ts', 'tornEnd > end', 'false'],
+  'torn next segment not erased': [discarded, 'journal/stabilize-tail.ts', 'nextTornEnd === 0', 'true'],
+  'later records marked durable': [
+    log,
+    'journal/journal.ts',
+    'this.#markDurable(segment, to)',
+    'this.#markDurable(segment, segment.end)',
+  ],
+  'segment deleted early': [
+    log,
+    'journal/journal.ts',
+    'this.whenDurable(() => this.#obsolete.push(sequence))',
+    'this.#dispose(sequence)',
+  ],
+  'record vouches for unflushed data': [
+    discarded,
+    'journal/journal.ts',
+    'durableBefore: durableEnd',
+    'durableBefore: offset',
+  ],
+  'partial commit accepted': [log, 'journal/commits.ts', "if (head.role === 'part') continue", ''],
+  'body checksum ignored': [
+    log,
+    'journal/record.ts',
+    'return checksumOf(segment, body, bodyEnd) ===',
+    'return -1 !==',
+  ],
+  'short synchronous write': [log, 'files/read-write.ts', 'while (written < bytes.length)', 'while (false)'],
+  'short asynchronous write': [log, 'files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
+  'new file not flushed': [log, 'files/read-write.ts', 'file.flushSync()', ''],
+  'new directory not flushed': [
+    log,
+    'files/make-directory-durable.ts',
+    'flushDirectorySync(directory.parent)',
+    '',
+  ],
+  'asynchronous directory flush skipped': [snapshots, 'files/flush.ts', 'await directory.flush()', ''],
+  'value file name not flushed': [
+    log,
+    'log/journal/value-files.ts',
+    'flushDirectorySync(this.#directory)',
+    '',
+  ],
+  'value file deleted early': [
+    log,
+    'log/journal/journal-backend.ts',
+    'journal.whenDurable(() => values.remove(file))',
+    'values.remove(file)',
+  ],
+  'no sparse index entry after a truncation': [log, 'log/journal/landmarks.ts', 'from !== this.#next ||', ''],
+  'backup not flushed': [interrupted, 'cli/staging.ts', 'flushDirectorySync(staging.parent)', ''],
+}
+
+export function plantBug(name: string | undefined): Plugin {
+  return {
+    name: 'plant-bug',
+    enforce: 'pre',
+    transform(source, id) {
+      if (name === undefined) return undefined
+      const [, file, find, replace] = plantedBugs[name] ?? assert.fail(`Unknown bug "${name}"`)
+      if (!id.endsWith(`/src/${file}`)) return undefined
+      const parts = source.split(find)
+      assert.equal(parts.length, 2, `${file} must contain this exactly once: ${find}`)
+      return parts.join(replace)
+    },
+  }
+}

@@ -1,0 +1,117 @@
+/** A model of the snapshot store: a list of snapshots, newest first. */
+import { buffer } from 'node:stream/consumers'
+import type { Subject } from '../../conformance/src/core/subject.ts'
+import { bytesOf, nameOf, valueName } from '../../conformance/src/subjects/values.ts'
+import { SnapshotStore } from '../../src/raft/index.ts'
+
+interface Snapshot {
+  readonly index: number
+  readonly value: string
+}
+
+type Call =
+  | ({ readonly kind: 'create' | 'abort' | 'remove' | 'readWhileRemoving' | 'readPart' } & Snapshot)
+  | { readonly kind: 'retain'; readonly count: number }
+  | { readonly kind: 'latestUsable' }
+
+const secondHalf = (bytes: Uint8Array): string => Buffer.from(bytes.subarray(bytes.length >> 1)).toString()
+
+export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
+  blank: [],
+  next(snapshots, draw, number) {
+    const kind = draw.weighted({
+      create: 6,
+      abort: 1,
+      remove: 1,
+      readWhileRemoving: 1,
+      readPart: 2,
+      retain: 2,
+      latestUsable: 1,
+    })
+    if (kind === 'retain') return { kind, count: draw.between(1, 3) }
+    if (kind === 'latestUsable') return { kind }
+    const existing = snapshots[draw.below(Math.max(1, snapshots.length))]
+    if (existing && kind !== 'create' && kind !== 'abort') return { ...existing, kind }
+    return { kind: kind === 'abort' ? kind : 'create', index: number, value: valueName(draw, number) }
+  },
+  apply(snapshots, call) {
+    const result = (state: readonly Snapshot[], done?: unknown) => ({
+      state,
+      answer: { done },
+      isDurable: state.length !== snapshots.length,
+    })
+    switch (call.kind) {
+      case 'create':
+        return result([call, ...snapshots])
+      case 'retain':
+        return result(snapshots.slice(0, call.count), Math.max(0, snapshots.length - call.count))
+      case 'latestUsable':
+        return result(snapshots, snapshots[0]?.index)
+      case 'readPart':
+        return result(snapshots, secondHalf(bytesOf(call.value)))
+      case 'abort':
+        return result(snapshots)
+      default:
+        return result(
+          snapshots.filter(({ index }) => index !== call.index),
+          call.kind === 'remove' ? undefined : call.value,
+        )
+    }
+  },
+  // A failed call may have happened, and `retain` may have removed any subset.
+  halfway(snapshots, call) {
+    if (call.kind !== 'retain') return [snapshots]
+    return snapshots
+      .slice(call.count)
+      .reduce(
+        (subsets, old) => subsets.flatMap((kept) => [kept, [...kept, old]]),
+        [snapshots.slice(0, call.count)],
+      )
+  },
+  facts: (snapshots) => Object.fromEntries(snapshots.map(({ index, value }) => [`snapshot ${index}`, value])),
+  open(directory, failpoints, environment) {
+    const store = SnapshotStore.open(directory, { failpoints, fileSystem: environment?.fileSystem })
+    let hasFailed = false
+    return {
+      perform: (call) =>
+        perform(store, call).catch((error) => {
+          hasFailed = true
+          throw error
+        }),
+      async look() {
+        // Snapshots become durable independently, but the oracle tracks one sequence of states. Reopening after a
+        // failure resolves the ones in doubt.
+        if (hasFailed) throw new Error('The store must be reopened')
+        for (const { error } of store.unusable()) throw error
+        const facts: Record<string, string> = {}
+        for (const { id, index } of store.list())
+          facts[`snapshot ${index}`] = nameOf(await buffer(store.open(id)))
+        return facts
+      },
+      close: () => store.close(),
+      abandon: () => store.close(),
+    }
+  },
+}
+
+async function perform(store: SnapshotStore, call: Call): Promise<unknown> {
+  if (call.kind === 'retain') return await store.retain(call.count)
+  if (call.kind === 'latestUsable') {
+    const { info, unusable } = await store.latestUsable()
+    for (const { error } of unusable) throw error
+    return info?.index
+  }
+  const bytes = bytesOf(call.value)
+  const half = bytes.length >> 1
+  if (call.kind === 'create' || call.kind === 'abort') {
+    const writer = store.create({ index: call.index, term: 1 })
+    for (const chunk of [bytes.subarray(0, half), bytes.subarray(half)]) writer.write(chunk)
+    return void (await (call.kind === 'create' ? writer.finish() : writer.abort()))
+  }
+  const id = store.list().find(({ index }) => index === call.index)?.id ?? ''
+  if (call.kind === 'remove') return await store.remove(id)
+  await using file = store.openFile(id)
+  if (call.kind === 'readPart') return Buffer.from(await file.read(half, bytes.length - half)).toString()
+  await store.remove(id)
+  return nameOf(await file.read(0, bytes.length))
+}

@@ -1,0 +1,62 @@
+/** Compares each store with its model under crashes, I/O errors, full disks and corruption. */
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { calm, seeded } from '../../conformance/src/core/draw.ts'
+import { drawing } from '../../conformance/src/core/life.ts'
+import type { AnySubject } from '../../conformance/src/core/subject.ts'
+import { live } from '../../conformance/src/endings/in-process.ts'
+import { runOnSimulatedDisk } from '../../conformance/src/simulated/simulated-run.ts'
+import fileStateMachine from '../../conformance/src/stores/file-state-machine.ts'
+import lmdbLog from '../../conformance/src/stores/lmdb-log.ts'
+import log from '../../conformance/src/stores/log.ts'
+import { propertyParameters } from '../property-parameters.ts'
+import { snapshotSubject } from './snapshot-subject.ts'
+
+/** Each step is drawn from its own seed and the model's state, so any subsequence is a valid history. */
+const seed = fc.noShrink(fc.noBias(fc.nat()))
+const history = fc.noBias(fc.array(seed, { maxLength: 80, size: 'max' }))
+
+test.each(
+  [
+    { name: 'log', subject: log.subjects.log, runs: 100 },
+    { name: 'Raft storage', subject: log.subjects.raft, runs: 100 },
+    { name: 'Paxos storage', subject: log.subjects.paxos, runs: 100 },
+    {
+      name: 'snapshot store',
+      subject: snapshotSubject,
+      runs: 40,
+      rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
+    },
+    {
+      name: 'file state machine',
+      subject: fileStateMachine.subjects['state-machine'],
+      runs: 25,
+      rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
+    },
+  ].map((row) => [row.name, row] as const),
+)('the %s matches its model on a simulated disk', async (_, { subject, runs, rare = [] }) => {
+  const totals = new Map<string, number>()
+  const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
+    const { finding, trace, coverage } = await runOnSimulatedDisk(
+      subject as AnySubject,
+      runSeed,
+      steps.map(seeded),
+    )
+    if (finding !== undefined) throw new Error([finding.text, ...trace].join('\n'))
+    for (const [name, count] of Object.entries(coverage)) totals.set(name, (totals.get(name) ?? 0) + count)
+  })
+  await fc.assert(property, propertyParameters(runs))
+  expect([...totals].filter(([name, count]) => count === 0 && !rare.includes(name))).toEqual([])
+})
+
+test.each(Object.entries(lmdbLog.subjects))('LMDB matches the %s model on real files', async (_, subject) => {
+  const property = fc.asyncProperty(history, async (steps) => {
+    const sources = steps.map((step) => calm(seeded(step)))
+    const { finding, told } = await live(
+      subject,
+      drawing(subject, (at) => sources[at]),
+    )
+    if (finding !== undefined) throw new Error([finding.text, ...told].join('\n'))
+  })
+  await fc.assert(property, propertyParameters(15))
+})

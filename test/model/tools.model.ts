@@ -1,0 +1,221 @@
+/** Backup, restore, verify, salvage and truncate, on generated nodes on a simulated disk. */
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { type Source, seeded } from '../../conformance/src/core/draw.ts'
+import { verifyStores } from '../../src/cli/check-stores.ts'
+import { createBackup, restoreBackup, salvageStores } from '../../src/cli/copy-stores.ts'
+import { exitCodeOf, exitCodes } from '../../src/cli/exit-codes.ts'
+import { truncateLog } from '../../src/cli/truncate.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { decorate, type FileSystem, makeDirectoryDurable, Path, readFileSync } from '../../src/files/index.ts'
+import { openLogView } from '../../src/index.ts'
+import { propertyParameters } from '../property-parameters.ts'
+import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
+
+const seed = fc.noBias(fc.nat())
+const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 20, size: 'max' })
+const pick = <T>(items: readonly T[], random: Source): T => items[random(items.length)] as T
+
+/** Reports a small disk, for which the tools choose small segments. */
+function at(fileSystem: FileSystem, path: string): Path {
+  return new Path(
+    path,
+    decorate(fileSystem, { statfsSync: () => ({ totalBytes: 2 ** 20, freeBytes: 2 ** 20 }) }),
+  )
+}
+
+async function buildNode(
+  disk: SimulatedDisk,
+  root: string,
+  shape: NodeShape,
+  steps: readonly Action[],
+): Promise<TestedNode> {
+  const node = await TestedNode.create(disk, root, shape)
+  for (const action of steps) await node.act(action)
+  return node
+}
+
+const start = async (disk: SimulatedDisk, root: string, shape: NodeShape) =>
+  new TestedNode(disk, root, shape, false).start()
+const defectsIn = async (root: Path) => (await verifyStores(root)).flatMap(({ defects }) => defects)
+
+function filesIn(directory: Path): Path[] {
+  return directory
+    .entries()
+    .flatMap(({ name, kind }) => (kind === 'file' ? [directory.join(name)] : filesIn(directory.join(name))))
+}
+
+/** A file system on which the nodes make progress whenever the tool performs I/O. */
+function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: Source): FileSystem {
+  let budget = 8
+  let working = Promise.resolve()
+  const work = async (): Promise<void> => {
+    if (budget-- <= 0) return
+    for (const node of nodes)
+      for (const action of ['append', pick(actions, random), 'checkpoint', 'purge'] as const)
+        await node.act(action)
+  }
+  return decorate<FileSystem>(disk, {
+    openSync(path, mode) {
+      if (random(12) === 0) pick(nodes, random).actSync(pick(actions, random))
+      const file = disk.openSync(path, mode)
+      return decorate(file, {
+        async read(buffer, position) {
+          working = working.then(work)
+          await working
+          return await file.read(buffer, position)
+        },
+      })
+    },
+  })
+}
+
+test('a backup of busy nodes restores everything that was committed before it began', async () => {
+  const groups = fc.array(fc.tuple(nodeShape, history), { minLength: 1, maxLength: 2 })
+  const property = fc.asyncProperty(seed, groups, fc.boolean(), async (seed, groups, hasVolumes) => {
+    let disk = new SimulatedDisk({ seed })
+    const mountVolumes = (): void => {
+      disk.onCall = ({ path }) =>
+        path.endsWith('lost+found') ? { kind: 'error', code: 'EACCES' } : undefined
+    }
+    for (const root of hasVolumes ? ['/node', '/backup', '/new'] : [])
+      makeDirectoryDurable(at(disk, `${root}/lost+found`))
+    mountVolumes()
+    const nodes: TestedNode[] = []
+    for (const [group, [shape, steps]] of groups.entries())
+      nodes.push(await buildNode(disk, `/node/${group}`, shape, steps))
+    const committed = nodes.map(({ count }) => count)
+    await createBackup(at(racingWith(nodes, disk, seeded(seed)), '/node'), at(disk, '/backup'))
+    const afterBackup = disk.crash()
+    expect(await defectsIn(at(racingWith(nodes, disk, seeded(~seed)), '/node'))).toEqual([])
+    disk = afterBackup
+    mountVolumes()
+    await restoreBackup(at(disk, '/backup'), at(disk, '/new'))
+    for (const [group, [shape]] of groups.entries())
+      expect(await start(disk.crash(), `/new/${group}`, shape)).toBeGreaterThanOrEqual(
+        committed[group] as number,
+      )
+  })
+  await fc.assert(property, propertyParameters(40))
+})
+
+test('a backup or restore that is interrupted is either complete or unusable', async () => {
+  const property = fc.asyncProperty(
+    seed,
+    nodeShape,
+    history,
+    fc.boolean(),
+    async (seed, shape, steps, targetsExist) => {
+      const disk = new SimulatedDisk({ seed })
+      const random = seeded(seed)
+      const { count } = await buildNode(disk, '/node', shape, steps)
+      for (const target of targetsExist ? ['/backup', '/new'] : []) makeDirectoryDurable(at(disk, target))
+      await disk.idle()
+      const crashes: SimulatedDisk[] = []
+      disk.onCall = ({ syscall }) => {
+        if (random(syscall === 'rename' ? 4 : 200) === 0) crashes.push(disk.crash())
+        return random(2000) === 0 ? { kind: 'error', code: 'EIO' } : undefined
+      }
+      const restore = (on: SimulatedDisk, to: string) => restoreBackup(at(on, '/backup'), at(on, to))
+      const succeeds = (work: Promise<unknown>) =>
+        work.then(
+          () => true,
+          (error) => void expect(exitCodeOf(error), error.stack).not.toBe(exitCodes.ourBug),
+        )
+      if (
+        (await succeeds(createBackup(at(disk, '/node'), at(disk, '/backup')))) &&
+        (await succeeds(restore(disk, '/new')))
+      )
+        expect(await start(disk.crash(), '/new', shape)).toBe(count)
+      for (const crashed of crashes) {
+        if (await succeeds(restore(crashed, '/other')))
+          expect(await start(crashed, '/other', shape)).toBe(count)
+        await succeeds(start(crashed, '/new', shape).then((found) => expect(found).toBe(count)))
+      }
+    },
+  )
+  await fc.assert(property, propertyParameters(15))
+})
+
+test('restore rejects a backup with any missing, truncated or altered file', async () => {
+  const property = fc.asyncProperty(seed, nodeShape, history, async (seed, shape, steps) => {
+    const original = new SimulatedDisk({ seed })
+    const random = seeded(seed)
+    await buildNode(original, '/node', shape, steps)
+    await createBackup(at(original, '/node'), at(original, '/backup'))
+    for (const harm of ['remove', 'truncate', 'flip']) {
+      const disk = original.kill()
+      const path = pick(
+        filesIn(at(disk, '/backup')).filter((file) => file.stat()?.size),
+        random,
+      )
+      const offset = random(path.stat()?.size ?? 0)
+      if (harm === 'remove') path.unlink()
+      else if (harm === 'flip') disk.flipBit(path.absolute, offset)
+      else path.withFile('write', (file) => file.truncateSync(offset))
+      await expect(restoreBackup(at(disk, '/backup'), at(disk, '/new'))).rejects.toMatchObject({
+        reason: 'corrupt',
+      })
+      expect(await defectsIn(at(disk, '/backup'))).not.toEqual([])
+      expect(at(disk, '/').names().sort()).toEqual(['backup', 'node'])
+    }
+  })
+  await fc.assert(property, propertyParameters(20))
+})
+
+test('salvage accounts for every entry of a corrupt log, and restore and truncate yield a node that starts', async () => {
+  const harms = fc.constantFrom('record', 'record', 'header', 'badSector', 'missingFile', 'missingTail')
+  const property = fc.asyncProperty(seed, nodeShape, history, harms, async (seed, shape, steps, harm) => {
+    const disk = new SimulatedDisk({ seed })
+    const random = seeded(seed)
+    // The final appends span several segments, so that one intact baseline remains.
+    const node = await buildNode(disk, '/node', shape, [
+      ...steps.filter((step) => step !== 'largeValue'),
+      ...(harm === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
+    ])
+    const entries = [...node.log.entries()]
+    await node.close()
+    await disk.idle()
+    const directory = at(disk, `/node/${shape.layout.log}`)
+    const segments = directory
+      .names()
+      .filter((name) => name.startsWith('segment-'))
+      .sort()
+      .map((name) => directory.join(name))
+    const used = segments.filter(
+      (path) => readFileSync(path).readUInt32LE(32) === Number(path.absolute.slice(-10)),
+    )
+    const victim = pick(used.slice(-2), random)
+    if (harm === 'record' || harm === 'header')
+      disk.flipBit(victim.absolute, random(harm === 'header' ? 64 : 4096))
+    if (harm === 'missingFile') victim.unlink()
+    if (harm === 'missingTail') for (const path of segments.slice(segments.indexOf(victim))) path.unlink()
+    if (harm === 'badSector')
+      disk.onCall = ({ syscall, path }) =>
+        syscall === 'read' && path === victim.absolute ? { kind: 'error', code: 'EIO' } : undefined
+
+    const { lost } = await salvageStores(at(disk, '/node'), at(disk, '/salvaged'))
+    const isCorrupt = (await defectsIn(at(disk, '/node'))).length > 0
+    expect(lost.length > 0).toBe(isCorrupt)
+    const report = lost.join('\n')
+    const ranges = [...report.matchAll(/entr(?:y|ies) (\d+)(?: to (\d+))? (?:is|are) lost/g)].map(
+      ([, from, to = from]) => [Number(from), Number(to)] as const,
+    )
+    using copy = openLogView(`/salvaged/${shape.layout.log}`, { fileSystem: disk })
+    const uncertainFrom = Number(/from entry (\d+) on/.exec(report)?.[1] ?? Number.POSITIVE_INFINITY)
+    for (const { index, value } of entries) {
+      const found = copy.get(index)
+      if (ranges.some(([from, to]) => from <= index && index <= to)) expect(found).toBeUndefined()
+      // The lost commit may have replaced the one uncommitted entry before it.
+      else if (index < uncertainFrom - 1 || harm === 'header')
+        expect(found && Buffer.compare(found, value), report).toBe(0)
+    }
+
+    await restoreBackup(at(disk, '/salvaged'), at(disk, '/new'))
+    const restored = await start(disk.crash(), '/new', shape)
+    if (!isCorrupt) return
+    await truncateLog(at(disk, '/node'))
+    expect(await start(disk.crash(), '/node', shape)).toBe(restored)
+  })
+  await fc.assert(property, propertyParameters(60))
+})

@@ -125,8 +125,10 @@ export class LogContent {
 
   /** The record at `offset` of segment `sequence` has `count` entries from `from` on. */
   addEntries(sequence: number, offset: number, from: number, count: number): void {
-    if (count === 0) return
-    this.#entries.add(sequence, from, count)
+    // The same commit may have trimmed some of them.
+    const trimmed = Math.max(0, this.#cursor.first - from)
+    if (count <= trimmed) return
+    this.#entries.add(sequence, from + trimmed, count - trimmed)
     this.#reader.note(sequence, offset, from, count)
   }
 

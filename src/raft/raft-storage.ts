@@ -90,7 +90,8 @@ export class RaftStorage<T = Uint8Array> {
     this.#core = coreOf(this.log)
     setFitting(this.snapshots, (snapshot) => fitOf(this.#core.state, snapshot) !== 'foreign')
     this.#core.coveredIndex = (state) => {
-      const newest = this.snapshots.list().find((snapshot) => fitOf(state, snapshot) !== 'foreign')
+      // A snapshot that is not installed yet may still turn out to conflict with the log.
+      const newest = this.snapshots.list().find((snapshot) => fitOf(state, snapshot) === 'known')
       return Math.max(newest?.index ?? 0, this.state?.durableApplied().index ?? 0)
     }
   }

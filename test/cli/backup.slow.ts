@@ -1,8 +1,10 @@
 /** The commands that copy and repair stores: backup, restore, salvage, truncate and copy. */
+
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, rmSync, watch } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmSync, symlinkSync, watch } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/errors.ts'
 import { openLog } from '../../src/log/index.ts'
@@ -29,7 +31,7 @@ test('backup of a node that writes is a prefix of it; no node opens it, and a ne
   for (let round = 1; !isCopied; round++) {
     await add(20)
     if (round % 50 === 0) await replica.takeSnapshot()
-    await new Promise((resolve) => setImmediate(resolve))
+    await setImmediate()
   }
   const last = storage.log.lastIndex
   expect(await copying).toMatchObject(whole)
@@ -121,7 +123,18 @@ test('truncate ends a damaged log before the damage once somebody agrees, and it
   expect(await run(['truncate', directory, '--from', '19', '--yes'])).toMatchObject(whole)
   using storage = RaftStorage.open(directory)
   expect(storage.log.lastLogId).toEqual({ index: 18, term: 2 })
-  expect(storage.hardState.load()?.commit).toBe(18)
+  // Every saved commit index is in or after the corrupt commit, so only the purged entries are known committed.
+  expect(storage.hardState.load()?.commit).toBe(15)
+})
+
+test('truncate --from lowers the commit index, and refuses to remove applied entries', async () => {
+  const directory = await stoppedNode()
+  const words = ['truncate', directory, '--from', '25', '--yes']
+  expect(await run(words)).toMatchObject({ code: 2, stderr: expect.stringContaining('applied') })
+  rmSync(join(directory, 'state'), { recursive: true })
+  expect(await run(words)).toMatchObject(whole)
+  using storage = RaftStorage.open(directory)
+  expect(storage.hardState.load()?.commit).toBe(24)
 })
 
 test('copy takes a log over from LMDB and back, with its bounds and metadata', async () => {
@@ -141,4 +154,61 @@ test('copy takes a log over from LMDB and back, with its bounds and metadata', a
     expect(Buffer.from(log.getMeta('color') ?? []).toString()).toBe('blue')
     log.close()
   }
+})
+
+test('backup follows symbolic links, lists other files, and requires the state of a purged log', async () => {
+  const [directory, elsewhere, to] = [await stoppedNode(), newPath(), newPath()]
+  rmSync(join(directory, 'state'), { recursive: true })
+  renameSync(join(directory, 'snapshots'), elsewhere)
+  expect(await run(['backup', directory, to])).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining('--external-state'),
+  })
+  expect(await run(['backup', directory, newPath(), '--external-state'])).toMatchObject(whole)
+
+  symlinkSync(elsewhere, join(directory, 'snapshots'))
+  symlinkSync(directory, join(directory, 'loop'))
+  expect(await run(['backup', directory, to])).toMatchObject({
+    ...whole,
+    stdout: expect.stringContaining('not copied:\n  loop\n'),
+  })
+  expect(readdirSync(join(to, 'snapshots'))).toEqual([...readdirSync(elsewhere), 'holdfast.lock'])
+})
+
+test('backup and verify succeed while an LMDB log commits and trims continuously', async () => {
+  const [directory, to, restored] = [newPath(), newPath(), newPath()]
+  using log = openLmdbLog(directory, { create: true })
+  const entry = (index: number) => Buffer.alloc(20_000, `${index};`)
+  const append = () =>
+    log.commit([
+      { kind: 'append', entries: [entry(log.nextIndex)] },
+      { kind: 'trim', upTo: Math.max(0, log.nextIndex - 999) },
+    ])
+  while (log.nextIndex < 1000) append()
+  let isDone = false
+  const results = Promise.all([run(['backup', directory, to]), run(['verify', directory])]).finally(() => {
+    isDone = true
+  })
+  for (; !isDone; await setImmediate()) append()
+  expect(await results).toMatchObject([whole, whole])
+  expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(whole)
+  using copy = openLmdbLog(restored)
+  expect([...copy.entries()].filter(({ index, value }) => entry(index).equals(value))).toHaveLength(1000)
+})
+
+test('every long command shows progress on a terminal', async () => {
+  const [directory, to, log] = [await stoppedNode(), newPath(), newPath()]
+  openLog(log, { create: true }).close()
+  const asTerminal = '--import=data:text/javascript,process.stderr.isTTY=true'
+  for (const words of [
+    ['verify', directory],
+    ['backup', directory, to],
+    ['restore', to, newPath(), '--new-cluster'],
+    ['salvage', directory, newPath()],
+    ['truncate', log, '--from', '0', '--yes'],
+  ])
+    expect(spawnSync(process.execPath, [asTerminal, main, ...words], { encoding: 'utf8' })).toMatchObject({
+      status: 0,
+      stderr: expect.stringMatching(/\d+% (Copying|Verifying)/),
+    })
 })

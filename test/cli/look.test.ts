@@ -153,6 +153,7 @@ test('damage ends with 1, is told in JSON too, and the rest is shown', async () 
     21,
     'HOLDFAST_CORRUPTION',
     'HOLDFAST_CORRUPTION',
+    'HOLDFAST_CORRUPTION',
   ])
   expect(lines[5].message).toContain('entries 21 to 30 are lost')
 })

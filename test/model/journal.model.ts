@@ -15,6 +15,48 @@ const append = (bytes: number): LogOp => ({ kind: 'append', entries: [Buffer.all
 const segmentSize = fc.constantFrom(4096, 16_384, 65_536)
 const steps = <T>(step: fc.Arbitrary<T>, maxLength: number) => fc.array(step, { maxLength, size: 'max' })
 
+test('a read returns the latest write, whatever was read before', () => {
+  const step = fc.record({
+    kind: fc.constantFrom('append', 'append', 'truncate', 'replace', 'trim', 'seek', 'readOn', 'readOn'),
+    count: fc.integer({ min: 1, max: 3 }),
+  })
+  const property = fc.property(
+    segmentSize,
+    fc.constantFrom(8, 600, 9000),
+    steps(step, 200),
+    (segmentBytes, bytes, history) => {
+      using log = openLog('/log', { fileSystem: new SimulatedDisk(), segmentBytes, create: true })
+      const model: string[] = []
+      let position = 0
+      for (const [at, { kind, count }] of history.entries()) {
+        const back = Math.max(log.firstIndex, model.length - count)
+        if (kind === 'trim') log.commit([{ kind, upTo: Math.min(back, log.firstIndex + 1) }])
+        else if (kind === 'seek' || kind === 'readOn') {
+          if (kind === 'seek' || position < log.firstIndex || position > model.length) position = back
+          const expected = model.slice(position, position + count)
+          expect(
+            log
+              .read(position, position + expected.length)
+              .map((value) => Buffer.from(value).toString().trim()),
+          ).toEqual(expected)
+          position += expected.length
+        } else {
+          const from = kind === 'append' ? model.length : back
+          const added = Array.from(
+            { length: kind === 'truncate' ? 0 : count },
+            (_, entry) => `${at}.${entry}`,
+          )
+          log.commit([
+            { kind: 'replaceSuffix', from, entries: added.map((text) => Buffer.from(text.padEnd(bytes))) },
+          ])
+          model.splice(from, model.length, ...added)
+        }
+      }
+    },
+  )
+  fc.assert(property, propertyParameters(150))
+})
+
 test('a full disk never blocks votes, trims, close or reopen', async () => {
   const step = fc.record({
     kind: fc.constantFrom(

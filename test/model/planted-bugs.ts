@@ -7,6 +7,7 @@ type Bug = readonly [test: readonly [file: string, name: string], file: string, 
 
 const log = ['stores', 'the log matches'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
+const reads = ['journal', 'a read returns'] as const
 const fullDisk = ['journal', 'a full disk'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
@@ -18,7 +19,7 @@ const repair = ['tools', 'salvage accounts'] as const
 export const plantedBugs: Readonly<Record<string, Bug>> = {
   // Each of these reverts the fix of a real bug.
   'stale read cursor': [
-    log,
+    reads,
     'log/journal/entry-reader.ts',
     'if (from !== landmarks.next) this.forgetPlace()',
     '',

@@ -69,9 +69,9 @@ describe.skipIf(isStraceMissing)('what a snapshot asks of the kernel (needs stra
     const ofData = calls.filter(
       (call) => placeOf(call, directory) === 'data' && (isSync(call) || isWrite(call)),
     )
-    expect(ofData.filter(({ name }) => name === 'fdatasync').length).toBeGreaterThan(0)
-    expect(ofData.findIndex(({ name }) => name === 'fdatasync')).toBeLessThan(ofData.findLastIndex(isWrite))
-    expect(ofData.findIndex(({ name }) => name === 'fsync')).toBe(ofData.length - 1)
+    expect(ofData.filter(isSync).length).toBeGreaterThan(1)
+    expect(ofData.findIndex(isSync)).toBeLessThan(ofData.findLastIndex(isWrite))
+    expect(ofData.findLastIndex(isSync)).toBe(ofData.length - 1)
   })
 
   test('the rename gives the staging directory the name of the snapshot', () => {
@@ -154,21 +154,23 @@ describe.skipIf(isStraceMissing)('when the kernel refuses (needs strace)', () =>
   })
 
   test('a failed sync in the middle of a snapshot is not tried again either: no snapshot', () => {
-    // It ends right after the chunk that sets the disk to work.
-    const { said, calls } = trace(1, 1_100_000, ['fdatasync:error=EIO:when=1'])
+    // Each snapshot of this size takes five flushes, so the sixth is the second one's intermediate flush.
+    const { said, calls } = trace(2, 1_100_000, ['fsync:error=EIO:when=6'])
     expect(said.filter(({ failed }) => failed !== undefined)).toStrictEqual([
-      { failed: 1, name: 'WriteFailedError', reason: 'io', inDoubt: false, listed: [] },
+      { failed: 2, name: 'WriteFailedError', reason: 'io', inDoubt: false, listed: [1] },
     ])
     const syncsOfData = calls.filter((call) => isSync(call) && call.path?.endsWith('/data'))
     expect(syncsOfData.map(({ name, result }) => [name, result.includes('INJECTED')])).toStrictEqual([
-      ['fdatasync', true],
+      ['fsync', false],
+      ['fsync', false],
+      ['fsync', true],
     ])
-    expect(calls.filter(isRename)).toStrictEqual([])
+    expect(calls.filter(isRename)).toHaveLength(1)
   })
 
   test.each([
     ['rename', 2, 'EIO', 'io'],
-    ['pwrite64', 3, 'ENOSPC', 'no_space'],
+    ['pwrite64', 4, 'ENOSPC', 'no_space'],
   ])(
     'a failed %s (%i) with %s is told, nothing of the snapshot is left, and the next one is one',
     (call, nth, errno, reason) => {

@@ -1,0 +1,113 @@
+import { Registry } from 'prom-client'
+import { expect, test } from 'vitest'
+import { verifyStores } from '../../src/cli/check-stores.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { PurgeRefusedError } from '../../src/errors.ts'
+import { Path } from '../../src/files/index.ts'
+import { CorruptionError, type LogOp, openLog, type SetMetaOp, WriteFailedError } from '../../src/index.ts'
+import { createMetrics } from '../../src/metrics/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import { nodeWith, publish } from '../raft/node-directory.ts'
+
+const options = { create: true, segmentBytes: 4096 }
+const open = (fileSystem: SimulatedDisk) => openLog('/log', { ...options, fileSystem })
+const append = (...texts: string[]): LogOp => ({
+  kind: 'append',
+  entries: texts.map((text) => Buffer.from(text)),
+})
+const largeValue = (fill: number): SetMetaOp => ({
+  kind: 'setMeta',
+  key: 'large',
+  value: Buffer.alloc(5000, fill),
+})
+const firstSegment = '/log/segment-0000000001'
+const eio = { kind: 'error', code: 'EIO' } as const
+
+test('a read that continues past a truncation returns the new entry', () => {
+  using log = open(new SimulatedDisk())
+  log.commit([append('a', 'old')])
+  log.commit([{ kind: 'replaceSuffix', from: 1, entries: [] }])
+  log.get(0)
+  log.commit([append('new')])
+  expect(Buffer.from(log.get(1) ?? []).toString()).toBe('new')
+})
+
+test('commit() does not acknowledge data whose writeback error went to a concurrent write()', async () => {
+  for (let seed = 0; seed < 100; seed++) {
+    const disk = new SimulatedDisk({ seed, delayTicks: 1 })
+    const log = open(disk)
+    const written = log.write([append('a')])
+    await new Promise(setImmediate)
+    let flushes = 0
+    disk.onCall = ({ syscall }) => (syscall === 'fsync' && flushes++ === 0 ? eio : undefined)
+    expect(() => log.commit([append('b')]), `seed ${seed}`).toThrow(WriteFailedError)
+    await expect(written).rejects.toThrow(WriteFailedError)
+  }
+})
+
+test('a failed recovery keeps the value that an unflushed commit replaced', () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk)
+  log.commit([largeValue(1)])
+  disk.onCall = ({ syscall, path }) => (syscall === 'fsync' && path === firstSegment ? eio : undefined)
+  expect(() => log.commit([largeValue(2)])).toThrow(WriteFailedError)
+  log.close()
+  expect(() => open(disk)).toThrow(WriteFailedError)
+  for (let crash = 0; crash < 20; crash++) expect(open(disk.crash()).getMeta('large')).toHaveLength(5000)
+})
+
+test('entries that one commit appends and trims do not keep their segment alive', () => {
+  const disk = new SimulatedDisk()
+  using log = open(disk)
+  log.commit([append('a'), { kind: 'trim', upTo: 1 }])
+  log.commit([append('b'.repeat(5000))])
+  expect(disk.statSync(firstSegment)).toBeUndefined()
+})
+
+test('a full disk accepts a purge that rewrites a large table of terms', () => {
+  const disk = new SimulatedDisk()
+  using raft = RaftStorage.open('/log', { fileSystem: disk, create: true, segmentBytes: 65_536 })
+  raft.state = { durableApplied: () => ({ index: 400, term: 400 }) }
+  const entries = Array.from(
+    { length: 400 },
+    (_, at) => ({ index: at + 1, term: at + 1, kind: 'noop', data: new Uint8Array() }) as const,
+  )
+  raft.saveSync({ hardState: { currentTerm: 400, votedFor: 1 }, entries })
+  disk.capacityBytes = 0
+  raft.log.purge({ index: 10, term: 10 })
+  raft.flush()
+  expect(open(disk.crash()).firstIndex).toBe(11)
+})
+
+test('any flipped byte of the last commit is reported as torn at first, and as corrupt after 500 ms', async () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk)
+  const offset = log.stats().usedBytes
+  log.commit([append('four')])
+  const early = disk.crash()
+  disk.advanceTime(500)
+  await disk.idle()
+  for (let byte = offset; byte < log.stats().usedBytes; byte++) {
+    const [torn, corrupt] = [early.crash(), disk.crash()]
+    for (const crashed of [torn, corrupt]) crashed.flipBit(firstSegment, byte)
+    expect(() => open(corrupt)).toThrow(CorruptionError)
+
+    const discardedTail = { file: 'segment-0000000001', offset, bytes: expect.any(Number) }
+    expect(await verifyStores(new Path('/log', torn))).toMatchObject([{ defects: [], discardedTail }])
+    const registry = new Registry()
+    const raft = RaftStorage.open('/log', {
+      ...options,
+      fileSystem: torn,
+      observer: createMetrics({ registry }),
+    })
+    expect(await raft.recover()).toMatchObject({ discardedTail })
+    expect(await registry.metrics()).toContain('holdfast_discarded_tails_total{log="log"} 1')
+    expect(open(torn.crash()).discardedTail).toBeUndefined()
+  }
+})
+
+test('a snapshot that is not installed yet does not allow a purge', async () => {
+  using raft = nodeWith([1])
+  await publish(raft, { index: 2, term: 1 })
+  expect(() => raft.log.purge({ index: 1, term: 1 })).toThrow(PurgeRefusedError)
+})

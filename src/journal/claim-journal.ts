@@ -89,7 +89,6 @@ function createFirstSegment(directory: Path, { kind, fileBytes, baseline }: Clai
   // The reserve comes first, so that no journal ever exists without one.
   const reserve = new Reserve(directory, defaultReserveBytes(fileBytes()))
   reserve.replenish()
-  flushDirectorySync(directory)
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
   const body = encodeBaseline({ sealed: new Map(), body: baseline() })
   createSegment(

@@ -6,7 +6,14 @@
  * only while the reserve is complete, so they can never use it up.
  */
 import assert from 'node:assert/strict'
-import { numberedName, type OpenFile, type Path } from '../files/index.ts'
+import {
+  bestEffort,
+  flushDirectorySync,
+  flushFileSync,
+  numberedName,
+  type OpenFile,
+  type Path,
+} from '../files/index.ts'
 import { allocateFileSync, roundUpToPage } from './segment-file.ts'
 
 /** A write's claim on the reserve. */
@@ -22,12 +29,14 @@ export function defaultReserveBytes(segmentBytes: number): number {
 }
 
 export class Reserve {
+  readonly #directory: Path
   readonly #present: Path[] = []
   readonly #missing: Path[] = []
   #fileBytes: number
 
   /** @param fileBytes The file size, in case no file is present. */
   constructor(directory: Path, fileBytes: number) {
+    this.#directory = directory
     const sizes: number[] = []
     for (let number = 1; number <= filesToKeep.normal; number++) {
       const path = directory.join(numberedName('reserve', number))
@@ -58,16 +67,26 @@ export class Reserve {
   /** Allocates the missing files, and enlarges all of them if they are smaller than `minBytes`. */
   replenish(minBytes = 0): void {
     while (this.#missing.length > 0) this.#add((path) => allocateFileSync(path, this.#fileBytes))
+    flushDirectorySync(this.#directory)
     if (minBytes <= this.#fileBytes) return
     const fileBytes = roundUpToPage(1.5 * minBytes)
-    for (const path of this.#present)
-      if ((path.stat()?.size ?? 0) < fileBytes) allocateFileSync(path, fileBytes)
+    try {
+      for (const path of this.#present) allocateFileSync(path, fileBytes)
+      flushDirectorySync(this.#directory)
+    } catch (error) {
+      bestEffort(() => this.#equalize())
+      throw error
+    }
     this.#fileBytes = fileBytes
   }
 
   moveTo(target: Path): void {
     const path = this.#present.at(-1)
     assert(path !== undefined, 'the reserve has a file')
+    this.#equalize()
+    // Its size and name must be settled, or a crash could leave it under an obsolete segment's name as well.
+    flushFileSync(path)
+    flushDirectorySync(this.#directory)
     path.renameTo(target)
     this.#present.pop()
     this.#missing.push(path)
@@ -79,9 +98,19 @@ export class Reserve {
 
   /** Takes over an obsolete segment. Deleting it and allocating a file could lose the space to another process. */
   adopt(segment: Path, file: OpenFile): void {
+    this.#shrink(file)
+    this.#add((path) => segment.renameTo(path))
+  }
+
+  /** Undoes a partial enlargement. Otherwise recovery could take a larger file's size for that of all three. */
+  #equalize(): void {
+    for (const path of this.#present)
+      if (path.stat()?.size !== this.#fileBytes) path.withFile('write', (file) => this.#shrink(file))
+  }
+
+  #shrink(file: OpenFile): void {
     file.truncateSync(this.#fileBytes)
     file.flushSync()
-    this.#add((path) => segment.renameTo(path))
   }
 
   #add(create: (path: Path) => void): void {

@@ -117,8 +117,10 @@ export class SegmentAllocator {
     const stats = path.stat()
     if (stats === undefined) return true
     const isForReserve = this.reserve.needs(stats.size)
-    // Recycling a file with a second hard link would overwrite the other copy.
-    if (stats.links === 1 && (isForReserve || (stats.size === fileBytes() && this.#nextBytes() === 0))) {
+    // Recycling a file with a second hard link would overwrite the other copy. A former reserve file is
+    // the exception, because a full disk depends on it.
+    const mayOverwrite = stats.links === 1 || (isForReserve && stats.size === this.reserve.fileBytes)
+    if (mayOverwrite && (isForReserve || (stats.size === fileBytes() && this.#nextBytes() === 0))) {
       const isRecycled = path.withFile('write', (file) => {
         // Without locks, assume that the previous owner may still be writing to its tail.
         if (!(tryLockIfSupported(file, 'exclusive') ?? sequence > this.#options.sequence)) return false

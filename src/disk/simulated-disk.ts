@@ -264,7 +264,7 @@ export class SimulatedDisk implements FileSystem {
   #stat(inode: Inode): FileStats {
     const size = this.#kernel.state.contentOf(inode)?.size ?? 0
     const links = this.#linkedInodes().filter((linked) => linked === inode).length
-    return { kind: this.#kindOf(inode), size, links, device: 0, inode, permissions: 0o777 }
+    return { kind: this.#kindOf(inode), size, links, device: 0, inode, permissions: 0o777, userId: 0 }
   }
 
   #freeBytes(): number {

@@ -70,6 +70,7 @@ export interface FileStats {
   readonly device: number
   readonly inode: number
   readonly permissions: number
+  readonly userId: number
 }
 
 /** Both fields are `Infinity` if the file system reports no size, as ramfs does. */

@@ -19,6 +19,8 @@ export interface LockContent {
   readonly durableEnd?: DurableEnd | undefined
   /** The last owner that has not closed the store. It may have been killed. */
   readonly owner?: Owner | undefined
+  /** Incremented whenever the owner may overwrite a pinned file, so that readers can detect it. */
+  readonly ignoredPins?: number | undefined
   /** Present in a backup: its creation time in ISO 8601. */
   readonly backup?: string | undefined
 }

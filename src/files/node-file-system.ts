@@ -136,7 +136,15 @@ function kindOf(entry: fs.Stats | fs.Dirent): FileStats['kind'] {
 
 function toFileStats(stats: fs.Stats): FileStats {
   const { size, nlink, dev, ino, mode } = stats
-  return { kind: kindOf(stats), size, links: nlink, device: dev, inode: ino, permissions: mode & 0o777 }
+  return {
+    kind: kindOf(stats),
+    size,
+    links: nlink,
+    device: dev,
+    inode: ino,
+    permissions: mode & 0o777,
+    userId: stats.uid,
+  }
 }
 
 /** The part of `fs-native-extensions` in use. The package has no type declarations. */

@@ -92,6 +92,10 @@ export class OwnerLock {
     })
   }
 
+  recordIgnoredPin(): void {
+    this.#update({ ignoredPins: (this.#content.ignoredPins ?? 0) + 1 })
+  }
+
   /** Idempotent. */
   release(): void {
     if (this.#isReleased) return

@@ -17,7 +17,7 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../errors.ts'
-import { OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
+import { bestEffort, OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
 import { TimeSlice } from '../time-slice.ts'
 import { classifyWriteFailure, DiskChangedError, hitSite, refusingCleanly } from '../write-failure.ts'
 import { WriteGuard } from '../write-guard.ts'
@@ -359,15 +359,21 @@ export class LmdbEnvironment {
 
   /** Holds a read transaction on behalf of any `LmdbView` that has pinned the data file. */
   #guardCopies(): void {
-    const isPinned = new Path(this.#dataFile).withFile(
-      'write',
-      (file) => tryLockIfSupported(file, 'exclusive') === false,
-    )
-    if (isPinned) this.#copyGuard ??= this.#root.useReadTransaction()
-    else {
-      this.#copyGuard?.done()
-      this.#copyGuard = undefined
+    let isPinned: boolean | undefined
+    bestEffort(() => {
+      isPinned = new Path(this.#dataFile).withFile(
+        'write',
+        (file) => tryLockIfSupported(file, 'exclusive') === false,
+      )
+    })
+    // Without page reuse the file grows, so on a full disk votes take precedence over the copy.
+    if (isPinned && this.#room.hasReserve()) {
+      this.#copyGuard ??= this.#root.useReadTransaction()
+      return
     }
+    if (isPinned !== false) this.#lock.recordIgnoredPin()
+    this.#copyGuard?.done()
+    this.#copyGuard = undefined
   }
 }
 

@@ -63,6 +63,17 @@ export class FileRoom {
     if (this.#leftBytes < 0) throw this.#noRoom(bytes)
   }
 
+  /** Returns whether the reserve is intact, after growing the file if necessary. */
+  hasReserve(): boolean {
+    this.#isDiskFull = false
+    try {
+      this.begin(true)
+    } catch (error) {
+      if (!(error instanceof NoRoomError)) throw error
+    }
+    return !this.#isDiskFull
+  }
+
   close(): void {
     closeSync(this.#descriptor)
   }

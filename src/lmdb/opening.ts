@@ -83,8 +83,15 @@ function createDataFile(directory: string, staging: string): void {
  * It is written here, as LMDB ends the process where the disk has no room for it.
  */
 function replaceReaders(directory: string): void {
-  rmSync(readersIn(directory), { force: true })
-  writeFileSync(readersIn(directory), new Uint8Array(readersBytes))
+  const path = readersIn(directory)
+  const empty = new Uint8Array(readersBytes)
+  // On a full disk, the space of a deleted file may not be available again.
+  if (existsSync(path) && new Path(directory).space().freeBytes < 64 * readersBytes)
+    writeFileSync(path, empty, { flag: 'r+' })
+  else {
+    rmSync(path, { force: true })
+    writeFileSync(path, empty)
+  }
 }
 
 function readersIn(directory: string): string {

@@ -109,11 +109,11 @@ function copyDataFile(from: string, to: string): boolean {
   const source = new Path(from)
   return source.withFile('read', (file) => {
     const isPinned = tryLockIfSupported(file, 'shared') === true
-    const { owner } = readLockFile(source.parent)
+    const before = readLockFile(source.parent)
     const { metaPages, transaction } = readDataFile(from)
     copyFileSync(from, to, constants.COPYFILE_FICLONE)
     writeFileSync(to, metaPages, { flag: 'r+' })
-    const hasSameOwner = owner !== undefined && isDeepStrictEqual(owner, readLockFile(source.parent).owner)
-    return (isPinned && hasSameOwner) || readDataFile(from).transaction <= transaction + 1
+    const isHonoured = before.owner !== undefined && isDeepStrictEqual(before, readLockFile(source.parent))
+    return (isPinned && isHonoured) || readDataFile(from).transaction <= transaction + 1
   })
 }

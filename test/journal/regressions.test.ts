@@ -7,6 +7,7 @@ import { Path } from '../../src/files/index.ts'
 import { CorruptionError, type LogOp, openLog, type SetMetaOp, WriteFailedError } from '../../src/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
+import { FileStateMachine } from '../../src/state-machine/index.ts'
 import { nodeWith, publish } from '../raft/node-directory.ts'
 
 const options = { create: true, segmentBytes: 4096 }
@@ -110,4 +111,17 @@ test('a snapshot that is not installed yet does not allow a purge', async () => 
   using raft = nodeWith([1])
   await publish(raft, { index: 2, term: 1 })
   expect(() => raft.log.purge({ index: 1, term: 1 })).toThrow(PurgeRefusedError)
+})
+
+test('an installed snapshot is not reported as failed when old ones cannot be listed', async () => {
+  const disk = new SimulatedDisk()
+  await using sender = new FileStateMachine('/sender', { ...options, fileSystem: disk })
+  await using receiver = new FileStateMachine('/receiver', { ...options, fileSystem: disk })
+  await Promise.all([sender.start(), receiver.start()])
+  await sender.applyBatch([{ index: 1, term: 1, command: { kind: 'noop' } }])
+  const source = await sender.openSnapshot((await sender.createSnapshot()).id)
+  const install = await receiver.beginInstall(source.manifest)
+  for await (const { block, bytes } of source.blocks()) await install.write(block, bytes)
+  disk.onCall = ({ syscall }) => (syscall === 'readdir' ? eio : undefined)
+  expect(await install.commit()).toMatchObject({ index: 1 })
 })

@@ -5,6 +5,7 @@
 
 import { crc32 } from '../../codec/index.ts'
 import {
+  bestEffort,
   createFileSync,
   type OpenFile,
   type Path,
@@ -99,7 +100,8 @@ export class InstallDirectory {
 
   async remove(): Promise<void> {
     await this.close()
-    this.#clear()
+    // The installation may have succeeded, and the next one clears any leftovers.
+    bestEffort(() => this.#clear())
   }
 
   #clear(): void {

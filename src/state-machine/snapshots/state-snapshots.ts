@@ -4,7 +4,7 @@ import { HoldfastError, reasonOf, SnapshotError, WriteFailedError } from '../../
 import { Path } from '../../files/index.ts'
 import { notify, type StoreObserver } from '../../observer.ts'
 import { SnapshotStore, type UnusableSnapshot } from '../../raft/index.ts'
-import { failIfAsked } from '../../write-failure.ts'
+import { classifyWriteFailure, failIfAsked } from '../../write-failure.ts'
 import type { StateBackend, StateBuilder } from '../backend.ts'
 import { type AppliedState, emptyHead } from '../core/values.ts'
 import { Mark } from '../mark.ts'
@@ -223,7 +223,7 @@ export class StateSnapshots {
     try {
       await this.#store?.retain(this.#parts.settings.snapshotsKept)
     } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error
+      if (!(error instanceof HoldfastError) && classifyWriteFailure(error) === undefined) throw error
     }
   }
 

@@ -86,6 +86,8 @@ class SimulatedRun {
   #recent: CrashPoint[] = []
   /** Grows with the store, so that a few large histories do not take most of the time. */
   #callsPerCrashPoint = 3
+  /** Ends the history, because the model no longer knows the store's exact state. */
+  #isAmbiguous = false
   #injectsFaults = false
   /** Whether any call may have failed since the store was opened. */
   #isFaulted = false
@@ -109,7 +111,7 @@ class SimulatedRun {
       // Checks let writes in flight complete, so they wait until there are none.
       if (this.#pending.size > 0) this.#unchecked = this.#recent.splice(0)
       await this.#checkAll(this.#recent)
-      if (this.#finding !== undefined) break
+      if (this.#finding !== undefined || this.#isAmbiguous) break
       const draw = new Draw(source)
       steps.push(draw.made)
       await this.#step(draw, steps.length)
@@ -349,6 +351,7 @@ class SimulatedRun {
 
   #witness(event: Event): void {
     this.#judge.witness(event)
+    this.#isAmbiguous ||= 'facts' in event && this.#judge.isAmbiguous()
     this.#finding ??= this.#judge.finding
   }
 

@@ -4,9 +4,9 @@ import { checkManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
-import { manifestName } from './stores/find-stores.ts'
 import { findInconsistency, needsExternalState } from './stores/nodes.ts'
 import { type Defect, isDefect, orDefect } from './stores/store.ts'
+import { manifestName } from './stores/walk-tree.ts'
 
 export interface StoreCheck {
   /** Relative to the verified directory. */
@@ -19,8 +19,8 @@ export interface StoreCheck {
   readonly defects: Defect[]
   /** A torn write that the next recovery will discard. */
   readonly discardedTail?: DiscardedTail | undefined
-  /** Properties that could not be checked. */
-  readonly warnings: readonly string[]
+  /** Properties that could not be checked, and losses recorded by `salvage`. */
+  readonly warnings: string[]
 }
 
 const maxDefectsPerStore = 1000
@@ -42,6 +42,8 @@ export async function verifyStores(
     ? orDefect(() => checkManifest(findManifest(badSectors.root), progress))
     : undefined
   checks[0]?.defects.push(...[manifest].filter(isDefect), ...badSectors.defects())
+  if (manifest && !isDefect(manifest))
+    checks[0]?.warnings.push(...manifest.lost.map((loss) => `salvaged: ${loss}`))
   return checks
 }
 
@@ -56,6 +58,8 @@ export async function checkStores({ stores, nodes }: Capture, progress: Progress
       if (!isDefect(item)) items += 1
       else if (defects.push(item) >= maxDefectsPerStore) break
     }
+    if (nodes.length === 0 && checks.length === 0 && place.relativePath !== '.')
+      warnings.push('no readable log is in this directory')
     const node = nodes.find(({ log }) => log === store)
     if (node?.isRacing)
       warnings.push('the log was trimmed during the check, so it was not compared with its state')

@@ -1,6 +1,8 @@
 /** Backup, salvage and restore. Each rewrites the stores through their own code, then verifies the result. */
-import { sep } from 'node:path'
-import { markBackup, type Path } from '../files/index.ts'
+import assert from 'node:assert/strict'
+import { symlinkSync } from 'node:fs'
+import { dirname, relative, sep } from 'node:path'
+import { flushDirectorySync, makeDirectoryDurable, markBackup, type Path } from '../files/index.ts'
 import { checkStores } from './check-stores.ts'
 import { type BackupInfo, checkManifest, writeManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
@@ -8,15 +10,16 @@ import { withStaging } from './staging.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
 import type { CutRequest } from './stores/engines.ts'
-import { findStores, manifestName, type StorePlace } from './stores/find-stores.ts'
+import { findStores, type StorePlace } from './stores/find-stores.ts'
 import type { Gap } from './stores/log-store.ts'
-import { findInconsistency, needsExternalState, usableRange } from './stores/nodes.ts'
+import { assertSelfContained, findInconsistency, needsExternalState, usableRange } from './stores/nodes.ts'
 import { type Defect, describeDefect, isDefect, orDefect } from './stores/store.ts'
-import { InconclusiveError } from './usage-error.ts'
+import { type Alias, manifestName } from './stores/walk-tree.ts'
+import { InconclusiveError, UsageError } from './usage-error.ts'
 
 export interface CopyOptions {
   readonly progress?: Progress | undefined
-  /** Accepts a purged Raft log without the state that covers it, because the application keeps that elsewhere. */
+  /** Accepts a purged log without the state that covers it, because the application keeps that elsewhere. */
   readonly hasExternalState?: boolean | undefined
 }
 
@@ -33,14 +36,24 @@ export async function createBackup(
   target: Path,
   { progress = noProgress, hasExternalState = false }: CopyOptions = {},
 ): Promise<CopyReport> {
-  if (source.join(manifestName).exists()) checkManifest(source, progress)
+  if (source.join(manifestName).exists())
+    throw new UsageError(`${source} is already a backup: copy its files with any tool, then verify the copy`)
   return await withCapture(source, {}, async (capture) => {
     throwFirst(capture.stores.flatMap(({ store }) => store.damage))
+    if (capture.nodes.length === 0 && capture.stores.every(({ place }) => place.relativePath !== '.'))
+      throw new InconclusiveError(
+        `No log is in ${source}: check that its volume is mounted. To back up a store without a log, specify its own directory`,
+      )
     assertStartable(capture, hasExternalState)
     await withStaging(source, target, async (staging) => {
       throwFirst([...(await copyAll(capture, staging, progress)).values()].flat())
-      await verifyCopy(staging, hasExternalState, progress)
-      finishBackup(capture, staging, { hasExternalState, lost: [], gaps: {} }, progress)
+      await verifyCopy(capture, staging, hasExternalState, progress)
+      finishBackup(
+        capture,
+        staging,
+        { hasExternalState, lost: [], gaps: {}, aliases: capture.aliases },
+        progress,
+      )
     })
     return { lost: [], others: capture.others }
   })
@@ -57,10 +70,12 @@ export async function salvageStores(
   const previous = root.join(manifestName).exists()
     ? orDefect(() => checkManifest(root, progress))
     : undefined
+  const inherited = isDefect(previous) ? undefined : previous
   return await withCapture(root, {}, (capture) =>
     withStaging(source, target, async (staging) => {
       const defects = await copyAll(capture, staging, progress)
-      const gaps: Record<string, readonly Gap[]> = isDefect(previous) ? {} : { ...previous?.gaps }
+      const gaps: Record<string, readonly Gap[]> = { ...inherited?.gaps }
+      for (const { place } of capture.stores) if (place.role === 'log') gaps[keyOf(place)] ??= []
       for (const node of capture.nodes) {
         const own = defects.get(node.place) ?? []
         if (own.length > 0) gaps[keyOf(node.place)] = node.log.findGaps(noProgress)
@@ -74,7 +89,12 @@ export async function salvageStores(
         ),
         ...badSectors.defects().map(describeDefect),
       ]
-      finishBackup(capture, staging, { hasExternalState, lost, gaps }, progress)
+      finishBackup(
+        capture,
+        staging,
+        { hasExternalState, lost, gaps, aliases: [...capture.aliases, ...(inherited?.aliases ?? [])] },
+        progress,
+      )
       return { lost, others: capture.others }
     }),
   )
@@ -95,7 +115,9 @@ export async function restoreBackup(
       const defects = await copyAll(capture, staging, progress, (node) => {
         const newClusterAfterTerm = Math.max(0, ...node.snapshots.map(({ term }) => term))
         if (info.lost.length === 0) return { newClusterAfterTerm }
-        const range = usableRange(node, info.gaps[keyOf(node.place)] ?? [])
+        // The stores of a log that is lost entirely must not be attributed to another one.
+        const isPaired = node.isPaired && Object.keys(info.gaps).length === capture.nodes.length
+        const range = usableRange({ ...node, isPaired }, info.gaps[keyOf(node.place)] ?? [])
         const last = node.log.view.nextIndex - 1
         if (range.to <= last)
           lost.push(
@@ -104,7 +126,8 @@ export async function restoreBackup(
         return { ...range, newClusterAfterTerm }
       })
       throwFirst([...defects.values()].flat())
-      await verifyCopy(staging, info.hasExternalState, progress)
+      await verifyCopy(capture, staging, info.hasExternalState, progress)
+      for (const alias of info.aliases) restoreAlias(staging, alias)
       return { lost, others: capture.others }
     }),
   )
@@ -132,8 +155,15 @@ async function copyAll(
   return defects
 }
 
-async function verifyCopy(staging: Path, hasExternalState: boolean, progress: Progress): Promise<void> {
+async function verifyCopy(
+  source: Capture,
+  staging: Path,
+  hasExternalState: boolean,
+  progress: Progress,
+): Promise<void> {
   await withCapture(staging, {}, async (capture) => {
+    const names = ({ stores }: Capture): string[] => stores.map(({ place }) => keyOf(place)).sort()
+    assert.deepEqual(names(capture), names(source), 'the copy has the same stores as its source')
     throwFirst((await checkStores(capture, progress)).flatMap(({ defects }) => defects))
     assertStartable(capture, hasExternalState)
   })
@@ -142,13 +172,17 @@ async function verifyCopy(staging: Path, hasExternalState: boolean, progress: Pr
 function assertStartable({ nodes }: Capture, hasExternalState: boolean): void {
   for (const node of nodes.filter(({ rebase }) => rebase === undefined)) {
     if (!needsExternalState(node)) throwFirst([findInconsistency(node)].filter(isDefect))
-    else if (!hasExternalState)
-      throw new InconclusiveError(
-        `The copy could not start: the log in "${node.place.relativePath}" is purged through index ${node.log.view.firstIndex - 1}, ` +
-          'and no state machine or snapshot in the directory reaches that index. Copy a directory that includes them. ' +
-          'If the application backs up its own state, pass --external-state to backup or salvage',
-      )
+    else if (!hasExternalState) assertSelfContained(node)
   }
+}
+
+/** Uses `node:fs` directly, because only the real file system has symbolic links. */
+function restoreAlias(root: Path, { link, target }: Alias): void {
+  if (!root.join(target).exists()) return
+  const path = root.join(link)
+  makeDirectoryDurable(path.parent)
+  symlinkSync(relative(dirname(link), target) || '.', path.absolute)
+  flushDirectorySync(path.parent)
 }
 
 function finishBackup({ stores }: Capture, staging: Path, info: BackupInfo, progress: Progress): void {

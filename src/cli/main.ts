@@ -17,7 +17,7 @@ Look at a store: a log, Raft or Paxos storage, snapshots, a state machine, or a 
 
 Copy a store
   backup DIR TO        copy a node, also while it runs, and check the copy
-                         --external-state: the application backs up its own state (also for salvage)
+                         --external-state: the application manages its own state (also salvage, truncate)
   restore BACKUP TO    begin a new cluster with what is in a backup
                          --new-cluster: the old cluster is gone for good
   copy DIR TO          take a log over from LMDB into files of its own
@@ -112,8 +112,12 @@ const commands: Readonly<Record<string, Command>> = {
   },
   truncate: {
     takes: [1, 1],
-    allows: ['from', 'yes'],
-    run: async ([directory = ''], given) => (await import('./truncate.ts')).truncate(directory, given),
+    allows: ['from', 'yes', 'external-state'],
+    run: async ([directory = ''], given) =>
+      (await import('./truncate.ts')).truncate(directory, {
+        ...given,
+        hasExternalState: given['external-state'],
+      }),
   },
   init: {
     takes: [1, 1],

@@ -10,8 +10,8 @@ import {
   readFullySync,
 } from '../files/index.ts'
 import type { Progress } from './progress.ts'
-import { isStoreName, manifestName } from './stores/find-stores.ts'
 import type { Gap } from './stores/log-store.ts'
+import { type Alias, isStoreEntry, manifestName } from './stores/walk-tree.ts'
 
 const version = 1
 
@@ -20,6 +20,8 @@ export interface BackupInfo {
   readonly hasExternalState: boolean
   /** Descriptions of the data that `salvage` could not copy. */
   readonly lost: readonly string[]
+  /** Symbolic links within the node's directory, which `restore` recreates. */
+  readonly aliases: readonly Alias[]
   /** The gaps in each salvaged log. */
   readonly gaps: Readonly<Record<string, readonly Gap[]>>
 }
@@ -68,8 +70,10 @@ export function checkManifest(root: Path, progress: Progress): BackupInfo {
     if (hashFile(root.join(path), progress) !== sha256)
       throw new InvalidBackupError(root, `${path} fails its checksum`)
   }
-  const listed = new Set(manifest.files.map(({ path }) => path))
-  const extra = listFiles(root).find((path) => !listed.has(path) && path.split('/').some(isStoreName))
+  const listed = new Set([manifestName, ...manifest.files.map(({ path }) => path)])
+  const extra = listFiles(root).find(
+    (path) => !listed.has(path) && path.split('/').some((name) => isStoreEntry({ name, kind: 'file' })),
+  )
   if (extra !== undefined) throw new InvalidBackupError(root, `${extra} is not in the manifest`)
   return manifest
 }

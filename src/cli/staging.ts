@@ -8,7 +8,7 @@ import {
   Path,
   removeTree,
 } from '../files/index.ts'
-import { manifestName, stagingInfix } from './stores/find-stores.ts'
+import { manifestName, stagingInfix } from './stores/walk-tree.ts'
 import { UsageError } from './usage-error.ts'
 
 /**

@@ -1,5 +1,7 @@
 /** `holdfast truncate`: cuts a log in place, so that its node can start again. */
+
 import { createInterface } from 'node:readline/promises'
+import { ReplicaMismatchError } from '../errors.ts'
 import { OwnerLock, Path } from '../files/index.ts'
 import { identifyJournal } from '../journal/index.ts'
 import { openLog } from '../log/index.ts'
@@ -10,13 +12,15 @@ import { noProgress, type Progress, withProgress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
 import { findStores } from './stores/find-stores.ts'
-import { coveredPosition, usableRange } from './stores/nodes.ts'
+import { assertSelfContained, coveredPosition, findInconsistency, usableRange } from './stores/nodes.ts'
 import { UsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 export interface TruncateOptions {
   /** The first entry to remove. Default: the first corrupt one that no state or snapshot covers. */
   readonly from?: number | undefined
+  /** Proceeds although no store in the directory covers the log's purged entries. */
+  readonly hasExternalState?: boolean | undefined
   readonly progress?: Progress | undefined
   /** Receives a description of the change, and rejects to cancel it. */
   readonly confirm?: ((description: readonly string[]) => Promise<void>) | undefined
@@ -24,7 +28,7 @@ export interface TruncateOptions {
 
 export async function truncate(
   directory: string,
-  { from, yes }: { readonly from?: number | undefined; readonly yes?: boolean | undefined },
+  { yes, ...options }: TruncateOptions & { readonly yes?: boolean | undefined },
 ): Promise<ExitCode> {
   const confirm = async (description: readonly string[]): Promise<void> => {
     if (process.stderr.isTTY) process.stderr.write('\n')
@@ -35,7 +39,7 @@ export async function truncate(
     if (!yes) await askForConfirmation()
   }
   const { to } = await withProgress((progress) =>
-    truncateLog(new Path(directory), { from, progress, confirm }),
+    truncateLog(new Path(directory), { ...options, progress, confirm }),
   )
   await writeLines([`The log now ends before entry ${to}.`])
   return exitCodes.fine
@@ -75,7 +79,7 @@ async function planCut(
   capture: Capture,
   relativePath: string,
   badSectors: BadSectors,
-  { from, progress = noProgress, confirm }: TruncateOptions,
+  { from, progress = noProgress, confirm, hasExternalState }: TruncateOptions,
 ): Promise<LogCut> {
   const node = capture.nodes.find(({ place }) => place.relativePath === relativePath)
   // The cut relies on the other stores, and cannot repair them or a large metadata value.
@@ -85,10 +89,17 @@ async function planCut(
   )
   const [defect] = [...others.flatMap(({ defects }) => defects), ...(node?.log.corruptMetadata() ?? [])]
   if (node === undefined || defect !== undefined) throw defect
+  if (!hasExternalState) assertSelfContained(node)
   const { log, place } = node
   progress.begin(`Reading ${place.directory}`, log.workUnits)
   const gaps = log.findGaps(progress)
-  if (from === undefined && gaps.length + log.damage.length + badSectors.defects().length === 0)
+  const mismatch = findInconsistency(node)
+  const isStateAhead = mismatch instanceof ReplicaMismatchError && mismatch.kind === 'ahead'
+  if (
+    from === undefined &&
+    gaps.length + log.damage.length + badSectors.defects().length === 0 &&
+    !isStateAhead
+  )
     throw new UsageError('The log is intact: specify the first entry to remove with --from')
   const range = usableRange(node, gaps)
   const covered = coveredPosition(node)
@@ -104,6 +115,9 @@ async function planCut(
   const cut = log.planCut({ ...range, to: from ?? range.to })
   await confirm?.([
     `This removes every entry from ${cut.to} on from the log in ${place.directory}, whose last known entry is ${log.view.nextIndex - 1}.`,
+    ...(node.isPaired && node.states.length > 0
+      ? []
+      : ['No state machine was checked. One that has applied a removed entry will not start.']),
     ...(cut.from > log.view.firstIndex
       ? [`It also purges the entries before ${cut.from}, which a state machine or snapshot covers.`]
       : []),

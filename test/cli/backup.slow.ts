@@ -2,15 +2,16 @@
 
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, renameSync, rmSync, symlinkSync, watch } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmSync, symlinkSync, watch, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/errors.ts'
 import { openLog } from '../../src/log/index.ts'
-import { openLmdbLog } from '../../src/log/lmdb/index.ts'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, openLmdbLogView } from '../../src/log/lmdb/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { LmdbStateMachine } from '../../src/state-machine/index.ts'
+import { commands, publish } from '../raft/node-directory.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'
 import { main, run, start } from './command.ts'
@@ -114,13 +115,14 @@ test('truncate ends a damaged log before the damage once somebody agrees, and it
   const directory = await stoppedNode()
   for (const name of ['state', 'snapshots']) rmSync(join(directory, name), { recursive: true })
   damage(directory, 'value 25.')
-  expect(await run(['truncate', directory])).toMatchObject({
+  expect(await run(['truncate', directory, '--yes'])).toMatchObject({ code: 3 })
+  expect(await run(['truncate', directory, '--external-state'])).toMatchObject({
     code: 2,
     stderr: expect.stringContaining('--yes'),
   })
   expect(errorOf(() => RaftStorage.open(directory))).toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
-  expect(await run(['truncate', directory, '--yes'])).toMatchObject(whole)
-  expect(await run(['truncate', directory, '--from', '19', '--yes'])).toMatchObject(whole)
+  expect(await run(['truncate', directory, '--yes', '--external-state'])).toMatchObject(whole)
+  expect(await run(['truncate', directory, '--from', '19', '--yes', '--external-state'])).toMatchObject(whole)
   using storage = RaftStorage.open(directory)
   expect(storage.log.lastLogId).toEqual({ index: 18, term: 2 })
   // Every saved commit index is in or after the corrupt commit, so only the purged entries are known committed.
@@ -168,9 +170,10 @@ test('backup follows symbolic links, lists other files, and requires the state o
 
   symlinkSync(elsewhere, join(directory, 'snapshots'))
   symlinkSync(directory, join(directory, 'loop'))
+  writeFileSync(join(directory, 'notes'), '')
   expect(await run(['backup', directory, to])).toMatchObject({
     ...whole,
-    stdout: expect.stringContaining('not copied:\n  loop\n'),
+    stdout: expect.stringContaining('not copied:\n  notes\n'),
   })
   expect(readdirSync(join(to, 'snapshots'))).toEqual([...readdirSync(elsewhere), 'holdfast.lock'])
 })
@@ -211,4 +214,67 @@ test('every long command shows progress on a terminal', async () => {
       status: 0,
       stderr: expect.stringMatching(/\d+% (Copying|Verifying)/),
     })
+})
+
+async function roundTrip(directory: string): Promise<string> {
+  const [backup, restored] = [newPath(), newPath()]
+  expect(await run(['backup', directory, backup])).toMatchObject(whole)
+  expect(await run(['restore', backup, restored, '--new-cluster'])).toMatchObject(whole)
+  return restored
+}
+
+test('the logs of an LMDB environment keep their names and entries', async () => {
+  const [directory, names] = [newPath(), ['orders', 'users']]
+  using environment = LmdbEnvironment.open(join(directory, 'data.mdb'), { create: true })
+  for (const name of names)
+    openLmdbLogIn(environment, name, { create: true }).commit([
+      { kind: 'append', entries: [Buffer.from(name)] },
+    ])
+  const restored = await roundTrip(directory)
+  for (const name of names) {
+    using view = openLmdbLogView(join(restored, 'data.mdb'), { name })
+    expect(Array.from(view.entries(), ({ value }) => Buffer.from(value).toString())).toEqual([name])
+  }
+})
+
+test('restore recreates a symbolic link within the node', async () => {
+  const directory = await stoppedNode()
+  renameSync(join(directory, 'snapshots'), join(directory, 'volume'))
+  symlinkSync('volume', join(directory, 'snapshots'))
+  using storage = RaftStorage.open(await roundTrip(directory))
+  expect(storage.snapshots.list()).toHaveLength(1)
+})
+
+test("truncate never advances a log to a snapshot that may be another group's", async () => {
+  const directory = newPath()
+  for (const [name, count] of [
+    ['.', 5],
+    ['other', 15],
+  ] as const) {
+    using storage = RaftStorage.open(join(directory, name), { create: true })
+    storage.saveSync({
+      hardState: { currentTerm: 1, votedFor: 1 },
+      entries: commands(1, Array(count).fill(1)),
+    })
+    storage.log.append([{ index: count + 1, term: 1, kind: 'command', data: Buffer.from('victim') }])
+    if (name === 'other') await publish(storage, { index: count, term: 1 })
+  }
+  renameSync(join(directory, 'other/snapshots'), join(directory, 'other-snapshots'))
+  damage(directory, 'victim')
+  expect(await run(['truncate', directory, '--yes'])).toMatchObject(whole)
+  using storage = RaftStorage.open(directory)
+  expect([storage.log.firstIndex, storage.log.lastIndex]).toEqual([1, 5])
+})
+
+test('backup refuses a salvaged copy, and a node without its log', async () => {
+  const [directory, salvaged] = [await stoppedNode(), newPath()]
+  damage(directory, 'value 25.')
+  await run(['salvage', directory, salvaged])
+  expect(await run(['backup', salvaged, newPath()])).toMatchObject({ code: 2 })
+  for (const entry of readdirSync(directory, { withFileTypes: true }))
+    if (entry.isFile()) rmSync(join(directory, entry.name))
+  expect(await run(['backup', directory, newPath()])).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining('No log'),
+  })
 })

@@ -70,6 +70,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       'reopen',
       'crash',
       'space',
+      'grow',
     ),
     bytes: fc.constantFrom(10, 400, 4000, 9000),
     repeats: fc.integer({ min: 1, max: 60 }),
@@ -97,7 +98,12 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       for (const [at, { kind, bytes, repeats }] of history.entries()) {
         if (kind === 'space')
           disk.capacityBytes = disk.capacityBytes > 0 ? 0 : disk.usedBytes + bytes * repeats
-        else if (kind === 'trim') log.commit([{ kind: 'trim', upTo: Math.max(0, log.nextIndex - repeats) }])
+        else if (kind === 'grow') {
+          // Space is available for one bulky commit only, and may run out while the reserve grows.
+          disk.capacityBytes = disk.usedBytes + 1000 * repeats
+          mayBeRejected(() => log.commit([0, 1].map((key) => setMeta(`${at}.${key}`, 4000))))
+          disk.capacityBytes = 0
+        } else if (kind === 'trim') log.commit([{ kind: 'trim', upTo: Math.max(0, log.nextIndex - repeats) }])
         else if (kind === 'reopen' || kind === 'crash') {
           if (kind === 'crash') disk = disk.crash()
           log.close()

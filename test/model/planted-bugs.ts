@@ -61,6 +61,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '',
   ],
   'appends use the reserve': [fullDisk, 'journal/journal.ts', '!reserve.admits(priority) ||', ''],
+  'reserve files of unequal size': [
+    fullDisk,
+    'journal/reserve.ts',
+    'path.stat()?.size !== this.#fileBytes',
+    'false',
+  ],
   'large values deferred': [fullDisk, 'log/log-state.ts', '!this.#backend.canDefer(meta)', 'false'],
   'metadata outgrows the reserve': [
     fullDisk,
@@ -84,13 +90,13 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'logs paired with the first state': [
     backup,
     'cli/stores/nodes.ts',
-    'companions.filter(({ owners }) => owners.includes(node))',
-    'companions.filter((one) => !one.store.applied || one === companions.find(({ store }) => store.applied))',
+    'const own = exclusive(log, role)',
+    'const own = companions.filter(({ place }) => place.role === role).slice(0, 1)',
   ],
-  'lost+found searched': [backup, 'cli/stores/find-stores.ts', "name === 'lost+found' ||", ''],
+  'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "&& entry.name !== 'lost+found'", ''],
   'mount point replaced': [backup, 'cli/staging.ts', 'if (existing) moveContent', 'if (false) moveContent'],
   'backup checksums ignored': [manifest, 'cli/manifest.ts', '!== sha256', "=== ''"],
-  'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', "!hasCode(error, 'EIO')", 'true'],
+  'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
   'salvage needs a header': [
     repair,
     'journal/journal-remains.ts',

@@ -100,6 +100,7 @@ test('a backup of busy nodes restores everything that was committed before it be
 })
 
 test('a backup or restore that is interrupted is either complete or unusable', async () => {
+  let completed = 0
   const property = fc.asyncProperty(
     seed,
     nodeShape,
@@ -125,8 +126,10 @@ test('a backup or restore that is interrupted is either complete or unusable', a
       if (
         (await succeeds(createBackup(at(disk, '/node'), at(disk, '/backup')))) &&
         (await succeeds(restore(disk, '/new')))
-      )
+      ) {
         expect(await start(disk.crash(), '/new', shape)).toBe(count)
+        completed += 1
+      }
       for (const crashed of crashes) {
         if (await succeeds(restore(crashed, '/other')))
           expect(await start(crashed, '/other', shape)).toBe(count)
@@ -134,7 +137,8 @@ test('a backup or restore that is interrupted is either complete or unusable', a
       }
     },
   )
-  await fc.assert(property, propertyParameters(15))
+  await fc.assert(property, propertyParameters(25))
+  expect(completed).toBeGreaterThan(0)
 })
 
 test('restore rejects a backup with any missing, truncated or altered file', async () => {
@@ -143,6 +147,7 @@ test('restore rejects a backup with any missing, truncated or altered file', asy
     const random = seeded(seed)
     await buildNode(original, '/node', shape, steps)
     await createBackup(at(original, '/node'), at(original, '/backup'))
+    expect(await defectsIn(at(original, '/backup'))).toEqual([])
     for (const harm of ['remove', 'truncate', 'flip']) {
       const disk = original.kill()
       const path = pick(
@@ -192,7 +197,9 @@ test('salvage accounts for every entry of a corrupt log, and restore and truncat
     if (harm === 'missingTail') for (const path of segments.slice(segments.indexOf(victim))) path.unlink()
     if (harm === 'badSector')
       disk.onCall = ({ syscall, path }) =>
-        syscall === 'read' && path === victim.absolute ? { kind: 'error', code: 'EIO' } : undefined
+        syscall === (seed % 2 === 0 ? 'read' : 'open') && path === victim.absolute
+          ? { kind: 'error', code: 'EIO' }
+          : undefined
 
     const { lost } = await salvageStores(at(disk, '/node'), at(disk, '/salvaged'))
     const isCorrupt = (await defectsIn(at(disk, '/node'))).length > 0

@@ -6,10 +6,12 @@
  * the node has meanwhile purged past them. The first view is then advanced to their position, like the log of a
  * follower that installs a snapshot. Either way, everything committed before the capture is included.
  */
+
 import { type Path, readLockFile } from '../../files/index.ts'
 import { InconclusiveError } from '../usage-error.ts'
+import { asUnreadable } from './bad-sectors.ts'
 import type { CutRequest } from './engines.ts'
-import { findSnapshotStores, findStores, type StorePlace } from './find-stores.ts'
+import { findSnapshotStores, findStores, type StorePlace, type Survey } from './find-stores.ts'
 import { LogOnDisk } from './log-store.ts'
 import {
   coveredPosition,
@@ -22,11 +24,10 @@ import {
 } from './nodes.ts'
 import { isDefect, laterOrDefect, unreadableStore } from './store.ts'
 
-export interface Capture {
+export interface Capture extends Pick<Survey, 'others' | 'aliases'> {
   readonly stores: readonly OpenStore[]
   /** `rebase` is the cut that makes the log consistent, if it was captured before its state. */
   readonly nodes: readonly (NodeStores & { readonly rebase?: CutRequest; readonly isRacing?: boolean })[]
-  readonly others: readonly string[]
 }
 
 export interface CaptureOptions {
@@ -66,12 +67,12 @@ async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStor
   const open = async (places: readonly StorePlace[]): Promise<OpenStore[]> => {
     const first = opened.length
     for (const place of places) {
-      const store = await laterOrDefect(place.open)
+      const store = await laterOrDefect(place.open).catch((error) => asUnreadable(place.directory, error))
       opened.push({ place, store: isDefect(store) ? unreadableStore(store) : store })
     }
     return opened.slice(first)
   }
-  const { places, others } = await findStores(root, log)
+  const { places, others, aliases } = await findStores(root, log)
   const logPlaces = places.filter(({ role }) => role === 'log')
   const before = await open(logPlaces)
   const states = await open(places.filter(({ role }) => role === 'state'))
@@ -86,7 +87,7 @@ async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStor
     place,
     store: nodes.find((node) => node.place === place)?.log ?? store,
   }))
-  return { stores: [...logs, ...companions], nodes, others }
+  return { stores: [...logs, ...companions], nodes, others, aliases }
 }
 
 function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][number] {

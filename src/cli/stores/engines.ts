@@ -39,6 +39,8 @@ export interface Engine {
   readonly isDense: boolean
   /** The log's bounds in a state machine's numbering. Absent for a plain log. */
   readonly positions?: ComparedLog & { indexAfter(applied: LogId): number }
+  /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
+  readonly hasOwnSnapshot?: boolean
   readonly raft?: RaftState & { readonly isClusterMember: boolean }
   /** @throws {CorruptionError} If the entry contradicts the metadata. */
   validate(entry: LogEntry): void
@@ -145,6 +147,7 @@ function paxos(view: LogView, damaged: DamagedLog | undefined): Engine {
     ...common,
     kind: 'Paxos storage',
     prefix: 'paxos.',
+    hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
     positions: {
       name: view.name,
       purgeBoundary: { index: view.firstIndex, term: 0 },

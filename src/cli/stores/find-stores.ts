@@ -1,25 +1,17 @@
-/** Discovers stores by their files, at any depth and through symbolic links. */
+/** Discovers stores by their files. */
+
 import { join } from 'node:path'
 import { CorruptionError } from '../../errors.ts'
-import {
-  type DirectoryEntry,
-  hasStoreMark,
-  lockFileName,
-  type Path,
-  parseNumberedNames,
-} from '../../files/index.ts'
-import { identifyJournal, isTemporaryName } from '../../journal/index.ts'
-import { idOf } from '../../raft/snapshots/directory-names.ts'
+import { hasStoreMark, lockFileName, type Path, parseNumberedNames } from '../../files/index.ts'
+import { identifyJournal } from '../../journal/index.ts'
 import { parseSnapshotId } from '../../raft/snapshots/snapshot-id.ts'
 import { generationName, listGenerations, readCurrent } from '../../state-machine/lmdb/current-file.ts'
-import { UsageError } from '../usage-error.ts'
+import { InconclusiveError, UsageError } from '../usage-error.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
 import { isDefect, orDefect, type Store } from './store.ts'
-
-export const manifestName = 'holdfast.manifest'
-export const stagingInfix = '.unfinished-'
+import { type Alias, isStagingName, type Listing, stagingInfix, walkTree } from './walk-tree.ts'
 
 export interface StorePlace {
   readonly directory: Path
@@ -36,6 +28,7 @@ export interface Survey {
   readonly places: StorePlace[]
   /** Files and LMDB databases that belong to no store. */
   readonly others: string[]
+  readonly aliases: readonly Alias[]
 }
 
 /**
@@ -47,65 +40,22 @@ export async function findStores(root: Path, log?: string): Promise<Survey> {
   const advice = 'check the path, and that its volume is mounted'
   if (kind === undefined) throw new UsageError(`There is no directory ${root}: ${advice}`)
   if (kind !== 'directory') throw new UsageError(`${root} is a file: specify the directory that contains it`)
-  const others: string[] = []
+  const { listings, aliases, others } = walkTree(root)
+  if (others.some((path) => path.startsWith(stagingInfix) && isStagingName(path)))
+    throw new InconclusiveError(
+      `${root} holds an unfinished copy. If the command was interrupted, empty the directory and repeat it`,
+    )
   const places: StorePlace[] = []
-  for (const listing of walk(root, others))
-    places.push(...(await storesIn(listing, others)), ...snapshotsIn(listing))
+  for (const listing of listings) places.push(...(await storesIn(listing, others)), ...snapshotsIn(listing))
   const selected = places.filter((place) => log === undefined || place.log === log)
-  if (selected.length > 0) return { places: selected, others }
+  if (selected.length > 0) return { places: selected, others, aliases }
   throw new UsageError(
     `${log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`} is in ${root}: ${advice}`,
   )
 }
 
 export function findSnapshotStores(root: Path): StorePlace[] {
-  return [...walk(root, [])].flatMap(snapshotsIn)
-}
-
-/** Returns whether a store creates files or directories of this name. */
-export function isStoreName(name: string): boolean {
-  const pattern =
-    /^((segment|value|reserve|checkpoint)-\d{10,}|gen-\d{8}|CURRENT(\.new)?|(data|lock)\.mdb|holdfast\.staging)$/
-  return (
-    pattern.test(name) ||
-    name === lockFileName ||
-    isTemporaryName(name) ||
-    parseSnapshotId(idOf(name)) !== undefined
-  )
-}
-
-interface Listing extends Pick<StorePlace, 'directory' | 'relativePath'> {
-  readonly names: readonly string[]
-}
-
-function* walk(root: Path, others: string[]): Generator<Listing> {
-  const visited = new Set<string>()
-  // Links come last, so that a directory with two names is found under its real one.
-  const queues: Record<DirectoryEntry['kind'], string[]> = { directory: ['.'], other: [], file: others }
-  for (;;) {
-    const relativePath = queues.directory.shift() ?? queues.other.shift()
-    if (relativePath === undefined) return
-    const directory = root.join(relativePath)
-    const stats = directory.stat()
-    const id = `${stats?.device}:${stats?.inode}`
-    if (
-      stats?.kind !== 'directory' ||
-      visited.has(id) ||
-      (relativePath !== '.' && directory.join(manifestName).exists())
-    ) {
-      others.push(relativePath)
-      continue
-    }
-    visited.add(id)
-    const entries = directory.entries().sort((a, b) => (a.name < b.name ? -1 : 1))
-    const names = entries.map(({ name }) => name)
-    yield { directory, relativePath, names }
-    for (const { name, kind } of entries) {
-      if (isStoreName(name) || name === manifestName || name === 'lost+found' || name.includes(stagingInfix))
-        continue
-      queues[kind].push(join(relativePath, name))
-    }
-  }
+  return walkTree(root).listings.flatMap(snapshotsIn)
 }
 
 function snapshotsIn({ directory, relativePath, names }: Listing): StorePlace[] {

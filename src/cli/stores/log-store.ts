@@ -1,4 +1,5 @@
 /** A log in a journal or in LMDB, as the tools see it. */
+import assert from 'node:assert/strict'
 import { CorruptionError } from '../../errors.ts'
 import type { Path } from '../../files/index.ts'
 import { type LogOp, type LogStore, type LogView, openLog, openLogView } from '../../log/index.ts'
@@ -116,6 +117,7 @@ export class LogOnDisk implements Store {
   ): Promise<Defect[]> {
     const { log, close } = create(directory)
     try {
+      assert(log.nextIndex === 0, 'a log is copied into a new one')
       const lost = this.#copyEntries(log, cut, progress)
       const ops: LogOp[] = [{ kind: 'compact', index: cut.compactedIndex }]
       for (const key of new Set([...this.view.metaKeys(), ...cut.meta.keys()])) {
@@ -124,6 +126,7 @@ export class LogOnDisk implements Store {
         else if (value !== undefined) ops.push({ kind: 'setMeta', key, value })
       }
       log.commit(ops)
+      assert(log.nextIndex === Math.max(cut.to, cut.compactedIndex), 'the copy ends where its source does')
       return lost
     } finally {
       close()
@@ -196,10 +199,11 @@ export async function openLogInLmdb(directory: Path, name: string): Promise<LogO
 
 /** The returned function adds the log to an LMDB environment, which may already hold others. */
 export async function lmdbCreator(name: string): Promise<CreateLog> {
-  const { openLmdbLog } = await import('../../log/lmdb/index.ts')
+  const { LmdbEnvironment, openLmdbLogIn } = await import('../../log/lmdb/index.ts')
   return (directory) => {
-    const log = openLmdbLog(directory.absolute, { name, create: true })
-    return { log, close: () => log.close() }
+    const environment = LmdbEnvironment.open(directory.absolute, { create: true })
+    // Closing the environment closes the log, and a copy defers nothing.
+    return { log: openLmdbLogIn(environment, name, { create: true }), close: () => environment.close() }
   }
 }
 

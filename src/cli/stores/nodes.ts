@@ -1,10 +1,12 @@
 /** Matches logs with their state machines and snapshots, and checks that each node can start. */
-import { sep } from 'node:path'
+
+import { join, sep } from 'node:path'
 import { ReplicaMismatchError } from '../../errors.ts'
 import { assertFits, isUntold, type LogId, type SnapshotInfo } from '../../raft/index.ts'
 import { noLogId } from '../../raft/records.ts'
 import { assertWhole, fitOf } from '../../raft/recovery.ts'
-import type { CutRequest } from './engines.ts'
+import { InconclusiveError } from '../usage-error.ts'
+import type { CutRequest, Engine } from './engines.ts'
 import type { StorePlace } from './find-stores.ts'
 import { type Gap, LogOnDisk } from './log-store.ts'
 import { type Defect, orDefect, type Store } from './store.ts'
@@ -24,41 +26,67 @@ export interface NodeStores {
   readonly isPaired: boolean
 }
 
-/** Assigns each state machine and snapshot store to the nearest log in the directory tree. */
+/**
+ * Assigns state machines and snapshot stores to logs. No store records which log it belongs to, so only the
+ * directory tree can decide. Where it does not, a store is shared among the candidates, which are left unpaired.
+ */
 export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
-  const logs = stores.flatMap(({ place, store }) =>
-    store instanceof LogOnDisk ? [{ place, log: store }] : [],
-  )
+  const logs = stores.filter(({ place }) => place.role === 'log')
   const companions = stores
     .filter(({ place }) => place.role !== 'log')
-    .map(({ place, store }) => {
-      const best = Math.max(...logs.map((log) => proximity(log.place, place)))
-      return { store, owners: logs.filter((log) => proximity(log.place, place) === best) }
-    })
-  return logs.map((node) => {
-    const own = companions.filter(({ owners }) => owners.includes(node))
-    const states = own.flatMap(({ store }) => store.applied ?? [])
-    const { raft, positions } = node.log.engine
+    .map((open) => ({ ...open, owners: candidateOwners(open.place, logs) }))
+  const exclusive = (log: OpenStore, role: StorePlace['role']) =>
+    companions.filter(({ place, owners }) => place.role === role && owners.length === 1 && owners[0] === log)
+  const assign = (log: OpenStore, role: StorePlace['role']) => {
+    const own = exclusive(log, role)
+    if (own.length > 0) return { stores: own, isCertain: own.length === 1 }
+    const shared = companions.filter(({ place, owners }) => place.role === role && owners.includes(log))
+    const claimants = logs.filter(
+      (other) =>
+        shared.some(({ owners }) => owners.includes(other)) &&
+        exclusive(other, role).length === 0 &&
+        (positionsOf(other)?.purgeBoundary.index ?? 0) > 0,
+    )
+    // With fewer stores than purged logs, any of those logs could be the one without.
+    return { stores: claimants.length > shared.length ? [] : shared, isCertain: shared.length === 0 }
+  }
+  return logs.flatMap((open) => {
+    const { place, store: log } = open
+    if (!(log instanceof LogOnDisk)) return []
+    const [state, snapshot] = [assign(open, 'state'), assign(open, 'snapshots')]
+    const states = state.stores.flatMap(({ store }) => store.applied ?? [])
+    const snapshots = snapshot.stores.flatMap(({ store }) => store.snapshots ?? [])
     // Snapshot indexes have a known meaning only under Raft or under a state machine.
-    const isUnderstood = raft !== undefined || (positions !== undefined && states.length > 0)
-    const isPaired = isUnderstood && states.length <= 1 && own.every(({ owners }) => owners.length === 1)
-    return { ...node, states, snapshots: own.flatMap(({ store }) => store.snapshots ?? []), isPaired }
+    const isUnderstood =
+      log.engine.raft !== undefined || (log.engine.positions !== undefined && states.length > 0)
+    return [
+      { place, log, states, snapshots, isPaired: isUnderstood && state.isCertain && snapshot.isCertain },
+    ]
   })
 }
 
-/** Counts the shared path components. Among equals, a log that contains the store wins. */
-function proximity(log: StorePlace, store: StorePlace): number {
-  const components = ({ relativePath }: StorePlace): string[] =>
-    relativePath === '.' ? [] : relativePath.split(sep)
-  const [outer, inner] = [components(log), components(store)]
-  const shared = outer.findIndex((name, at) => name !== inner[at])
-  return shared < 0 ? outer.length + 0.5 : shared
+/** Returns the nearest Raft or Paxos logs, and any other log that is as near. */
+function candidateOwners({ relativePath, role }: StorePlace, logs: readonly OpenStore[]): OpenStore[] {
+  const standard = logs.filter(
+    ({ place }) => role === 'snapshots' && relativePath === join(place.relativePath, 'snapshots'),
+  )
+  if (standard.length > 0) return standard
+  const components = relativePath.split(sep)
+  const sharedComponents = ({ place }: OpenStore): number =>
+    [...place.relativePath.split(sep), ''].findIndex((name, at) => name !== components[at])
+  const nearest = Math.max(0, ...logs.filter(positionsOf).map(sharedComponents))
+  return logs.filter((log) => sharedComponents(log) >= nearest)
+}
+
+function positionsOf({ store }: OpenStore): Engine['positions'] {
+  return store instanceof LogOnDisk ? store.engine.positions : undefined
 }
 
 /** Returns the error that the node would fail to start with, if any. */
 export function findInconsistency({ log, states, snapshots, isPaired }: NodeStores): Defect | undefined {
-  const { raft, positions } = log.engine
-  if (positions === undefined || (raft === undefined && states.length === 0)) return undefined
+  const { raft, positions, hasOwnSnapshot } = log.engine
+  if (positions === undefined || (!raft && states.length === 0 && (hasOwnSnapshot || snapshots.length > 0)))
+    return undefined
   const mismatchAt = (at: LogId): Defect | undefined => orDefect(() => assertFits(positions, at)) ?? undefined
   const internal = raft && orDefect(() => assertWhole(raft))
   if (internal) return internal
@@ -66,7 +94,7 @@ export function findInconsistency({ log, states, snapshots, isPaired }: NodeStor
   if (applied === undefined || !isPaired) {
     const canStart =
       states.some((at) => !mismatchAt(at)) ||
-      snapshots.some((at) => (raft ? fitOf(raft, at) !== 'foreign' : !mismatchAt(at)))
+      snapshots.some((at) => (raft && isPaired ? fitOf(raft, at) !== 'foreign' : !mismatchAt(at)))
     return canStart ? undefined : mismatchAt(noLogId)
   }
   const mismatch = mismatchAt(applied)
@@ -80,7 +108,21 @@ export function isGap(defect: Defect | undefined): boolean {
 
 /** Returns whether the node can start only with a state that its application keeps somewhere else. */
 export function needsExternalState(node: NodeStores): boolean {
-  return node.states.length === 0 && !node.log.engine.raft?.isClusterMember && isGap(findInconsistency(node))
+  return (
+    (node.states.length === 0 || !node.isPaired) &&
+    !node.log.engine.raft?.isClusterMember &&
+    isGap(findInconsistency(node))
+  )
+}
+
+/** @throws {InconclusiveError} If the node {@link needsExternalState}. */
+export function assertSelfContained(node: NodeStores): void {
+  if (!needsExternalState(node)) return
+  throw new InconclusiveError(
+    `The log in "${node.place.relativePath}" starts at entry ${node.log.view.firstIndex}, and no state machine or ` +
+      "snapshot in the directory is known to cover the earlier entries. Specify a directory with all of the node's " +
+      'stores. If the application manages its own state, pass --external-state to backup, salvage or truncate',
+  )
 }
 
 /** Returns the furthest position that the node has without its log. */
@@ -102,8 +144,14 @@ export function usableRange(node: NodeStores, gaps: readonly Gap[], mustRebase =
   const isBelowFloor = (gaps[0]?.from ?? view.compactedIndex) < view.compactedIndex
   const prefix = isBelowFloor ? runFrom(Math.max(first, view.compactedIndex), true) : runFrom(first, false)
   const base = coveredPosition(node)
-  if (base === undefined || engine.positions === undefined) return prefix
+  if (engine.positions === undefined) return prefix
   const { indexAfter, term } = engine.positions
+  if (base === undefined) {
+    if (gaps.length === 0 || node.states.every((applied) => indexAfter(applied) <= prefix.to)) return prefix
+    throw new InconclusiveError(
+      `Cannot determine which state machine belongs to the log in ${node.place.directory}. Move that node's stores into a directory of their own`,
+    )
+  }
   const from = indexAfter(base)
   const isMatch = term(base.index) === base.term
   if (from < prefix.from || (from <= prefix.to && isMatch && !mustRebase)) return prefix

@@ -1,0 +1,93 @@
+/** Lists the directories that may hold stores, at any depth and through symbolic links. */
+import { join } from 'node:path'
+import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../files/index.ts'
+import { isTemporaryName } from '../../journal/index.ts'
+import { idOf } from '../../raft/snapshots/directory-names.ts'
+import { parseSnapshotId } from '../../raft/snapshots/snapshot-id.ts'
+
+export const manifestName = 'holdfast.manifest'
+export const stagingInfix = '.unfinished-'
+
+export interface Listing {
+  readonly directory: Path
+  /** Relative to the root, which is `.`. */
+  readonly relativePath: string
+  /** The entries that a store created. */
+  readonly names: readonly string[]
+}
+
+/** A second name for a directory in the tree. Both paths are relative to the root. */
+export interface Alias {
+  readonly link: string
+  readonly target: string
+}
+
+export interface Tree {
+  readonly listings: Listing[]
+  readonly aliases: Alias[]
+  /** Files that belong to no store, and directories that were not searched. */
+  readonly others: string[]
+}
+
+export function walkTree(root: Path): Tree {
+  const tree: Tree = { listings: [], aliases: [], others: [] }
+  const visited = new Map<string, string>()
+  const denied: { readonly userId: number; readonly error: unknown }[] = []
+  // Links come last, so that a directory with two names is found under its real one.
+  const queues: Record<DirectoryEntry['kind'], string[]> = { directory: ['.'], other: [], file: tree.others }
+  const next = (): string | undefined => queues.directory.shift() ?? queues.other.shift()
+  for (let relativePath = next(); relativePath !== undefined; relativePath = next()) {
+    const directory = root.join(relativePath)
+    const stats = directory.stat()
+    const id = `${stats?.device}:${stats?.inode}`
+    const target = visited.get(id)
+    if (target !== undefined) {
+      tree.aliases.push({ link: relativePath, target })
+      continue
+    }
+    let entries: DirectoryEntry[] | undefined
+    try {
+      if (stats?.kind === 'directory')
+        entries = directory.entries().sort((a, b) => (a.name < b.name ? -1 : 1))
+    } catch (error) {
+      if (stats === undefined || !hasCode(error, 'EACCES')) throw error
+      denied.push({ userId: stats.userId, error })
+    }
+    if (entries === undefined || (relativePath !== '.' && isCopy(relativePath, entries))) {
+      tree.others.push(relativePath)
+      continue
+    }
+    visited.set(id, relativePath)
+    tree.listings.push({
+      directory,
+      relativePath,
+      names: entries.filter(isStoreEntry).map(({ name }) => name),
+    })
+    for (const entry of entries)
+      if (!isStoreEntry(entry) && entry.name !== 'lost+found')
+        queues[entry.kind].push(join(relativePath, entry.name))
+  }
+  // An unreadable directory may hide a store, unless it belongs to a user who owns none of the others.
+  for (const { userId, error } of denied) {
+    const owners = tree.listings.flatMap(({ directory }) => directory.join(lockFileName).stat()?.userId ?? [])
+    if (owners.length === 0 || owners.includes(userId)) throw error
+  }
+  return tree
+}
+
+/** Returns whether Holdfast creates directory entries of this name and kind. */
+export function isStoreEntry({ name, kind }: DirectoryEntry): boolean {
+  if (/^(gen-\d{8}|holdfast\.staging)$/.test(name) || parseSnapshotId(idOf(name)) !== undefined) return true
+  const pattern =
+    /^((segment|value|reserve|checkpoint)-\d{10,}|CURRENT(\.new)?|(data|lock)\.mdb|holdfast\.(lock|manifest))$/
+  return kind !== 'directory' && (pattern.test(name) || isTemporaryName(name))
+}
+
+export function isStagingName(name: string): boolean {
+  return /\.unfinished-[\da-f]{8}$/.test(name)
+}
+
+/** Detects a backup, finished or not, inside the node's directory. */
+function isCopy(path: string, entries: readonly DirectoryEntry[]): boolean {
+  return isStagingName(path) || entries.some(({ name }) => name === manifestName)
+}

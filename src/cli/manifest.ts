@@ -42,7 +42,10 @@ export class InvalidBackupError extends HoldfastError {
   }
 }
 
-/** Makes all files in `root` durable, including writes that their stores did not need to flush, and lists them. */
+/**
+ * Makes all files in `root` durable, including writes that their stores did not need to flush, and lists
+ * them.
+ */
 export function writeManifest(root: Path, info: BackupInfo, progress: Progress): void {
   const sized = listFiles(root).map((path) => ({ path, bytes: root.join(path).stat()?.size ?? 0 }))
   progress.begin('Writing the manifest', totalBytes(sized))

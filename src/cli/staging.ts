@@ -12,8 +12,8 @@ import { manifestName, stagingInfix } from './stores/walk-tree.ts'
 import { UsageError } from './usage-error.ts'
 
 /**
- * Lets `build` fill a staging directory, then durably publishes its content as `target`. An interrupted copy is
- * never usable. A new `target` is no more accessible to other users than `source`.
+ * Lets `build` fill a staging directory, then durably publishes its content as `target`. An interrupted copy
+ * is never usable. A new `target` is no more accessible to other users than `source`.
  * @throws {UsageError} If `target` is not missing or empty.
  */
 export async function withStaging<T>(

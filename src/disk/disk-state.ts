@@ -50,7 +50,9 @@ type State = Content | Names
 
 interface DiskNode {
   readonly durable: State
-  /** In call order. A durable change stays here while an earlier one is pending, because it may overwrite it. */
+  /**
+   * In call order. A durable change stays here while an earlier one is pending, because it may overwrite it.
+   */
   readonly changes: readonly DiskChange[]
   readonly visible: State
 }
@@ -167,8 +169,8 @@ export class DiskState {
   }
 
   /**
-   * Records a failed flush. Covered data never becomes durable, and sizes wait for the next flush. Names count
-   * as written, because a file system that cannot write them stops all writes.
+   * Records a failed flush. Covered data never becomes durable, and sizes wait for the next flush. Names
+   * count as written, because a file system that cannot write them stops all writes.
    */
   failFlush(covers: (change: DiskChange) => boolean): DiskState {
     return this.#update(covers, (change) => ({

@@ -18,7 +18,9 @@ import { type DiskCall, type DiskFault, type Kernel, SimulatedFile, systemError 
 import { randomSurvivors } from './survivors.ts'
 
 export interface SimulatedDiskOptions {
-  /** Determines every random choice. A non-negative integer, of which the low 32 bits are used. Default: 0. */
+  /**
+   * Determines every random choice. A non-negative integer, of which the low 32 bits are used. Default: 0.
+   */
   readonly seed?: number | undefined
   /** Limit on the total size of all files. Default: `Infinity`. */
   readonly capacityBytes?: number | undefined
@@ -88,8 +90,8 @@ export class SimulatedDisk implements FileSystem {
   }
 
   /**
-   * Returns the disk that a power failure could leave now: each unflushed sector, file size and directory entry
-   * has independently survived or not. The result has no open files, locks, timers or `onCall` hook.
+   * Returns the disk that a power failure could leave now: each unflushed sector, file size and directory
+   * entry has independently survived or not. The result has no open files, locks, timers or `onCall` hook.
    *
    * This disk keeps running, and each call draws another outcome.
    */
@@ -98,7 +100,9 @@ export class SimulatedDisk implements FileSystem {
     return this.#fork(state.afterPowerLoss(randomSurvivors(state.pending(), random)))
   }
 
-  /** Like {@link crash}, for SIGKILL: unflushed changes stay visible, and a later crash can still lose them. */
+  /**
+   * Like {@link crash}, for SIGKILL: unflushed changes stay visible, and a later crash can still lose them.
+   */
   kill(): SimulatedDisk {
     return this.#fork(this.#kernel.state)
   }

@@ -10,7 +10,9 @@ const allSubsetsMax = 4
 /** A page of most file systems and disks, in sectors. */
 const pageSectors = 8
 
-/** Draws one outcome. Every combination is possible, but structured ones, which find more bugs, are favoured. */
+/**
+ * Draws one outcome. Every combination is possible, but structured ones, which find more bugs, are favoured.
+ */
 export function randomSurvivors(pending: readonly DiskChange[], draw: RandomBelow): Survivors {
   const shape = draw(6)
   if (shape === 0 || pending.length === 0) return keep([])

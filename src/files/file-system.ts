@@ -38,7 +38,9 @@ export interface OpenFile {
   /** Returns the number of bytes written, which may be short. The chunks must not change meanwhile. */
   write(chunks: readonly Uint8Array[], position: number): Promise<number>
   writeSync(bytes: Uint8Array, position: number): number
-  /** Makes the content and size durable (fsync). Never retry a failure: the retry succeeds without writing. */
+  /**
+   * Makes the content and size durable (fsync). Never retry a failure: the retry succeeds without writing.
+   */
   flush(): Promise<void>
   flushSync(): void
   truncate(size: number): Promise<void>

@@ -1,6 +1,8 @@
 import type { Path } from './path.ts'
 
-/** Makes the directory's entries durable: the files created, renamed and removed in it, but not their content. */
+/**
+ * Makes the directory's entries durable: the files created, renamed and removed in it, but not their content.
+ */
 export async function flushDirectory(path: Path): Promise<void> {
   const directory = path.open('directory')
   try {

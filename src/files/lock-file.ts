@@ -13,7 +13,9 @@ const lockFileBytes = 512
 export type DurableEnd = readonly [number, number]
 
 export interface LockContent {
-  /** Id of the store created in this directory. It distinguishes a store that lost its files from a new one. */
+  /**
+   * Id of the store created in this directory. It distinguishes a store that lost its files from a new one.
+   */
   readonly store?: string | undefined
   /** A position up to which the store was durable. Recovering less than this means corruption. */
   readonly durableEnd?: DurableEnd | undefined

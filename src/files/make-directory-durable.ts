@@ -6,8 +6,8 @@ import type { Path } from './path.ts'
 /**
  * Durably creates a directory and its missing parents.
  *
- * Each level is flushed before the next is created. A killed process therefore leaves at most the deepest level
- * unflushed, and the next call flushes that one again.
+ * Each level is flushed before the next is created. A killed process therefore leaves at most the deepest
+ * level unflushed, and the next call flushes that one again.
  * @throws {InvalidArgumentError} If `path` or one of its parents is not a directory.
  */
 export function makeDirectoryDurable(path: Path): void {

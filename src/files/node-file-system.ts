@@ -13,7 +13,8 @@ import {
 
 const { O_CREAT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
 const isWindows = process.platform === 'win32'
-// On macOS, O_DSYNC leaves the data in the drive's cache. Only fsync, which Node maps to F_FULLFSYNC, is durable.
+// On macOS, O_DSYNC leaves the data in the drive's cache. Only fsync, which Node maps to F_FULLFSYNC, is
+// durable.
 const hasDsync = process.platform === 'linux'
 
 const openFlags: Readonly<Record<OpenMode, number>> = {

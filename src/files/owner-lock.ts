@@ -1,6 +1,7 @@
 /**
- * Exclusive ownership of a directory, through a kernel lock on `holdfast.lock`. The kernel releases the lock when
- * the process exits, so it is never stale. Unlike a classic `fcntl` lock, it also excludes the same process.
+ * Exclusive ownership of a directory, through a kernel lock on `holdfast.lock`. The kernel releases the lock
+ * when the process exits, so it is never stale. Unlike a classic `fcntl` lock, it also excludes the same
+ * process.
  */
 import { readFileSync, readlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
@@ -36,8 +37,8 @@ export class OwnerLock {
   }
 
   /**
-   * Locks the existing `directory` without waiting. The lock file is never deleted, because a process that had
-   * it open could then lock a file that no other process sees.
+   * Locks the existing `directory` without waiting. The lock file is never deleted, because a process that
+   * had it open could then lock a file that no other process sees.
    *
    * @param options `allowUnlocked` proceeds where locks are not supported.
    * @throws {LogLockedError} If the directory has an owner.
@@ -76,7 +77,9 @@ export class OwnerLock {
     this.#file.flushSync()
   }
 
-  /** Records that the store is durable up to `durableEnd`. Safe to retry, because it rewrites the whole file. */
+  /**
+   * Records that the store is durable up to `durableEnd`. Safe to retry, because it rewrites the whole file.
+   */
   async recordDurableEnd(durableEnd: DurableEnd): Promise<void> {
     this.#update({ durableEnd })
     // Use a second descriptor, so that the lock can be released during the flush.

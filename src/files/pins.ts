@@ -1,6 +1,6 @@
 /**
- * A reader pins a file by holding it open with a shared lock. The owner may delete a pinned file, but does not
- * overwrite or truncate it. Pinning needs only read access, and works across processes and containers.
+ * A reader pins a file by holding it open with a shared lock. The owner may delete a pinned file, but does
+ * not overwrite or truncate it. Pinning needs only read access, and works across processes and containers.
  */
 import { FeatureDisabledError } from '../errors.ts'
 import { decorate, hasCode, type LockMode, type OpenFile } from './file-system.ts'

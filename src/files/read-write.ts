@@ -42,7 +42,9 @@ export function writeFullySync(file: OpenFile, bytes: Uint8Array, position: numb
   while (written < bytes.length) written += file.writeSync(bytes.subarray(written), position + written)
 }
 
-/** Reads the range `[from, to)`, by default the entire file. The result is shorter if the file ends earlier. */
+/**
+ * Reads the range `[from, to)`, by default the entire file. The result is shorter if the file ends earlier.
+ */
 export function readFileSync(path: Path, from = 0, to?: number): Buffer {
   return path.withFile('read', (file) =>
     readFullySync(file, Buffer.allocUnsafeSlow((to ?? file.statSync().size) - from), from),

@@ -10,7 +10,10 @@ export function removeFile(path: Path): void {
   unlinkFile(path)()
 }
 
-/** Unlinks the file now. The returned function frees its space in the background, in steps unless it is pinned. */
+/**
+ * Unlinks the file now. The returned function frees its space in the background, in steps unless it is
+ * pinned.
+ */
 export function unlinkFile(path: Path): () => void {
   const file = openIfPossible(path)
   try {

@@ -137,7 +137,9 @@ function scanUnused(log: string, { sequence, bytes }: WholeSegment, journalId: B
 }
 
 interface TornRecords {
-  /** A record showing that data after the last valid commit was durable, and is therefore corrupt, not torn. */
+  /**
+   * A record showing that data after the last valid commit was durable, and is therefore corrupt, not torn.
+   */
   readonly proof: RecordHead | undefined
   /** The end of the last header, including erased ones. */
   readonly tornEnd: number

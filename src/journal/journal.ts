@@ -7,7 +7,8 @@
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
  *
- * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its range.
+ * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
+ * range.
  */
 import assert from 'node:assert/strict'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../files/index.ts'
@@ -174,7 +175,8 @@ export class Journal {
   }
 
   /**
-   * Ensures that records totalling `bytes` (see {@link recordBytes}) fit into the tail, rotating if necessary.
+   * Ensures that records totalling `bytes` (see {@link recordBytes}) fit into the tail, rotating if
+   * necessary.
    * @param reserveBytes The minimum {@link reserveBytes} required after this commit.
    * @throws A system error. The journal is unchanged, unless {@link failure} is set.
    */
@@ -188,7 +190,9 @@ export class Journal {
     if (this.#failure !== undefined) throw this.#failure.cause
   }
 
-  /** Appends a record whose body `fill` writes at `at`, and returns its offset. Durable after the next flush. */
+  /**
+   * Appends a record whose body `fill` writes at `at`, and returns its offset. Durable after the next flush.
+   */
   add(bodyBytes: number, role: RecordRole, fill: (image: SegmentBytes, at: number) => void): number {
     const { image, end: offset, durableEnd, fileBytes } = this.#tail
     assert(!this.#isEnded, 'the journal is open')
@@ -265,7 +269,9 @@ export class Journal {
     this.#waiting.onDurable.push(callback)
   }
 
-  /** Returns at least `[from, to)` of a segment, unless its file is truncated. Valid until the next rotation. */
+  /**
+   * Returns at least `[from, to)` of a segment, unless its file is truncated. Valid until the next rotation.
+   */
   read(sequence: number, from: number, to: number): SegmentBytes {
     const open = this.#open.find((segment) => segment.sequence === sequence)
     return (
@@ -298,7 +304,8 @@ export class Journal {
 
   /** Closes the files as SIGKILL would. */
   abandon(): void {
-    // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's records.
+    // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's
+    // records.
     if (this.#inFlight !== undefined && !this.#isEnded) this.#tryTo(() => this.flushSync())
     this.#end()
   }
@@ -418,7 +425,9 @@ export class Journal {
     }
   }
 
-  /** Records that a durable successor exists, so that recovery notices its loss. The seal need not be durable. */
+  /**
+   * Records that a durable successor exists, so that recovery notices its loss. The seal need not be durable.
+   */
   #seal({ file, image, end: offset, durableEnd }: OpenSegment): void {
     assert(durableEnd === offset, 'a segment is durable before it is sealed')
     const end = sealRecord(image, { offset, bodyBytes: 0, durableBefore: offset, role: 'seal' })
@@ -440,7 +449,10 @@ export class Journal {
     if (!isDisposed) this.#undisposed.push(sequence)
   }
 
-  /** Ignores I/O errors. Any other error is a bug that may have no caller to catch it, so it poisons the journal. */
+  /**
+   * Ignores I/O errors. Any other error is a bug that may have no caller to catch it, so it poisons the
+   * journal.
+   */
   #tryTo<T>(work: () => T): T | undefined {
     try {
       return work()

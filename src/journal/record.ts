@@ -126,7 +126,10 @@ export function findTag(segment: SegmentBytes, offset: number): number | undefin
   return undefined
 }
 
-/** Distinguishes a partial or corrupt header from zeros, erased records and the old content of a recycled file. */
+/**
+ * Distinguishes a partial or corrupt header from zeros, erased records and the old content of a recycled
+ * file.
+ */
 export function hasBrokenHead(segment: SegmentBytes, offset: number): boolean {
   const { view, base } = segment
   const at = offset - base
@@ -138,8 +141,8 @@ export function hasBrokenHead(segment: SegmentBytes, offset: number): boolean {
 }
 
 /**
- * Zeroes `[from, to)`, which ends with a header, except for that header's tag. If the erasure reaches only the
- * page cache, the tag makes the next recovery repeat it.
+ * Zeroes `[from, to)`, which ends with a header, except for that header's tag. If the erasure reaches only
+ * the page cache, the tag makes the next recovery repeat it.
  */
 export function eraseRecords(segment: SegmentBytes, from: number, to: number): void {
   const { bytes, view, base } = segment

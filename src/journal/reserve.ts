@@ -1,9 +1,9 @@
 /**
  * Preallocated files that keep votes and purges working on a full disk.
  *
- * Two files suffice indefinitely: a segment without entries is obsolete as soon as the next one is durable, and
- * then returns to the reserve. The third is for entries that replace truncated ones. New entries are accepted
- * only while the reserve is complete, so they can never use it up.
+ * Two files suffice indefinitely: a segment without entries is obsolete as soon as the next one is durable,
+ * and then returns to the reserve. The third is for entries that replace truncated ones. New entries are
+ * accepted only while the reserve is complete, so they can never use it up.
  */
 import assert from 'node:assert/strict'
 import {
@@ -96,13 +96,18 @@ export class Reserve {
     return this.#missing.length > 0 && fileBytes >= this.#fileBytes
   }
 
-  /** Takes over an obsolete segment. Deleting it and allocating a file could lose the space to another process. */
+  /**
+   * Takes over an obsolete segment. Deleting it and allocating a file could lose the space to another
+   * process.
+   */
   adopt(segment: Path, file: OpenFile): void {
     this.#shrink(file)
     this.#add((path) => segment.renameTo(path))
   }
 
-  /** Undoes a partial enlargement. Otherwise recovery could take a larger file's size for that of all three. */
+  /**
+   * Undoes a partial enlargement. Otherwise recovery could take a larger file's size for that of all three.
+   */
   #equalize(): void {
     for (const path of this.#present)
       if (path.stat()?.size !== this.#fileBytes) path.withFile('write', (file) => this.#shrink(file))

@@ -110,7 +110,9 @@ export class SegmentAllocator {
     return { file, fileBytes }
   }
 
-  /** Recycles or deletes an obsolete segment. Returns false if the reserve needs it but it is still pinned. */
+  /**
+   * Recycles or deletes an obsolete segment. Returns false if the reserve needs it but it is still pinned.
+   */
   dispose(sequence: number): boolean {
     const { directory, fileBytes } = this.#options
     const path = directory.join(segmentName(sequence))

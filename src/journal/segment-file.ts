@@ -11,7 +11,9 @@ import {
 } from '../files/index.ts'
 import { DiskChangedError } from '../write-failure.ts'
 
-/** Linux caches a large write as one folio and scans it on each later write, which slows small commits by 10%. */
+/**
+ * Linux caches a large write as one folio and scans it on each later write, which slows small commits by 10%.
+ */
 const zeros = Buffer.alloc(64 * 1024)
 
 /** A segment file that is open for durable writes. */
@@ -72,8 +74,8 @@ export function isTemporaryName(name: string): boolean {
 }
 
 /**
- * Atomically creates or replaces `target` with `prefix`, padded with zeros to `bytes`. The content is durable;
- * the caller flushes the directory.
+ * Atomically creates or replaces `target` with `prefix`, padded with zeros to `bytes`. The content is
+ * durable; the caller flushes the directory.
  */
 export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Array): void {
   assertSpace(target.parent, bytes)

@@ -4,10 +4,11 @@ import { eraseRecords, type SegmentBytes, segmentBytes } from './record.ts'
 import { seedOf, segmentName } from './segment-header.ts'
 
 /**
- * Makes the recovered journal durable, and erases torn records so that later commits cannot reconnect to them.
+ * Makes the recovered journal durable, and erases torn records so that later commits cannot reconnect to
+ * them.
  *
- * Recovery reads through the page cache. After a failed flush that cache holds clean pages that are not on disk,
- * so the last commit must be written again: an fsync would not be enough.
+ * Recovery reads through the page cache. After a failed flush that cache holds clean pages that are not on
+ * disk, so the last commit must be written again: an fsync would not be enough.
  */
 export function stabilizeTail(directory: Path, found: FoundJournal): void {
   const { journalId, sequence, segment, durableBefore, end, tornEnd, nextTornEnd } = found

@@ -36,7 +36,8 @@ export class LmdbDatabase {
 
   /** The value under `key`, valid until the next call: LMDB lends its own memory. */
   peek(key: Uint8Array): Uint8Array | undefined {
-    // lmdb-js returns one large shared Buffer with an overridden `length`, which Node 24 and native code ignore.
+    // lmdb-js returns one large shared Buffer with an overridden `length`, which Node 24 and native code
+    // ignore.
     const shared = this.#database.getBinaryFast(key, this.#reading)
     return shared?.subarray(0, shared.length)
   }

@@ -102,8 +102,8 @@ function openCopy(directory: string): NativeRoot {
 }
 
 /**
- * Returns false if pages may have been reused during the copy. LMDB reuses a page two commits after freeing it,
- * but an owner that sees the pin suspends reuse from its next transaction on.
+ * Returns false if pages may have been reused during the copy. LMDB reuses a page two commits after freeing
+ * it, but an owner that sees the pin suspends reuse from its next transaction on.
  */
 function copyDataFile(from: string, to: string): boolean {
   const source = new Path(from)

@@ -49,7 +49,10 @@ export class LogState {
     return this.#oldestDeferredAt === undefined ? 0 : performance.now() - this.#oldestDeferredAt
   }
 
-  /** Makes `ops` visible, once `beforeVisible` has returned. Returns `undefined` if they must be committed instead. */
+  /**
+   * Makes `ops` visible, once `beforeVisible` has returned. Returns `undefined` if they must be committed
+   * instead.
+   */
   defer(ops: readonly DeferrableOp[], beforeVisible: () => void): PlanCounts | undefined {
     const { cursor, meta, counts } = planOps(this.#pending, ops.map(withOwnBytes))
     beforeVisible()

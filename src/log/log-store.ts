@@ -112,9 +112,9 @@ export interface LogStore {
   write(ops: readonly LogOp[], operation?: string): Promise<void>
 
   /**
-   * Makes `ops` visible now, and durable no later than the next `commit` or `flush`. Atomic; the bytes are copied.
-   * Metadata that would need new disk space, such as a value above 4 KiB, is committed at once instead, so that a
-   * full disk rejects this call and not a later vote.
+   * Makes `ops` visible now, and durable no later than the next `commit` or `flush`. Atomic; the bytes are
+   * copied. Metadata that would need new disk space, such as a value above 4 KiB, is committed at once
+   * instead, so that a full disk rejects this call and not a later vote.
    */
   defer(ops: readonly DeferrableOp[], operation?: string): void
 

@@ -3,7 +3,9 @@ import { LongestTime } from './longest-time.ts'
 
 const intervalMs = 100
 
-/** Measures queueing in libuv's thread pool with a job that does no I/O, to distinguish it from a slow disk. */
+/**
+ * Measures queueing in libuv's thread pool with a job that does no I/O, to distinguish it from a slow disk.
+ */
 class ThreadPoolProbe {
   readonly #longest = new LongestTime()
   #submittedAtMs: number | undefined

@@ -125,7 +125,8 @@ test('truncate ends a damaged log before the damage once somebody agrees, and it
   expect(await run(['truncate', directory, '--from', '19', '--yes', '--external-state'])).toMatchObject(whole)
   using storage = RaftStorage.open(directory)
   expect(storage.log.lastLogId).toEqual({ index: 18, term: 2 })
-  // Every saved commit index is in or after the corrupt commit, so only the purged entries are known committed.
+  // Every saved commit index is in or after the corrupt commit, so only the purged entries are known
+  // committed.
   expect(storage.hardState.load()?.commit).toBe(15)
 })
 

@@ -1,8 +1,13 @@
-/** Bugs that the generated tests must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest run --project model`. */
+/**
+ * Bugs that the generated tests must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest run
+ * --project model`.
+ */
 import assert from 'node:assert/strict'
 import type { Plugin } from 'vitest/config'
 
-/** `find` occurs exactly once in `src/file`. `test` is the file and the name of the property that must fail. */
+/**
+ * `find` occurs exactly once in `src/file`. `test` is the file and the name of the property that must fail.
+ */
 type Bug = readonly [test: readonly [file: string, name: string], file: string, find: string, replace: string]
 
 const log = ['stores', 'the log matches'] as const

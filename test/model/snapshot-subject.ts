@@ -79,8 +79,8 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
           throw error
         }),
       async look() {
-        // Snapshots become durable independently, but the oracle tracks one sequence of states. Reopening after a
-        // failure resolves the ones in doubt.
+        // Snapshots become durable independently, but the oracle tracks one sequence of states. Reopening
+        // after a failure resolves the ones in doubt.
         if (hasFailed) throw new Error('The store must be reopened')
         for (const { error } of store.unusable()) throw error
         const facts: Record<string, string> = {}

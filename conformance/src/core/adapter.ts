@@ -30,7 +30,9 @@ export interface Adapter extends Guarantees {
   readonly subjects: Readonly<Partial<Record<Kind, AnySubject>>>
   /** Storage in memory says `false`: no process of it is killed. Default true. */
   readonly survivesProcess?: boolean | undefined
-  /** Whether the store performs all its I/O through the `fileSystem` that it is opened with. Default: false. */
+  /**
+   * Whether the store performs all its I/O through the `fileSystem` that it is opened with. Default: false.
+   */
   readonly acceptsFileSystem?: boolean | undefined
 }
 

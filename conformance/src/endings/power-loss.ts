@@ -1,4 +1,7 @@
-/** The power goes, at any moment. What a disk may hold then is worked out from the system calls of the storage, see `holdfast/disk`. */
+/**
+ * The power goes, at any moment. What a disk may hold then is worked out from the system calls of the
+ * storage, see `holdfast/disk`.
+ */
 
 import { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'

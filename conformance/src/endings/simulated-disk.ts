@@ -1,4 +1,6 @@
-/** Power failures, kills, I/O errors, full disks and corruption on a `SimulatedDisk`. Needs no external tool. */
+/**
+ * Power failures, kills, I/O errors, full disks and corruption on a `SimulatedDisk`. Needs no external tool.
+ */
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { recorded, seeded } from '../core/draw.ts'
 import { runOnSimulatedDisk, type SimulationResult } from '../simulated/simulated-run.ts'

@@ -1,6 +1,7 @@
 /**
  * Runs a history on a `SimulatedDisk` and compares the store with its model. Crash states are sampled between
- * system calls, including those of recovery. Each is recovered and checked, and a history may continue on one.
+ * system calls, including those of recovery. Each is recovered and checked, and a history may continue on
+ * one.
  */
 import { setImmediate } from 'node:timers/promises'
 import { type DiskCall, type DiskFault, SimulatedDisk } from 'holdfast/disk'

@@ -1,6 +1,6 @@
 /**
- * Each seed enables a random subset of operations and faults. Omitting some lets the others reach states that a
- * uniform mix would rarely produce.
+ * Each seed enables a random subset of operations and faults. Omitting some lets the others reach states that
+ * a uniform mix would rarely produce.
  * @see Groce et al. 2012, Swarm Testing
  */
 import { crc32 } from 'node:zlib'

@@ -23,7 +23,9 @@ export function asUnreadable(path: Path | string, error: unknown): CorruptionErr
   })
 }
 
-/** Reads unreadable pages as zeros, so that checksums reject only the affected records, and lists those pages. */
+/**
+ * Reads unreadable pages as zeros, so that checksums reject only the affected records, and lists those pages.
+ */
 export class BadSectors {
   /** The directory, on a file system that tolerates media errors. */
   readonly root: Path

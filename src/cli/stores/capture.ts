@@ -1,10 +1,11 @@
 /**
  * Opens mutually consistent, pinned views of all stores in a directory, without stopping their owner.
  *
- * Each log is opened twice: before and after the state machines and snapshots. These only advance, so they are
- * not behind the start of the first view, and not beyond the end of the second. The second view is used unless
- * the node has meanwhile purged past them. The first view is then advanced to their position, like the log of a
- * follower that installs a snapshot. Either way, everything committed before the capture is included.
+ * Each log is opened twice: before and after the state machines and snapshots. These only advance, so they
+ * are not behind the start of the first view, and not beyond the end of the second. The second view is used
+ * unless the node has meanwhile purged past them. The first view is then advanced to their position, like the
+ * log of a follower that installs a snapshot. Either way, everything committed before the capture is
+ * included.
  */
 
 import { type Path, readLockFile } from '../../files/index.ts'

@@ -17,7 +17,9 @@ import {
   type Store,
 } from './store.ts'
 
-/** A half-open range of unusable entries. If empty, it marks a point at which the log may be discontinuous. */
+/**
+ * A half-open range of unusable entries. If empty, it marks a point at which the log may be discontinuous.
+ */
 export interface Gap {
   readonly from: number
   readonly to: number

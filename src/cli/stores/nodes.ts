@@ -28,7 +28,8 @@ export interface NodeStores {
 
 /**
  * Assigns state machines and snapshot stores to logs. No store records which log it belongs to, so only the
- * directory tree can decide. Where it does not, a store is shared among the candidates, which are left unpaired.
+ * directory tree can decide. Where it does not, a store is shared among the candidates, which are left
+ * unpaired.
  */
 export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
   const logs = stores.filter(({ place }) => place.role === 'log')

@@ -1,10 +1,13 @@
 /**
- * Keeps the baseline small enough for the journal's reserve files, in which a full disk must still take votes.
- * Entries and bulky metadata may grow it to half a file, and new small keys to three quarters.
+ * Keeps the baseline small enough for the journal's reserve files, in which a full disk must still take
+ * votes. Entries and bulky metadata may grow it to half a file, and new small keys to three quarters.
  */
 import { isFile, type MetaValue } from './change.ts'
 
-/** Every value is charged at least the size of the largest vote, so that changing a vote never counts as growth. */
+/**
+ * Every value is charged at least the size of the largest vote, so that changing a vote never counts as
+ * growth.
+ */
 const smallValueBytes = 320
 
 interface Budgeted {

@@ -161,7 +161,10 @@ function replayRemains(directory: Path) {
   return { content: new LogContent(log, source, body), segments, lostCommits, lastCertain }
 }
 
-/** Applies a record whose predecessors may be lost. Returns the index from which it supersedes earlier entries. */
+/**
+ * Applies a record whose predecessors may be lost. Returns the index from which it supersedes earlier
+ * entries.
+ */
 function replay(
   content: LogContent,
   sequence: number,

@@ -127,8 +127,8 @@ export class JournalBackend extends ContentBackend {
     try {
       return values.store(value)
     } catch (error) {
-      // A purge rewrites Raft's table of terms, which can be large. On a full disk, a value that does not grow
-      // is therefore stored inline, if the reserve can hold it.
+      // A purge rewrites Raft's table of terms, which can be large. On a full disk, a value that does not
+      // grow is therefore stored inline, if the reserve can hold it.
       const previous = content.meta.get(key)
       const previousBytes = isFile(previous) ? previous.bytes : (previous?.length ?? 0)
       if (classifyWriteFailure(error)?.reason !== 'no_space' || value.length > previousBytes) throw error

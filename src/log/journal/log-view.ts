@@ -32,7 +32,8 @@ export interface LogViewOptions extends FileSystemOptions {
  * Opens a point-in-time view of the log in `directory`. It needs only read access and never blocks the owner.
  * Writes throw `WriteFailedError` with reason `read_only`.
  *
- * Close the view promptly: it holds one descriptor per segment, and keeps the space of trimmed segments in use.
+ * Close the view promptly: it holds one descriptor per segment, and keeps the space of trimmed segments in
+ * use.
  * @throws {LogNotFoundError} If the directory has no log.
  * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
  * @throws {FormatVersionError} If the log has another format version.

@@ -31,7 +31,9 @@ export class ValueFiles {
     this.#log = log
   }
 
-  /** Deletes the files that `values` does not reference. The journal state behind `values` must be durable. */
+  /**
+   * Deletes the files that `values` does not reference. The journal state behind `values` must be durable.
+   */
   removeOrphans(values: Iterable<MetaValue>): void {
     const needed = new Set([...values].filter(isFile).map(({ number }) => number))
     for (const number of [...needed, ...parseNumberedNames('value', this.#directory.names())]) {

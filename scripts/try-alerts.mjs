@@ -86,7 +86,7 @@ const tracers = []
 async function runNode(directory, port, fault) {
   const { RaftStorage } = await import('../dist/src/raft/index.js')
   const { encodeCommand, FileStateMachine, raftReplicatedLog, Replica } = await import(
-    '../dist/src/state-machine/index.js'
+    '../dist/src/kv/index.js'
   )
   const common = {
     name: 'node',

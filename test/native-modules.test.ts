@@ -21,7 +21,7 @@ function loadedBy(program: string): string[] {
 
 const url = (entry: string): URL => pathToFileURL(`dist/src/${entry}.js`)
 
-test.each(['index', 'raft/index', 'paxos/index', 'state-machine/index', 'log/lmdb/index', 'metrics/index'])(
+test.each(['index', 'raft/index', 'paxos/index', 'kv/index', 'log/lmdb/index', 'metrics/index'])(
   'importing %s loads no native module',
   (entry) => {
     expect(loadedBy(`await import('${url(entry)}')`)).toEqual([])

@@ -1,16 +1,17 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'vitest'
 import { FailpointRegistry } from '../failpoints/index.ts'
-import { SimulatedDisk } from '../src/disk/index.ts'
 import {
   CorruptionError,
   InvalidArgumentError,
   LogGapError,
+  notify,
   PoisonedError,
+  type StoreObserver,
   WriteFailedError,
-} from '../src/errors.ts'
+} from '../src/base/index.ts'
+import { SimulatedDisk } from '../src/disk/index.ts'
 import { type DeferrableOp, MemoryLog } from '../src/log/index.ts'
-import { notify, type StoreObserver } from '../src/observer.ts'
 import { captureWarnings } from './captured.ts'
 import { errorOf } from './thrown-by.ts'
 

@@ -4,14 +4,14 @@ import { join } from 'node:path'
 import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { openLog } from '../../dist/src/index.js'
-import { RaftStorage } from '../../dist/src/raft/index.js'
 import {
   encodeCommand,
   FileStateMachine,
   LmdbStateMachine,
   Replica,
   raftReplicatedLog,
-} from '../../dist/src/state-machine/index.js'
+} from '../../dist/src/kv/index.js'
+import { RaftStorage } from '../../dist/src/raft/index.js'
 import { installPeers, peers } from './peers.mjs'
 import { quantileOf } from './statistics.mjs'
 

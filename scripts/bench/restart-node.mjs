@@ -1,13 +1,13 @@
 // A node with a large state. `fill` makes it; `serve` opens it, reads a key, and ends as SIGKILL would. Started by restart.mjs.
 import { join } from 'node:path'
-import { RaftStorage } from '../../dist/src/raft/index.js'
 import {
   encodeCommand,
   FileStateMachine,
   LmdbStateMachine,
   Replica,
   raftReplicatedLog,
-} from '../../dist/src/state-machine/index.js'
+} from '../../dist/src/kv/index.js'
+import { RaftStorage } from '../../dist/src/raft/index.js'
 
 const [mode, machineName, directory, mebibytes] = process.argv.slice(2)
 const valueBytes = 4096

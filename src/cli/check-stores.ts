@@ -1,5 +1,5 @@
+import type { DiscardedTail } from '../base/index.ts'
 import { findOwner, type Path, readLockFile } from '../files/index.ts'
-import type { DiscardedTail } from '../observer.ts'
 import { checkManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'

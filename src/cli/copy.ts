@@ -1,6 +1,6 @@
 /** `holdfast copy`: takes a log over from LMDB into files of its own, or back. The old one must not be used any more. */
 
-import { LogLockedError } from '../errors.ts'
+import { LogLockedError } from '../base/index.ts'
 import { findOwner, Path } from '../files/index.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { withProgress } from './progress.ts'

@@ -1,9 +1,9 @@
 /** What the bytes of entries, members and values mean: by a module of the user's, or by a guess. */
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { messageOf } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
-import { messageOf } from '../message-of.ts'
-import { decodeCommand } from '../state-machine/core/command.ts'
+import { decodeCommand } from '../kv/index.ts'
 import type { Facts } from './stores/store.ts'
 import { UsageError } from './usage-error.ts'
 

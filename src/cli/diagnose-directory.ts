@@ -2,7 +2,7 @@
 
 import { accessSync, constants, existsSync, readdirSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { describeOwner } from '../errors.ts'
+import { describeOwner } from '../base/index.ts'
 import { findOwner, Path } from '../files/index.ts'
 import { findStores, type StorePlace } from './stores/find-stores.ts'
 import { isDefect, laterOrDefect } from './stores/store.ts'

@@ -1,5 +1,5 @@
 /** What a run of the command line tells the program that started it. */
-import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../errors.ts'
+import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
 import { isDefect } from './stores/store.ts'
 import { InconclusiveError, UsageError } from './usage-error.ts'
 

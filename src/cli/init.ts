@@ -1,5 +1,5 @@
 /** `holdfast init`: creates a store, once in the life of a node. So its program never has to, and a lost volume is noticed. */
-import { LogNotFoundError } from '../errors.ts'
+import { LogNotFoundError } from '../base/index.ts'
 import { openLog } from '../log/index.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { UsageError } from './usage-error.ts'

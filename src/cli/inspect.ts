@@ -1,6 +1,6 @@
 /** `holdfast inspect`: what is in a directory, beside its owner if it has one. */
 import { join } from 'node:path'
-import { describeOwner, type Owner } from '../errors.ts'
+import { describeOwner, type Owner } from '../base/index.ts'
 import { findOwner, Path, readLockFile } from '../files/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'

@@ -2,7 +2,7 @@
 /** The program: results go to standard output, what went wrong to standard error, and the exit code says how it went. */
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
-import { messageOf } from '../message-of.ts'
+import { messageOf } from '../base/index.ts'
 import { type ExitCode, exitCodeOf, exitCodes } from './exit-codes.ts'
 import type { IndexRange } from './stores/store.ts'
 import { UsageError } from './usage-error.ts'

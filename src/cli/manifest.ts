@@ -1,6 +1,6 @@
 /** A backup's manifest: one line of JSON that lists every file, then a line with the SHA-256 of the first. */
 import { createHash } from 'node:crypto'
-import { FormatVersionError, HoldfastError } from '../errors.ts'
+import { FormatVersionError, HoldfastError } from '../base/index.ts'
 import {
   createFileSync,
   flushDirectorySync,

@@ -1,6 +1,6 @@
 /** What was found, first as plain JSON, and that in words if no program reads it. */
-import type { CorruptionError } from '../errors.ts'
-import { messageOf } from '../message-of.ts'
+import type { CorruptionError } from '../base/index.ts'
+import { messageOf } from '../base/index.ts'
 import { type Decoder, guess, hexOf, textOf } from './decoder.ts'
 import { type Facts, isDefect } from './stores/store.ts'
 

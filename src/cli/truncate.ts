@@ -1,7 +1,7 @@
 /** `holdfast truncate`: cuts a log in place, so that its node can start again. */
 
 import { createInterface } from 'node:readline/promises'
-import { ReplicaMismatchError } from '../errors.ts'
+import { ReplicaMismatchError } from '../base/index.ts'
 import { OwnerLock, Path } from '../files/index.ts'
 import { identifyJournal } from '../journal/index.ts'
 import { openLog } from '../log/index.ts'

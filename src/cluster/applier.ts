@@ -2,10 +2,9 @@
  * Applies what is committed: to the user's state machine, and to what the log also says, which is who is a member, and which proposals were
  * applied already. All of it is part of each snapshot.
  */
-import { isThenable } from '../arguments.ts'
+import { HoldfastError, isThenable } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 import type { Engine } from '../engines/index.ts'
-import { HoldfastError } from '../errors.ts'
 import type { RaftEntry, RaftStorage } from '../raft/index.ts'
 import { MachineFailedError, OutcomeUnknownError, ResultLostError } from './errors.ts'
 import type { Machine } from './machine.ts'

@@ -1,6 +1,5 @@
 /** What a cluster refuses or cannot tell, beside the errors of the storage under it. */
-import { type FailureReason, HoldfastError, reasonOf } from '../errors.ts'
-import { messageOf } from '../message-of.ts'
+import { type FailureReason, HoldfastError, messageOf, reasonOf } from '../base/index.ts'
 
 /** The proposal was not made, and never will be: propose it again. */
 export class NotCommittedError extends HoldfastError {

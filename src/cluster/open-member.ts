@@ -1,14 +1,12 @@
 /** Replicated state for a program of the user's: what `holdfast/cluster` is for. See `docs/cluster.md`. */
 import { randomInt } from 'node:crypto'
-import { show } from '../arguments.ts'
-import { InvalidArgumentError } from '../errors.ts'
-import { type StoreObserver, toldOpenFailure } from '../observer.ts'
+import { InvalidArgumentError, type StoreObserver, show, toldOpenFailure } from '../base/index.ts'
 import { RaftStorage } from '../raft/index.ts'
+import type { Transport } from '../transport/index.ts'
+import { tcpTransport } from '../transport/index.ts'
 import type { Machine } from './machine.ts'
 import type { MemberStatus } from './running-member.ts'
 import { startMember } from './start-member.ts'
-import { tcpTransport } from './tcp-transport.ts'
-import type { Transport } from './transport.ts'
 
 export interface MemberOptions<C, R> {
   /** Where `holdfast init` has created this member's storage. */

@@ -1,6 +1,7 @@
 /** Whose storage it is: noted in the log's metadata when a member is opened for the first time. */
+
+import { InvalidArgumentError } from '../base/index.ts'
 import { type Codec, createCborCodec } from '../codec/index.ts'
-import { InvalidArgumentError } from '../errors.ts'
 import type { LogStore } from '../log/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
 import { ForeignMemberError } from './errors.ts'

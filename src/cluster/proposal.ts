@@ -1,6 +1,7 @@
 /** A proposal as it is in the log: what tells it from all others, and its command. */
+
+import { InvalidArgumentError } from '../base/index.ts'
 import { encodeParts, PartReader } from '../codec/index.ts'
-import { InvalidArgumentError } from '../errors.ts'
 
 /** Proposals of one member, one after the other. */
 export interface Session {

@@ -4,11 +4,18 @@
  * Messages that answer for what is saved leave when it is durable; all others leave at once, so that followers write while their leader
  * does. Whatever comes in during one turn of the event loop is handled together, and what is saved meanwhile shares a flush.
  */
+
+import {
+  InvalidArgumentError,
+  type MemberStats,
+  notify,
+  type ProposalOutcome,
+  type StoreObserver,
+} from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 import { type Engine, type EngineMessage, proposalBytesMax, type Ready, type Role } from '../engines/index.ts'
-import { InvalidArgumentError } from '../errors.ts'
-import { type MemberStats, notify, type ProposalOutcome, type StoreObserver } from '../observer.ts'
 import type { RaftEntry, RaftStorage } from '../raft/index.ts'
+import type { IncomingSnapshot, Transport } from '../transport/index.ts'
 import { type AppliedState, Applier } from './applier.ts'
 import { MemberClosedError, NotCommittedError, OutcomeUnknownError } from './errors.ts'
 import type { Machine } from './machine.ts'
@@ -19,7 +26,6 @@ import { Proposals } from './proposals.ts'
 import { Reads } from './reads.ts'
 import { Saver } from './saver.ts'
 import { decodeOffer, encodeOffer, readBlocks, SnapshotInbox } from './snapshots.ts'
-import type { IncomingSnapshot, Transport } from './transport.ts'
 
 /** Of the leader's silence, in ticks, before a member stands for election; and as long again at random. */
 export const electionTicks = 10

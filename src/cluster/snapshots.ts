@@ -1,12 +1,12 @@
 /** Snapshots of a member: taken of the user's state and of what goes with it, sent to members that are far behind, and received. */
 import { once } from 'node:events'
+import { SnapshotError } from '../base/index.ts'
 import { createCborCodec, encodeParts, PartReader } from '../codec/index.ts'
-import { SnapshotError } from '../errors.ts'
 import type { RaftStorage, SnapshotInfo, SnapshotWriter } from '../raft/index.ts'
+import type { IncomingSnapshot } from '../transport/index.ts'
 import { HeadedData } from './headed-data.ts'
 import type { Machine } from './machine.ts'
 import { Sessions, type SessionsRecord } from './sessions.ts'
-import type { IncomingSnapshot } from './transport.ts'
 
 const blockBytes = 256 * 1024
 const sessionsCodec = createCborCodec<SessionsRecord>()

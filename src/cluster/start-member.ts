@@ -1,7 +1,7 @@
 /** From what a member's storage holds to a member that runs. */
+
+import { notify, UnavailableError } from '../base/index.ts'
 import { startEtcdRaft } from '../engines/index.ts'
-import { UnavailableError } from '../errors.ts'
-import { notify } from '../observer.ts'
 import { asEtcdRaftStorage } from '../raft/index.ts'
 import { type Membership, membershipCodec } from './membership.ts'
 import { claim } from './owner.ts'

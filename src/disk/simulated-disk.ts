@@ -1,7 +1,6 @@
 import { resolve, sep } from 'node:path'
 import { createRandom } from '../../failpoints/index.ts'
-import { checkObject, show } from '../arguments.ts'
-import { InvalidArgumentError } from '../errors.ts'
+import { checkObject, InvalidArgumentError, show } from '../base/index.ts'
 import type {
   Clock,
   DirectoryEntry,

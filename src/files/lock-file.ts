@@ -1,6 +1,6 @@
 /** The content of `holdfast.lock`: one line of JSON, followed by a line with its CRC-32. */
 import { crc32 } from 'node:zlib'
-import type { Owner } from '../errors.ts'
+import type { Owner } from '../base/index.ts'
 import { hasCode, type OpenFile } from './file-system.ts'
 import type { Path } from './path.ts'
 import { readFullySync, writeFullySync } from './read-write.ts'

@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from '../errors.ts'
+import { InvalidArgumentError } from '../base/index.ts'
 import { bestEffort, hasCode } from './file-system.ts'
 import { flushDirectorySync } from './flush.ts'
 import type { Path } from './path.ts'

@@ -1,7 +1,7 @@
 import * as fs from 'node:fs'
 import { createRequire } from 'node:module'
 import { promisify } from 'node:util'
-import { FeatureDisabledError } from '../errors.ts'
+import { FeatureDisabledError } from '../base/index.ts'
 import {
   type FileStats,
   type FileSystem,

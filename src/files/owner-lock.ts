@@ -11,7 +11,7 @@ import {
   LogLockedError,
   type Owner,
   WriteFailedError,
-} from '../errors.ts'
+} from '../base/index.ts'
 import { bestEffort, hasCode, type OpenFile } from './file-system.ts'
 import {
   type DurableEnd,

@@ -1,5 +1,5 @@
 import { dirname, join, resolve } from 'node:path'
-import { InvalidArgumentError } from '../errors.ts'
+import { InvalidArgumentError } from '../base/index.ts'
 import {
   type DirectoryEntry,
   type DiskSpace,

@@ -2,7 +2,7 @@
  * A reader pins a file by holding it open with a shared lock. The owner may delete a pinned file, but does
  * not overwrite or truncate it. Pinning needs only read access, and works across processes and containers.
  */
-import { FeatureDisabledError } from '../errors.ts'
+import { FeatureDisabledError } from '../base/index.ts'
 import { decorate, hasCode, type LockMode, type OpenFile } from './file-system.ts'
 import { Path } from './path.ts'
 

@@ -1,7 +1,7 @@
 /** Becomes the owner of a journal's directory. A store never appears out of nothing: only `create` makes one. */
 
 import { randomBytes } from 'node:crypto'
-import { CorruptionError, LogNotFoundError } from '../errors.ts'
+import { CorruptionError, LogNotFoundError } from '../base/index.ts'
 import {
   bestEffort,
   flushDirectorySync,

@@ -1,7 +1,7 @@
 /** Finds out what the files of a journal hold, and changes nothing: for its owner, and for tools beside a running owner. */
 
+import type { DiscardedTail } from '../base/index.ts'
 import { type Path, parseNumberedNames, readLockFile } from '../files/index.ts'
-import type { DiscardedTail } from '../observer.ts'
 import { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 import { readWholeSegment, type WholeSegment } from './read-segment.ts'
 import {

@@ -1,6 +1,6 @@
 /** Reads what is left of a journal whose files are damaged: every whole record, also behind the damage. */
 
-import { CorruptionError } from '../errors.ts'
+import { CorruptionError } from '../base/index.ts'
 import { type Path, readFileSync, readLockFile } from '../files/index.ts'
 import type { JournalRecord } from './commits.ts'
 import { type Baseline, decodeBaseline, listSegments } from './find-journal.ts'

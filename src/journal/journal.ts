@@ -11,8 +11,8 @@
  * range.
  */
 import assert from 'node:assert/strict'
+import { classifyWriteFailure } from '../base/index.ts'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../files/index.ts'
-import { classifyWriteFailure } from '../write-failure.ts'
 import { Batch } from './batch.ts'
 import { DurableEndRecorder } from './durable-end.ts'
 import { encodeBaseline, type FoundJournal, type SealedSegment } from './find-journal.ts'

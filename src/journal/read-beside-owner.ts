@@ -1,4 +1,4 @@
-import { CorruptionError, LogLockedError } from '../errors.ts'
+import { CorruptionError, LogLockedError } from '../base/index.ts'
 import { findOwner, hasCode, type Path, PinnedFiles } from '../files/index.ts'
 
 const maxAttempts = 1000

@@ -1,5 +1,6 @@
 /** Segment files are preallocated, so that a commit changes neither their size nor their block allocation. */
 import { randomUUID } from 'node:crypto'
+import { DiskChangedError } from '../base/index.ts'
 import {
   assertSpace,
   bestEffort,
@@ -9,7 +10,6 @@ import {
   writeFully,
   writeFullySync,
 } from '../files/index.ts'
-import { DiskChangedError } from '../write-failure.ts'
 
 /**
  * Linux caches a large write as one folio and scans it on each later write, which slows small commits by 10%.

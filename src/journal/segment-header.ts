@@ -13,7 +13,7 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { CorruptionError, FormatVersionError } from '../errors.ts'
+import { CorruptionError, FormatVersionError } from '../base/index.ts'
 import { numberedName } from '../files/index.ts'
 
 export const headerBytes = 64

@@ -1,7 +1,6 @@
 /** What can be chosen for every store that lies in a journal. */
 
-import { show } from '../arguments.ts'
-import { InvalidArgumentError } from '../errors.ts'
+import { InvalidArgumentError, show } from '../base/index.ts'
 import type { FileSystemOptions } from '../files/index.ts'
 
 export interface StoreOptions extends FileSystemOptions {

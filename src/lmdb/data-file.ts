@@ -5,7 +5,7 @@
  * The format is that of lmdb 3.5.6 on a 64-bit little-endian machine (`MDB_page` and `MDB_meta` in its mdb.c).
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
-import { CorruptionError, FormatVersionError } from '../errors.ts'
+import { CorruptionError, FormatVersionError } from '../base/index.ts'
 
 const pageSizeMin = 512
 const pageSizeMax = 65_536

@@ -9,18 +9,21 @@ import { strict as assert } from 'node:assert'
 import { type Stats, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
-import { checkDirectory } from '../arguments.ts'
 import {
+  checkDirectory,
+  classifyWriteFailure,
+  DiskChangedError,
+  hitSite,
   InvalidArgumentError,
   LogClosedError,
   LogLockedError,
   PoisonedError,
+  refusingCleanly,
+  TimeSlice,
   WriteFailedError,
-} from '../errors.ts'
+  WriteGuard,
+} from '../base/index.ts'
 import { bestEffort, OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
-import { TimeSlice } from '../time-slice.ts'
-import { classifyWriteFailure, DiskChangedError, hitSite, refusingCleanly } from '../write-failure.ts'
-import { WriteGuard } from '../write-guard.ts'
 import { readDataFile } from './data-file.ts'
 import { bytesToWrite, LmdbDatabase } from './database.ts'
 import { readImage } from './file-image.ts'

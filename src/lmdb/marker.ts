@@ -1,7 +1,7 @@
 /** The record in the root database that says that a data file is ours. */
 
+import { CorruptionError, FormatVersionError, LogNotFoundError } from '../base/index.ts'
 import { decodeFrame, describeDefect, encodeFrame, readU32, writeU32 } from '../codec/index.ts'
-import { CorruptionError, FormatVersionError, LogNotFoundError } from '../errors.ts'
 import { hasStoreMark, Path, readLockFile } from '../files/index.ts'
 import { LmdbDatabase } from './database.ts'
 import type { NativeRoot } from './native.ts'

@@ -4,7 +4,7 @@
  */
 import { closeSync, openSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { FeatureDisabledError } from '../errors.ts'
+import { FeatureDisabledError } from '../base/index.ts'
 import { addressSpaceMax } from './process-limits.ts'
 
 /** A read transaction: everything is seen as of one moment. */

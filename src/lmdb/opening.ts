@@ -2,8 +2,7 @@
 
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { show } from '../arguments.ts'
-import { CorruptionError, InvalidArgumentError, LogNotFoundError } from '../errors.ts'
+import { CorruptionError, InvalidArgumentError, LogNotFoundError, show } from '../base/index.ts'
 import { flushDirectorySync, hasStoreMark, makeDirectoryDurable, Path, publishFile } from '../files/index.ts'
 import { readDataFile } from './data-file.ts'
 import { openRoot } from './native.ts'

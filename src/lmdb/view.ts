@@ -9,10 +9,15 @@ import { constants, copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { checkDirectory } from '../arguments.ts'
-import { LogClosedError, LogLockedError, LogNotFoundError, WriteFailedError } from '../errors.ts'
+import {
+  checkDirectory,
+  LogClosedError,
+  LogLockedError,
+  LogNotFoundError,
+  refusingCleanly,
+  WriteFailedError,
+} from '../base/index.ts'
 import { findOwner, Path, readLockFile, tryLockIfSupported } from '../files/index.ts'
-import { refusingCleanly } from '../write-failure.ts'
 import { readDataFile } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
 import type { Transaction } from './environment.ts'

@@ -1,6 +1,5 @@
 /** Compares everything physically stored with the cursor: what a view through the cursor cannot show. */
-import { CompactedError, CorruptionError, FormatVersionError } from '../errors.ts'
-import { messageOf } from '../message-of.ts'
+import { CompactedError, CorruptionError, FormatVersionError, messageOf } from '../base/index.ts'
 import type { LogBackend } from './backend.ts'
 import { type Cursor, isCoherent, isSame } from './cursor.ts'
 import type { AuditFinding } from './log-store.ts'

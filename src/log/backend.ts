@@ -1,5 +1,5 @@
 /** What the one implementation of a log needs of the place where bytes are kept: a journal, LMDB, or memory. */
-import type { DiscardedTail } from '../observer.ts'
+import type { DiscardedTail } from '../base/index.ts'
 import type { Cursor } from './cursor.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 

@@ -1,7 +1,6 @@
 /** The public edge: every index, key and value is checked here, once, before anything is planned. */
 import { types } from 'node:util'
-import { checkIndex, isWellFormed, show } from '../arguments.ts'
-import { InvalidArgumentError } from '../errors.ts'
+import { checkIndex, InvalidArgumentError, isWellFormed, show } from '../base/index.ts'
 import type { LogOp } from './log-store.ts'
 
 /** Largest entry or metadata value, in bytes. */

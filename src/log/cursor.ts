@@ -12,7 +12,7 @@
  *   A floor that is lowered again gives back what it had added, and never less than `end`: a store that kept the higher
  *   number would claim to have accepted entries that it never stored.
  */
-import { CompactedError, InvalidArgumentError, LogGapError } from '../errors.ts'
+import { CompactedError, InvalidArgumentError, LogGapError } from '../base/index.ts'
 
 export interface Cursor {
   readonly first: number

@@ -1,4 +1,6 @@
+export { logSites } from '../base/index.ts'
 export { metaKeyBytesMax, valueBytesMax } from './check-arguments.ts'
+export { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from './engine-log.ts'
 export { type LogView, type LogViewOptions, openLogView } from './journal/log-view.ts'
 export { type OpenLogOptions, openLog } from './journal/open-log.ts'
 export type {
@@ -17,5 +19,4 @@ export type {
   TrimOp,
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
-export { logSites } from './sites.ts'
 export type { StoredLogOptions } from './stored-log.ts'

@@ -1,7 +1,15 @@
 /** What the observer of one log is told. */
-import { CorruptionError, reasonOf, WriteFailedError } from '../errors.ts'
-import { notify, type OpenEvent, type StoreObserver, type WriteClass, type WriteEvent } from '../observer.ts'
-import { asCleanRefusal } from '../write-failure.ts'
+import {
+  asCleanRefusal,
+  CorruptionError,
+  notify,
+  type OpenEvent,
+  reasonOf,
+  type StoreObserver,
+  type WriteClass,
+  type WriteEvent,
+  WriteFailedError,
+} from '../base/index.ts'
 import type { PlanCounts } from './plan.ts'
 
 export interface StartedWrite {

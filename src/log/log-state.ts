@@ -3,7 +3,7 @@
  * plan, write, adopt. Nothing here changes before the backend has taken the write.
  */
 import assert from 'node:assert/strict'
-import { WriteFailedError } from '../errors.ts'
+import { WriteFailedError } from '../base/index.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
 import * as cursors from './cursor.ts'

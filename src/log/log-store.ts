@@ -5,9 +5,9 @@
  * Indexes are absolute, as if nothing had ever been trimmed, and are safe integers >= 0. Ranges are half-open.
  */
 
-import type { DiscardedTail, LogStats } from '../observer.ts'
+import type { DiscardedTail, LogStats } from '../base/index.ts'
 
-export type { LogStats } from '../observer.ts'
+export type { LogStats } from '../base/index.ts'
 
 /** One change. A list of them given to `commit` or `defer` takes effect in order, all or nothing. */
 export type LogOp = AppendOp | ReplaceSuffixOp | DeferrableOp

@@ -1,5 +1,5 @@
+import { failpointsOr } from '../base/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
-import { failpointsOr } from '../process-failpoints.ts'
 import { openJournalBackend } from './journal/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
 

@@ -1,5 +1,5 @@
 /** What a log knows of itself when it is opened. */
-import { CorruptionError } from '../errors.ts'
+import { CorruptionError } from '../base/index.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
 

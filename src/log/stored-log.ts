@@ -4,11 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
-import { checkIndex } from '../arguments.ts'
-import { CorruptionError, LogClosedError } from '../errors.ts'
-import { type DiscardedTail, type StoreObserver, silentObserver, type WriteClass } from '../observer.ts'
-import { failIfAsked, InjectedFailure, refusingCleanly } from '../write-failure.ts'
-import { WriteGuard } from '../write-guard.ts'
+import {
+  CorruptionError,
+  checkIndex,
+  type DiscardedTail,
+  failIfAsked,
+  InjectedFailure,
+  LogClosedError,
+  type LogSite,
+  logSites,
+  refusingCleanly,
+  type StoreObserver,
+  silentObserver,
+  type WriteClass,
+  WriteGuard,
+} from '../base/index.ts'
 import { auditLog } from './audit.ts'
 import type { LogBackend } from './backend.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
@@ -26,7 +36,6 @@ import type {
 } from './log-store.ts'
 import { copyOf } from './own-bytes.ts'
 import type { PlanCounts } from './plan.ts'
-import { type LogSite, logSites } from './sites.ts'
 import { VisibleEntries } from './visible-entries.ts'
 
 export interface StoredLogOptions {

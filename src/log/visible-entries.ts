@@ -1,6 +1,6 @@
 /** The entries of a backend, as far as the cursor shows them. */
 import assert from 'node:assert/strict'
-import { CorruptionError } from '../errors.ts'
+import { CorruptionError } from '../base/index.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
 import type { LogEntry } from './log-store.ts'

@@ -1,8 +1,8 @@
 /** The public entry: one call makes an observer whose numbers a prom-client registry exports. */
 
 import { setImmediate } from 'node:timers/promises'
-import { InvalidArgumentError } from '../errors.ts'
-import type { StoreObserver } from '../observer.ts'
+import type { StoreObserver } from '../base/index.ts'
+import { InvalidArgumentError } from '../base/index.ts'
 import { type MetricDefinition, metricDefinitions } from './definitions.ts'
 import { Durations } from './durations.ts'
 import { LogTally, type SharedTally } from './log-tally.ts'

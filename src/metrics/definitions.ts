@@ -1,7 +1,7 @@
 /** Every metric, once: what is exported, documented and tested is read from this table. */
 
 import { failpoints } from '../../failpoints/index.ts'
-import type { LogStats, MemberStats, ReplicaStats, StateStats } from '../observer.ts'
+import type { LogStats, MemberStats, ReplicaStats, StateStats } from '../base/index.ts'
 import type { Durations } from './durations.ts'
 import type { Failures, Labels, LogStores, LogTally, SharedTally } from './log-tally.ts'
 import type { StoreStates } from './store-states.ts'

@@ -1,5 +1,5 @@
 /** What is counted under one value of the label `log`. */
-import type { FailureReason } from '../errors.ts'
+import type { FailureReason } from '../base/index.ts'
 import {
   type DiscardedTail,
   type LogStats,
@@ -9,7 +9,7 @@ import {
   type ReplicaStats,
   type StateStats,
   type WriteEvent,
-} from '../observer.ts'
+} from '../base/index.ts'
 import type { Durations } from './durations.ts'
 import { LongestTime } from './longest-time.ts'
 import { StoreStates } from './store-states.ts'

@@ -1,5 +1,5 @@
-import { type FailureReason, reasonOf } from '../errors.ts'
-import type { LogEvent, StoreObserver } from '../observer.ts'
+import type { LogEvent, StoreObserver } from '../base/index.ts'
+import { type FailureReason, reasonOf } from '../base/index.ts'
 import type { FailedOperation, LogTally } from './log-tally.ts'
 
 /** An observer that counts in the tallies that `tallyOf` gives. */

@@ -1,7 +1,6 @@
 /** Ballots: what a promise and an accepted round are. */
-import { checkIndex, show } from '../arguments.ts'
+import { checkIndex, InvalidArgumentError, show } from '../base/index.ts'
 import { readU64, writeU64 } from '../codec/index.ts'
-import { InvalidArgumentError } from '../errors.ts'
 
 /** A round of the protocol, as OmniPaxos numbers them. Each field is a safe integer >= 0. */
 export interface Ballot {

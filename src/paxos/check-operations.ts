@@ -1,5 +1,5 @@
 /** Refuses what an engine that keeps the rules of Paxos does not do, and could not start from. Pure. */
-import { InvalidArgumentError } from '../errors.ts'
+import { InvalidArgumentError } from '../base/index.ts'
 import { type Ballot, compareBallots, showBallot } from './ballot.ts'
 import type { PaxosOp } from './operations.ts'
 

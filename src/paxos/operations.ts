@@ -23,24 +23,8 @@ export type PaxosDeferredOp<S> =
 
 export type PaxosOpKind = PaxosOp<unknown, unknown>['kind']
 
-/** Every operation, as metrics, errors and failpoint sites call it. */
-export const operationNames: Readonly<Record<PaxosOpKind, string>> = {
-  appendEntry: 'append_entry',
-  appendEntries: 'append_entries',
-  appendOnPrefix: 'append_on_prefix',
-  setPromise: 'set_promise',
-  setAcceptedRound: 'set_accepted_round',
-  setStopsign: 'set_stopsign',
-  setDecidedIdx: 'set_decided_idx',
-  setCompactedIdx: 'set_compacted_idx',
-  trim: 'trim',
-  setSnapshot: 'set_snapshot',
-}
-
 const deferredKinds: readonly unknown[] = ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot']
 
 export function isDeferred(op: PaxosOp<unknown, unknown>): boolean {
   return deferredKinds.includes(op?.kind)
 }
-
-export const atomicWriteName = 'write_atomically'

@@ -6,16 +6,22 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
-import { checkIndex, show } from '../arguments.ts'
+import type { StoreObserver } from '../base/index.ts'
+import {
+  checkIndex,
+  InvalidArgumentError,
+  paxosAtomicWriteName,
+  paxosEngineSites,
+  paxosOperationNames,
+  show,
+  WriteFailedError,
+} from '../base/index.ts'
 import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
-import { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from '../engine-log.ts'
-import { InvalidArgumentError, WriteFailedError } from '../errors.ts'
 import type { LogOp, LogStore } from '../log/index.ts'
-import type { StoreObserver } from '../observer.ts'
+import { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from '../log/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
 import { checkOperations, type StoredPaxos } from './check-operations.ts'
-import { atomicWriteName, isDeferred, operationNames, type PaxosOp } from './operations.ts'
-import { engineSites } from './sites.ts'
+import { isDeferred, type PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
 export interface PaxosStorageOptions<T, S> {
@@ -64,7 +70,7 @@ export class PaxosStorage<T, S = unknown> {
     this.#entryCodec = options.entryCodec ?? createCborCodec<T>()
     this.#snapshotCodec = options.snapshotCodec ?? createCborCodec<S>()
     const { failpoints, observer } = options
-    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: engineSites })
+    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: paxosEngineSites })
     assertOwnLog(log, 'Paxos')
   }
 
@@ -185,7 +191,7 @@ export class PaxosStorage<T, S = unknown> {
       throw new InvalidArgumentError('ops', `Cannot write ${show(ops)}: give an array of operations`)
     }
     // So that the holes of a sparse array are refused, and not passed over.
-    this.#write(atomicWriteName, Array.from(ops))
+    this.#write(paxosAtomicWriteName, Array.from(ops))
   }
 
   /**
@@ -224,7 +230,7 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   #writeOne(op: PaxosOp<T, S>): number {
-    this.#write(operationNames[op.kind], [op])
+    this.#write(paxosOperationNames[op.kind], [op])
     return this.getLogLen()
   }
 
@@ -295,7 +301,7 @@ export class PaxosStorage<T, S = unknown> {
       default:
         throw new InvalidArgumentError(
           'ops',
-          `Cannot do ${show((op as { kind?: unknown } | undefined)?.kind ?? op)}: an operation's kind is one of ${Object.keys(operationNames).join(', ')}`,
+          `Cannot do ${show((op as { kind?: unknown } | undefined)?.kind ?? op)}: an operation's kind is one of ${Object.keys(paxosOperationNames).join(', ')}`,
         )
     }
   }

@@ -1,7 +1,6 @@
 /** Stop signs: the last entry of a configuration. */
-import { show } from '../arguments.ts'
+import { InvalidArgumentError, show } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
-import { InvalidArgumentError } from '../errors.ts'
 
 export interface FlexibleQuorum {
   readonly readQuorumSize: number

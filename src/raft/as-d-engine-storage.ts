@@ -1,6 +1,8 @@
 /** Raft storage with the methods of d-engine's `LogStore` and `MetaStore`, whose calls differ from ours in their ranges. */
-import { checkIndex } from '../arguments.ts'
-import type { LogId, RaftEntry } from './entry.ts'
+
+import type { LogId } from '../base/index.ts'
+import { checkIndex } from '../base/index.ts'
+import type { RaftEntry } from './entry.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { HardState } from './records.ts'

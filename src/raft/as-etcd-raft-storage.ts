@@ -1,10 +1,10 @@
 /** Raft storage as etcd's raft library asks its host to read it: the interface `Storage` of its `storage.go`. */
-import { CompactedError, UnavailableError } from '../errors.ts'
+import { CompactedError, UnavailableError } from '../base/index.ts'
+import type { SnapshotReader } from '../snapshots/index.ts'
 import type { RaftEntry } from './entry.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { RaftRecovery, RaftStorage } from './raft-storage.ts'
 import type { ServerId } from './records.ts'
-import type { SnapshotReader } from './snapshots/index.ts'
 
 /** As the library has it: what was never saved is 0. */
 export interface EtcdHardState {

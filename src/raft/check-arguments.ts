@@ -1,7 +1,14 @@
 /** The public edge of Raft storage: batches, places and hard states are checked here before anything is planned. */
-import { checkIndex, checkObject, isWellFormed, show } from '../arguments.ts'
-import { HardStateRegressionError, InvalidArgumentError } from '../errors.ts'
-import { entryKinds, type LogId, type RaftEntry } from './entry.ts'
+import {
+  checkIndex,
+  checkObject,
+  HardStateRegressionError,
+  InvalidArgumentError,
+  isWellFormed,
+  type LogId,
+  show,
+} from '../base/index.ts'
+import { entryKinds, type RaftEntry } from './entry.ts'
 import type { HardState, ServerId, Vote } from './records.ts'
 
 const serverIdBytesMax = 255

@@ -1,21 +1,25 @@
 /** What the log and the hard state of one node share: what is stored, and the one path by which that is changed. */
 import type { FailpointRegistry } from '../../failpoints/index.ts'
+import type { RaftOperation, StoreObserver } from '../base/index.ts'
+import {
+  FormatVersionError,
+  InvalidArgumentError,
+  type LogId,
+  messageOf,
+  PurgeRefusedError,
+  raftEngineSites,
+} from '../base/index.ts'
 import { bytesCodec, type Codec } from '../codec/index.ts'
-import { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from '../engine-log.ts'
-import { FormatVersionError, InvalidArgumentError, PurgeRefusedError } from '../errors.ts'
 import type { LogOp, LogStore } from '../log/index.ts'
-import { messageOf } from '../message-of.ts'
-import type { StoreObserver } from '../observer.ts'
+import { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from '../log/index.ts'
 import {
   dataOf,
   decodeHeader,
   type EntryHeader,
   encodeEntry,
   entryFormatVersion,
-  type LogId,
   type RaftEntry,
 } from './entry.ts'
-import type { RaftOperation } from './operations.ts'
 import { type Change, type RaftState, termAt } from './raft-state.ts'
 import {
   decodeHead,
@@ -29,7 +33,6 @@ import {
   metaKeys,
   noLogId,
 } from './records.ts'
-import { engineSites } from './sites.ts'
 
 export interface RaftLogOptions<T> {
   /** How the data of entries becomes bytes. Default: it is bytes already. */
@@ -53,7 +56,7 @@ export class RaftCore<T> {
   /** @throws {InvalidArgumentError} no Raft log @throws {CorruptionError} the log does not begin where it should */
   constructor(log: LogStore, { codec, failpoints, observer }: RaftLogOptions<T>) {
     this.log = log
-    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: engineSites })
+    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: raftEngineSites })
     this.#codec = codec ?? (bytesCodec as Codec<unknown> as Codec<T>)
     this.#assertRaftLog()
     this.#rememberTerms()

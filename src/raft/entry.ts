@@ -1,16 +1,11 @@
 /** Entries of a Raft log, and how they become the log's bytes: a fixed header, then the data as the codec gives it. */
+import type { LogId } from '../base/index.ts'
 import { readU32, writeU64 } from '../codec/index.ts'
 
 export const entryKinds = ['command', 'noop', 'config'] as const
 
 /** What an entry is for: the state machine, nothing (the entry by which a new leader commits), or the membership. */
 export type EntryKind = (typeof entryKinds)[number]
-
-/** An entry's place: safe integers >= 0. Index 0 with term 0 is the place before the first entry. */
-export interface LogId {
-  readonly index: number
-  readonly term: number
-}
 
 /** One entry. `index` is a safe integer >= 1, `term` one >= 0. */
 export interface RaftEntry<T = Uint8Array> extends LogId {

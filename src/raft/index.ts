@@ -1,4 +1,23 @@
 /** Raft's storage contract on a log: entries with terms, hard state, and snapshots. See `docs/raft.md`. */
+
+export { type LogId, type RaftOperation, raftOperations, raftSites } from '../base/index.ts'
+export {
+  type CreateSnapshotOptions,
+  type LatestSnapshot,
+  MemorySnapshotStore,
+  membershipBytesMax,
+  type ReadSnapshotOptions,
+  type SnapshotFile,
+  type SnapshotInfo,
+  type SnapshotMeta,
+  type SnapshotReader,
+  type SnapshotSite,
+  SnapshotStore,
+  type SnapshotStoreOptions,
+  type SnapshotWriter,
+  snapshotSites,
+  type UnusableSnapshot,
+} from '../snapshots/index.ts'
 export { asDEngineStorage, type DEngineStorage } from './as-d-engine-storage.ts'
 export {
   asEtcdRaftStorage,
@@ -9,9 +28,8 @@ export {
   type EtcdSnapshot,
 } from './as-etcd-raft-storage.ts'
 export type { RaftLogOptions } from './core.ts'
-export { type EntryKind, entryKinds, entryOverheadBytes, type LogId, type RaftEntry } from './entry.ts'
+export { type EntryKind, entryKinds, entryOverheadBytes, type RaftEntry } from './entry.ts'
 export { HardStateStore } from './hard-state-store.ts'
-export { type RaftOperation, raftOperations } from './operations.ts'
 export { type EntriesLimit, type LogMatch, RaftLog } from './raft-log.ts'
 export {
   type DurableState,
@@ -23,5 +41,3 @@ export {
 export type { HardState, ServerId } from './records.ts'
 export { assertFits, type ComparedLog, isUntold } from './recovery.ts'
 export type { RaftSave } from './save.ts'
-export { raftSites } from './sites.ts'
-export * from './snapshots/index.ts'

@@ -4,12 +4,13 @@
  *
  * @see Ongaro, "Consensus: Bridging Theory and Practice", 2014, 3.5 and 5.1
  */
-import { checkIndex } from '../arguments.ts'
-import { InvalidArgumentError, UnavailableError } from '../errors.ts'
+
+import type { LogId } from '../base/index.ts'
+import { checkIndex, InvalidArgumentError, UnavailableError } from '../base/index.ts'
 import type { LogStore } from '../log/index.ts'
 import { checkEntries, checkLogId, checkRaftIndex } from './check-arguments.ts'
 import { RaftCore, type RaftLogOptions } from './core.ts'
-import type { LogId, RaftEntry } from './entry.ts'
+import type { RaftEntry } from './entry.ts'
 import { append, compacted, firstOfTerm, install, purge, replaceSuffix, termAt } from './raft-state.ts'
 
 /** How much of a range to read. */

@@ -2,9 +2,11 @@
  * What a Raft node has stored, but for the data of its entries, and what each write makes of it. Pure: a write is planned here, and
  * refused if a node could not start from what it leaves.
  */
-import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../errors.ts'
+
+import type { LogId } from '../base/index.ts'
+import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../base/index.ts'
 import { checkNoRegression, checkTermOrder } from './check-arguments.ts'
-import type { LogId, RaftEntry } from './entry.ts'
+import type { RaftEntry } from './entry.ts'
 import type { HardState } from './records.ts'
 
 export interface RaftState {

@@ -4,19 +4,17 @@
  */
 
 import { join } from 'node:path'
-import { checkDirectory, checkObject, show } from '../arguments.ts'
-import { SnapshotError } from '../errors.ts'
+import type { LogId } from '../base/index.ts'
+import {
+  checkDirectory,
+  checkObject,
+  type DiscardedTail,
+  SnapshotError,
+  show,
+  toldOpenFailure,
+} from '../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import { type LogStore, openLog } from '../log/index.ts'
-import { type DiscardedTail, toldOpenFailure } from '../observer.ts'
-import type { RaftCore, RaftLogOptions } from './core.ts'
-import type { LogId } from './entry.ts'
-import { HardStateStore } from './hard-state-store.ts'
-import { coreOf, RaftLog } from './raft-log.ts'
-import { commit, committedIndex, install } from './raft-state.ts'
-import { type HardState, noLogId } from './records.ts'
-import { assertFits, assertWhole, fitOf, isUntold } from './recovery.ts'
-import { checkSave, type RaftSave, save } from './save.ts'
 import {
   type ReadSnapshotOptions,
   type SnapshotInfo,
@@ -24,9 +22,16 @@ import {
   SnapshotStore,
   type SnapshotWriter,
   type UnusableSnapshot,
-} from './snapshots/index.ts'
-import { checkMeta } from './snapshots/snapshot-info.ts'
-import { setFitting } from './snapshots/snapshot-store.ts'
+} from '../snapshots/index.ts'
+import { checkMeta } from '../snapshots/snapshot-info.ts'
+import { setFitting } from '../snapshots/snapshot-store.ts'
+import type { RaftCore, RaftLogOptions } from './core.ts'
+import { HardStateStore } from './hard-state-store.ts'
+import { coreOf, RaftLog } from './raft-log.ts'
+import { commit, committedIndex, install } from './raft-state.ts'
+import { type HardState, noLogId } from './records.ts'
+import { assertFits, assertWhole, fitOf, isUntold } from './recovery.ts'
+import { checkSave, type RaftSave, save } from './save.ts'
 
 export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
   /** The log's name, in errors and metrics. Default `log`. */

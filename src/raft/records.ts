@@ -1,6 +1,7 @@
 /** The metadata of Raft storage: its names, and its bytes. All numbers are u64, big-endian. */
+
+import type { LogId } from '../base/index.ts'
 import { readU64, writeU64 } from '../codec/index.ts'
-import type { LogId } from './entry.ts'
 
 export const metaKeys = {
   head: 'raft.head',

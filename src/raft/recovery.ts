@@ -1,8 +1,9 @@
 /** Whether what one node kept in different places fits together. */
-import { CorruptionError, ReplicaMismatchError } from '../errors.ts'
-import type { LogId } from './entry.ts'
+
+import type { LogId } from '../base/index.ts'
+import { CorruptionError, ReplicaMismatchError } from '../base/index.ts'
+import type { SnapshotInfo, UnusableSnapshot } from '../snapshots/index.ts'
 import { committedIndex, type RaftState, termAt } from './raft-state.ts'
-import type { SnapshotInfo, UnusableSnapshot } from './snapshots/index.ts'
 
 /** What a state is compared with. */
 export interface ComparedLog {

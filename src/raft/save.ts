@@ -1,8 +1,9 @@
 /** What an engine hands over to be stored before its messages leave, as one change. Pure. */
-import { checkObject } from '../arguments.ts'
-import { InvalidArgumentError } from '../errors.ts'
+
+import type { LogId } from '../base/index.ts'
+import { checkObject, InvalidArgumentError } from '../base/index.ts'
 import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
-import type { LogId, RaftEntry } from './entry.ts'
+import type { RaftEntry } from './entry.ts'
 import { append, type Change, commit, install, type RaftState, vote } from './raft-state.ts'
 import type { HardState } from './records.ts'
 

@@ -1,6 +1,6 @@
 /** The network of a simulated cluster: whatever is sent waits here until it is delivered, lost, late or doubled. */
 import { setImmediate } from 'node:timers/promises'
-import type { Transport, TransportReceiver } from '../cluster/transport.ts'
+import type { Transport, TransportReceiver } from '../transport/index.ts'
 
 /** What goes wrong between members, as long as it is among the network's faults. */
 export interface LinkFault {

@@ -1,6 +1,6 @@
 /** One simulated member: its disk outlives it. */
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import type { Machine } from '../cluster/machine.ts'
+import type { Machine } from '../cluster/index.ts'
 import type { RunningMember } from '../cluster/running-member.ts'
 import { type MemberSettings, startMember } from '../cluster/start-member.ts'
 import { EtcdRaftStarter } from '../engines/index.ts'

@@ -1,6 +1,7 @@
 /** Plays a story on a cluster in this process, then gives it calm, and looks whether everything is as it should be. */
 import { setImmediate } from 'node:timers/promises'
 import { createRandom } from '../../failpoints/random.ts'
+import { messageOf } from '../base/index.ts'
 import {
   MemberClosedError,
   NoMajorityError,
@@ -8,10 +9,9 @@ import {
   OutcomeUnknownError,
   ResultLostError,
 } from '../cluster/errors.ts'
-import type { Machine } from '../cluster/machine.ts'
+import type { Machine } from '../cluster/index.ts'
 import type { RunningMember } from '../cluster/running-member.ts'
 import type { EtcdRaftStarter } from '../engines/index.ts'
-import { messageOf } from '../message-of.ts'
 import { History } from './history.ts'
 import { Network } from './network.ts'
 import { SimulatedNode } from './node.ts'

@@ -1,8 +1,8 @@
 /** A cluster of simulated members under a storm, with the user's own state machine: see `docs/cluster.md`. */
 import { randomInt } from 'node:crypto'
-import type { Machine } from '../cluster/machine.ts'
+import { HoldfastError } from '../base/index.ts'
+import type { Machine } from '../cluster/index.ts'
 import { EtcdRaftStarter } from '../engines/index.ts'
-import { HoldfastError } from '../errors.ts'
 import { type PlayParts, play } from './play.ts'
 import { shrink } from './shrink.ts'
 import { describe, type Story, tellStory } from './story.ts'

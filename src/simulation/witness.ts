@@ -1,6 +1,6 @@
 /** The user's state machine on one simulated member, with a witness that tells the history what it applies. */
 import { HeadedData } from '../cluster/headed-data.ts'
-import type { Machine } from '../cluster/machine.ts'
+import type { Machine } from '../cluster/index.ts'
 import { encodeParts, PartReader } from '../codec/index.ts'
 import type { History } from './history.ts'
 

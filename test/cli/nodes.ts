@@ -1,14 +1,14 @@
 /** Stores of every kind, as nodes leave them, for the commands to look at. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type HardState, RaftStorage } from '../../src/raft/index.ts'
 import {
   encodeCommand,
   FileStateMachine,
   type LmdbStateMachine,
   Replica,
   raftReplicatedLog,
-} from '../../src/state-machine/index.ts'
+} from '../../src/kv/index.ts'
+import { type HardState, RaftStorage } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 export interface TestedNode {

@@ -1,4 +1,5 @@
 import { expect, vi } from 'vitest'
+import { HoldfastError, InvalidArgumentError } from '../../src/base/index.ts'
 import {
   ForeignMemberError,
   MachineFailedError,
@@ -9,7 +10,6 @@ import {
   ResultLostError,
 } from '../../src/cluster/errors.ts'
 import { startEtcdRaft } from '../../src/engines/index.ts'
-import { HoldfastError, InvalidArgumentError } from '../../src/errors.ts'
 import type { SimulatedNode } from '../../src/simulation/node.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { caught, type Put, type Puts, TestCluster } from './test-cluster.ts'

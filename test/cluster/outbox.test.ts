@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
-import { readFrames } from '../../src/cluster/frames.ts'
-import { Outbox } from '../../src/cluster/outbox.ts'
+import { readFrames } from '../../src/transport/frames.ts'
+import { Outbox } from '../../src/transport/outbox.ts'
 
 test('a member that does not read loses the oldest messages, and gets the newest in order', async () => {
   const socket = new PassThrough({ highWaterMark: 1 })

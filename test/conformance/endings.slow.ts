@@ -1,6 +1,6 @@
 /** What only a failing disk, a damaged file or a second crash shows is found by the ending that is for it. */
 import { expect, test } from 'vitest'
-import { endings } from '../../conformance/dist/endings/index.js'
+import { endings } from '../../conformance/dist/faults/index.js'
 import { find } from './find.ts'
 
 const kinds = { 'planted-file': 'key-value', 'planted-log': 'log' } as const

@@ -1,6 +1,6 @@
 /** Looks for a finding in the storage of an adapter, by one ending. */
 import type { Kind } from '../../conformance/dist/core/adapter.js'
-import { endings } from '../../conformance/dist/endings/index.js'
+import { endings } from '../../conformance/dist/faults/index.js'
 import { tryEnding } from '../../conformance/dist/run/try-ending.js'
 
 export async function find(ending: string, kind: string, adapterUrl: string, seconds: number) {

@@ -6,8 +6,8 @@ const { cases } = (await import(
   built('cases/index.js')
 )) as typeof import('../../conformance/src/cases/index.ts')
 const { killed } = (await import(
-  built('endings/kill.js')
-)) as typeof import('../../conformance/src/endings/kill.ts')
+  built('faults/kill.js')
+)) as typeof import('../../conformance/src/faults/kill.ts')
 
 describe.each(['log', 'file-state-machine', 'lmdb-state-machine'])('%s', (store) => {
   const isStateMachine = store.endsWith('state-machine')

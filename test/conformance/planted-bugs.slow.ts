@@ -2,7 +2,7 @@
 import { register } from 'node:module'
 import { describe, expect, test } from 'vitest'
 import type { Kind } from '../../conformance/dist/core/adapter.js'
-import { endings } from '../../conformance/dist/endings/index.js'
+import { endings } from '../../conformance/dist/faults/index.js'
 import { type PlantedBug, plantedBugs } from './planted-bugs.ts'
 
 register('./bug-loader.mjs', import.meta.url)

@@ -157,77 +157,77 @@ const raft: Bugs = {
 
 const stateMachine: Bugs = {
   'the clock goes back': {
-    file: 'state-machine/core/apply.ts',
+    file: 'kv/core/apply.ts',
     find: 'Math.max(state.clock, time ?? 0)',
     replace: 'time ?? state.clock',
   },
   'a command sees a key that has expired': {
-    file: 'state-machine/core/apply.ts',
+    file: 'kv/core/apply.ts',
     find: 'isVisible(row, clock) ? row : undefined',
     replace: 'true ? row : undefined',
   },
   'a key forgets who made it': {
-    file: 'state-machine/core/apply.ts',
+    file: 'kv/core/apply.ts',
     find: 'previous?.createIndex ?? index',
     replace: 'index',
   },
   'a command sees the state before its batch': {
-    file: 'state-machine/core/plan-batch.ts',
+    file: 'kv/core/plan-batch.ts',
     find: 'return changed === undefined ? this.#stored(text, key) : changed.after',
     replace: 'return this.#stored(text, key)',
   },
   'a key that was put again is told as expired': {
-    file: 'state-machine/core/plan-batch.ts',
+    file: 'kv/core/plan-batch.ts',
     find: 'leases.filter(({ key }) => !this.#rows.has(textOfKey(key)))',
     replace: 'leases',
   },
   'a gap in the log is closed': {
-    file: 'state-machine/core/check-batch.ts',
+    file: 'kv/core/check-batch.ts',
     find: 'if (index !== applied.index + 1)',
     replace: 'if (index <= applied.index)',
   },
   'keys that have expired are counted': {
-    file: 'state-machine/stored/stored-leases.ts',
+    file: 'kv/stored/stored-leases.ts',
     find: 'keys: keys - expired.length',
     replace: 'keys',
   },
   'an old lease ends a key that was put without one': {
-    file: 'state-machine/files/map-state.ts',
+    file: 'kv/files/map-state.ts',
     find: 'this.#endLease(row.key, text);',
     replace: '',
   },
   'a lease that was renewed is old again after a crash': {
-    file: 'state-machine/files/map-state.ts',
+    file: 'kv/files/map-state.ts',
     find: 'if (row !== undefined)\n                    this.put({ ...row, expireAt: effect.expireAt });',
     replace: '',
   },
   'a view changes with the state': {
-    file: 'state-machine/files/map-state.ts',
+    file: 'kv/files/map-state.ts',
     find: '[this.#rows.copy(), this.#leases.copy()]',
     replace: '[this.#rows, this.#leases]',
   },
   'what nobody has asked for since the start is not there': {
-    file: 'state-machine/files/row-page.ts',
+    file: 'kv/files/row-page.ts',
     find: 'this.append(bytes);',
     replace: '',
   },
   'a damaged block of a snapshot is taken': {
-    file: 'state-machine/snapshots/stored-install.ts',
+    file: 'kv/snapshots/stored-install.ts',
     find: 'crc32(bytes, 0) === checksums[block]',
     replace: 'true',
   },
   'what was received of a snapshot is lost in a crash': {
-    file: 'state-machine/snapshots/install-directory.ts',
+    file: 'kv/snapshots/install-directory.ts',
     find: '!isOfSameImage(path, manifest)',
     replace: 'true',
   },
   'snapshots outlive a reset': {
-    file: 'state-machine/snapshots/state-snapshots.ts',
+    file: 'kv/snapshots/state-snapshots.ts',
     find: 'store.remove(id)',
     replace: 'void id',
   },
   'leases are not in snapshots': {
-    file: 'state-machine/core/row-codec.ts',
+    file: 'kv/core/row-codec.ts',
     find: 'row.expireAt ?? 0',
     replace: '0',
   },

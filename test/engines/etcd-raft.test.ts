@@ -1,7 +1,7 @@
 /** etcd's raft library on Raft storage, driven by the smallest loop there can be. */
 import { expect } from 'vitest'
+import { EngineFailedError } from '../../src/base/index.ts'
 import { type Engine, startEtcdRaft } from '../../src/engines/index.ts'
-import { EngineFailedError } from '../../src/errors.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { asEtcdRaftStorage, MemorySnapshotStore, RaftStorage } from '../../src/raft/index.ts'
 import { SeededRandom } from '../seeded-random.ts'

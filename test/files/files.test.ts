@@ -10,7 +10,7 @@ import {
 } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
-import { InvalidArgumentError } from '../../src/errors.ts'
+import { InvalidArgumentError } from '../../src/base/index.ts'
 import * as files from '../../src/files/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { thrownBy } from '../thrown-by.ts'

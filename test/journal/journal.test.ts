@@ -24,11 +24,11 @@ import {
   LogNotFoundError,
   PoisonedError,
   WriteFailedError,
-} from '../../src/errors.ts'
+} from '../../src/base/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { listSegments, segmentName } from '../../src/journal/index.ts'
+import { FileStateMachine } from '../../src/kv/index.ts'
 import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
-import { FileStateMachine } from '../../src/state-machine/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const segmentBytes = 4096

@@ -1,13 +1,13 @@
 import { Registry } from 'prom-client'
 import { expect, test } from 'vitest'
+import { PurgeRefusedError } from '../../src/base/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { PurgeRefusedError } from '../../src/errors.ts'
 import { Path } from '../../src/files/index.ts'
 import { CorruptionError, type LogOp, openLog, type SetMetaOp, WriteFailedError } from '../../src/index.ts'
+import { FileStateMachine } from '../../src/kv/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
-import { FileStateMachine } from '../../src/state-machine/index.ts'
 import { nodeWith, publish } from '../raft/node-directory.ts'
 
 const options = { create: true, segmentBytes: 4096 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'vitest'
-import { CompactedError, LogGapError } from '../../src/errors.ts'
+import { CompactedError, LogGapError } from '../../src/base/index.ts'
 import * as cursors from '../../src/log/cursor.ts'
 import { thrownBy } from '../thrown-by.ts'
 

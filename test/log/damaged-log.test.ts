@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { CorruptionError } from '../../src/errors.ts'
+import { CorruptionError } from '../../src/base/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
 import { cutLog, openDamagedLog } from '../../src/log/journal/damaged-log.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, onTestFinished, test } from 'vitest'
-import { InvalidArgumentError } from '../../src/errors.ts'
+import { InvalidArgumentError } from '../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
 import { removeDirectory, temporaryDirectory } from './temporary-directories.ts'

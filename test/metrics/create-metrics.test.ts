@@ -8,7 +8,7 @@ import {
 } from 'prom-client'
 import { describe, expect, test, vi } from 'vitest'
 import { failpoints } from '../../failpoints/index.ts'
-import { InvalidArgumentError } from '../../src/errors.ts'
+import { InvalidArgumentError } from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { metricDefinitions } from '../../src/metrics/definitions.ts'
 import { createMetrics, type MetricsRegistry } from '../../src/metrics/index.ts'

@@ -1,7 +1,7 @@
 /** That the pages and files for operators agree with the code. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { failureReasons } from '../../src/errors.ts'
+import { failureReasons } from '../../src/base/index.ts'
 import { metricDefinitions } from '../../src/metrics/definitions.ts'
 import { packageVersion } from '../../src/metrics/version.ts'
 

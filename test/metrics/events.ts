@@ -1,5 +1,5 @@
 /** Events and statistics, for tests that play the store. */
-import type { LogStats, OpenEvent, WriteEvent } from '../../src/observer.ts'
+import type { LogStats, OpenEvent, WriteEvent } from '../../src/base/index.ts'
 
 const emptyStats: LogStats = {
   firstIndex: 0,

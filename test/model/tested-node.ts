@@ -3,15 +3,15 @@ import { buffer } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
 import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../src/index.ts'
-import { PaxosStorage } from '../../src/paxos/index.ts'
-import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
 import {
   encodeCommand,
   FileStateMachine,
   paxosReplicatedLog,
   Replica,
   raftReplicatedLog,
-} from '../../src/state-machine/index.ts'
+} from '../../src/kv/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
+import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
 
 export const nodeShape = fc.record({
   engine: fc.constantFrom('raft', 'paxos'),

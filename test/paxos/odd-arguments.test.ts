@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { InvalidArgumentError } from '../../src/errors.ts'
+import { InvalidArgumentError } from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { oddValues } from '../odd-values.ts'

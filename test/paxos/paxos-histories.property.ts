@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { HoldfastError } from '../../src/errors.ts'
+import { HoldfastError } from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { type Ballot, type PaxosOp, PaxosStorage } from '../../src/paxos/index.ts'
 import { propertyParameters } from '../property-parameters.ts'

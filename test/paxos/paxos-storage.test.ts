@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { InvalidArgumentError } from '../../src/errors.ts'
+import { InvalidArgumentError } from '../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../src/log/index.ts'
 import { type Ballot, PaxosStorage } from '../../src/paxos/index.ts'
 import { HardStateStore, RaftLog } from '../../src/raft/index.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../../src/errors.ts'
+import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../../src/base/index.ts'
 import { asDEngineStorage, asEtcdRaftStorage, entryOverheadBytes } from '../../src/raft/index.ts'
 import { commands, MemoryNode, nodeWith, publish } from './node-directory.ts'
 

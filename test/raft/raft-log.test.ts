@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
+import type { StoreObserver } from '../../src/base/index.ts'
 import {
   CompactedError,
   CorruptionError,
   LogClosedError,
   LogGapError,
   UnavailableError,
-} from '../../src/errors.ts'
+} from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
-import type { StoreObserver } from '../../src/observer.ts'
 import { encodeEntry } from '../../src/raft/entry.ts'
 import { type HardState, HardStateStore, RaftLog, type RaftStorage } from '../../src/raft/index.ts'
 import { commands, MemoryNode, nodeWith, publish } from './node-directory.ts'

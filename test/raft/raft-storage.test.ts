@@ -12,7 +12,7 @@ import {
   SnapshotError,
   UnavailableError,
   WriteFailedError,
-} from '../../src/errors.ts'
+} from '../../src/base/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { RaftStorage, type RaftStorageOptions } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'

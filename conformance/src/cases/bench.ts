@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LogStore, StoreObserver } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
-import type { StateMachine } from 'holdfast/state-machine'
+import type { StateMachine } from 'holdfast/kv'
 import type { Call, OpenPort, Port, PortOptions } from './ports.ts'
 
 /** Members that answer whatever has happened, or that end the storage. */

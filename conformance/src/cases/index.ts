@@ -3,8 +3,8 @@
  * whoever writes a store for Holdfast's port, and say in reports what exactly it gets wrong.
  */
 import type { Kind } from '../core/adapter.ts'
-import { abandon } from '../endings/in-process.ts'
-import type { Ending, Trial } from '../endings/index.ts'
+import { abandon } from '../faults/in-process.ts'
+import type { Ending, Trial } from '../faults/index.ts'
 import { Bench } from './bench.ts'
 import { histories } from './histories.ts'
 import { type OpenPort, ports } from './ports.ts'

@@ -1,9 +1,9 @@
 /** Holdfast's storages as programs call them: for rules that hold for every call of every kind. */
 import { bytesCodec, type LogStore, type StoreObserver } from 'holdfast'
 import type { FailpointRegistry } from 'holdfast/failpoints'
+import type { StateMachine } from 'holdfast/kv'
 import { type Ballot, PaxosStorage, type StopSign } from 'holdfast/paxos'
 import { MemorySnapshotStore, type RaftEntry, RaftStorage } from 'holdfast/raft'
-import type { StateMachine } from 'holdfast/state-machine'
 import type { Awaitable } from '../core/subject.ts'
 
 export interface PortOptions {

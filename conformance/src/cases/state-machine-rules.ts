@@ -1,6 +1,6 @@
 /** Rules of state machines that no history shows: calls that overlap, entries that stop one, snapshots of others. */
 import { deepEqual, equal, rejects } from 'node:assert/strict'
-import type { SnapshotManifest, StateMachine } from 'holdfast/state-machine'
+import type { SnapshotManifest, StateMachine } from 'holdfast/kv'
 import {
   config,
   entriesFrom,

@@ -1,7 +1,7 @@
 /** Lets storage live through a case, in any of the endings. */
 import type { Move } from '../core/judge.ts'
 import { numbersOf } from '../core/life.ts'
-import type { Ending, Target, Trial } from '../endings/index.ts'
+import type { Ending, Target, Trial } from '../faults/index.ts'
 import { histories } from './histories.ts'
 
 /** `at`: the position of the case among those of its kind. */

@@ -1,5 +1,5 @@
 /** One result: of an ending tried on a kind of storage, or of a case. Every report is made of these. */
-import type { Trial } from '../endings/ending.ts'
+import type { Trial } from '../faults/ending.ts'
 
 export interface Row {
   /** `kill log`, or the id of a case. Lists of known failures name it. */

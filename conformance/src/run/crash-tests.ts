@@ -1,5 +1,5 @@
 /** The crash tests as tests of any runner. */
-import { endings } from '../endings/index.ts'
+import { endings } from '../faults/index.ts'
 import { tellFailure } from '../report/index.ts'
 import { rowOf, targetsOf } from './run.ts'
 

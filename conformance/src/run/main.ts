@@ -5,7 +5,7 @@ import { availableParallelism, release } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
 import { listCases } from '../cases/index.ts'
-import { type Ending, endings } from '../endings/index.ts'
+import { type Ending, endings } from '../faults/index.ts'
 import {
   type Host,
   isBad,

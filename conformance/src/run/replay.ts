@@ -1,7 +1,7 @@
 /** One failure again, by its token. */
 import { cases } from '../cases/index.ts'
-import type { Target } from '../endings/index.ts'
-import { endings } from '../endings/index.ts'
+import type { Target } from '../faults/index.ts'
+import { endings } from '../faults/index.ts'
 import type { Row } from '../report/index.ts'
 import { UsageError } from './options.ts'
 import { rowOfCase, rowOfTrial } from './run.ts'

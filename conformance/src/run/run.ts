@@ -1,7 +1,7 @@
 /** Tries every case and every ending on every kind of storage that an adapter has, in the time that is given. */
 import { type Case, cases, hasPort } from '../cases/index.ts'
 import { loadAdapter } from '../core/adapter.ts'
-import type { Ending, Target, Trial } from '../endings/index.ts'
+import type { Ending, Target, Trial } from '../faults/index.ts'
 import type { Row } from '../report/index.ts'
 import { formatToken } from './token.ts'
 import { tryEnding } from './try-ending.ts'

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises'
 import type { Step } from '../core/draw.ts'
 import { shrink } from '../core/shrink.ts'
-import { CannotTryError, type Ending, type Target, type Trial } from '../endings/ending.ts'
+import { CannotTryError, type Ending, type Target, type Trial } from '../faults/ending.ts'
 
 export interface Tried {
   readonly counts: Readonly<Record<string, number>>

@@ -1,6 +1,6 @@
 /** The state machine in memory, with a log and checkpoints on files. */
 
-import { FileStateMachine } from 'holdfast/state-machine'
+import { FileStateMachine } from 'holdfast/kv'
 import type { Adapter } from '../core/adapter.ts'
 import { stateMachineAdapter } from '../subjects/index.ts'
 import type { CreateStateMachine } from '../subjects/state-machine.ts'

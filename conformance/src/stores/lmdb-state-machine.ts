@@ -1,5 +1,5 @@
 /** The state machine in LMDB, which has no checksums of its pages. */
-import { LmdbStateMachine } from 'holdfast/state-machine'
+import { LmdbStateMachine } from 'holdfast/kv'
 import type { Adapter } from '../core/adapter.ts'
 import { stateMachineAdapter } from '../subjects/index.ts'
 import type { CreateStateMachine } from '../subjects/state-machine.ts'

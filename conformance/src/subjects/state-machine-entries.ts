@@ -1,5 +1,5 @@
 /** Entries for a state machine, and what it shows, as texts. */
-import type { ApplyEntry, Command, StateMachine } from 'holdfast/state-machine'
+import type { ApplyEntry, Command, StateMachine } from 'holdfast/kv'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
 import { bytesOf, nameOf, overwrite } from './values.ts'
 

@@ -1,5 +1,5 @@
 /** What can be asked of a state machine beside its whole state, and what the model says to that. */
-import type { ReadValue, ScanOptions, StateMachine } from 'holdfast/state-machine'
+import type { ReadValue, ScanOptions, StateMachine } from 'holdfast/kv'
 import { keys } from './state-machine-calls.ts'
 import { bytes, text } from './state-machine-entries.ts'
 import type { ModelRow, ModelView } from './state-machine-model.ts'

@@ -10,7 +10,7 @@ import type {
   SnapshotManifest,
   StateMachine,
   StateView,
-} from 'holdfast/state-machine'
+} from 'holdfast/kv'
 import { inScratch } from '../core/scratch.ts'
 import type { Environment, Facts, Storage } from '../core/subject.ts'
 import { type Call, entriesToFill } from './state-machine-calls.ts'

@@ -1,8 +1,7 @@
 import { constants } from 'node:os'
+import { CorruptionError, messageOf } from '../../base/index.ts'
 import { SimulatedDisk } from '../../disk/index.ts'
-import { CorruptionError } from '../../errors.ts'
 import { decorate, hasCode, type OpenFile, Path } from '../../files/index.ts'
-import { messageOf } from '../../message-of.ts'
 
 const pageBytes = 4096
 /** `EUCLEAN`, for which Node has no name. */

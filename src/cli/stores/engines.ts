@@ -1,7 +1,8 @@
 /** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
+
+import { CorruptionError } from '../../base/index.ts'
 import { ownerCodec, ownerKey } from '../../cluster/owner.ts'
 import { decodeProposal, showId } from '../../cluster/proposal.ts'
-import { CorruptionError } from '../../errors.ts'
 import type { LogEntry, LogView } from '../../log/index.ts'
 import type { DamagedLog, LogCut } from '../../log/journal/damaged-log.ts'
 import { PaxosStorage } from '../../paxos/index.ts'

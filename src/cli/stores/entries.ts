@@ -1,4 +1,4 @@
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError } from '../../base/index.ts'
 import type { LogEntry, LogView } from '../../log/index.ts'
 import { LostEntriesError } from '../../log/journal/entry-index.ts'
 import type { Engine } from './engines.ts'

@@ -1,11 +1,11 @@
 /** Discovers stores by their files. */
 
 import { join } from 'node:path'
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError } from '../../base/index.ts'
 import { hasStoreMark, lockFileName, type Path, parseNumberedNames } from '../../files/index.ts'
 import { identifyJournal } from '../../journal/index.ts'
-import { parseSnapshotId } from '../../raft/snapshots/snapshot-id.ts'
-import { generationName, listGenerations, readCurrent } from '../../state-machine/lmdb/current-file.ts'
+import { generationName, listGenerations, readCurrent } from '../../kv/lmdb/current-file.ts'
+import { parseSnapshotId } from '../../snapshots/snapshot-id.ts'
 import { InconclusiveError, UsageError } from '../usage-error.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'

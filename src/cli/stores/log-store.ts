@@ -1,6 +1,6 @@
 /** A log in a journal or in LMDB, as the tools see it. */
 import assert from 'node:assert/strict'
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
 import { type LogOp, type LogStore, type LogView, openLog, openLogView } from '../../log/index.ts'
 import { type DamagedLog, type LogCut, openDamagedLog } from '../../log/journal/damaged-log.ts'

@@ -1,7 +1,7 @@
 /** Matches logs with their state machines and snapshots, and checks that each node can start. */
 
 import { join, sep } from 'node:path'
-import { ReplicaMismatchError } from '../../errors.ts'
+import { ReplicaMismatchError } from '../../base/index.ts'
 import { assertFits, isUntold, type LogId, type SnapshotInfo } from '../../raft/index.ts'
 import { noLogId } from '../../raft/records.ts'
 import { assertWhole, fitOf } from '../../raft/recovery.ts'

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
-import { SnapshotError } from '../../errors.ts'
+import { SnapshotError } from '../../base/index.ts'
 import { hasCode, type Path } from '../../files/index.ts'
 import { type SnapshotFile, SnapshotStore } from '../../raft/index.ts'
-import { idOf, listOurNames } from '../../raft/snapshots/directory-names.ts'
-import { StagedDirectory } from '../../raft/snapshots/staged-directory.ts'
+import { idOf, listOurNames } from '../../snapshots/directory-names.ts'
+import { StagedDirectory } from '../../snapshots/staged-directory.ts'
 import type { Progress } from '../progress.ts'
 import { type Defect, isDefect, laterOrDefect, type Store } from './store.ts'
 

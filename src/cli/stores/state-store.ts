@@ -1,14 +1,14 @@
 /** The state of a state machine, on files or on LMDB. */
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
-import type { Row } from '../../state-machine/core/values.ts'
-import type { StateOnDisk } from '../../state-machine/state-on-disk.ts'
+import type { Row } from '../../kv/core/values.ts'
+import type { StateOnDisk } from '../../kv/state-on-disk.ts'
 import { type Defect, isDefect, type Store } from './store.ts'
 
 const rowsPerStep = 1000
 
 export async function openStateInFiles(directory: Path): Promise<Store> {
-  const { openDamagedFileState, openFileState } = await import('../../state-machine/state-on-disk.ts')
+  const { openDamagedFileState, openFileState } = await import('../../kv/state-on-disk.ts')
   try {
     return storeOf(await openFileState(directory), 'state machine on files')
   } catch (error) {
@@ -24,7 +24,7 @@ export async function openStateInFiles(directory: Path): Promise<Store> {
 
 /** `generation`: the directory in `directory` that has the state in use. */
 export async function openStateInLmdb(directory: string): Promise<Store> {
-  const { openLmdbState } = await import('../../state-machine/state-on-disk.ts')
+  const { openLmdbState } = await import('../../kv/state-on-disk.ts')
   return storeOf(openLmdbState(directory), 'state machine on LMDB')
 }
 

@@ -1,6 +1,6 @@
-import { CorruptionError, HoldfastError, ReplicaMismatchError } from '../../errors.ts'
+import type { DiscardedTail } from '../../base/index.ts'
+import { CorruptionError, HoldfastError, ReplicaMismatchError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
-import type { DiscardedTail } from '../../observer.ts'
 import type { LogId, SnapshotInfo } from '../../raft/index.ts'
 import type { Progress } from '../progress.ts'
 

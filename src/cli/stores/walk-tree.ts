@@ -2,8 +2,8 @@
 import { join } from 'node:path'
 import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../files/index.ts'
 import { isTemporaryName } from '../../journal/index.ts'
-import { idOf } from '../../raft/snapshots/directory-names.ts'
-import { parseSnapshotId } from '../../raft/snapshots/snapshot-id.ts'
+import { idOf } from '../../snapshots/directory-names.ts'
+import { parseSnapshotId } from '../../snapshots/snapshot-id.ts'
 
 export const manifestName = 'holdfast.manifest'
 export const stagingInfix = '.unfinished-'

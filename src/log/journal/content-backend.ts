@@ -1,8 +1,8 @@
 /** Reads what a log in a journal holds. Writes are refused: its owner does them. */
 
-import { LogClosedError, WriteFailedError } from '../../errors.ts'
+import type { DiscardedTail } from '../../base/index.ts'
+import { LogClosedError, WriteFailedError } from '../../base/index.ts'
 import { knownFreeBytes, type Path } from '../../files/index.ts'
-import type { DiscardedTail } from '../../observer.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
 import type { Cursor } from '../cursor.ts'
 import type { AuditFinding } from '../log-store.ts'

@@ -1,5 +1,5 @@
 /** Reads a log that recovery rejects, and cuts it down to an intact range. */
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError } from '../../base/index.ts'
 import { type Path, readLockFile } from '../../files/index.ts'
 import {
   continueJournal,

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError } from '../../base/index.ts'
 
 /** Neighbouring entries `[from, to)` in one segment. */
 export interface EntryRange {

@@ -1,11 +1,16 @@
 /** A log in a journal, as its owner has it: one record a commit. */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { PoisonedError, WriteFailedError } from '../../errors.ts'
+import type { LogSite } from '../../base/index.ts'
+import {
+  asCleanRefusal,
+  classifyWriteFailure,
+  hitSite,
+  PoisonedError,
+  WriteFailedError,
+} from '../../base/index.ts'
 import { type Journal, recordBytes } from '../../journal/index.ts'
-import { asCleanRefusal, classifyWriteFailure, hitSite } from '../../write-failure.ts'
 import type { BackendStats, LogWrites } from '../backend.ts'
-import type { LogSite } from '../sites.ts'
 import { fitsReserve, requiredReserveBytes } from './baseline-budget.ts'
 import { type Change, encodeChange, isFile, type MetaValue } from './change.ts'
 import { ContentBackend, type ContentParts } from './content-backend.ts'

@@ -1,5 +1,4 @@
-import { checkDirectory } from '../../arguments.ts'
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError, checkDirectory } from '../../base/index.ts'
 import { type FileSystemOptions, Path, type PinnedFiles } from '../../files/index.ts'
 import {
   assertThere,

@@ -1,6 +1,6 @@
 /** The default store: a log in files of its own. */
 
-import { checkDirectory } from '../../arguments.ts'
+import { checkDirectory, failpointsOr, hitSite, refusingCleanly, toldOpenFailure } from '../../base/index.ts'
 import { Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
@@ -10,9 +10,6 @@ import {
   Journal,
   type StoreOptions,
 } from '../../journal/index.ts'
-import { toldOpenFailure } from '../../observer.ts'
-import { failpointsOr } from '../../process-failpoints.ts'
-import { hitSite, refusingCleanly } from '../../write-failure.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { JournalBackend } from './journal-backend.ts'

@@ -1,6 +1,6 @@
 /** Large metadata values have their own files, so that they are not rewritten in every segment's baseline. */
 import { crc32 } from 'node:zlib'
-import { CorruptionError } from '../../errors.ts'
+import { CorruptionError } from '../../base/index.ts'
 import {
   assertSpace,
   bestEffort,

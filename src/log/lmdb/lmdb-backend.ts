@@ -1,7 +1,7 @@
 /** A log in a named database of an LMDB environment. */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import { CorruptionError, FormatVersionError, LogClosedError, WriteFailedError } from '../../base/index.ts'
 import { decodeFrame, describeDefect, encodeFrame, frameVersion } from '../../codec/index.ts'
-import { CorruptionError, FormatVersionError, LogClosedError, WriteFailedError } from '../../errors.ts'
 import {
   type LmdbDatabase,
   type LmdbEnvironment,

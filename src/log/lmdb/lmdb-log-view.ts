@@ -1,5 +1,5 @@
 /** A log as it is at one moment, for tools: read-only, and no hindrance to its owner. */
-import { LogNotFoundError } from '../../errors.ts'
+import { LogNotFoundError } from '../../base/index.ts'
 import { type LmdbDatabase, LmdbView } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { cursorKey, entryKeyRange, indexOfKey } from '../records.ts'

@@ -1,8 +1,6 @@
 /** A durable log on LMDB. */
-import { InvalidArgumentError, LogNotFoundError } from '../../errors.ts'
+import { failpointsOr, InvalidArgumentError, LogNotFoundError, toldOpenFailure } from '../../base/index.ts'
 import { LmdbEnvironment, type LmdbEnvironmentOptions } from '../../lmdb/index.ts'
-import { toldOpenFailure } from '../../observer.ts'
-import { failpointsOr } from '../../process-failpoints.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { LmdbBackend } from './lmdb-backend.ts'

@@ -1,0 +1,50 @@
+/** Replicated key-value state machines: applied from a log, with leases and snapshots. See `docs/state-machine.md`. */
+
+export { fileStateSites, lmdbStateSites, stateSites } from '../base/index.ts'
+export { type ApplyEntry, type BatchLimits, batchLimitsDefault } from './core/check-batch.ts'
+export { ClusterClock } from './core/cluster-clock.ts'
+export {
+  type Command,
+  commandCodec,
+  commandKinds,
+  decodeCommand,
+  encodeCommand,
+  type TimedCommand,
+} from './core/command.ts'
+export { keyBytesMax, ttlMsMax, valueBytesMax } from './core/limits.ts'
+export { type ApplyResult, expiredMax } from './core/plan-batch.ts'
+export { type ResultCode, resultCodes } from './core/result-codes.ts'
+export { type AppliedState, type Membership, nothingApplied, type StateFormat } from './core/values.ts'
+export * from './errors.ts'
+export { FileStateMachine, type FileStateMachineOptions } from './files/file-state-machine.ts'
+export {
+  LmdbStateMachine,
+  type LmdbStateMachineOptions,
+} from './lmdb/lmdb-state-machine.ts'
+export * from './replica/index.ts'
+export type {
+  BlocksOptions,
+  SnapshotBlock,
+  SnapshotInstall,
+  SnapshotManifest,
+  SnapshotSource,
+} from './snapshots/manifest.ts'
+export { decodeManifest, encodeManifest } from './snapshots/manifest-codec.ts'
+export type {
+  ApplyOptions,
+  ApplyReport,
+  CreateSnapshotRequest,
+  DigestOptions,
+  GetMultiResult,
+  LeaseView,
+  ReadValue,
+  RecoveryInfo,
+  ScanOptions,
+  ScanResult,
+  StateDigest,
+  StateMachine,
+  StateMachineState,
+  StateSize,
+  StateView,
+} from './state-machine.ts'
+export type { StateMachineOptions } from './stored/options.ts'

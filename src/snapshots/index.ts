@@ -1,0 +1,19 @@
+/** Snapshots: written beside the others, published whole, and checked when they are read. See `docs/snapshots.md`. */
+export { type SnapshotSite, snapshotSites } from '../base/index.ts'
+export type { SnapshotFile } from './snapshot-file.ts'
+export {
+  membershipBytesMax,
+  type SnapshotInfo,
+  type SnapshotMeta,
+  type UnusableSnapshot,
+} from './snapshot-info.ts'
+export type { SnapshotReader } from './snapshot-reader.ts'
+export {
+  type CreateSnapshotOptions,
+  type LatestSnapshot,
+  MemorySnapshotStore,
+  type ReadSnapshotOptions,
+  SnapshotStore,
+  type SnapshotStoreOptions,
+} from './snapshot-store.ts'
+export type { SnapshotWriter } from './snapshot-writer.ts'

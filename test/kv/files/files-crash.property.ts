@@ -1,0 +1,165 @@
+/** What a process leaves when it is killed: at each failpoint the files are copied, and every copy has to open. */
+import { copyFileSync, mkdirSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { fileStateSites } from '../../../src/base/index.ts'
+import type { Command } from '../../../src/kv/core/command.ts'
+import type { FilesBackend } from '../../../src/kv/files/files-backend.ts'
+import { removeDirectory, temporaryDirectory } from '../../log/temporary-directories.ts'
+import { propertyParameters } from '../../property-parameters.ts'
+import { applyCommands, bytes, openBackend, put, stateOf } from './files-rig.ts'
+
+type Step =
+  | { readonly kind: 'apply'; readonly commands: readonly Command[] }
+  | { readonly kind: 'sync' }
+  /** A batch is applied meanwhile. */
+  | { readonly kind: 'checkpoint' }
+  /** As an installed snapshot does. */
+  | { readonly kind: 'replace' }
+  | { readonly kind: 'reopen' }
+
+interface Copy {
+  readonly site: string
+  readonly directory: string
+  /** How many of the states were known to be durable. */
+  readonly durable: number
+}
+
+/** Runs a history. Returns the states that it went through, and the copies. */
+async function run(home: string, steps: readonly Step[]): Promise<{ states: string[]; copies: Copy[] }> {
+  const directory = join(home, 'state')
+  const states: string[] = []
+  const copies: Copy[] = []
+  let { backend, failpoints } = await openBackend(directory, { segmentBytes: 4096 })
+  let durable = 0
+  const note = (): void => void states.push(stateOf(backend))
+  const isDurable = async (done: void | Promise<void>): Promise<void> => {
+    const count = states.length
+    await done
+    durable = Math.max(durable, count)
+  }
+  const watch = (): void => {
+    for (const { name } of fileStateSites)
+      failpoints.arm(name, () => {
+        copies.push({ site: name, directory: copyOf(directory, join(home, `${copies.length}`)), durable })
+      })
+  }
+  note()
+  watch()
+  for (const step of steps) {
+    if (step.kind === 'apply') {
+      await applyCommands(backend, step.commands)
+      note()
+    } else if (step.kind === 'sync') await isDurable(backend.sync())
+    else if (step.kind === 'checkpoint') {
+      const checkpoint = isDurable(backend.checkpoint())
+      await applyCommands(backend, [put('meanwhile', 'v'.repeat(2000))])
+      note()
+      await checkpoint
+    } else if (step.kind === 'replace') {
+      await replace(backend)
+      note()
+      await isDurable(undefined)
+    } else {
+      await backend.close()
+      ;({ backend, failpoints } = await openBackend(directory, { segmentBytes: 4096 }))
+      expect(stateOf(backend)).toBe(states.at(-1))
+      await isDurable(undefined)
+      watch()
+    }
+  }
+  backend.abandon()
+  return { states, copies }
+}
+
+async function replace(backend: FilesBackend): Promise<void> {
+  const { index } = backend.head.applied
+  const builder = backend.build()
+  await builder.add([
+    { key: bytes('n'), value: bytes('new'), createIndex: 1, modIndex: index, expireAt: undefined },
+  ])
+  await builder.finish({ applied: { index: index + 5, term: 1, clock: 1, chain: 7 }, membership: undefined })
+  await builder.publish()
+}
+
+function copyOf(from: string, to: string): string {
+  mkdirSync(to)
+  for (const name of readdirSync(from)) {
+    try {
+      copyFileSync(join(from, name), join(to, name))
+    } catch (error) {
+      // Another thread was just removing it.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    }
+  }
+  return to
+}
+
+/** Returns the sites that were visited. */
+async function check(steps: readonly Step[]): Promise<Set<string>> {
+  const home = temporaryDirectory()
+  try {
+    const { states, copies } = await run(home, steps)
+    for (const { site, directory, durable } of copies) {
+      const { backend } = await openBackend(directory, { create: false })
+      expect(states.lastIndexOf(stateOf(backend)) + 1, `killed at ${site}`).toBeGreaterThanOrEqual(
+        Math.max(durable, 1),
+      )
+      await applyCommands(backend, [put('after', 'it')])
+      await backend.sync()
+      const after = stateOf(backend)
+      backend.abandon()
+      const again = await openBackend(directory, { create: false })
+      expect(stateOf(again.backend), `killed at ${site}, and again`).toBe(after)
+      again.backend.abandon()
+    }
+    return new Set(copies.map(({ site }) => site))
+  } finally {
+    removeDirectory(home)
+  }
+}
+
+test('a process that is killed at any failpoint leaves what was synced, or a later state', async () => {
+  const large: Step = { kind: 'apply', commands: [put('large', 'v'.repeat(3000))] }
+  const visited = await check([
+    large,
+    { kind: 'sync' },
+    large,
+    { kind: 'checkpoint' },
+    large,
+    { kind: 'replace' },
+    { kind: 'reopen' },
+    ...Array<Step>(6).fill(large),
+    { kind: 'checkpoint' },
+  ])
+  // Nobody was ever killed at a site that no history comes by.
+  expect([...visited].sort()).toEqual(fileStateSites.map(({ name }) => name).sort())
+})
+
+const key = fc.constantFrom('a', 'b', 'c')
+const command: fc.Arbitrary<Command> = fc.oneof(
+  fc
+    .tuple(key, fc.nat(1500), fc.option(fc.integer({ min: 1, max: 5 }), { nil: undefined }))
+    .map(([name, length, ttl]) => put(name, 'v'.repeat(length), ttl)),
+  key.map((name): Command => ({ kind: 'delete', key: bytes(name) })),
+  key.map((name): Command => ({ kind: 'touch', key: bytes(name), ttlMs: 3 })),
+  fc.constant<Command>({ kind: 'config', membership: bytes('members') }),
+)
+const step: fc.Arbitrary<Step> = fc.oneof(
+  {
+    weight: 6,
+    arbitrary: fc
+      .array(command, { minLength: 1, maxLength: 4 })
+      .map((commands): Step => ({ kind: 'apply', commands })),
+  },
+  ...(['sync', 'checkpoint', 'replace', 'reopen'] as const).map((kind) => fc.constant<Step>({ kind })),
+)
+
+test('so does one in any history', async () => {
+  const histories = fc.array(step, { minLength: 1, maxLength: 20 })
+  await fc.assert(
+    fc.asyncProperty(histories, async (steps) => void (await check(steps))),
+    propertyParameters(25),
+  )
+})

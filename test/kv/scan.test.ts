@@ -1,0 +1,15 @@
+import { expect, test, vi } from 'vitest'
+import { MapState } from '../../src/kv/files/map-state.ts'
+import { scanState } from '../../src/kv/stored/reads.ts'
+
+test('scan() reads no more rows than it shows, and one to know whether there are others', () => {
+  const state = new MapState()
+  const bytes = (text: string) => new Uint8Array(Buffer.from(text))
+  for (const key of ['a', 'b', 'c', 'd', 'e'])
+    state.put({ key: bytes(key), value: bytes('v'), createIndex: 1, modIndex: 1, expireAt: undefined })
+  const rows = vi.spyOn(state, 'rows')
+  const { items, next } = scanState(state, { limit: 2 })
+  expect(items.map(([key]) => Buffer.from(key).toString())).toEqual(['a', 'b'])
+  expect(next).toEqual(bytes('c'))
+  expect(rows.mock.results.map(({ value }) => value.length)).toEqual([3])
+})

@@ -1,23 +1,23 @@
-/** The actions, and what performing each of them does. */
+/** Failpoint actions and their implementation. */
 
 import { FailpointError } from './errors.ts'
 import { blockThread, writeLineToStderr } from './stderr.ts'
 
-/** What `return` or `return(value)` asks for: each site says in its `onReturn` what it makes of it. */
+/** The result of a `return` or `return(value)` action. Each site documents its effect in `onReturn`. */
 export interface FailpointReturn {
-  /** The argument; undefined for a bare `return`, empty for `return()`. */
+  /** The argument: `undefined` for a bare `return`, and an empty string for `return()`. */
   readonly value: string | undefined
 }
 
 /**
- * An action armed from code. It is called at every hit, with the name of the site.
- * What it returns is what the hit returns, and what it throws is thrown at the site.
+ * A custom action, called with the site name on every hit. `hit()` returns its result and propagates its
+ * exceptions.
  */
 // biome-ignore lint/suspicious/noConfusingVoidType: a callback may be a function without a return statement.
 export type FailpointCallback = (site: string) => FailpointReturn | undefined | void
 
-/** An action that can be written as text. */
-export type WrittenAction =
+/** An action that the text syntax can express. */
+export type ParsedAction =
   | { readonly kind: 'off' }
   | { readonly kind: 'return'; readonly value: string | undefined }
   | { readonly kind: 'throw'; readonly message: string | undefined }
@@ -27,12 +27,11 @@ export type WrittenAction =
   | { readonly kind: 'crash' }
   | { readonly kind: 'exit'; readonly code: number }
 
-/** An action that can be armed: a written one, or a function. */
 export type FailpointAction =
-  | WrittenAction
+  | ParsedAction
   | { readonly kind: 'callback'; readonly callback: FailpointCallback }
 
-/** Performs `action` at `site`: returns what the hit returns, throws, or ends the process. */
+/** Performs `action` and returns the result of the hit. May instead throw or terminate the process. */
 export function perform(action: FailpointAction, site: string): FailpointReturn | undefined {
   switch (action.kind) {
     case 'off':
@@ -61,15 +60,15 @@ export function perform(action: FailpointAction, site: string): FailpointReturn 
   }
 }
 
-/** Keeps this thread busy for `durationMs`. */
+/** Busy-waits for `durationMs`. */
 function spin(durationMs: number): void {
   const start = performance.now()
   while (performance.now() - start < durationMs);
 }
 
-/** Dies as if the machine had killed us: no handler runs, nothing buffered in the process is written. */
+/** Kills the process without running exit handlers or flushing user-space buffers. */
 function crash(): never {
   process.kill(process.pid, 'SIGKILL')
-  // The signal may reach another thread first: not one more step of this one may happen.
+  // Another thread may receive the signal first, so keep this one from running any further.
   for (;;) blockThread(Number.POSITIVE_INFINITY)
 }

@@ -1,18 +1,18 @@
 import type { FailpointAction } from './actions.ts'
 import type { Random } from './random.ts'
 
-/** One link of a chain: an action, how often it fires at a hit, and how many times at most. */
+/** One element of a chain: an action with an optional probability and repeat limit. */
 export interface FailpointTerm<Action extends FailpointAction = FailpointAction> {
-  /** 0 to 100; undefined fires at every hit. */
+  /** The probability of firing, from 0 to 100. If `undefined`, the term always fires. */
   readonly percent: number | undefined
-  /** 1 to 4,294,967,295; undefined never runs out. */
+  /** The maximum number of firings, from 1 to 2^32 - 1. If `undefined`, there is no limit. */
   readonly count: number | undefined
   readonly action: Action
 }
 
 /**
- * Decides which of its terms fires at each hit: the first one that has some of its count left and, if it has a
- * percentage, draws below it. Only firing uses up the count, and only a term that is asked draws.
+ * Selects the term that fires on each hit: the first that has not exhausted its count and passes its
+ * probability check. Only firing decrements the count. Exhausted and unreached terms draw no random numbers.
  */
 export class FailpointChain {
   readonly #links: readonly { readonly term: FailpointTerm; remaining: number }[]
@@ -23,11 +23,11 @@ export class FailpointChain {
     this.#random = random
   }
 
-  /** The action to perform at this hit; undefined when no term fires. */
+  /** Returns the action for this hit, or `undefined` if no term fires. */
   next(): FailpointAction | undefined {
     for (const link of this.#links) {
       if (link.remaining === 0) continue
-      // A fraction is below 1, so 100 always fires; it is never below 0, so 0 never does.
+      // The random number is in [0, 1), so 100% always fires and 0% never does.
       if (link.term.percent !== undefined && this.#random() * 100 >= link.term.percent) continue
       link.remaining -= 1
       return link.term.action

@@ -1,43 +1,38 @@
 /**
- * The errors of the failpoints.
- *
- * Two kinds that must not be caught together: {@link FailpointRegistryError} and its children say that the
- * registry was used wrongly, while {@link FailpointError} is a fault that somebody asked for.
+ * {@link FailpointRegistryError} reports misuse of the API, while {@link FailpointError} is an injected
+ * fault. They are separate hierarchies so that code that handles injected faults cannot swallow misuse.
  */
 
-/** How much of a text stands before and after the faulty column in the message of a syntax error. */
+/** The number of characters shown on each side of a syntax error. */
 const EXCERPT_RADIUS = 60
 
-/** The registry was used wrongly: the call that threw it changed nothing. */
+/** Base class of errors caused by misuse of the registry. The failed call had no effect. */
 export abstract class FailpointRegistryError extends Error {
   abstract readonly code: string
 }
 
-/**
- * A text of actions, of settings or of a seed cannot be read: correct it at {@link column}.
- * The message shows the text, and a caret under the column.
- */
+/** Actions, settings or a seed could not be parsed. The message marks the position with a caret. */
 export class FailpointSyntaxError extends FailpointRegistryError {
   override readonly name: string = 'FailpointSyntaxError'
   readonly code: 'FAILPOINT_SYNTAX' = 'FAILPOINT_SYNTAX'
-  /** The whole text that was given. */
+  /** The complete input. */
   readonly text: string
-  /** Where reading stopped, in UTF-16 code units from 1; one past the last when more was expected. */
+  /** The 1-based position in UTF-16 code units. It is `text.length + 1` if the input ended too early. */
   readonly column: number
 
   constructor(text: string, column: number, reason: string) {
-    super(`Cannot read failpoints at column ${column}: ${reason}\n${pointAt(text, column)}`)
+    super(`Invalid failpoint syntax at column ${column}: ${reason}\n${pointAt(text, column)}`)
     this.text = text
     this.column = column
   }
 }
 
-/** No such site is declared: arm {@link nearest} instead, or declare the site before it is armed. */
+/** The site has not been declared. */
 export class FailpointUnknownSiteError extends FailpointRegistryError {
   override readonly name: string = 'FailpointUnknownSiteError'
   readonly code: 'FAILPOINT_UNKNOWN_SITE' = 'FAILPOINT_UNKNOWN_SITE'
   readonly site: string
-  /** The declared site whose name is most alike; undefined when none is alike. */
+  /** The most similar declared name, or `undefined` if none is close. */
   readonly nearest: string | undefined
 
   constructor(site: string, nearest: string | undefined) {
@@ -48,7 +43,7 @@ export class FailpointUnknownSiteError extends FailpointRegistryError {
   }
 }
 
-/** A site cannot be declared as it was: give it another name, or the same text everywhere. */
+/** A site has an invalid name or conflicts with an earlier declaration. */
 export class FailpointDeclarationError extends FailpointRegistryError {
   override readonly name: string = 'FailpointDeclarationError'
   readonly code: 'FAILPOINT_DECLARATION' = 'FAILPOINT_DECLARATION'
@@ -60,7 +55,7 @@ export class FailpointDeclarationError extends FailpointRegistryError {
   }
 }
 
-/** The fault that the action `throw` throws: handle it as you would handle a failure of the step at the site. */
+/** The error injected by the `throw` action. Handle it like a real failure at that site. */
 export class FailpointError extends Error {
   override readonly name: string = 'FailpointError'
   readonly code: 'FAILPOINT_THROWN' = 'FAILPOINT_THROWN'
@@ -72,20 +67,20 @@ export class FailpointError extends Error {
   }
 }
 
-/** Two lines: what stands around `column`, and a caret under it. */
+/** Formats two lines: the text around `column`, and a caret under that column. */
 function pointAt(text: string, column: number): string {
-  const at = column - 1
-  const from = Math.max(0, at - EXCERPT_RADIUS)
-  const to = Math.min(text.length, at + EXCERPT_RADIUS)
-  const lead = from > 0 ? '...' : ''
-  const tail = to < text.length ? '...' : ''
-  const before = printable(lead + text.slice(from, at))
+  const offset = column - 1
+  const from = Math.max(0, offset - EXCERPT_RADIUS)
+  const to = Math.min(text.length, offset + EXCERPT_RADIUS)
+  const prefix = from > 0 ? '...' : ''
+  const suffix = to < text.length ? '...' : ''
+  const before = printable(prefix + text.slice(from, offset))
   // A column counts code units, but a terminal shows code points.
   const indent = ' '.repeat([...before].length)
-  return `  ${before}${printable(text.slice(at, to))}${tail}\n  ${indent}^`
+  return `  ${before}${printable(text.slice(offset, to))}${suffix}\n  ${indent}^`
 }
 
-/** One visible line: a line break or an escape sequence in the text would move the caret. */
+/** Replaces control characters and line breaks with spaces, because they would misalign the caret. */
 function printable(text: string): string {
   return text.replace(/[\p{Cc}\p{Zl}\p{Zp}]/gu, ' ')
 }

@@ -3,16 +3,18 @@ import { FailpointRegistry, type FailpointSite } from './registry.ts'
 import { writeLineToStderr } from './stderr.ts'
 
 /**
- * The registry of this process (of this thread, if there are several): every store uses it that is given no other.
- * The environment variables FAILPOINTS and FAILPOINTS_SEED configure it at its first use; importing it reads nothing.
- * @throws {FailpointSyntaxError} at every use, while one of them cannot be read: correct it and start again
+ * The process-wide registry, which stores use by default. Each worker thread has its own. It reads the
+ * FAILPOINTS and FAILPOINTS_SEED environment variables on first use, not on import.
+ *
+ * @throws {FailpointSyntaxError} On every use, if either variable is malformed.
  */
 export const failpoints: FailpointRegistry = new FailpointRegistry({ environment: process.env })
 
 /**
- * Declares `sites` in {@link failpoints}, which are all that a program has beside those declared before, and says on standard error
- * what FAILPOINTS arms. If it cannot be read, or names a site that does not exist, the process ends here, with code 1: a run that was
- * asked for faults must not go on without them.
+ * Declares the program's remaining sites in {@link failpoints} and lists the armed ones on standard error.
+ *
+ * Exits with code 1 if FAILPOINTS is malformed or names an undeclared site, so that a fault injection run
+ * cannot silently proceed without its faults.
  */
 export function startFailpoints(sites: readonly FailpointSite[]): void {
   try {

@@ -1,5 +1,5 @@
 /**
- * The language of the failpoints: text to actions, and actions to text. Pure.
+ * Parser and formatter for the failpoint syntax.
  *
  * ```
  * settings = [setting] *(";" [setting])
@@ -7,27 +7,27 @@
  * actions  = term *("->" term)
  * term     = [percent "%"] [count "*"] action ["(" argument ")"]
  * ```
- * White space may stand between any two of these, and is kept inside an argument. In an argument parentheses are
- * written as they are when they are balanced; `\(`, `\)` and `\\` stand for a single one, and nothing else is
- * special: `;` and `->` are ordinary there.
+ * Whitespace is ignored between tokens and preserved inside an argument. Within an argument, unbalanced
+ * parentheses and backslashes must be escaped as `\(`, `\)` and `\\`. Everything else, including `;` and
+ * `->`, is literal.
  */
 
-import type { WrittenAction } from './actions.ts'
+import type { ParsedAction } from './actions.ts'
 import type { FailpointTerm } from './chain.ts'
 import { FailpointSyntaxError } from './errors.ts'
 import { nearestName } from './nearest-name.ts'
 
-/** A term that can be written as text. */
-export type WrittenTerm = FailpointTerm<WrittenAction>
+/** A term that the text syntax can express. */
+export type ParsedTerm = FailpointTerm<ParsedAction>
 
-/** What a text of settings says of one site. */
+/** One parsed `site=actions` pair. */
 export interface FailpointSetting {
   readonly site: string
-  readonly terms: readonly WrittenTerm[]
+  readonly terms: readonly ParsedTerm[]
 }
 
-/** The names of the actions, in the order in which an error lists them. */
-export const ACTION_KINDS: readonly WrittenAction['kind'][] = [
+/** Action names, in the order that error messages list them. */
+const ACTION_KINDS: readonly ParsedAction['kind'][] = [
   'off',
   'return',
   'throw',
@@ -38,42 +38,43 @@ export const ACTION_KINDS: readonly WrittenAction['kind'][] = [
   'exit',
 ]
 
-/** What a number may be, and what to call it when it is something else. */
+/** An inclusive range of valid integers, with a description for error messages. */
 interface IntegerRange {
   readonly min: number
   readonly max: number
-  readonly meaning: string
+  readonly description: string
 }
 
-/** Digits, and where in the text they stand. */
+/** A numeric token and its offset in the input. */
 interface Digits {
   readonly text: string
-  readonly at: number
+  readonly offset: number
 }
 
-/** The largest count, and the largest seed. */
+/** The upper limit of counts and seeds. */
 export const UINT32_MAX: number = 2 ** 32 - 1
-const COUNT: IntegerRange = { min: 1, max: UINT32_MAX, meaning: 'a count' }
-const SEED: IntegerRange = { min: 0, max: UINT32_MAX, meaning: 'a seed' }
-/** 24 days, the longest that a timer of Node can wait. */
-const DURATION_MS: IntegerRange = { min: 0, max: 2 ** 31 - 1, meaning: 'a time in milliseconds' }
-const EXIT_CODE: IntegerRange = { min: 0, max: 255, meaning: 'an exit code' }
+const COUNT: IntegerRange = { min: 1, max: UINT32_MAX, description: 'a count' }
+const SEED: IntegerRange = { min: 0, max: UINT32_MAX, description: 'a seed' }
+/** The limit of about 24 days matches that of Node.js timers. */
+const DURATION_MS: IntegerRange = { min: 0, max: 2 ** 31 - 1, description: 'a time in milliseconds' }
+const EXIT_CODE: IntegerRange = { min: 0, max: 255, description: 'an exit code' }
 
 const SITE_NAME = /[A-Za-z0-9_][\w-]*(?:\.[\w-]+)*/y
 const NUMBER = /\d+(?:\.\d+)?(?:e[+-]?\d+)?/y
 const ACTION_NAME = /[A-Za-z]\w*/y
 const SPACES = /\s*/y
 
-/** Whether `text` can stand before the `=` of a setting: words of letters, digits, `_` and `-`, joined by dots. */
+/** Checks that `text` consists of dot-separated words of letters, digits, `_` and `-`. */
 export function isSiteName(text: string): boolean {
   return new Scanner(text).take(SITE_NAME) === text
 }
 
 /**
- * Reads `actions`, one or more terms.
- * @throws {FailpointSyntaxError} with the column in `text`
+ * Parses a chain of one or more terms.
+ *
+ * @throws {FailpointSyntaxError} If `text` is malformed.
  */
-export function parseActions(text: string): readonly WrittenTerm[] {
+export function parseActions(text: string): readonly ParsedTerm[] {
   const scanner = new Scanner(text)
   const terms = readTerms(scanner)
   if (!scanner.isAtEnd) scanner.fail('expected "->" or the end')
@@ -81,8 +82,9 @@ export function parseActions(text: string): readonly WrittenTerm[] {
 }
 
 /**
- * Reads `settings`, none or more. A site may be named only once.
- * @throws {FailpointSyntaxError} with the column in `text`
+ * Parses zero or more settings.
+ *
+ * @throws {FailpointSyntaxError} If `text` is malformed or names a site twice.
  */
 export function parseSettings(text: string): readonly FailpointSetting[] {
   const scanner = new Scanner(text)
@@ -90,9 +92,9 @@ export function parseSettings(text: string): readonly FailpointSetting[] {
   do {
     scanner.skipSpaces()
     if (scanner.isAtEnd || scanner.isAt(';')) continue
-    const at = scanner.position
+    const offset = scanner.position
     const site = scanner.take(SITE_NAME) ?? scanner.fail('expected the name of a site')
-    if (settings.has(site)) scanner.fail(`"${site}" is set twice`, at)
+    if (settings.has(site)) scanner.fail(`"${site}" is set twice`, offset)
     scanner.skipSpaces()
     if (!scanner.skip('=')) scanner.fail('expected "=" after the name of the site')
     settings.set(site, { site, terms: readTerms(scanner) })
@@ -102,27 +104,28 @@ export function parseSettings(text: string): readonly FailpointSetting[] {
 }
 
 /**
- * Reads a seed, 0 to 4,294,967,295.
- * @throws {FailpointSyntaxError} with the column in `text`
+ * Parses a seed.
+ *
+ * @throws {FailpointSyntaxError} If `text` is not an integer from 0 to 2^32 - 1.
  */
 export function parseSeed(text: string): number {
   const scanner = new Scanner(text)
   scanner.skipSpaces()
-  return toInteger(scanner, { text: text.trim(), at: scanner.position }, SEED)
+  return toInteger(scanner, { text: text.trim(), offset: scanner.position }, SEED)
 }
 
-/** Writes `terms` so that {@link parseActions} reads the same ones, with no white space of its own. */
-export function formatActions(terms: readonly WrittenTerm[]): string {
+/** Formats `terms` in canonical form. This is the inverse of {@link parseActions}. */
+export function formatActions(terms: readonly ParsedTerm[]): string {
   return terms.map(formatTerm).join('->')
 }
 
-function formatTerm({ percent, count, action }: WrittenTerm): string {
+function formatTerm({ percent, count, action }: ParsedTerm): string {
   const modifiers = (percent === undefined ? '' : `${percent}%`) + (count === undefined ? '' : `${count}*`)
   const argument = argumentOf(action)
   return modifiers + action.kind + (argument === undefined ? '' : `(${escapeArgument(String(argument))})`)
 }
 
-function argumentOf(action: WrittenAction): string | number | undefined {
+function argumentOf(action: ParsedAction): string | number | undefined {
   switch (action.kind) {
     case 'off':
     case 'crash':
@@ -156,30 +159,30 @@ function isBalanced(argument: string): boolean {
   return depth === 0
 }
 
-function readTerms(scanner: Scanner): readonly WrittenTerm[] {
-  const terms: WrittenTerm[] = []
+function readTerms(scanner: Scanner): readonly ParsedTerm[] {
+  const terms: ParsedTerm[] = []
   do terms.push(readTerm(scanner))
   while (scanner.skip('->'))
   return terms
 }
 
-/** Reads one term, and the white space on both sides of it. */
-function readTerm(scanner: Scanner): WrittenTerm {
+/** Reads one term and its surrounding whitespace. */
+function readTerm(scanner: Scanner): ParsedTerm {
   let percent: number | undefined
   let count: number | undefined
   for (;;) {
     scanner.skipSpaces()
-    const at = scanner.position
+    const offset = scanner.position
     const text = scanner.take(NUMBER)
     if (text === undefined) break
     scanner.skipSpaces()
     if (scanner.skip('%')) {
-      if (percent !== undefined) scanner.fail('a term has one percentage', at)
-      if (count !== undefined) scanner.fail('the percentage stands before the count, as in 50%3*off', at)
-      percent = toPercent(scanner, { text, at })
+      if (percent !== undefined) scanner.fail('a term may have only one percentage', offset)
+      if (count !== undefined) scanner.fail('the percentage must precede the count, as in 50%3*off', offset)
+      percent = toPercent(scanner, { text, offset })
     } else if (scanner.skip('*')) {
-      if (count !== undefined) scanner.fail('a term has one count', at)
-      count = toInteger(scanner, { text, at }, COUNT)
+      if (count !== undefined) scanner.fail('a term may have only one count', offset)
+      count = toInteger(scanner, { text, offset }, COUNT)
     } else {
       scanner.fail('expected "%" or "*" after the number')
     }
@@ -189,10 +192,10 @@ function readTerm(scanner: Scanner): WrittenTerm {
   return { percent, count, action }
 }
 
-function readAction(scanner: Scanner): WrittenAction {
-  const at = scanner.position
+function readAction(scanner: Scanner): ParsedAction {
+  const offset = scanner.position
   const name = scanner.take(ACTION_NAME) ?? scanner.fail('expected an action')
-  const kind = ACTION_KINDS.find((known) => known === name) ?? failUnknownAction(scanner, name, at)
+  const kind = ACTION_KINDS.find((known) => known === name) ?? failUnknownAction(scanner, name, offset)
   scanner.skipSpaces()
   switch (kind) {
     case 'off':
@@ -214,14 +217,14 @@ function readAction(scanner: Scanner): WrittenAction {
   }
 }
 
-function failUnknownAction(scanner: Scanner, name: string, at: number): never {
+function failUnknownAction(scanner: Scanner, name: string, offset: number): never {
   const nearest = nearestName(name, ACTION_KINDS)
   const next =
-    nearest === undefined ? `the actions are ${ACTION_KINDS.join(', ')}` : `did you mean "${nearest}"?`
-  return scanner.fail(`"${name}" is not an action: ${next}`, at)
+    nearest === undefined ? `expected one of ${ACTION_KINDS.join(', ')}` : `did you mean "${nearest}"?`
+  return scanner.fail(`"${name}" is not an action: ${next}`, offset)
 }
 
-/** Reads what stands in parentheses, with its escapes resolved; undefined when there are none. */
+/** Reads and unescapes a parenthesized argument. Returns `undefined` if there is none. */
 function readArgument(scanner: Scanner): string | undefined {
   const open = scanner.position
   if (!scanner.skip('(')) return undefined
@@ -231,7 +234,7 @@ function readArgument(scanner: Scanner): string | undefined {
     let character = scanner.takeCharacter()
     if (character === '\\') {
       if (!scanner.isAt('(') && !scanner.isAt(')') && !scanner.isAt('\\')) {
-        scanner.fail('a backslash stands only before "(", ")" or another backslash', scanner.position - 1)
+        scanner.fail('a backslash must be followed by "(", ")" or another backslash', scanner.position - 1)
       }
       character = scanner.takeCharacter()
     } else if (character === '(') {
@@ -244,27 +247,31 @@ function readArgument(scanner: Scanner): string | undefined {
   }
 }
 
-/** Reads the argument that `kind` cannot do without. */
+/** Reads the required integer argument of the action `kind`. */
 function readInteger(scanner: Scanner, kind: string, range: IntegerRange): number {
   const open = scanner.position
   const argument = readArgument(scanner)
-  if (argument === undefined) return scanner.fail(`"${kind}" needs ${range.meaning}, as in ${kind}(1)`)
+  if (argument === undefined) return scanner.fail(`"${kind}" needs ${range.description}, as in ${kind}(1)`)
   const text = argument.trim()
-  return toInteger(scanner, { text, at: open + 1 + argument.indexOf(text) }, range)
+  return toInteger(scanner, { text, offset: open + 1 + argument.indexOf(text) }, range)
 }
 
-function toPercent(scanner: Scanner, { text, at }: Digits): number {
+function toPercent(scanner: Scanner, { text, offset }: Digits): number {
   const percent = Number(text)
-  return percent <= 100 ? percent : scanner.fail(`a percentage is from 0 to 100, not ${text}`, at)
+  return percent <= 100 ? percent : scanner.fail(`a percentage must be from 0 to 100, not ${text}`, offset)
 }
 
-function toInteger(scanner: Scanner, { text, at }: Digits, { min, max, meaning }: IntegerRange): number {
+function toInteger(
+  scanner: Scanner,
+  { text, offset }: Digits,
+  { min, max, description }: IntegerRange,
+): number {
   const value = /^\d+$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
-  return scanner.fail(`${meaning} is an integer from ${min} to ${max}, not "${text}"`, at)
+  return scanner.fail(`${description} must be an integer from ${min} to ${max}, not "${text}"`, offset)
 }
 
-/** A text and how far it has been read. */
+/** A cursor over the input text. */
 class Scanner {
   readonly #text: string
   #position = 0
@@ -295,7 +302,7 @@ class Scanner {
     this.take(SPACES)
   }
 
-  /** Takes what the sticky `pattern` matches here; undefined when it matches nothing. */
+  /** Consumes and returns the match of the sticky `pattern` at the cursor, if any. */
   take(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.#position
     const found = pattern.exec(this.#text)?.[0]

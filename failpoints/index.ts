@@ -1,4 +1,4 @@
-/** Failpoints: named places in the code where a test can make something go wrong. See `docs/failpoints.md`. */
+/** Failpoints: named locations in the code where tests can inject faults. See `docs/failpoints.md`. */
 
 export type { FailpointCallback, FailpointReturn } from './actions.ts'
 export {
@@ -9,7 +9,7 @@ export {
   FailpointUnknownSiteError,
 } from './errors.ts'
 export { failpoints, startFailpoints } from './failpoints.ts'
-export { createRandom } from './random.ts'
+export { createRandom, type Random } from './random.ts'
 export {
   type ArmedFailpoint,
   type FailpointEnvironment,

@@ -1,25 +1,24 @@
 /**
- * The one of `names` that `name` was most likely meant to be: the fewest letters inserted, removed, replaced or
- * swapped with their neighbour. Undefined when half of the letters or more would have to change.
- * Of two that are equally near, the first.
+ * Suggests a spelling correction: the candidate with the smallest edit distance relative to its length. Ties
+ * go to the first. Returns `undefined` if at least half of the characters would have to change.
  */
 export function nearestName(name: string, names: Iterable<string>): string | undefined {
   let nearest: string | undefined
-  let nearestShare = 0.5
+  let nearestRatio = 0.5
   for (const candidate of names) {
     const length = Math.max(name.length, candidate.length)
-    // Every letter of difference in length is an edit: no need to measure names that are far apart.
-    if (Math.abs(name.length - candidate.length) >= nearestShare * length) continue
-    const share = editDistance(name, candidate) / length
-    if (share < nearestShare) {
+    // The length difference is a lower bound on the edit distance.
+    if (Math.abs(name.length - candidate.length) >= nearestRatio * length) continue
+    const ratio = editDistance(name, candidate) / length
+    if (ratio < nearestRatio) {
       nearest = candidate
-      nearestShare = share
+      nearestRatio = ratio
     }
   }
   return nearest
 }
 
-/** Optimal string alignment distance, with three rows of the table. */
+/** Computes the optimal string alignment distance, keeping only three rows of the table. */
 function editDistance(from: string, to: string): number {
   let beforePrevious: number[] = []
   let previous = Array.from({ length: to.length + 1 }, (_, column) => column)
@@ -41,7 +40,7 @@ function editDistance(from: string, to: string): number {
   return cell(previous, to.length)
 }
 
-/** Outside of the table nothing is near. */
+/** Reads a table cell, treating out-of-range cells as infinite. */
 function cell(row: readonly number[], column: number): number {
   return row[column] ?? Number.POSITIVE_INFINITY
 }

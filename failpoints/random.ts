@@ -1,39 +1,31 @@
-/** Fractions from 0 to below 1, all 53 bits of them random. */
+/** Returns a uniformly distributed number in [0, 1), with 32 bits of precision. */
 export type Random = () => number
 
-const WARM_UP_ROUNDS = 15
-
 /**
- * A stream of fractions decided by `seed` and `name` alone, so that what one site draws does not depend on
- * how often the others were hit.
- * @see sfc32, Chris Doty-Humphrey 2010, PractRand: 128 bits of state, no period below 2^32
+ * Creates a deterministic pseudorandom generator (SplitMix32, period 2^32). Not cryptographically secure.
+ *
+ * @param seed An integer from 0 to 2^32 - 1.
+ * @param stream A name that selects a separate sequence for the same seed, so that one consumer's numbers do
+ * not depend on how many the others have drawn.
  */
-export function createRandom(seed: number, name: string): Random {
-  let a = seed | 0
-  let b = hash(name, 0x811c9dc5)
-  let c = hash(name, 0x9e3779b9)
-  let counter = 1
-  const next32 = (): number => {
-    const sum = (((a + b) | 0) + counter) | 0
-    counter = (counter + 1) | 0
-    a = b ^ (b >>> 9)
-    b = (c + (c << 3)) | 0
-    c = ((c << 21) | (c >>> 11)) + sum
-    c |= 0
-    return sum >>> 0
-  }
-  // The first outputs still show how alike two seeds were.
-  for (let round = 0; round < WARM_UP_ROUNDS; round++) next32()
+export function createRandom(seed: number, stream?: string): Random {
+  let state = stream === undefined ? seed >>> 0 : deriveSeed(seed, stream)
   return () => {
-    const high = next32() >>> 5
-    const low = next32() >>> 6
-    return (high * 2 ** 26 + low) / 2 ** 53
+    state = (state + 0x9e37_79b9) >>> 0
+    return mix(state) / 2 ** 32
   }
 }
 
-/** FNV-1a over the code units of `name`, from `basis`. */
-function hash(name: string, basis: number): number {
-  let value = basis
-  for (let at = 0; at < name.length; at++) value = Math.imul(value ^ name.charCodeAt(at), 0x01000193)
-  return value | 0
+function deriveSeed(seed: number, stream: string): number {
+  let state = mix(seed)
+  for (let index = 0; index < stream.length; index++)
+    state = mix(state ^ (stream.charCodeAt(index) + index * 0x101))
+  return state
+}
+
+/** Hashes a 32-bit integer so that each input bit affects every output bit. */
+function mix(value: number): number {
+  let bits = Math.imul(value ^ (value >>> 16), 0x21f0_aaad)
+  bits = Math.imul(bits ^ (bits >>> 15), 0x735a_2d97)
+  return (bits ^ (bits >>> 15)) >>> 0
 }

@@ -1,8 +1,8 @@
 /**
- * The registry of failpoints: which sites there are, what is armed at each, and what happens at a hit.
+ * The failpoint registry. Each registry belongs to one thread.
  *
- * A registry belongs to one thread. It promises that a disarmed one costs one property read and one branch a hit,
- * and that what a seed decides at one site depends on nothing but the hits of that site.
+ * While nothing is armed, a hit costs one property read and one branch. Each site has its own random stream,
+ * so its behavior for a given seed does not depend on other sites.
  */
 
 import { fail } from 'node:assert/strict'
@@ -13,69 +13,65 @@ import {
   type FailpointSetting,
   formatActions,
   isSiteName,
+  type ParsedTerm,
   parseActions,
   parseSeed,
   parseSettings,
   UINT32_MAX,
-  type WrittenTerm,
 } from './grammar.ts'
 import { nearestName } from './nearest-name.ts'
 import { createRandom, type Random } from './random.ts'
 import { writeLineToStderr } from './stderr.ts'
 
-/** A named place in the code where a test can make something go wrong. */
+/** A named location in the code where a test can inject a fault. */
 export interface FailpointSite {
-  /** Words of letters, digits, `_` and `-`, joined by dots: place, then step. `log.commit.before`. */
+  /** Dot-separated words of letters, digits, `_` and `-`, such as `log.commit.before`. */
   readonly name: string
-  /** A sentence: what has happened, and what has not, when the site is hit. */
+  /** One sentence that describes when the site is hit. */
   readonly description: string
-  /** What the action `return` does there. */
+  /** The effect of the `return` action at this site. */
   readonly onReturn: string
 }
 
-/** A declared site, and what is to be said of it now. */
+/** A declared site and its current state. */
 export interface FailpointSiteStatus extends FailpointSite {
-  /** Hits while it was armed, and while {@link FailpointRegistry.countHits} was on. */
+  /** The number of hits while the site was armed or {@link FailpointRegistry.countHits} was enabled. */
   readonly hits: number
-  /** What is armed, as text with its counts as they were given; `callback` for a function. */
+  /** The armed actions with their initial counts, `callback` for a function, or `undefined` if disarmed. */
   readonly armed: string | undefined
 }
 
-/** What {@link FailpointRegistry.arm} armed. `using` disarms it at the end of the scope. */
+/** The handle returned by {@link FailpointRegistry.arm}. Disposing it disarms the site. */
 export interface ArmedFailpoint {
   readonly site: string
-  /** Hits of the site since it was armed, and until it was disarmed or armed anew. */
+  /** The number of hits while these actions were armed. */
   readonly hits: number
-  /** Disarms the site, unless it has been disarmed or armed anew since. Twice is fine. */
+  /** Disarms the site, unless it has since been rearmed. Idempotent. */
   disarm(): void
   [Symbol.dispose](): void
 }
 
-/** One action is about to be performed. */
+/** An action that is about to be performed. */
 export interface FailpointEvent {
   readonly site: string
-  /** The name of the action without its argument: `return`, `crash`, `callback`. */
+  /** The action name without its argument, such as `return`, `crash` or `callback`. */
   readonly action: string
 }
 
-/** Where a registry finds its settings and its seed. `process.env` is one. */
+/** The environment variables that configure a registry, usually `process.env`. */
 export interface FailpointEnvironment {
   readonly FAILPOINTS?: string | undefined
   readonly FAILPOINTS_SEED?: string | undefined
 }
 
-/** How a registry begins. */
 export interface FailpointRegistryOptions {
-  /** Decides the percentages: 0 to 4,294,967,295. Default: that of the environment, else a random one. */
+  /** The seed for percentages, from 0 to 2^32 - 1. Default: the seed in `environment`, or a random one. */
   readonly seed?: number
-  /**
-   * Configures the registry. It is read at the first use of any member, never in the constructor.
-   * Default: none.
-   */
+  /** Initial settings, read on first use of the registry rather than in the constructor. Default: none. */
   readonly environment?: FailpointEnvironment
 }
 
-/** What one arming put at a site. */
+/** The actions currently armed at a site. */
 interface Arming {
   readonly text: string
   readonly chain: FailpointChain
@@ -84,68 +80,71 @@ interface Arming {
 
 interface SiteState {
   readonly site: FailpointSite
-  /** Goes on from one arming to the next: else arming `10%crash` a hundred times would decide once. */
+  /** The site's random stream. It survives rearming, or `10%crash` would make the same choice each time. */
   readonly random: Random
   hits: number
   arming: Arming | undefined
 }
 
-/** Sites, and what is armed at them. See `docs/failpoints.md` for the actions and the exact rules. */
+/** Tracks failpoint sites and their armed actions. See `docs/failpoints.md` for the syntax. */
 export class FailpointRegistry {
   readonly #sites = new Map<string, SiteState>()
-  /** Settings of sites that are not declared. No name is in both maps. */
-  readonly #pending = new Map<string, readonly WrittenTerm[]>()
+  /** Settings for sites that are not declared yet. The keys are disjoint from those of `#sites`. */
+  readonly #pending = new Map<string, readonly ParsedTerm[]>()
   readonly #listeners = new Set<{ readonly listener: (event: FailpointEvent) => void }>()
   #environment: FailpointEnvironment | undefined
   #seed: number | undefined
   #isCounting = false
   /**
-   * How many reasons there are for a hit to leave the fast path: one for each armed site, one while hits of disarmed
-   * sites are counted, and one while the environment is unread. The last makes even a hit that is the first use of
-   * the process-wide registry find its settings, and costs nothing once they are read: the fast path has no
-   * question of its own to ask about them.
+   * The number of reasons for `hit()` to take the slow path: one per armed site, one while all hits are
+   * counted, and one until the environment is read. A single counter keeps the fast path to one branch, even
+   * though the environment is read lazily.
    */
-  #attention = 0
+  #slowPathReasons = 0
 
-  /** @throws {RangeError} the seed is not an unsigned 32-bit integer */
+  /** @throws {RangeError} If the seed is not an unsigned 32-bit integer. */
   constructor(options: FailpointRegistryOptions = {}) {
     const { seed, environment } = options
     if (seed !== undefined && !(Number.isInteger(seed) && seed >= 0 && seed <= UINT32_MAX)) {
-      throw new RangeError(`A seed of failpoints is an integer from 0 to ${UINT32_MAX}, not ${seed}`)
+      throw new RangeError(`Invalid failpoint seed: expected an integer from 0 to ${UINT32_MAX}, got ${seed}`)
     }
     this.#seed = seed
     this.#environment = environment
-    if (environment !== undefined) this.#attention += 1
+    if (environment !== undefined) this.#slowPathReasons += 1
   }
 
-  /** What decides the percentages: give it to another registry, or in FAILPOINTS_SEED, to replay a run. */
+  /** The seed in use. Pass it as the `seed` option or in FAILPOINTS_SEED to replay a run. */
   get seed(): number {
     this.#readEnvironment()
     this.#seed ??= Math.floor(Math.random() * (UINT32_MAX + 1))
     return this.#seed
   }
 
-  /** Sites that are armed now, those whose actions are used up included. */
+  /** The number of armed sites, including those whose counts are exhausted. */
   get armedCount(): number {
     this.#readEnvironment()
-    return this.#attention - (this.#isCounting ? 1 : 0)
+    return this.#slowPathReasons - (this.#isCounting ? 1 : 0)
   }
 
   /**
-   * Makes `sites` known, all or none of them, and arms those that were configured before.
-   * A site that is declared again with the same text is left as it is.
-   * @throws {FailpointDeclarationError} a name is malformed, or is declared already with another text
+   * Declares `sites` atomically and applies any pending settings for them. Repeating an identical declaration
+   * has no effect.
+   *
+   * @throws {FailpointDeclarationError} If a name is malformed or conflicts with an earlier declaration.
    */
   declare(sites: readonly FailpointSite[]): void {
     this.#readEnvironment()
     const added = new Map<string, FailpointSite>()
     for (const { name, description, onReturn } of sites) {
       if (!isSiteName(name))
-        throw new FailpointDeclarationError(name, 'its name is not of words joined by dots')
+        throw new FailpointDeclarationError(
+          name,
+          'expected dot-separated words of letters, digits, "_" and "-"',
+        )
       const known = this.#sites.get(name)?.site ?? added.get(name)
       if (known === undefined) added.set(name, { name, description, onReturn })
       else if (known.description !== description || known.onReturn !== onReturn) {
-        throw new FailpointDeclarationError(name, 'it is declared already, with another text')
+        throw new FailpointDeclarationError(name, 'already declared with a different description or onReturn')
       }
     }
     for (const [name, site] of added) {
@@ -155,7 +154,7 @@ export class FailpointRegistry {
     }
   }
 
-  /** Every declared site, sorted by name. */
+  /** Returns all declared sites, sorted by name. */
   sites(): readonly FailpointSiteStatus[] {
     this.#readEnvironment()
     return [...this.#sites.values()]
@@ -164,9 +163,11 @@ export class FailpointRegistry {
   }
 
   /**
-   * Arms `site` with actions, in place of what was armed there. They start anew: every count is full.
-   * @throws {FailpointSyntaxError} the text cannot be read
-   * @throws {FailpointUnknownSiteError} the site is not declared
+   * Arms `site`, replacing any previous actions and their remaining counts.
+   *
+   * @param actions A chain such as `2*off->crash`, or a callback.
+   * @throws {FailpointSyntaxError} If `actions` is malformed.
+   * @throws {FailpointUnknownSiteError} If the site is not declared.
    */
   arm(site: string, actions: string | FailpointCallback): ArmedFailpoint {
     const state = this.#stateOf(site)
@@ -190,9 +191,10 @@ export class FailpointRegistry {
   }
 
   /**
-   * Arms the sites that `settings` names, `site=actions;site=actions`; other sites are left as they are. What it says
-   * of sites that are not declared is kept until they are.
-   * @throws {FailpointSyntaxError} the text cannot be read: nothing was armed
+   * Applies settings of the form `site=actions;site=actions`, leaving other sites unchanged. A setting for an
+   * undeclared site stays pending until the site is declared.
+   *
+   * @throws {FailpointSyntaxError} If `settings` is malformed. No site is armed in that case.
    */
   configure(settings: string): void {
     this.#readEnvironment()
@@ -200,15 +202,16 @@ export class FailpointRegistry {
   }
 
   /**
-   * Disarms `site`, or forgets what was configured for it before it was declared. It is fine if nothing was armed.
-   * @throws {FailpointUnknownSiteError} the site is neither declared nor configured
+   * Disarms `site` or discards its pending setting. Has no effect on a declared site that is not armed.
+   *
+   * @throws {FailpointUnknownSiteError} If the site is neither declared nor pending.
    */
   disarm(site: string): void {
     this.#readEnvironment()
     if (!this.#pending.delete(site)) this.#disarm(this.#stateOf(site))
   }
 
-  /** Disarms every site, and forgets what was configured for sites that are not declared. */
+  /** Disarms every site and discards all pending settings. */
   disarmAll(): void {
     this.#readEnvironment()
     this.#pending.clear()
@@ -216,32 +219,35 @@ export class FailpointRegistry {
   }
 
   /**
-   * Does here what is armed at `site`: write it as one line, where the fault is to happen.
-   * @returns what `return` asks for, or a callback returned; undefined otherwise, and when nothing is armed
-   * @throws {FailpointError} the action was `throw`
-   * @throws whatever a callback throws
-   * @throws {AssertionError} the site is not declared, noticed while anything is armed or hits are counted
+   * Performs the action armed at `site`, if any. Call it where the fault should occur. Exceptions from a
+   * callback propagate.
+   *
+   * @returns The result of a `return` action or a callback, and otherwise `undefined`.
+   * @throws {FailpointError} If a `throw` action fires.
+   * @throws {AssertionError} If the site is not declared. Checked only while a site is armed or hits are
+   *   counted.
    */
   hit(site: string): FailpointReturn | undefined {
-    if (this.#attention === 0) return undefined
-    return this.#hitAttentively(site)
+    if (this.#slowPathReasons === 0) return undefined
+    return this.#hitSlowPath(site)
   }
 
   /**
-   * Counts the hits of disarmed sites too. Off by default, for it takes every hit off the fast path.
-   * Counts are kept when it is turned off.
+   * Enables or disables hit counting at disarmed sites. It is off by default because it forces every hit onto
+   * the slow path. Disabling it keeps the counts.
    */
   countHits(enabled: boolean): void {
     this.#readEnvironment()
     if (this.#isCounting === enabled) return
     this.#isCounting = enabled
-    this.#attention += enabled ? 1 : -1
+    this.#slowPathReasons += enabled ? 1 : -1
   }
 
   /**
-   * Calls `listener` each time an action is about to be performed: before it, since there may be nothing after it.
-   * `off` performs nothing and is not told. The listener must not throw: it would stand in for the fault.
-   * @returns unsubscribes; twice is fine
+   * Calls `listener` for every action except `off`. It runs before the action, which may kill the process.
+   * The listener must not throw, because its error would replace the injected fault.
+   *
+   * @returns An idempotent function that unsubscribes.
    */
   onPerformed(listener: (event: FailpointEvent) => void): () => void {
     this.#readEnvironment()
@@ -253,29 +259,29 @@ export class FailpointRegistry {
   }
 
   /**
-   * Names of sites that are configured but not declared, sorted. When everything is declared that will be, these are
-   * misspelt, and {@link nearestDeclared} says what was meant.
+   * Returns the sorted names of sites that are configured but not declared. Once all sites are declared,
+   * these are misspellings, and {@link nearestDeclared} suggests corrections.
    */
   pending(): readonly string[] {
     this.#readEnvironment()
     return [...this.#pending.keys()].sort()
   }
 
-  /** The declared site whose name is most like `site`; undefined when none is alike. */
+  /** Returns the declared name most similar to `site`, or `undefined` if none is close. */
   nearestDeclared(site: string): string | undefined {
     this.#readEnvironment()
     return nearestName(site, [...this.#sites.keys()].sort())
   }
 
-  #hitAttentively(site: string): FailpointReturn | undefined {
+  #hitSlowPath(site: string): FailpointReturn | undefined {
     this.#readEnvironment()
-    if (this.#attention === 0) return undefined
+    if (this.#slowPathReasons === 0) return undefined
     const state = this.#sites.get(site)
-    if (state === undefined) fail(`failpoint site "${site}" is hit, but was never declared`)
+    if (state === undefined) fail(`failpoint site "${site}" was hit but never declared`)
     const { arming } = state
     if (arming !== undefined || this.#isCounting) state.hits += 1
     if (arming === undefined) return undefined
-    // Everything is counted before anything is performed: a callback may hit, arm or disarm this very site.
+    // Update the counters first, because a callback may hit, arm or disarm this same site.
     arming.hits += 1
     const action = arming.chain.next()
     if (action === undefined) return undefined
@@ -294,7 +300,7 @@ export class FailpointRegistry {
     }
   }
 
-  /** Moves what is pending for `name` to its site, if it is declared. */
+  /** Applies the pending setting for `name` if that site is declared. */
   #armPending(name: string): void {
     const state = this.#sites.get(name)
     const terms = this.#pending.get(name)
@@ -303,12 +309,12 @@ export class FailpointRegistry {
     this.#armTerms(state, terms)
   }
 
-  #armTerms(state: SiteState, terms: readonly WrittenTerm[]): Arming {
+  #armTerms(state: SiteState, terms: readonly ParsedTerm[]): Arming {
     return this.#arm(state, formatActions(terms), terms)
   }
 
   #arm(state: SiteState, text: string, terms: readonly FailpointTerm[]): Arming {
-    if (state.arming === undefined) this.#attention += 1
+    if (state.arming === undefined) this.#slowPathReasons += 1
     state.arming = { text, chain: new FailpointChain(terms, state.random), hits: 0 }
     return state.arming
   }
@@ -316,7 +322,7 @@ export class FailpointRegistry {
   #disarm(state: SiteState): void {
     if (state.arming === undefined) return
     state.arming = undefined
-    this.#attention -= 1
+    this.#slowPathReasons -= 1
   }
 
   #stateOf(site: string): SiteState {
@@ -327,8 +333,8 @@ export class FailpointRegistry {
   }
 
   /**
-   * Takes over the settings of the environment, once. A bad one stays unread, and throws again at every use: a run that
-   * was asked for faults must not go on without them because somebody caught the first error.
+   * Applies the environment's settings once. Malformed settings throw on every use, so that catching the
+   * first error cannot make a run proceed without its faults.
    */
   #readEnvironment(): void {
     const environment = this.#environment
@@ -337,9 +343,9 @@ export class FailpointRegistry {
     const seed = environment.FAILPOINTS_SEED ?? ''
     if (seed !== '') this.#seed ??= parseSeed(seed)
     this.#environment = undefined
-    this.#attention -= 1
+    this.#slowPathReasons -= 1
     this.#apply(settings)
-    const isDrawn = settings.some(({ terms }) => terms.some(({ percent }) => percent !== undefined))
-    if (isDrawn) writeLineToStderr(`failpoints: replay this run with FAILPOINTS_SEED=${this.seed}`)
+    const usesRandom = settings.some(({ terms }) => terms.some(({ percent }) => percent !== undefined))
+    if (usesRandom) writeLineToStderr(`failpoints: replay this run with FAILPOINTS_SEED=${this.seed}`)
   }
 }

@@ -4,9 +4,8 @@ const STDERR = 2
 const RETRY_MS = 1
 
 /**
- * Writes a line to standard error, and has written it when it returns.
- * `process.stderr` would leave it in memory when the next action is `crash`, or when this is a worker thread.
- * A line that cannot be written is lost: a diagnosis must not become a fault of its own.
+ * Writes a line to standard error synchronously. `process.stderr` may buffer, for example in a worker thread,
+ * and would lose the line in a `crash`. Errors are ignored so that diagnostics cannot cause a fault.
  */
 export function writeLineToStderr(line: string): void {
   let rest: Uint8Array = Buffer.from(`${line}\n`)
@@ -15,13 +14,13 @@ export function writeLineToStderr(line: string): void {
       rest = rest.subarray(writeSync(STDERR, rest))
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return
-      // The pipe is full, and its other end is slow.
+      // The pipe is full. Wait for the reader.
       blockThread(RETRY_MS)
     }
   }
 }
 
-/** Stops this thread for `durationMs`, without using the processor. */
+/** Blocks this thread for `durationMs` without using the CPU. */
 export function blockThread(durationMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs)
 }

@@ -1,5 +1,6 @@
-# Alerts for Holdfast's metrics under their default prefix. Load the file with `rule_files`, and put the address of your copy of the
-# documentation in front of each runbook_url. `node scripts/try-alerts.mjs` makes each fault and says which alert fires, and when.
+# Prometheus alerts for Holdfast's metrics with the default prefix. Load this file with `rule_files`, and
+# prefix each runbook_url with the location of your copy of the documentation.
+# `node scripts/try-alerts.mjs` injects real faults and reports which alerts fire, and when.
 groups:
   - name: holdfast
     rules:
@@ -9,16 +10,16 @@ groups:
           severity: critical
         annotations:
           summary: The {{ $labels.store }} "{{ $labels.log }}" on {{ $labels.instance }} is out of service
-          description: It refuses everything after a failure, or could not be opened.
+          description: It has failed and rejects all operations, or it could not be opened.
           runbook_url: docs/operate.md#holdfaststorefailed
 
-      # Not increase() of the counter: it does not see the first failure, nor one that came before a scrape.
+      # Uses the age because increase() misses failures that precede the first scrape of a series.
       - alert: HoldfastReadsOrWritesFail
         expr: holdfast_last_failure_age_seconds{op=~"open|read|write|apply", reason!~"injected|invalid|corrupt"} < 300
         labels:
           severity: critical
         annotations:
-          summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} fails ({{ $labels.reason }})"
+          summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} failed ({{ $labels.reason }})"
           description: The last failure was less than 5 minutes ago.
           runbook_url: docs/operate.md#holdfastreadsorwritesfail
 
@@ -27,8 +28,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Data of {{ $labels.log }} on {{ $labels.instance }} is damaged
-          description: Something that was read is not what was written. It was not returned, and nothing was repaired.
+          summary: Data of {{ $labels.log }} on {{ $labels.instance }} is corrupt
+          description: Stored data failed an integrity check. It was neither returned to the caller nor repaired.
           runbook_url: docs/operate.md#holdfastcorruption
 
       - alert: HoldfastSnapshotsFail
@@ -36,26 +37,26 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} fails ({{ $labels.reason }})"
-          description: None has succeeded since. Without snapshots the log grows until the disk is full.
+          summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} failed ({{ $labels.reason }})"
+          description: No attempt has succeeded since. Without snapshots, the log grows until the disk is full.
           runbook_url: docs/operate.md#holdfastsnapshotsfail
 
-      - alert: HoldfastNotAnswering
+      - alert: HoldfastUnreachable
         expr: up == 0 and on (job, instance) max_over_time(holdfast_start_time_seconds[1d])
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: The process with Holdfast stores on {{ $labels.instance }} does not answer
-          description: It died, or its event loop waits for the disk.
-          runbook_url: docs/operate.md#holdfastnotanswering
+          summary: The Holdfast process on {{ $labels.instance }} is not responding
+          description: The process has exited, or its event loop is blocked on disk I/O.
+          runbook_url: docs/operate.md#holdfastunreachable
 
       - alert: HoldfastRestarting
         expr: changes(holdfast_start_time_seconds[15m]) > 2
         labels:
           severity: warning
         annotations:
-          summary: The process with Holdfast stores on {{ $labels.instance }} restarts again and again
+          summary: The Holdfast process on {{ $labels.instance }} is restarting repeatedly
           description: It has restarted {{ $value }} times in 15 minutes.
           runbook_url: docs/operate.md#holdfastrestarting
 
@@ -65,7 +66,7 @@ groups:
           severity: critical
         annotations:
           summary: A commit to log {{ $labels.log }} on {{ $labels.instance }} hung
-          description: It took, or has waited, {{ $value | humanizeDuration }}.
+          description: The longest recent or pending commit has taken {{ $value | humanizeDuration }}.
           runbook_url: docs/operate.md#holdfastcommithung
 
       - alert: HoldfastCommitSlow
@@ -75,7 +76,7 @@ groups:
           severity: warning
         annotations:
           summary: Commits on {{ $labels.instance }} are slow
-          description: One commit in a hundred takes {{ $value | humanizeDuration }} or more.
+          description: The p99 commit latency is {{ $value | humanizeDuration }}.
           runbook_url: docs/operate.md#holdfastcommitslow
 
       - alert: HoldfastSpaceLow
@@ -85,7 +86,7 @@ groups:
           severity: critical
         annotations:
           summary: The file system of log {{ $labels.log }} on {{ $labels.instance }} is almost full
-          description: "{{ $value | humanize1024 }}B are left."
+          description: "Available space is {{ $value | humanize1024 }}B."
           runbook_url: docs/operate.md#holdfastspacelow
 
       - alert: HoldfastSpacePredictedFull
@@ -95,7 +96,7 @@ groups:
           severity: warning
         annotations:
           summary: The file system of log {{ $labels.log }} on {{ $labels.instance }} will be full within 4 hours
-          description: Its free space shrinks as it did in the last 4 hours.
+          description: This is extrapolated from the free space over the last 4 hours.
           runbook_url: docs/operate.md#holdfastspacepredictedfull
 
       - alert: HoldfastNoLeader
@@ -104,8 +105,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Member {{ $labels.log }} on {{ $labels.instance }} knows no leader
-          description: It can neither read nor write.
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} has no leader
+          description: It cannot serve reads or writes.
           runbook_url: docs/operate.md#holdfastnoleader
 
       - alert: HoldfastMemberBehind
@@ -115,7 +116,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.member }} is behind its leader, {{ $labels.log }}"
-          description: It lacks {{ $value }} entries. While it does, the cluster may not survive the loss of another member.
+          description: It lags by {{ $value }} entries. The cluster may not tolerate the loss of another member.
           runbook_url: docs/operate.md#holdfastmemberbehind
 
       - alert: HoldfastFailpointsArmed
@@ -125,5 +126,5 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} failpoints are armed on {{ $labels.instance }}"
-          description: Somebody asked this process for faults, with FAILPOINTS or in its code.
+          description: Fault injection was enabled through FAILPOINTS or by application code.
           runbook_url: docs/operate.md#holdfastfailpointsarmed

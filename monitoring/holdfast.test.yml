@@ -1,9 +1,10 @@
-# Run with `promtool test rules monitoring/holdfast.test.yml`. Each alert fires, and does not where it should not.
+# Run with `promtool test rules monitoring/holdfast.test.yml`.
+# Checks that each alert fires when it should, and only then.
 rule_files:
   - holdfast.rules.yml
 evaluation_interval: 1m
 tests:
-  - name: a store that fails, and is opened again
+  - name: fires for a failed store until it is reopened
     interval: 1m
     input_series:
       - series: 'holdfast_failed{job="node", instance="a:1", log="orders", store="log"}'
@@ -18,7 +19,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
-  - name: one write that failed, before the first scrape
+  - name: fires for a single write failure before the first scrape
     interval: 1m
     input_series:
       - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="write", reason="io"}'
@@ -36,7 +37,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 6m
-  - name: failures that a test asked for, and the engine's own mistakes
+  - name: ignores injected failures and invalid calls
     interval: 1m
     input_series:
       - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="write", reason="injected"}'
@@ -46,7 +47,7 @@ tests:
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3m
-  - name: damaged data, until somebody has seen to it
+  - name: fires for one day after corruption
     interval: 1m
     input_series:
       - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="read", reason="corrupt"}'
@@ -59,7 +60,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25h
-  - name: snapshots that fail every six hours, until one succeeds
+  - name: fires for repeated snapshot failures until one succeeds
     interval: 1m
     input_series:
       - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="snapshot", reason="no_space"}'
@@ -72,7 +73,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 13h
-  - name: a process that died, and one without Holdfast
+  - name: fires for a dead process only if it ran Holdfast
     interval: 1m
     input_series:
       - series: 'up{job="node", instance="a:1"}'
@@ -87,16 +88,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3m
         exp_samples:
-          - labels: '{alertname="HoldfastNotAnswering"}'
+          - labels: '{alertname="HoldfastUnreachable"}'
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20h
         exp_samples:
-          - labels: '{alertname="HoldfastNotAnswering"}'
+          - labels: '{alertname="HoldfastUnreachable"}'
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25h
-  - name: a process that restarts once, and one that does so again and again
+  - name: fires for repeated restarts but not for a single one
     interval: 1m
     input_series:
       - series: 'holdfast_start_time_seconds{job="node", instance="a:1", version="0.1.0"}'
@@ -113,7 +114,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
-  - name: a commit that hung
+  - name: fires for a hung commit
     interval: 1m
     input_series:
       - series: 'holdfast_longest_commit_seconds{job="node", instance="a:1", log="orders"}'
@@ -128,7 +129,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 7m
-  - name: one commit in ten that takes a second
+  - name: fires when 10% of commits take one second
     interval: 1m
     input_series:
       - series: 'holdfast_commit_duration_seconds_bucket{job="node", instance="a:1", le="0.25"}'
@@ -147,7 +148,7 @@ tests:
         exp_samples:
           - labels: '{alertname="HoldfastCommitSlow"}'
             value: 1
-  - name: one commit in ten that takes a quarter of a second
+  - name: does not fire when 10% of commits take 250 ms
     interval: 1m
     input_series:
       - series: 'holdfast_commit_duration_seconds_bucket{job="node", instance="a:1", le="0.1"}'
@@ -159,7 +160,7 @@ tests:
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
-  - name: a file system with half a gibibyte left
+  - name: fires with 512 MiB of free space
     interval: 1m
     input_series:
       - series: 'holdfast_filesystem_avail_bytes{job="node", instance="a:1", log="orders"}'
@@ -172,7 +173,7 @@ tests:
         exp_samples:
           - labels: '{alertname="HoldfastSpaceLow"}'
             value: 1
-  - name: a file system that fills by 1 GB a minute
+  - name: fires when the file system fills at 1 GB per minute
     interval: 1m
     input_series:
       - series: 'holdfast_filesystem_avail_bytes{job="node", instance="a:1", log="orders"}'
@@ -185,7 +186,7 @@ tests:
         exp_samples:
           - labels: '{alertname="HoldfastSpacePredictedFull"}'
             value: 1
-  - name: an election, and a member that finds no leader
+  - name: fires for a prolonged loss of the leader but not for an election
     interval: 1m
     input_series:
       - series: 'holdfast_member_leader{job="node", instance="a:1", log="cluster-1"}'
@@ -200,7 +201,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
-  - name: a member that catches up, and one that falls behind
+  - name: fires for a lagging member but not for one that catches up
     interval: 1m
     input_series:
       - series: 'holdfast_follower_lag_entries{job="node", instance="a:1", log="cluster-1", member="2"}'
@@ -217,7 +218,7 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 11m
-  - name: failpoints left armed
+  - name: fires while failpoints remain armed
     interval: 1m
     input_series:
       - series: 'holdfast_failpoints_armed{job="node", instance="a:1"}'

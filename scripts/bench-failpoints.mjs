@@ -1,4 +1,5 @@
-// What a hit costs when it does nothing. Run `npm run build` first, then `node scripts/bench-failpoints.mjs`.
+// Measures the overhead of a disarmed failpoint.
+// Usage: npm run build && node scripts/bench-failpoints.mjs
 import { availableParallelism, cpus } from 'node:os'
 import { FailpointRegistry } from '../dist/failpoints/index.js'
 
@@ -7,10 +8,10 @@ const HITS_PER_ROUND = 1_000_000
 const ROUNDS = 101
 const WARM_UP_ROUNDS = 5
 
-/** A registry that knows two sites. */
+/** Creates a registry with two declared sites. */
 function createRegistry() {
   const registry = new FailpointRegistry({ seed: 1 })
-  const text = { description: 'A place to measure', onReturn: 'Nothing' }
+  const text = { description: 'A benchmark site', onReturn: 'Nothing' }
   registry.declare([
     { name: SITE, ...text },
     { name: 'log.commit.after', ...text },
@@ -22,8 +23,8 @@ const disarmed = createRegistry()
 const armedElsewhere = createRegistry()
 armedElsewhere.arm('log.commit.after', 'throw(never hit)')
 
-// Each contender is its own loop, so that the engine compiles each for what it is given. All of them add up the same
-// number, which is compared, so that none of the loops can be left out.
+// Each contender has its own copy of the loop, so that V8 optimizes it separately. The sums are checked, so
+// that no loop can be eliminated as dead code.
 function emptyLoop(count) {
   let sum = 0
   for (let index = 0; index < count; index++) sum += index & 1
@@ -64,12 +65,13 @@ const contenders = [
   { name: 'registry?.hit(), another site armed', loop: withAnotherSiteArmed, registry: armedElsewhere },
 ].map((contender) => ({ ...contender, samples: [] }))
 
-/** Nanoseconds a turn of the loop. */
+/** Returns the nanoseconds per iteration. */
 function measure({ loop, registry }) {
   const start = process.hrtime.bigint()
   const sum = loop(HITS_PER_ROUND, registry)
   const nanoseconds = Number(process.hrtime.bigint() - start)
-  if (sum !== HITS_PER_ROUND / 2) throw new Error(`A disarmed site returned something: ${sum}`)
+  if (sum !== HITS_PER_ROUND / 2)
+    throw new Error(`A disarmed site returned a value: the sum is ${sum}, expected ${HITS_PER_ROUND / 2}`)
   return nanoseconds / HITS_PER_ROUND
 }
 
@@ -80,14 +82,14 @@ for (let round = -WARM_UP_ROUNDS; round < ROUNDS; round++) {
   }
 }
 
-/** The value that the share `quantile` of the sorted `samples` does not exceed. */
+/** Returns a quantile (0 to 1) of `samples`, which must be sorted. */
 function quantileOf(samples, quantile) {
   return samples[Math.min(samples.length - 1, Math.floor(samples.length * quantile))]
 }
 
 const lines = [
   `node ${process.version}, ${process.platform} ${process.arch}, ${availableParallelism()} cores (${cpus()[0]?.model ?? 'unknown'})`,
-  `${ROUNDS} interleaved rounds of ${HITS_PER_ROUND.toLocaleString('en')} turns, ns/op, the loop included`,
+  `${ROUNDS} interleaved rounds of ${HITS_PER_ROUND.toLocaleString('en')} iterations, ns/op including loop overhead`,
   '',
   `${'contender'.padEnd(38)}${'median'.padStart(9)}${'fastest'.padStart(9)}${'p99'.padStart(9)}`,
 ]

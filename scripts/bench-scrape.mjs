@@ -1,5 +1,6 @@
-// What a scrape costs: `npm run build`, then `node scripts/bench-scrape.mjs`. Prints, for 100 and 1,000 open logs, the series, and for how long
-// a scrape holds the event loop at most, and takes in all: the first of a process, when its code has not run yet, and the median of 21.
+// Measures a metrics scrape with 100 and 1,000 open logs. Prints the series count, the longest event loop
+// stall and the total duration, for the first (cold) scrape and as the median of 21.
+// Usage: npm run build && node scripts/bench-scrape.mjs
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
@@ -27,23 +28,23 @@ async function measure(count) {
       text = all
       return true
     })
-    let held = 0
-    for (let isOver = false, turnAt = startedAt; !isOver; turnAt = performance.now()) {
-      isOver = await Promise.race([scraping, setImmediate(false)])
-      held = Math.max(held, performance.now() - turnAt)
+    let blocked = 0
+    for (let isDone = false, tickAt = startedAt; !isDone; tickAt = performance.now()) {
+      isDone = await Promise.race([scraping, setImmediate(false)])
+      blocked = Math.max(blocked, performance.now() - tickAt)
     }
-    times.push({ held, all: performance.now() - startedAt })
+    times.push({ blocked, total: performance.now() - startedAt })
   }
   for (const log of logs) log.close()
   environment.close()
   rmSync(directory, { recursive: true })
   const series = text.split('\n').filter((line) => line.includes('log="')).length
-  const ofBoth = (name) => {
+  const firstAndMedian = (name) => {
     const all = times.map((time) => time[name])
     const median = all.toSorted((left, right) => left - right)[scrapes >> 1]
     return { first: all[0].toFixed(1), median: median.toFixed(1) }
   }
-  return { logs: count, series, heldMs: ofBoth('held'), inAllMs: ofBoth('all') }
+  return { logs: count, series, blockedMs: firstAndMedian('blocked'), totalMs: firstAndMedian('total') }
 }
 
 const [count] = process.argv.slice(2)

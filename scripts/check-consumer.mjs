@@ -1,6 +1,6 @@
 /**
- * Compiles a strict consumer against the packed package, with every entry point and without skipLibCheck: what is published must
- * stand by its own declarations.
+ * Checks that the published type declarations are self-contained. Compiles a consumer of every entry point
+ * against the packed package, in strict mode and without skipLibCheck.
  */
 import { execFileSync } from 'node:child_process'
 import {
@@ -19,8 +19,8 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('..', import.meta.url))
 const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const project = mkdtempSync(join(tmpdir(), 'holdfast-consumer-'))
-const run = (command, words, cwd = project) =>
-  execFileSync(command, words, { cwd, stdio: ['ignore', 'inherit', 'inherit'] })
+const run = (command, args, cwd = project) =>
+  execFileSync(command, args, { cwd, stdio: ['ignore', 'inherit', 'inherit'] })
 
 try {
   const modules = join(project, 'node_modules')
@@ -44,9 +44,9 @@ try {
     ['nodenext', 'nodenext'],
     ['esnext', 'bundler'],
   ]) {
-    const words = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--target', 'es2022', '--types', 'node']
+    const args = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--target', 'es2022', '--types', 'node']
     const lib = ['--lib', 'es2023,esnext.disposable', '--module', module, '--moduleResolution', resolution]
-    run(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), ...words, ...lib, 'consumer.ts'])
+    run(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), ...args, ...lib, 'consumer.ts'])
     process.stdout.write(`ok  ${resolution}: ${entries.join(', ')}\n`)
   }
 } finally {

@@ -1,7 +1,8 @@
-// Makes each fault that an operator may meet, for real, on a node of its own, and prints which alert fires and after how many seconds.
-// Run it when an alert or a metric has changed. Needs root on Linux, Debian's packages `prometheus` and `strace`, and four minutes:
+// Injects real faults, each into its own node, and prints which alerts fire and after how many seconds. Run
+// it after changing an alert or a metric. It takes four minutes, and requires root on Linux and the Debian
+// packages `prometheus` and `strace`:
 //   npm run build && sudo node scripts/try-alerts.mjs [FAULT...]
-// Prometheus scrapes and evaluates each second here. The rules are as shipped, with their `for:`.
+// Prometheus scrapes and evaluates every second, using the shipped rules with their `for:` delays.
 import { execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -11,18 +12,21 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
 const script = fileURLToPath(import.meta.url)
-const portFrom = 9300
+const firstPort = 9300
 const writes = 'pwrite64,pwritev,pwritev2'
 
-/** Here the node commits with `commit()`, which holds the event loop, and so the scrape. */
-const hangOfCommit = 'a flush of commit() that hangs for 45 s'
+/** In this scenario the node commits synchronously, which blocks the event loop and therefore the scrape. */
+const syncCommitHang = 'synchronous flush hangs for 45 s'
 
-/** Here the node is three members of a cluster, of which two stop. */
-const lossOfMajority = 'a member without a majority'
+/** In this scenario the process runs three cluster members, and two of them stop. */
+const quorumLoss = 'quorum loss'
 
-/** Each gets the node: its mount `at`, its process, and `stop`, after which it is not started again. */
+/**
+ * Fault injectors. Each receives a node with its `mountPoint` and `child` process. Setting `node.stop`
+ * prevents the automatic restart.
+ */
 const faults = {
-  'full disk': ({ at }) => void run('sh', '-c', `cat /dev/zero > ${at}/filler || true`),
+  'full disk': ({ mountPoint }) => void run('sh', '-c', `cat /dev/zero > ${mountPoint}/filler || true`),
   'one failed flush': async ({ child }) => {
     const tracer = inject(child, `${writes}:error=EIO:when=1`)
     await new Promise((resolve) =>
@@ -30,51 +34,59 @@ const faults = {
     )
     tracer.kill()
   },
-  'a disk that stays dead': ({ child }) =>
+  'permanent disk failure': ({ child }) =>
     void inject(child, `${writes},pread64,preadv,fsync,fdatasync:error=EIO`),
-  'a flush that hangs for 45 s': hang,
-  [hangOfCommit]: hang,
-  'read-only remount': ({ at }) => {
-    const device = run('findmnt', '-no', 'SOURCE', at).trim().replace('/dev/', '')
+  'flush hangs for 45 s': hang,
+  [syncCommitHang]: hang,
+  'read-only remount': ({ mountPoint }) => {
+    const device = run('findmnt', '-no', 'SOURCE', mountPoint).trim().replace('/dev/', '')
     writeFileSync(`/sys/fs/ext4/${device}/trigger_fs_error`, '1')
   },
-  'deleted files': ({ at }) => rmSync(join(at, 'raft'), { recursive: true }),
-  'flipped bits': ({ at }) => {
-    const [oldest] = readdirSync(join(at, 'raft'))
+  'deleted files': ({ mountPoint }) => rmSync(join(mountPoint, 'raft'), { recursive: true }),
+  'flipped bits': ({ mountPoint }) => {
+    const [oldest] = readdirSync(join(mountPoint, 'raft'))
       .filter((name) => name.startsWith('segment-'))
       .sort()
-    run('dd', 'if=/dev/urandom', `of=${at}/raft/${oldest}`, 'bs=64k', 'seek=1', 'count=63', 'conv=notrunc')
+    run(
+      'dd',
+      'if=/dev/urandom',
+      `of=${mountPoint}/raft/${oldest}`,
+      'bs=64k',
+      'seek=1',
+      'count=63',
+      'conv=notrunc',
+    )
   },
-  'killed, and started again': ({ child }) => void child.kill('SIGKILL'),
+  'killed and restarted': ({ child }) => void child.kill('SIGKILL'),
   'killed four times': async (node) => {
     for (let time = 0; time < 4; time++, await sleep(10_000)) node.child.kill('SIGKILL')
   },
-  'killed, and not started again': (node) => {
+  'killed and not restarted': (node) => {
     node.stop = true
     node.child.kill('SIGKILL')
   },
-  'a replica that cannot apply an entry': ({ child }) => void child.kill('SIGUSR2'),
-  [lossOfMajority]: ({ child }) => void child.kill('SIGUSR2'),
-  'snapshots that fail': ({ at }) =>
-    void run('mount', '-t', 'tmpfs', '-o', 'size=4k', 'tmpfs', `${at}/raft/snapshots`),
+  'apply failure': ({ child }) => void child.kill('SIGUSR2'),
+  [quorumLoss]: ({ child }) => void child.kill('SIGUSR2'),
+  'snapshot failure': ({ mountPoint }) =>
+    void run('mount', '-t', 'tmpfs', '-o', 'size=4k', 'tmpfs', `${mountPoint}/raft/snapshots`),
 }
 
-/** They need nobody. */
-const silent = ['killed, and started again']
+/** Faults that need no operator action, and must not fire an alert. */
+const silent = ['killed and restarted']
 
-async function hang({ at }) {
-  run('fsfreeze', '-f', at)
+async function hang({ mountPoint }) {
+  run('fsfreeze', '-f', mountPoint)
   await sleep(45_000)
-  run('fsfreeze', '-u', at)
+  run('fsfreeze', '-u', mountPoint)
 }
 
 function run(program, ...parameters) {
   return execFileSync(program, parameters, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] })
 }
 
-function inject({ pid }, what) {
-  const calls = what.slice(0, what.indexOf(':'))
-  const tracer = spawn('strace', ['-f', '-p', String(pid), '-e', `trace=${calls}`, '-e', `inject=${what}`])
+function inject({ pid }, spec) {
+  const calls = spec.slice(0, spec.indexOf(':'))
+  const tracer = spawn('strace', ['-f', '-p', String(pid), '-e', `trace=${calls}`, '-e', `inject=${spec}`])
   tracers.push(tracer)
   tracer.stderr.resume()
   return tracer
@@ -82,7 +94,9 @@ function inject({ pid }, what) {
 
 const tracers = []
 
-/** A node that does what docs/embed.md says: after a failure it opens everything again, and it answers in any case. */
+/**
+ * Runs a node that follows docs/embed.md: it reopens its stores after a failure, and keeps serving metrics.
+ */
 async function runNode(directory, port, fault) {
   const { RaftStorage } = await import('../dist/src/raft/index.js')
   const { encodeCommand, FileStateMachine, raftReplicatedLog, Replica } = await import(
@@ -115,7 +129,7 @@ async function runNode(directory, port, fault) {
         const index = raft.log.lastIndex + 1
         const entry = { index, term: 1, kind: 'command', data: isPoisoned ? Buffer.from('?') : put }
         const changes = { hardState: { currentTerm: 1, votedFor: 1 }, entries: [entry] }
-        if (fault === hangOfCommit) raft.saveSync(changes)
+        if (fault === syncCommitHang) raft.saveSync(changes)
         else await raft.save(changes)
         const result = replica.result(entry)
         replica.committed(index)
@@ -128,7 +142,7 @@ async function runNode(directory, port, fault) {
     }
     for (const store of opened.reverse())
       await Promise.resolve(store)
-        .then((one) => one.close())
+        .then((open) => open.close())
         .catch(() => undefined)
     await sleep(1_000)
   }
@@ -141,9 +155,9 @@ async function runMembers(directory, port) {
   const members = Object.fromEntries([1, 2, 3].map((id) => [id, `127.0.0.1:${port + 100 * id}`]))
   const machine = { apply: () => undefined, save: () => [], load: async () => undefined }
   const opened = Object.keys(members).map(async (id) => {
-    const home = join(directory, id)
-    RaftStorage.open(home, { create: true }).close()
-    return await openMember({ directory: home, id: Number(id), members, machine, observer })
+    const workDirectory = join(directory, id)
+    RaftStorage.open(workDirectory, { create: true }).close()
+    return await openMember({ directory: workDirectory, id: Number(id), members, machine, observer })
   })
   const [, ...others] = await Promise.all(opened)
   process.on('SIGUSR2', () => {
@@ -151,7 +165,7 @@ async function runMembers(directory, port) {
   })
 }
 
-/** Returns the observer that it counts with. */
+/** Serves metrics on `port`, and returns the observer that updates them. */
 async function serveMetrics(port) {
   const { createMetrics } = await import('../dist/src/metrics/index.js')
   const { Registry } = await import('prom-client')
@@ -161,77 +175,85 @@ async function serveMetrics(port) {
 }
 
 function startNode(node) {
-  const log = join(node.home, 'stderr')
+  const log = join(node.workDirectory, 'stderr')
   node.child = spawn('sh', [
     '-c',
     `exec "$0" "$@" 2>>${log}`,
     process.execPath,
     script,
     '--node',
-    node.at,
+    node.mountPoint,
     String(node.port),
     node.fault,
   ])
   node.child.on('exit', () => node.stop || setTimeout(() => startNode(node), 1_000))
 }
 
-function createNode(home, fault, number) {
-  const node = { fault, home: join(home, String(number)), port: portFrom + number, fired: new Map() }
-  node.at = join(node.home, 'disk')
-  mkdirSync(node.at, { recursive: true })
-  run('truncate', '-s', '128M', `${node.home}/image`)
-  run('mkfs.ext4', '-q', `${node.home}/image`)
-  run('mount', '-o', 'loop,errors=remount-ro', `${node.home}/image`, node.at)
+function createNode(workDirectory, fault, number) {
+  const node = {
+    fault,
+    workDirectory: join(workDirectory, String(number)),
+    port: firstPort + number,
+    fired: new Map(),
+  }
+  node.mountPoint = join(node.workDirectory, 'disk')
+  mkdirSync(node.mountPoint, { recursive: true })
+  run('truncate', '-s', '128M', `${node.workDirectory}/image`)
+  run('mkfs.ext4', '-q', `${node.workDirectory}/image`)
+  run('mount', '-o', 'loop,errors=remount-ro', `${node.workDirectory}/image`, node.mountPoint)
   startNode(node)
   return node
 }
 
-function startPrometheus(home, nodes) {
+function startPrometheus(workDirectory, nodes) {
   const targets = nodes.map(({ port, fault }) => ({ targets: [`127.0.0.1:${port}`], labels: { fault } }))
   const config = {
     global: { scrape_interval: '1s', scrape_timeout: '1s', evaluation_interval: '1s' },
     rule_files: [fileURLToPath(new URL('../monitoring/holdfast.rules.yml', import.meta.url))],
     scrape_configs: [{ job_name: 'node', static_configs: targets }],
   }
-  writeFileSync(join(home, 'prometheus.yml'), JSON.stringify(config))
-  const address = `127.0.0.1:${portFrom - 1}`
-  const options = [`--config.file=${home}/prometheus.yml`, `--storage.tsdb.path=${home}/data`]
+  writeFileSync(join(workDirectory, 'prometheus.yml'), JSON.stringify(config))
+  const address = `127.0.0.1:${firstPort - 1}`
+  const options = [
+    `--config.file=${workDirectory}/prometheus.yml`,
+    `--storage.tsdb.path=${workDirectory}/data`,
+  ]
   return {
     address,
     child: spawn('prometheus', [...options, `--web.listen-address=${address}`], { stdio: 'ignore' }),
   }
 }
 
-/** Notes for each node which alerts fire, and how long after the fault. */
-async function noteAlerts(address, nodes) {
+/** Records each newly firing alert, with the seconds since its node's fault. */
+async function recordAlerts(address, nodes) {
   const { data } = await (await fetch(`http://${address}/api/v1/alerts`)).json()
   for (const { state, labels } of data.alerts) {
     const node = nodes.find(({ fault }) => fault === labels.fault)
-    const what = [labels.alertname, labels.store ?? labels.op, labels.reason].filter(Boolean).join(' ')
-    if (state !== 'firing' || node.fired.has(what)) continue
+    const alert = [labels.alertname, labels.store ?? labels.op, labels.reason].filter(Boolean).join(' ')
+    if (state !== 'firing' || node.fired.has(alert)) continue
     node.fired.set(
-      what,
-      node.brokenAt === undefined ? 'before' : Math.round((Date.now() - node.brokenAt) / 1000),
+      alert,
+      node.injectedAt === undefined ? 'before' : Math.round((Date.now() - node.injectedAt) / 1000),
     )
   }
 }
 
 async function watch(address, nodes, seconds) {
   for (const end = Date.now() + seconds * 1000; Date.now() < end; await sleep(500))
-    await noteAlerts(address, nodes)
+    await recordAlerts(address, nodes)
 }
 
-async function main(wanted) {
-  const home = mkdtempSync(join(tmpdir(), 'holdfast-alerts-'))
+async function main(selectedFaults) {
+  const workDirectory = mkdtempSync(join(tmpdir(), 'holdfast-alerts-'))
   const nodes = []
   let prometheus
   try {
-    for (const fault of wanted) nodes.push(createNode(home, fault, nodes.length))
-    prometheus = startPrometheus(home, nodes)
+    for (const fault of selectedFaults) nodes.push(createNode(workDirectory, fault, nodes.length))
+    prometheus = startPrometheus(workDirectory, nodes)
     await sleep(20_000)
     await watch(prometheus.address, nodes, 10)
     for (const node of nodes) {
-      node.brokenAt = Date.now()
+      node.injectedAt = Date.now()
       Promise.resolve(faults[node.fault](node)).catch((error) =>
         process.stderr.write(`${node.fault}: ${error.message}\n`),
       )
@@ -251,12 +273,12 @@ async function main(wanted) {
     }
     prometheus?.child.kill()
     await sleep(1_000)
-    for (const { at } of nodes) run('umount', '-l', '-R', at)
-    if (process.env.KEEP === undefined) rmSync(home, { recursive: true })
+    for (const { mountPoint } of nodes) run('umount', '-l', '-R', mountPoint)
+    if (process.env.KEEP === undefined) rmSync(workDirectory, { recursive: true })
   }
 }
 
 const [first, ...others] = process.argv.slice(2)
-if (first === '--node' && others[2] === lossOfMajority) await runMembers(others[0], Number(others[1]))
+if (first === '--node' && others[2] === quorumLoss) await runMembers(others[0], Number(others[1]))
 else if (first === '--node') await runNode(others[0], Number(others[1]), others[2])
 else await main(first === undefined ? Object.keys(faults) : [first, ...others])

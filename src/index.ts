@@ -1,3 +1,4 @@
+/** The `holdfast` entry point: the log store, its errors and events, codecs and the file system interface. */
 export type {
   ApplyEvent,
   ApplyFailureEvent,
@@ -25,7 +26,7 @@ export type {
 export {
   CompactedError,
   CorruptionError,
-  type DefectPlace,
+  type CorruptionLocation,
   EngineFailedError,
   type FailureReason,
   FeatureDisabledError,
@@ -73,7 +74,8 @@ export {
   logSites,
   MemoryLog,
   type MemoryLogOptions,
-  metaKeyBytesMax,
+  maxLogValueBytes,
+  maxMetaKeyBytes,
   type OpenLogOptions,
   openLog,
   openLogView,
@@ -82,5 +84,4 @@ export {
   type SetMetaOp,
   type StoredLogOptions,
   type TrimOp,
-  valueBytesMax,
 } from './log/index.ts'

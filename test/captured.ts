@@ -1,7 +1,7 @@
-/** What a process prints, taken in by the test that is about it: an error that was planted is not to be read as one of the tests. */
-import { onTestFinished, vi } from 'vitest'
+/** Captures process warnings, so that expected errors do not appear in the test report. */
+import { onTestFinished } from 'vitest'
 
-/** The warnings of this process until the test ends. They come with the next turn of the event loop. */
+/** Collects process warnings until the test ends. Warnings are emitted on the next tick. */
 export function captureWarnings(): Error[] {
   const warnings: Error[] = []
   const listener = (warning: Error): number => warnings.push(warning)
@@ -12,15 +12,4 @@ export function captureWarnings(): Error[] {
     for (const print of printing) process.on('warning', print)
   })
   return warnings
-}
-
-/** What is written to this process's standard error until the test ends. */
-export function captureStandardError(): () => string {
-  const chunks: Uint8Array[] = []
-  const spy = vi.spyOn(process.stderr, 'write').mockImplementation((chunk) => {
-    chunks.push(Buffer.from(chunk as Uint8Array))
-    return true
-  })
-  onTestFinished(() => spy.mockRestore())
-  return () => Buffer.concat(chunks).toString()
 }

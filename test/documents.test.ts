@@ -1,4 +1,4 @@
-/** The code in the documents is run, as a reader would who pastes it into a file. */
+/** Runs the code examples in the documentation and checks its links. */
 import { spawnSync } from 'node:child_process'
 import { accessSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,13 +9,13 @@ import { temporaryDirectory } from './temporary-directory.ts'
 const root = fileURLToPath(new URL('..', import.meta.url))
 const read = (name: string): string => readFileSync(join(root, name), 'utf8')
 
-/** The blocks of JavaScript that use the package. */
+/** Extracts the JavaScript blocks that import the package. */
 function snippets(name: string): string[] {
   const blocks = read(name).matchAll(/^```(?:js|ts)\n(.*?)^```$/gms)
   return Array.from(blocks, ([, code = '']) => code).filter((code) => /from 'holdfast['/]/.test(code))
 }
 
-/** The commands for a shell that use the package. */
+/** Extracts the `npx holdfast` commands from shell blocks. */
 function commands(name: string): string[] {
   const blocks = read(name).matchAll(/^```sh\n(.*?)^```$/gms)
   return Array.from(blocks, ([, code = '']) => code.split('\n'))
@@ -23,7 +23,7 @@ function commands(name: string): string[] {
     .filter((line) => line.startsWith('npx holdfast '))
 }
 
-/** A project of a user, who has the package installed. */
+/** Creates a project directory with the package installed. */
 function newProject(): string {
   const directory = temporaryDirectory()
   mkdirSync(join(directory, 'node_modules'))
@@ -34,7 +34,7 @@ function newProject(): string {
   return directory
 }
 
-/** One who has made a store as the README says. */
+/** Creates a project with a store initialized as in the README. */
 function userProject(): string {
   const directory = newProject()
   spawnSync(process.execPath, [join(root, 'dist/src/cli/main.js'), 'init', 'node-1'], { cwd: directory })
@@ -51,36 +51,33 @@ const runnable = documents.flatMap((name) =>
   snippets(name).map((code, at) => [`${name} ${at + 1}`, code] as const),
 )
 
-test('the documents have code to run', () => {
+test('finds runnable examples in the documentation', () => {
   expect(runnable.length).toBeGreaterThanOrEqual(4)
 })
 
-/** What the examples print, where they say it. */
+/** The expected output of examples that document it. */
 const printed: Readonly<Record<string, string>> = {
-  'docs/embed.md 1': 'begins in term 0 after entry 0\nsends I have entry 1\n',
+  'docs/embed.md 1': 'starting in term 0 after entry 0\nsending ack for entry 1\n',
   'docs/log.md 1': "[ 'a', 'b', 'c' ]\n",
   'docs/snapshots.md 1': 'true 4211 19\n19\n',
   'docs/state-machine.md 1': 'OK\nOK\nCAS_MISMATCH\n4\n',
 }
 
-test.each(runnable)('the code of %s runs', (name, code) => {
+test.each(runnable)('runs example %s', (name, code) => {
   const { status, stdout, stderr } = run(code, userProject())
   expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed[name] ?? stdout, stderr: '' })
 })
 
-test.each(['README.md', 'docs/embed.md', 'docs/operate.md'])(
-  'the commands of %s run, one after the other',
-  (name) => {
-    const script = commands(name).join('\n')
-    expect(script).toContain('npx holdfast init')
-    // Each start of the real one takes a second.
-    const npx = `npx() { shift; node '${root}/dist/src/cli/main.js' "$@"; }\n`
-    const { status, stderr } = spawnSync('sh', ['-ec', npx + script], { cwd: newProject(), encoding: 'utf8' })
-    expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
-  },
-)
+test.each(['README.md', 'docs/embed.md', 'docs/operate.md'])('runs the commands in %s in order', (name) => {
+  const script = commands(name).join('\n')
+  expect(script).toContain('npx holdfast init')
+  // Stub npx, because it takes a second to start.
+  const npx = `npx() { shift; node '${root}/dist/src/cli/main.js' "$@"; }\n`
+  const { status, stderr } = spawnSync('sh', ['-ec', npx + script], { cwd: newProject(), encoding: 'utf8' })
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
+})
 
-test('the command of docs/failpoints.md kills a program at its seventh commit', () => {
+test('the command in docs/failpoints.md kills a program at its seventh commit', () => {
   const [, command = ''] = /^```sh\n(.*?)^```$/ms.exec(read('docs/failpoints.md')) ?? []
   const project = newProject()
   writeFileSync(
@@ -98,7 +95,7 @@ test('the command of docs/failpoints.md kills a program at its seventh commit', 
 })
 
 describe('the README', () => {
-  test('quick start prints what was stored, and goes on where it ended', () => {
+  test('quick start prints the stored state and resumes from it on the next run', () => {
     const [first = ''] = snippets('README.md')
     const project = userProject()
     expect(run(first, project).stdout).toBe('{ index: 1, term: 1 } node-2\n')
@@ -106,7 +103,7 @@ describe('the README', () => {
   })
 })
 
-/** The headings of a page, as GitHub links to them. */
+/** Returns the GitHub anchors of a page's headings. */
 function anchorsIn(path: string): string[] {
   return Array.from(readFileSync(path, 'utf8').matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
     heading
@@ -116,7 +113,7 @@ function anchorsIn(path: string): string[] {
   )
 }
 
-test('the documents link to files and headings that are there', () => {
+test('all links point to existing files and headings', () => {
   const links = documents.flatMap((name) =>
     Array.from(read(name).matchAll(/\]\(([^)#:]*)(?:#([^)]*))?\)/g), ([, file = '', anchor]) => ({
       name,
@@ -133,7 +130,7 @@ test('the documents link to files and headings that are there', () => {
   }
 })
 
-test('docs/README.md names every page', () => {
+test('docs/README.md links to every page', () => {
   const pages = documents
     .filter((name) => /^docs\/(?!README)/.test(name))
     .map((name) => name.slice('docs/'.length))

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from './temporary-directory.ts'
 
-/** The files of native code that Node loads for `program`, a module that finds `holdfast` under `url(entry)`. */
+/** Runs `program` as an ES module in a child process and returns the native modules it loaded. */
 function loadedBy(program: string): string[] {
   const { stdout, stderr } = spawnSync(
     process.execPath,
@@ -28,7 +28,7 @@ test.each(['index', 'raft/index', 'paxos/index', 'kv/index', 'log/lmdb/index', '
   },
 )
 
-test('a log needs one native module: that of the owner lock', () => {
+test('a log loads only the native module for the owner lock', () => {
   const use = `const { openLog } = await import('${url('index')}');
     const log = openLog('${temporaryDirectory()}', { create: true });
     log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])`

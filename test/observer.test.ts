@@ -15,35 +15,35 @@ import { type DeferrableOp, MemoryLog } from '../src/log/index.ts'
 import { captureWarnings } from './captured.ts'
 import { errorOf } from './thrown-by.ts'
 
-interface Told {
+interface RecordedEvent {
   readonly kind: string
   readonly [field: string]: unknown
 }
 
-/** Keeps what it is told, the durations apart: they are numbers >= 0, and no test knows more of them. */
+/** Records events. Durations vary, so they are checked to be non-negative and then dropped. */
 class Recorder implements StoreObserver {
-  readonly told: Told[] = []
+  readonly events: RecordedEvent[] = []
 
-  readonly onOpen = (event: object): void => this.#keep('open', event)
-  readonly onCommitStart = (event: object): void => this.#keep('commitStart', event)
-  readonly onWrite = (event: object): void => this.#keep('write', event)
-  readonly onWriteFailure = (event: object): void => this.#keep('writeFailure', event)
-  readonly onReadFailure = (event: object): void => this.#keep('corruption', event)
-  readonly onClose = (event: object): void => this.#keep('close', event)
+  readonly onOpen = (event: object): void => this.#record('open', event)
+  readonly onCommitStart = (event: object): void => this.#record('commitStart', event)
+  readonly onWrite = (event: object): void => this.#record('write', event)
+  readonly onWriteFailure = (event: object): void => this.#record('writeFailure', event)
+  readonly onReadFailure = (event: object): void => this.#record('corruption', event)
+  readonly onClose = (event: object): void => this.#record('close', event)
 
-  /** What was told since the last call. */
-  take(): Told[] {
-    return this.told.splice(0)
+  /** Returns the events recorded since the previous call. */
+  take(): RecordedEvent[] {
+    return this.events.splice(0)
   }
 
-  #keep(
+  #record(
     kind: string,
     { durationMs, stats: _stats, ...event }: { durationMs?: unknown; stats?: unknown },
   ): void {
     if (['open', 'write', 'writeFailure'].includes(kind)) {
       assert.ok(typeof durationMs === 'number' && durationMs >= 0, `durationMs ${durationMs}`)
     } else assert.equal(durationMs, undefined)
-    this.told.push({ kind, ...event })
+    this.events.push({ kind, ...event })
   }
 }
 
@@ -62,7 +62,7 @@ function observed(): { log: MemoryLog; recorder: Recorder; failpoints: Failpoint
 }
 
 describe('onOpen()', () => {
-  test('is told what recovery found', () => {
+  test('reports the recovered indexes', () => {
     const disk = new SimulatedDisk()
     const first = new MemoryLog({ disk })
     first.commit([
@@ -84,7 +84,7 @@ describe('onOpen()', () => {
     assert.deepEqual(recorder.take(), [expected])
   })
 
-  test('is not told of a log that does not open', () => {
+  test('is not called if opening fails', () => {
     const recorder = new Recorder()
     const failpoints = new FailpointRegistry({ environment: { FAILPOINTS: 'log.open=return' } })
     assert.throws(() => new MemoryLog({ observer: recorder, failpoints }), WriteFailedError)
@@ -93,7 +93,7 @@ describe('onOpen()', () => {
 })
 
 describe('onCommitStart() and onWrite()', () => {
-  test('are told of a commit, with what it appended', () => {
+  test('report the entries and bytes that a commit appended', () => {
     const { log, recorder } = observed()
     log.commit([{ kind: 'append', entries: bytes(3, 4) }], 'append_entries')
     assert.deepEqual(recorder.take(), [
@@ -105,7 +105,7 @@ describe('onCommitStart() and onWrite()', () => {
     ])
   })
 
-  test('are told what a commit truncated and trimmed', () => {
+  test('report the entries that a commit truncated and trimmed', () => {
     const { log, recorder } = observed()
     log.commit([{ kind: 'append', entries: bytes(1, 1, 1, 1, 1) }])
     recorder.take()
@@ -119,7 +119,7 @@ describe('onCommitStart() and onWrite()', () => {
     })
   })
 
-  test('are told when the write is done: the log shows it', () => {
+  test('run before and after the write becomes visible', () => {
     const seen: number[] = []
     const log: MemoryLog = new MemoryLog({
       observer: {
@@ -131,7 +131,7 @@ describe('onCommitStart() and onWrite()', () => {
     assert.deepEqual(seen, [0, 2])
   })
 
-  test('a deferred write starts no commit, and is told as deferred', () => {
+  test('report a deferred write without a commit start', () => {
     const { log, recorder } = observed()
     log.defer([{ kind: 'compact', index: 1 }], 'set_compacted_idx')
     assert.deepEqual(recorder.take(), [
@@ -139,7 +139,7 @@ describe('onCommitStart() and onWrite()', () => {
     ])
   })
 
-  test('a trim is counted once: when it was deferred, not when it became durable', () => {
+  test('count a deferred trim once, and not again on flush', () => {
     const { log, recorder } = observed()
     log.commit([{ kind: 'append', entries: bytes(1, 1) }])
     recorder.take()
@@ -155,7 +155,7 @@ describe('onCommitStart() and onWrite()', () => {
     ])
   })
 
-  test('a flush and a close with nothing to write tell of no write', () => {
+  test('are not called for a flush or close with nothing to write', () => {
     const { log, recorder } = observed()
     log.flush()
     log.close()
@@ -165,7 +165,7 @@ describe('onCommitStart() and onWrite()', () => {
     )
   })
 
-  test('a close that writes is told by its name', () => {
+  test('report the final flush as the operation "close"', () => {
     const recorder = new Recorder()
     const log = new MemoryLog({ observer: recorder })
     log.commit([{ kind: 'append', entries: bytes(1, 1) }])
@@ -185,7 +185,7 @@ describe('onCommitStart() and onWrite()', () => {
 })
 
 describe('onWriteFailure()', () => {
-  test('is told of a refused commit with the reason, before any commit starts', () => {
+  test('reports a rejected commit and its reason without a commit start', () => {
     const { log, recorder } = observed()
     const error = errorOf(() =>
       log.commit([{ kind: 'replaceSuffix', from: 5, entries: bytes(1) }], 'append_on_prefix'),
@@ -199,7 +199,7 @@ describe('onWriteFailure()', () => {
     ])
   })
 
-  test('is told of a refused deferred write, as deferred', () => {
+  test('reports a rejected deferred write as deferred', () => {
     const { log, recorder } = observed()
     const error = errorOf(() => log.defer([{ kind: 'append', entries: [] } as unknown as DeferrableOp]))
     assert.ok(error instanceof InvalidArgumentError)
@@ -214,7 +214,7 @@ describe('onWriteFailure()', () => {
     ['return(ENOSPC)', 'no_space'],
     ['return(EROFS)', 'read_only'],
     ['return(EIO)', 'io'],
-  ])('is told of a commit that ends in %s, with the reason %s', (action, reason) => {
+  ])('reports a commit failed by %s with reason %s', (action, reason) => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.commit.inside', action)
     const error = errorOf(() => log.commit([{ kind: 'append', entries: bytes(1) }]))
@@ -224,7 +224,7 @@ describe('onWriteFailure()', () => {
     ])
   })
 
-  test('is told of a lost deferred write', () => {
+  test('reports a lost deferred write', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.defer', 'return')
     const error = errorOf(() => log.defer([{ kind: 'compact', index: 1 }], 'set_compacted_idx'))
@@ -236,7 +236,7 @@ describe('onWriteFailure()', () => {
     ])
   })
 
-  test('is told of writes that a poisoned log refuses', () => {
+  test('reports writes rejected by a poisoned log', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.commit.after', '1*return')
     errorOf(() => log.commit([{ kind: 'append', entries: bytes(1) }]))
@@ -248,7 +248,7 @@ describe('onWriteFailure()', () => {
     ])
   })
 
-  test('is told of a flush that fails while closing, and then of the close', () => {
+  test('reports a failed final flush before the close event', () => {
     const { log, recorder, failpoints } = observed()
     log.defer([{ kind: 'compact', index: 1 }])
     recorder.take()
@@ -262,7 +262,7 @@ describe('onWriteFailure()', () => {
 })
 
 describe('onReadFailure()', () => {
-  test('is told what the caller is told', () => {
+  test('receives the same error as the caller', () => {
     const { log, recorder, failpoints } = observed()
     log.commit([{ kind: 'append', entries: bytes(1) }])
     recorder.take()
@@ -274,17 +274,17 @@ describe('onReadFailure()', () => {
 })
 
 describe('onClose()', () => {
-  test.each(['close', 'abandon'] as const)('is told once of %s', (how) => {
+  test.each(['close', 'simulateCrash'] as const)('is called once after %s', (method) => {
     const { log, recorder } = observed()
-    log[how]()
+    log[method]()
     log.close()
-    log.abandon()
+    log.simulateCrash()
     assert.deepEqual(recorder.take(), [{ kind: 'close', log: 'log', hasFailed: false }])
   })
 })
 
-/** The warnings that `body` makes. They come with the next turn of the event loop. */
-async function warningsOf(body: () => void): Promise<Error[]> {
+/** Runs `body` and returns its process warnings, which are emitted on the next tick. */
+async function collectWarnings(body: () => void): Promise<Error[]> {
   const warnings = captureWarnings()
   body()
   await new Promise((resolve) => setImmediate(resolve))
@@ -292,46 +292,51 @@ async function warningsOf(body: () => void): Promise<Error[]> {
 }
 
 describe('an observer that throws', () => {
-  const complaint = new Error('the observer complains')
-  const complain = (): never => {
-    throw complaint
+  const observerError = new Error('observer failed')
+  const throwError = (): never => {
+    throw observerError
   }
 
-  test('fails no write: each of its errors becomes a process warning', async () => {
+  test('causes process warnings without failing the write', async () => {
     const disk = new SimulatedDisk()
-    const warnings = await warningsOf(() => {
-      const observer = { onOpen: complain, onCommitStart: complain, onWrite: complain, onClose: complain }
+    const warnings = await collectWarnings(() => {
+      const observer = {
+        onOpen: throwError,
+        onCommitStart: throwError,
+        onWrite: throwError,
+        onClose: throwError,
+      }
       const log = new MemoryLog({ disk, observer })
       log.commit([{ kind: 'append', entries: bytes(1) }])
       log.defer([{ kind: 'compact', index: 1 }])
       assert.deepEqual([log.nextIndex, log.compactedIndex], [1, 1])
       log.close()
     })
-    // Opened; commit and write; deferred write; commit and write of the closing flush; closed.
+    // Events: open (1), commit (2), deferred write (1), final flush (2) and close (1).
     assert.deepEqual(
       warnings,
-      Array.from({ length: 7 }, () => complaint),
+      Array.from({ length: 7 }, () => observerError),
     )
     const { nextIndex, compactedIndex } = new MemoryLog({ disk })
     assert.deepEqual([nextIndex, compactedIndex], [1, 1])
   })
 
-  test('hides no error: the caller gets what went wrong, not what the observer threw', async () => {
+  test('does not mask the original error', async () => {
     const failpoints = new FailpointRegistry()
-    const warnings = await warningsOf(() => {
+    const warnings = await collectWarnings(() => {
       const log = new MemoryLog({
         failpoints,
-        observer: { onWriteFailure: complain, onReadFailure: complain },
+        observer: { onWriteFailure: throwError, onReadFailure: throwError },
       })
       assert.throws(() => log.commit([{ kind: 'trim', upTo: -1 }]), InvalidArgumentError)
       failpoints.arm('log.read', 'return')
       assert.throws(() => log.getMeta('a'), CorruptionError)
     })
-    assert.deepEqual(warnings, [complaint, complaint])
+    assert.deepEqual(warnings, [observerError, observerError])
   })
 
-  test('may throw what is no Error', async () => {
-    const warnings = await warningsOf(() =>
+  test('may throw a value other than an Error', async () => {
+    const warnings = await collectWarnings(() =>
       notify(() => {
         throw 'a text'
       }),
@@ -343,7 +348,7 @@ describe('an observer that throws', () => {
   })
 })
 
-test('an observer without methods is told nothing and breaks nothing', () => {
+test('accepts an observer without methods', () => {
   const log = new MemoryLog({ observer: {} })
   log.commit([{ kind: 'append', entries: bytes(1) }])
   log.close()

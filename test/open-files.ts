@@ -1,12 +1,12 @@
 import { readdirSync, readlinkSync } from 'node:fs'
 
-/** The files that this process has open, by the names that they have or had. On Linux. */
+/** Lists the paths of this process's open files, including deleted ones. Linux only. */
 export function openFiles(): string[] {
   return readdirSync('/proc/self/fd').flatMap((name) => {
     try {
       return [readlinkSync(`/proc/self/fd/${name}`)]
     } catch {
-      // That of the listing itself is closed by now.
+      // The descriptor used to list the directory is already closed.
       return []
     }
   })

@@ -1,18 +1,18 @@
 /**
- * How often a property runs, and with which seed. By default the seed is a new one each time, and fast-check prints it with
- * the path of the shrunk failure. To replay it, or to go deeper:
+ * Run count and seed for property tests. The seed is random by default, and fast-check prints it with the
+ * shrink path on failure. To replay a failure, or to run more cases:
  *
- *     HOLDFAST_SEED=-12345 HOLDFAST_PATH=17:2:0 npx vitest run test/log/log-model.property.ts -t 'name of the law'
+ *     HOLDFAST_SEED=-12345 HOLDFAST_PATH=17:2:0 npx vitest run test/codec/frame.property.ts -t 'test name'
  *     HOLDFAST_RUNS=100000 npx vitest run --project property
  */
-export interface PropertyParameters {
+interface PropertyParameters {
   readonly numRuns: number
   readonly seed?: number
   readonly path?: string
   readonly endOnFailure?: boolean
 }
 
-/** `numRuns` unless the environment asks for another number. */
+/** Returns fast-check parameters. HOLDFAST_RUNS overrides `numRuns`. */
 export function propertyParameters(numRuns: number): PropertyParameters {
   const { HOLDFAST_RUNS, HOLDFAST_SEED, HOLDFAST_PATH, HOLDFAST_BUG } = process.env
   return {

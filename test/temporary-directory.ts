@@ -1,4 +1,4 @@
-/** A directory of the running test's own, removed when the test is over. */
+/** Creates a temporary directory that is removed when the current test finishes. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,6 +1,4 @@
-/** What a call ends in when it does not return. */
-
-/** What `body` throws, or `undefined` when it returns. */
+/** Returns the value that `body` throws, or `undefined` if it does not throw. */
 export function thrownBy(body: () => unknown): unknown {
   try {
     body()
@@ -10,9 +8,13 @@ export function thrownBy(body: () => unknown): unknown {
   return undefined
 }
 
-/** The error that `body` is to throw. */
+/** Returns the `Error` that `body` throws, and fails the test otherwise. */
 export function errorOf(body: () => unknown): Error {
-  const thrown = thrownBy(body)
-  if (thrown instanceof Error) return thrown
-  throw new Error(thrown === undefined ? 'Nothing was thrown' : `${thrown} was thrown, which is no error`)
+  const error = thrownBy(body)
+  if (error instanceof Error) return error
+  throw new Error(
+    error === undefined
+      ? 'Expected an Error, but nothing was thrown'
+      : `Expected an Error, but ${error} was thrown`,
+  )
 }

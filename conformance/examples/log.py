@@ -1,6 +1,6 @@
-"""A log that speaks the line protocol: holdfast-conformance --command 'python3 log.py'
+"""A log that implements the line protocol: holdfast-conformance --command 'python3 log.py'
 
-Each change is a line of one file, with its checksum, and is synced before it is answered.
+Each change is appended to one file as a checksummed line, and synced before it is acknowledged.
 """
 import json
 import os
@@ -8,7 +8,7 @@ import sys
 import zlib
 
 
-def checked(text):
+def with_checksum(text):
     return f"{zlib.crc32(text.encode()):08x} {text}\n"
 
 
@@ -17,22 +17,22 @@ class Log:
         self.first, self.entries = 0, []
         self.file = open(os.path.join(directory, "log"), "a+b")
         self.file.seek(0)
-        whole = 0
+        valid_bytes = 0
         for line in self.file:
             text = line[9:-1].decode(errors="replace")
-            if line != checked(text).encode():
-                break  # A crash has cut it short, so it was never answered.
+            if line != with_checksum(text).encode():
+                break  # A torn write, which was never acknowledged.
             self.apply(json.loads(text))
-            whole += len(line)
-        self.file.truncate(whole)
+            valid_bytes += len(line)
+        self.file.truncate(valid_bytes)
         os.fsync(self.file.fileno())
-        # The name of a new file is in its directory.
+        # Sync the directory so that a newly created file survives a power failure.
         parent = os.open(directory, os.O_RDONLY)
         os.fsync(parent)
         os.close(parent)
 
     def change(self, call):
-        self.file.write(checked(json.dumps(call)).encode())
+        self.file.write(with_checksum(json.dumps(call)).encode())
         self.file.flush()
         os.fsync(self.file.fileno())
         self.apply(call)
@@ -50,15 +50,15 @@ class Log:
 log = None
 for line in sys.stdin:
     call = json.loads(line)
-    answer = {}
+    reply = {}
     if call["call"] == "hello":
-        answer = {"name": "a log in Python", "kind": "log", "calls": ["truncate", "trim"], "isAtomic": True}
+        reply = {"name": "a log in Python", "kind": "log", "calls": ["truncate", "trim"], "isAtomic": True}
     elif call["call"] == "open":
         log = Log(call["directory"])
     elif call["call"] == "read":
-        answer = {"entries": log.entries, "firstIndex": log.first}
+        reply = {"entries": log.entries, "firstIndex": log.first}
     elif call["call"] == "close":
         log.file.close()
     else:
         log.change(call)
-    print(json.dumps(answer), flush=True)
+    print(json.dumps(reply), flush=True)

@@ -1,7 +1,8 @@
 /**
- * Raft storage that speaks the line protocol: holdfast-conformance --command 'node raft.mjs'
+ * A Raft store that implements the line protocol: holdfast-conformance --command 'node raft.mjs'
  *
- * Term, vote and log are one file, which every change writes anew beside the old one, syncs, and renames.
+ * The term, vote and log share one file. Each change writes a temporary file, syncs it, and renames it over
+ * the old one.
  */
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -21,7 +22,7 @@ const changes = {
     entries: [...state.entries.filter(({ index }) => index < entries[0].index), ...entries],
   }),
   save: (state, { currentTerm, votedFor }) => ({ ...state, currentTerm, votedFor }),
-  saveWith: (state, given) => changes.append(changes.save(state, given), given),
+  saveWith: (state, args) => changes.append(changes.save(state, args), args),
   truncate: (state, { from }) => ({ ...state, entries: state.entries.filter(({ index }) => index < from) }),
   purge: (state, { index, term }) => ({
     ...state,
@@ -35,9 +36,9 @@ let state
 
 function open(directory) {
   path = join(directory, 'state.json')
-  const blank = { currentTerm: 0, votedFor: null, purgedIndex: 0, purgedTerm: 0, entries: [] }
-  state = existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : blank
-  // A process that was killed may have renamed the file, and not synced that.
+  const initial = { currentTerm: 0, votedFor: null, purgedIndex: 0, purgedTerm: 0, entries: [] }
+  state = existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : initial
+  // Make the recovered state durable: the previous process may have been killed before syncing its rename.
   write(state)
 }
 
@@ -54,9 +55,9 @@ function write(next) {
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { call, ...given } = JSON.parse(line)
-  if (call === 'open') open(given.directory)
-  if (call in changes) write(changes[call](state, given))
-  const answer = { hello, read: state }[call] ?? {}
-  process.stdout.write(`${JSON.stringify(answer)}\n`)
+  const { call, ...args } = JSON.parse(line)
+  if (call === 'open') open(args.directory)
+  if (call in changes) write(changes[call](state, args))
+  const reply = { hello, read: state }[call] ?? {}
+  process.stdout.write(`${JSON.stringify(reply)}\n`)
 }

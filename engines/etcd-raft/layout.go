@@ -9,7 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Numbers are float64, counts and lengths too, all little-endian; bytes and lists follow their length.
+// writer encodes data for the host. Every number, including counts and lengths, is a little-endian float64.
+// Byte strings and lists are length-prefixed.
 type writer []byte
 
 func (w *writer) number(value uint64) {
@@ -21,8 +22,17 @@ func (w *writer) bytes(value []byte) {
 	*w = append(*w, value...)
 }
 
-// Leader, term, role; hard state: 0, or 1 and term, vote, commit; snapshot: index and term; entries to save; messages; messages for when
-// all that is saved; whether the host is to call saved; committed entries; reads; whether messages are held.
+// ready encodes rd in the order that readReady in src/engines/etcd-raft.ts decodes it:
+//   - leader, term and role
+//   - hard state: 0 if unchanged, or 1 followed by term, vote and commit index
+//   - snapshot index and term
+//   - entries to save
+//   - messages to send immediately
+//   - messages to send once the save is durable
+//   - whether the host must call saved
+//   - committed entries
+//   - read states
+//   - whether any messages were deferred
 func (w *writer) ready(rd raft.Ready) {
 	status := node.BasicStatus()
 	w.number(status.Lead)
@@ -40,53 +50,53 @@ func (w *writer) ready(rd raft.Ready) {
 	w.number(rd.Snapshot.GetMetadata().GetTerm())
 	w.entries(rd.Entries, (*pb.Entry).GetData)
 
-	var now, later []*pb.Message
-	isSaving, due := uint64(0), held
-	held = map[uint64]*pb.Message{}
+	var immediate, afterSave []*pb.Message
+	needsSaveAck, due := uint64(0), deferred
+	deferred = map[uint64]*pb.Message{}
 	for _, message := range rd.Messages {
 		switch message.GetTo() {
 		case raft.LocalAppendThread:
-			var own []*pb.Message
+			var local []*pb.Message
 			for _, response := range message.GetResponses() {
 				if response.GetTo() == id {
-					own = append(own, response)
+					local = append(local, response)
 				} else {
-					later = append(later, response)
+					afterSave = append(afterSave, response)
 				}
 			}
-			saving, isSaving = append(saving, own), 1
+			saving, needsSaveAck = append(saving, local), 1
 		case raft.LocalApplyThread:
 			applying = append(applying, message.GetResponses())
 		default:
-			if isOnlyCommit(message) {
-				held[message.GetTo()] = message
+			if isCommitOnly(message) {
+				deferred[message.GetTo()] = message
 				continue
 			}
 			if message.GetType() == pb.MsgApp {
-				delete(held, message.GetTo())
+				delete(deferred, message.GetTo())
 				delete(due, message.GetTo())
 			}
-			now = append(now, message)
+			immediate = append(immediate, message)
 		}
 	}
 	for _, message := range due {
-		now = append(now, message)
+		immediate = append(immediate, message)
 	}
-	w.messages(now)
-	w.messages(later)
-	w.number(isSaving)
+	w.messages(immediate)
+	w.messages(afterSave)
+	w.number(needsSaveAck)
 	w.entries(rd.CommittedEntries, dataToApply)
 	w.number(uint64(len(rd.ReadStates)))
 	for _, state := range rd.ReadStates {
 		w.number(state.Index)
 		w.number((&reader{state.RequestCtx}).number())
 	}
-	w.number(uint64(min(len(held), 1)))
-	// Not before the messages are written, which may hold entries that these replace.
-	recent.remember(rd.Snapshot, rd.Entries)
+	w.number(uint64(min(len(deferred), 1)))
+	// Update the cache last, because the messages may alias cached entries that the update overwrites.
+	logStorage.updateCache(rd.Snapshot, rd.Entries)
 }
 
-// Receiver, index of the snapshot that goes with it or 0, and the message.
+// messages encodes each message as its recipient, its snapshot index (or 0) and its protobuf bytes.
 func (w *writer) messages(messages []*pb.Message) {
 	w.number(uint64(len(messages)))
 	for _, message := range messages {
@@ -100,7 +110,7 @@ func (w *writer) messages(messages []*pb.Message) {
 	}
 }
 
-func isOnlyCommit(message *pb.Message) bool {
+func isCommitOnly(message *pb.Message) bool {
 	return message.GetType() == pb.MsgApp && len(message.GetEntries()) == 0
 }
 
@@ -114,9 +124,9 @@ func (w *writer) entries(entries []*pb.Entry, data func(*pb.Entry) []byte) {
 	}
 }
 
-// What the host gave with a change of the membership, or with a proposal.
+// dataToApply returns the host's payload: the context of a membership change, or the data of a normal entry.
 func dataToApply(entry *pb.Entry) []byte {
-	if change := changeOf(entry); change != nil {
+	if change := decodeConfChange(entry); change != nil {
 		return change.GetContext()
 	}
 	return entry.GetData()

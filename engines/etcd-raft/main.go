@@ -1,8 +1,9 @@
-// Exports a node of etcd's raft library to the program that runs this module: a Holdfast member, or another host.
+// This WebAssembly module exposes one etcd raft node to its host.
 //
-// The host owns time, storage and the network. It calls what is exported here, and after each call takes what Ready returns. The
-// library runs with AsyncStorageWrites: messages that may leave at once are apart from those that answer for what is being saved.
-// Numbers cross as float64, exact below 2^53. Lists of bytes cross in the layout of layout.go.
+// The host provides the clock, storage and network. It calls the exported functions, then collects the
+// resulting work with ready. The node uses AsyncStorageWrites, which separates messages that can be sent
+// immediately from those that must wait for a durable write. Numbers cross the boundary as float64, which is
+// exact below 2^53. See layout.go for the encoding of structured data.
 package main
 
 import (
@@ -19,31 +20,32 @@ import (
 )
 
 const (
-	messageBytesMax     = 1 << 20
-	inflightMessagesMax = 256
-	uncommittedBytesMax = 64 << 20
+	maxMessageBytes     = 1 << 20
+	maxInflightMessages = 256
+	maxUncommittedBytes = 64 << 20
 )
 
 var (
 	node *raft.RawNode
 	id   uint64
-	// What the host writes before it calls: see reserve.
+	// Byte argument of the next call, written by the host. See reserve.
 	input  []byte
 	output writer
-	result struct{ at, length uint32 }
-	// Answers of the library to itself, for when the host has saved, or applied, what it was given: oldest first.
+	result struct{ address, length uint32 }
+	// Local responses to deliver once the host has saved or applied a batch, oldest first.
 	saving   [][]*pb.Message
 	applying [][]*pb.Message
-	// For each member, the last message that says no more than how far the log is committed. The next entries say it too, if they come at
-	// once, and then a follower wakes up only once: it is held until the host asks again.
-	held = map[uint64]*pb.Message{}
-	// Indexes of changes of the membership that the host does not want.
-	refused = map[uint64]bool{}
+	// Latest commit-only append for each follower, deferred until the next call to ready. An append with
+	// entries in the meantime carries the commit index too and replaces it, which saves the follower a
+	// wakeup.
+	deferred = map[uint64]*pb.Message{}
+	// Log indexes of the membership changes that the host has rejected.
+	rejected = map[uint64]bool{}
 )
 
 func main() {}
 
-// Returns where the host may write size bytes for its next call.
+// reserve resizes the input buffer to size bytes and returns its address.
 //
 //go:wasmexport reserve
 func reserve(size uint32) unsafe.Pointer {
@@ -54,7 +56,8 @@ func reserve(size uint32) unsafe.Pointer {
 	return unsafe.Pointer(unsafe.SliceData(input))
 }
 
-// Takes memory for the heap to grow into. To the host's collector, each growth is a new buffer of all this memory.
+// growHeap preallocates size bytes of heap. Growing in small steps is slow, because the host's garbage
+// collector counts each growth as a new allocation of the entire memory.
 //
 //go:wasmexport growHeap
 func growHeap(size uint32) {
@@ -62,11 +65,11 @@ func growHeap(size uint32) {
 	runtime.GC()
 }
 
-// Begins with what the host's storage holds; the ids of the voters at the applied index are in the input.
+// start creates the node from the stored state. The input lists the voter ids as of the applied index.
 //
 //go:wasmexport start
 func start(self, applied, term, vote, commit float64, electionTicks int32) {
-	// Nothing runs beside the host's calls, so they do the work of the garbage collector too: less often is faster.
+	// Collect less often: the module has no background threads, so collection delays the host's calls.
 	debug.SetGCPercent(400)
 	raft.SetLogger(&raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)})
 	id = uint64(self)
@@ -80,25 +83,26 @@ func start(self, applied, term, vote, commit float64, electionTicks int32) {
 	started, err := raft.NewRawNode(&raft.Config{
 		ID: id, Storage: store, Applied: uint64(applied), AsyncStorageWrites: true,
 		ElectionTick: int(electionTicks), HeartbeatTick: 1, CheckQuorum: true, PreVote: true,
-		StepDownOnRemoval: true, MaxSizePerMsg: messageBytesMax, MaxInflightMsgs: inflightMessagesMax,
-		MaxUncommittedEntriesSize: uncommittedBytesMax,
+		StepDownOnRemoval: true, MaxSizePerMsg: maxMessageBytes, MaxInflightMsgs: maxInflightMessages,
+		MaxUncommittedEntriesSize: maxUncommittedBytes,
 	})
 	if err != nil {
 		panic(err)
 	}
-	node, recent = started, store
+	node, logStorage = started, store
 }
 
 //go:wasmexport tick
 func tick() {
-	recent.first = uint64(hostFirstIndex())
+	logStorage.first = uint64(hostFirstIndex())
 	node.Tick()
 }
 
 //go:wasmexport campaign
 func campaign() { _ = node.Campaign() }
 
-// Proposes each of the bytes in the input. False: nobody leads, or too much waits already; nothing was done.
+// propose proposes each byte string in the input. It returns false if all were dropped, because there is no
+// leader or too much data is uncommitted.
 //
 //go:wasmexport propose
 func propose() bool {
@@ -109,7 +113,8 @@ func propose() bool {
 	return node.Step(message) == nil
 }
 
-// Proposes that member becomes a voter, or none any more; the input goes with it. Returns as propose.
+// proposeMember proposes adding or removing a voter, with the input as the context. It returns false if the
+// proposal was dropped.
 //
 //go:wasmexport proposeMember
 func proposeMember(member float64, isAdded bool) bool {
@@ -121,7 +126,8 @@ func proposeMember(member float64, isAdded bool) bool {
 	return node.ProposeConfChange(change) == nil
 }
 
-// Takes a message of another member. False: it is none, or claims to be from somebody else.
+// step processes the peer message in the input. It returns false if the message is malformed, has a local-
+// only type, or names a different sender.
 //
 //go:wasmexport step
 func step(from float64) bool {
@@ -133,13 +139,13 @@ func step(from float64) bool {
 	return true
 }
 
-// Asks up to where a read has to wait; the answer comes with the same context.
+// readIndex requests a read index. The resulting read state carries the same context.
 //
 //go:wasmexport readIndex
 func readIndex(context float64) {
-	var asked writer
-	asked.number(uint64(context))
-	node.ReadIndex(asked)
+	var request writer
+	request.number(uint64(context))
+	node.ReadIndex(request)
 }
 
 //go:wasmexport unreachable
@@ -157,7 +163,7 @@ func snapshotSent(member float64, isReceived bool) {
 //go:wasmexport transferLeader
 func transferLeader(member float64) { node.TransferLeader(uint64(member)) }
 
-// The oldest save of a Ready that was not acknowledged yet is durable.
+// saved acknowledges that the oldest outstanding save is durable.
 //
 //go:wasmexport saved
 func saved() {
@@ -167,59 +173,59 @@ func saved() {
 	saving = saving[1:]
 }
 
-// The change of the membership at index is not to be made.
+// rejectMemberChange cancels the membership change at index. It must be called before applied.
 //
-//go:wasmexport refuseMember
-func refuseMember(index float64) { refused[uint64(index)] = true }
+//go:wasmexport rejectMemberChange
+func rejectMemberChange(index float64) { rejected[uint64(index)] = true }
 
-// The oldest committed entries of a Ready that were not acknowledged yet are applied.
+// applied acknowledges that the oldest outstanding batch of committed entries has been applied.
 //
 //go:wasmexport applied
 func applied() {
 	for _, message := range applying[0] {
 		for _, entry := range message.GetEntries() {
-			if change := changeOf(entry); change != nil && !refused[entry.GetIndex()] {
+			if change := decodeConfChange(entry); change != nil && !rejected[entry.GetIndex()] {
 				node.ApplyConfChange(change)
 			}
 		}
 		_ = node.Step(message)
 	}
 	applying = applying[1:]
-	clear(refused)
+	clear(rejected)
 }
 
-// What the host has to do now: see layout.go. Nil when there is nothing.
+// ready returns the next batch of work, encoded as described in layout.go, or nil if there is none.
 //
 //go:wasmexport ready
 func ready() unsafe.Pointer {
-	if !node.HasReady() && len(held) == 0 {
+	if !node.HasReady() && len(deferred) == 0 {
 		return nil
 	}
 	output = output[:0]
 	output.ready(node.Ready())
-	return shown()
+	return outputPointer()
 }
 
-// How far each member has the leader's log: ids and indexes in turns. Empty but on the leader.
+// progress returns pairs of member id and match index. The list is empty unless this node is the leader.
 //
 //go:wasmexport progress
 func progress() unsafe.Pointer {
 	output = output[:0]
-	for member, of := range node.Status().Progress {
+	for member, peer := range node.Status().Progress {
 		output.number(member)
-		output.number(of.Match)
+		output.number(peer.Match)
 	}
-	return shown()
+	return outputPointer()
 }
 
-// Where the host finds the output.
-func shown() unsafe.Pointer {
-	result.at, result.length = uint32(uintptr(unsafe.Pointer(unsafe.SliceData(output)))), uint32(len(output))
+// outputPointer returns a pointer to the address and length of the output buffer.
+func outputPointer() unsafe.Pointer {
+	result.address, result.length = uint32(uintptr(unsafe.Pointer(unsafe.SliceData(output)))), uint32(len(output))
 	return unsafe.Pointer(&result)
 }
 
-// Of an entry that changes the membership.
-func changeOf(entry *pb.Entry) *pb.ConfChange {
+// decodeConfChange returns the membership change in entry, or nil if entry has another type.
+func decodeConfChange(entry *pb.Entry) *pb.ConfChange {
 	if entry.GetType() != pb.EntryConfChange {
 		return nil
 	}

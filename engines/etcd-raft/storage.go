@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// What the host answers in the place of a number, or of a length.
+// Error codes that the host returns instead of a term or length.
 const (
 	compacted   = -1
 	unavailable = -2
@@ -22,12 +22,12 @@ func hostLastIndex() float64
 //go:wasmimport storage term
 func hostTerm(index float64) float64
 
-// The host keeps the answer until it is taken. Returns its length.
+// hostEntries encodes the entries in [low, high) and returns the length. Fetch the bytes with hostTake.
 //
 //go:wasmimport storage entries
 func hostEntries(low, high, maxBytes float64) float64
 
-// Index, term and voters of the newest snapshot.
+// hostSnapshot encodes the index, term and voters of the latest snapshot, and returns the length.
 //
 //go:wasmimport storage snapshot
 func hostSnapshot() float64
@@ -35,38 +35,39 @@ func hostSnapshot() float64
 //go:wasmimport storage take
 func hostTake(into unsafe.Pointer)
 
-// The host's storage, and of it what the library asks for all the time: the newest entries, and where the log began at the last tick. The host
-// answers for entries that are gone since.
+// storage implements raft.Storage on top of the host's store. To avoid frequent host calls, it caches the
+// most recent entries and the first index as of the last tick. A stale first index is safe, because the host
+// reports entries that have been purged since then as compacted.
 type storage struct {
 	hardState *pb.HardState
 	voters    []uint64
 	first     uint64
-	newest    []*pb.Entry
+	cached    []*pb.Entry
 }
 
-var recent *storage
+var logStorage *storage
 
-const newestMax = 4096
+const maxCachedEntries = 4096
 
-func (s *storage) remember(snapshot *pb.Snapshot, entries []*pb.Entry) {
+func (s *storage) updateCache(snapshot *pb.Snapshot, entries []*pb.Entry) {
 	if !raft.IsEmptySnap(snapshot) {
-		s.first, s.newest = snapshot.GetMetadata().GetIndex()+1, nil
+		s.first, s.cached = snapshot.GetMetadata().GetIndex()+1, nil
 	}
 	if len(entries) == 0 {
 		return
 	}
-	s.newest = append(s.newest[:s.place(entries[0].GetIndex())], entries...)
-	if len(s.newest) > 2*newestMax {
-		s.newest = append([]*pb.Entry(nil), s.newest[len(s.newest)-newestMax:]...)
+	s.cached = append(s.cached[:s.cacheOffset(entries[0].GetIndex())], entries...)
+	if len(s.cached) > 2*maxCachedEntries {
+		s.cached = append([]*pb.Entry(nil), s.cached[len(s.cached)-maxCachedEntries:]...)
 	}
 }
 
-// Where the entry at index is among the newest, or would follow them; 0 when it is older, or there are none.
-func (s *storage) place(index uint64) int {
-	if len(s.newest) == 0 || index < s.newest[0].GetIndex() {
+// cacheOffset returns the position of index in the cache, or 0 if the cache is empty or starts after index.
+func (s *storage) cacheOffset(index uint64) int {
+	if len(s.cached) == 0 || index < s.cached[0].GetIndex() {
 		return 0
 	}
-	return int(index - s.newest[0].GetIndex())
+	return int(index - s.cached[0].GetIndex())
 }
 
 func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
@@ -74,71 +75,71 @@ func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 }
 
 func (s *storage) Entries(low, high, maxBytes uint64) ([]*pb.Entry, error) {
-	if len(s.newest) > 0 && low >= s.newest[0].GetIndex() {
-		return firstOf(s.newest[s.place(low):s.place(high)], maxBytes), nil
+	if len(s.cached) > 0 && low >= s.cached[0].GetIndex() {
+		return limitSize(s.cached[s.cacheOffset(low):s.cacheOffset(high)], maxBytes), nil
 	}
-	answer, err := take(hostEntries(float64(low), float64(high), float64(maxBytes)))
+	reply, err := take(hostEntries(float64(low), float64(high), float64(maxBytes)))
 	var entries []*pb.Entry
-	for len(answer.rest) > 0 {
+	for len(reply.rest) > 0 {
 		entries = append(entries, &pb.Entry{
-			Index: new(answer.number()), Term: new(answer.number()), Type: pb.EntryType(answer.number()).Enum(), Data: answer.bytes(),
+			Index: new(reply.number()), Term: new(reply.number()), Type: pb.EntryType(reply.number()).Enum(), Data: reply.bytes(),
 		})
 	}
 	return entries, err
 }
 
 func (s *storage) Term(index uint64) (uint64, error) {
-	if len(s.newest) > 0 && index >= s.newest[0].GetIndex() {
-		return s.newest[s.place(index)].GetTerm(), nil
+	if len(s.cached) > 0 && index >= s.cached[0].GetIndex() {
+		return s.cached[s.cacheOffset(index)].GetTerm(), nil
 	}
 	term := hostTerm(float64(index))
-	return uint64(max(term, 0)), errorOf(term)
+	return uint64(max(term, 0)), toError(term)
 }
 
 func (s *storage) FirstIndex() (uint64, error) { return s.first, nil }
 
 func (s *storage) LastIndex() (uint64, error) {
-	if len(s.newest) > 0 {
-		return s.newest[len(s.newest)-1].GetIndex(), nil
+	if len(s.cached) > 0 {
+		return s.cached[len(s.cached)-1].GetIndex(), nil
 	}
 	return uint64(hostLastIndex()), nil
 }
 
 func (s *storage) Snapshot() (*pb.Snapshot, error) {
-	answer, err := take(hostSnapshot())
+	reply, err := take(hostSnapshot())
 	if err != nil {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	metadata := &pb.SnapshotMetadata{Index: new(answer.number()), Term: new(answer.number()), ConfState: &pb.ConfState{}}
-	for len(answer.rest) > 0 {
-		metadata.ConfState.Voters = append(metadata.ConfState.Voters, answer.number())
+	metadata := &pb.SnapshotMetadata{Index: new(reply.number()), Term: new(reply.number()), ConfState: &pb.ConfState{}}
+	for len(reply.rest) > 0 {
+		metadata.ConfState.Voters = append(metadata.ConfState.Voters, reply.number())
 	}
 	return &pb.Snapshot{Metadata: metadata}, nil
 }
 
-// At least one, and no more than maxBytes of data.
-func firstOf(entries []*pb.Entry, maxBytes uint64) []*pb.Entry {
+// limitSize returns the longest prefix with at most maxBytes of data, but always includes the first entry.
+func limitSize(entries []*pb.Entry, maxBytes uint64) []*pb.Entry {
 	size := uint64(0)
-	for at, entry := range entries {
+	for i, entry := range entries {
 		size += uint64(len(entry.GetData()))
-		if at > 0 && size > maxBytes {
-			return entries[:at:at]
+		if i > 0 && size > maxBytes {
+			return entries[:i:i]
 		}
 	}
 	return entries[:len(entries):len(entries)]
 }
 
 func take(length float64) (reader, error) {
-	if err := errorOf(length); err != nil || length == 0 {
+	if err := toError(length); err != nil || length == 0 {
 		return reader{}, err
 	}
-	answer := make([]byte, int(length))
-	hostTake(unsafe.Pointer(unsafe.SliceData(answer)))
-	return reader{answer}, nil
+	reply := make([]byte, int(length))
+	hostTake(unsafe.Pointer(unsafe.SliceData(reply)))
+	return reader{reply}, nil
 }
 
-func errorOf(answer float64) error {
-	switch answer {
+func toError(reply float64) error {
+	switch reply {
 	case compacted:
 		return raft.ErrCompacted
 	case unavailable:

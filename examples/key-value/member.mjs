@@ -1,4 +1,5 @@
-// One member of the cluster: it keeps keys and values, and answers HTTP. start.mjs starts three; `node member.mjs 1` starts the first.
+// One member of a replicated key-value store with an HTTP API. start.mjs launches three of them. To run one
+// by hand: node member.mjs 1
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { json, text } from 'node:stream/consumers'
@@ -23,45 +24,45 @@ const member = await openMember({
     },
   },
   timeoutMs: 3000,
-  // Its disk is full, for example. The process ends, and can be started again.
+  // Exit on a fatal error, such as a full disk, so that the process can be restarted.
   onFailed(error) {
     process.stderr.write(`${error}\n`)
     process.exit(1)
   },
 })
 
-/** Writes a value. `retryOf` is the id of a write whose outcome is unknown: it is made once, however often it is tried. */
-async function write(key, value, retryOf) {
+/** Writes a value. To retry a write with an unknown outcome without applying it twice, pass `retryId`. */
+async function write(key, value, retryId) {
   try {
-    await member.propose({ key, value }, { id: retryOf })
+    await member.propose({ key, value }, { id: retryId })
   } catch (error) {
-    if (error instanceof NotCommittedError) return [503, { outcome: 'refused' }]
+    if (error instanceof NotCommittedError) return [503, { outcome: 'rejected' }]
     if (error instanceof OutcomeUnknownError) return [504, { outcome: 'unknown', id: error.id }]
-    // It was written the first time.
+    // ResultLostError means that an earlier attempt succeeded.
     if (!(error instanceof ResultLostError)) throw error
   }
   return [200, { outcome: 'written' }]
 }
 
-async function answer(request) {
+async function handle(request) {
   const { pathname, searchParams } = new URL(request.url, 'http://localhost')
   if (pathname === '/status') {
     const { role, leader, term, applied } = member.status
     return [200, { role, leader, term, applied, values: [...values] }]
   }
   const key = decodeURIComponent(/^\/keys\/(.+)$/.exec(pathname)?.[1] ?? '')
-  if (key === '') return [404, { error: 'There are /status and /keys/KEY' }]
+  if (key === '') return [404, { error: 'Unknown path: expected /status or /keys/KEY' }]
   if (request.method === 'PUT')
     return await write(key, await text(request), searchParams.get('id') ?? undefined)
-  // Never an old value, whichever member is asked.
+  // The read is linearizable, so no member returns a stale value.
   const value = await member.read(() => values.get(key))
-  return value === undefined ? [404, { error: `There is no ${key}` }] : [200, { value }]
+  return value === undefined ? [404, { error: `Key not found: ${key}` }] : [200, { value }]
 }
 
 createServer(async (request, response) => {
-  const [status, body] = await answer(request).catch((error) => [500, { error: error.message }])
+  const [status, body] = await handle(request).catch((error) => [500, { error: error.message }])
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
 }).listen(port + id, '127.0.0.1')
 
-// start.mjs has ended.
+// Exit together with start.mjs.
 process.on('disconnect', () => process.exit())

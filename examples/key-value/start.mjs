@@ -1,4 +1,4 @@
-// Starts three members, each in a process of its own, and serves the page that shows them: node start.mjs
+// Starts three member processes and serves a status page. Usage: node start.mjs
 import { fork } from 'node:child_process'
 import { createReadStream, existsSync } from 'node:fs'
 import { createServer, request as send } from 'node:http'
@@ -10,8 +10,8 @@ const here = import.meta.dirname
 const ids = [1, 2, 3]
 const running = new Map()
 
-// The first start of the whole cluster. With a machine for each member, run `npx holdfast init` by hand instead: a member that has lost
-// its disk must not begin anew.
+// Create the stores on the cluster's first start. In production, run `npx holdfast init` by hand instead,
+// because a member that has lost its disk must not restart with an empty store.
 if (!existsSync(join(here, 'data')))
   for (const id of ids) RaftStorage.open(join(here, `data/node-${id}`), { create: true }).close()
 
@@ -22,31 +22,31 @@ function start(id) {
   member.on('exit', () => running.delete(id))
 }
 
-/** As if somebody had pulled its plug. */
+/** Kills the member to simulate a crash. */
 function stop(id) {
   running.get(id)?.kill('SIGKILL')
 }
 
-async function statusOf(id) {
+async function fetchStatus(id) {
   if (!running.has(id)) return { id, state: 'stopped' }
   try {
-    const answer = await fetch(`http://127.0.0.1:${port + id}/status`)
-    return { id, state: 'running', ...(await answer.json()) }
+    const upstream = await fetch(`http://127.0.0.1:${port + id}/status`)
+    return { id, state: 'running', ...(await upstream.json()) }
   } catch {
     return { id, state: 'starting' }
   }
 }
 
-/** Hands a request on to a member. */
+/** Proxies a request to a member. */
 function forward(request, response, id, path) {
   const { method, headers } = request
-  const forwarded = send({ host: '127.0.0.1', port: port + id, path, method, headers }, (answer) => {
-    response.writeHead(answer.statusCode, answer.headers)
-    answer.pipe(response)
+  const forwarded = send({ host: '127.0.0.1', port: port + id, path, method, headers }, (upstream) => {
+    response.writeHead(upstream.statusCode, upstream.headers)
+    upstream.pipe(response)
   })
   forwarded.on('error', ({ code }) => {
-    // A member that dies before it has answered may have written, or not.
-    const outcome = code === 'ECONNREFUSED' ? 'refused' : 'unknown'
+    // If the member crashed after accepting the connection, the write may have committed.
+    const outcome = code === 'ECONNREFUSED' ? 'rejected' : 'unknown'
     response.writeHead(502, { 'content-type': 'application/json' }).end(JSON.stringify({ outcome }))
   })
   request.pipe(forwarded)
@@ -61,7 +61,7 @@ createServer(async (request, response) => {
     response.writeHead(200, { 'content-type': `${type}; charset=utf-8` })
     createReadStream(join(here, name)).pipe(response)
   } else if (request.url === '/members') {
-    response.end(JSON.stringify(await Promise.all(ids.map(statusOf))))
+    response.end(JSON.stringify(await Promise.all(ids.map(fetchStatus))))
   } else if (request.method === 'POST' && (path === '/start' || path === '/stop')) {
     if (path === '/start') start(Number(id))
     else stop(Number(id))

@@ -1,9 +1,9 @@
-/** Who may use the server. */
+/** Access control for the failpoint server. */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
 
-/** Whether `host`, a name or an address, is this machine and no other. */
+/** Checks whether `host` is `localhost` or a loopback address. */
 export function isLoopback(host: string): boolean {
   const name = host.toLowerCase().replace(/^\[(.*)\]$/, '$1')
   if (isIP(name) === 4) return name.startsWith('127.')
@@ -11,29 +11,33 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Why the request is refused, if it is. With a token, it must be there. Without one, the request must come from a program on this
- * machine: a page in a browser, which may well reach this address, gives itself away by its origin, or by the name that it took.
+ * Returns an error response if the request is not allowed, and otherwise `undefined`.
+ *
+ * If a token is configured, the request must carry it. Otherwise the request must have a loopback Host header
+ * and no Origin header, which blocks cross-origin requests and DNS rebinding from web pages.
  */
-export function refusalOf(
+export function checkAccess(
   headers: IncomingHttpHeaders,
   token: string | undefined,
 ): { readonly status: 401 | 403; readonly text: string } | undefined {
   if (token !== undefined) {
-    const isKnown = hasToken(headers.authorization, token)
-    return isKnown ? undefined : { status: 401, text: 'Give the token, as "Authorization: Bearer TOKEN"' }
+    const isAuthorized = hasToken(headers.authorization, token)
+    return isAuthorized
+      ? undefined
+      : { status: 401, text: 'Missing or invalid token: expected "Authorization: Bearer TOKEN"' }
   }
   const { host = '', origin } = headers
   if (origin === undefined && isLoopback(host.replace(/:\d+$/, ''))) return undefined
   return {
     status: 403,
-    text: 'Without a token only programs on this machine are answered, at its own address',
+    text: 'Without a token, requests must have a loopback Host header and no Origin header',
   }
 }
 
-/** In a time that tells nothing of where the two differ, nor of how long the token is. */
+/** Compares digests in constant time, so that timing reveals neither the token's content nor its length. */
 function hasToken(authorization: string | undefined, token: string): boolean {
-  const [, given = ''] = /^Bearer +(\S+)$/i.exec(authorization ?? '') ?? []
-  return timingSafeEqual(digest(given), digest(token))
+  const [, presented = ''] = /^Bearer +(\S+)$/i.exec(authorization ?? '') ?? []
+  return timingSafeEqual(digest(presented), digest(token))
 }
 
 function digest(text: string): Buffer {

@@ -1,4 +1,4 @@
-/** The server cannot be begun as it was asked for: nothing listens. Correct the options. */
+/** The server options are invalid, and the server was not started. */
 export class FailpointServerError extends Error {
   override readonly name: string = 'FailpointServerError'
   readonly code: 'FAILPOINT_SERVER' = 'FAILPOINT_SERVER'

@@ -1,41 +1,43 @@
-/** What each request is answered. */
+/** Request routing for the failpoint server. */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
 import { FailpointRegistryError, FailpointUnknownSiteError } from '../errors.ts'
 import type { FailpointRegistry, FailpointSiteStatus } from '../registry.ts'
-import { refusalOf } from './access.ts'
+import { checkAccess } from './access.ts'
 
-/** Actions are short; nobody needs more. */
-const bodyBytesMax = 64 * 1024
+const maxBodyBytes = 64 * 1024
 
 export function createHandler(registry: FailpointRegistry, token: string | undefined): RequestListener {
   return (request, response) => {
-    const refusal = refusalOf(request.headers, token)
-    const answered =
-      refusal === undefined ? answer(registry, request) : Promise.resolve({ ...refusal, challenge: true })
-    answered.then(
-      (one) => send(response, one),
-      // The connection ended in the middle of the request: nobody is there to be told.
+    const rejection = checkAccess(request.headers, token)
+    const pendingReply =
+      rejection === undefined
+        ? handleRequest(registry, request)
+        : Promise.resolve({ ...rejection, challenge: true })
+    pendingReply.then(
+      (reply) => send(response, reply),
+      // The client disconnected mid-request, so no error response can be sent.
       () => response.destroy(),
     )
   }
 }
 
-interface Answer {
+interface Reply {
   readonly status: number
   readonly text?: string
   readonly json?: unknown
-  /** Methods that the path has. */
+  /** The value of the Allow header in a 405 response. */
   readonly allow?: string
   readonly challenge?: boolean
 }
 
-async function answer(registry: FailpointRegistry, request: IncomingMessage): Promise<Answer> {
-  const place = placeOf(request.url ?? '/')
-  if (place === undefined) return { status: 400, text: 'The path cannot be decoded' }
-  const body = await bodyOf(request)
-  if (body === undefined) return { status: 413, text: `Actions have ${bodyBytesMax} bytes at most` }
+async function handleRequest(registry: FailpointRegistry, request: IncomingMessage): Promise<Reply> {
+  const route = parseRoute(request.url ?? '/')
+  if (route === undefined) return { status: 400, text: 'Invalid path: expected /, /SITE or /SITE/count' }
+  const body = await readBody(request)
+  if (body === undefined)
+    return { status: 413, text: `Request body exceeds the limit of ${maxBodyBytes} bytes` }
   try {
-    return respond(registry, request, { ...place, body })
+    return respond(registry, request, { ...route, body })
   } catch (error) {
     if (error instanceof FailpointUnknownSiteError) return { status: 404, text: error.message }
     if (error instanceof FailpointRegistryError) return { status: 400, text: error.message }
@@ -43,13 +45,13 @@ async function answer(registry: FailpointRegistry, request: IncomingMessage): Pr
   }
 }
 
-interface Place {
-  /** Empty: all of them. */
+interface Route {
+  /** The site name, or an empty string for all sites. */
   readonly site: string
   readonly isCount: boolean
 }
 
-function placeOf(url: string): Place | undefined {
+function parseRoute(url: string): Route | undefined {
   const [path = ''] = url.split('?')
   const [, site = '', last, ...rest] = path.split('/')
   if (rest.length > 0 || (last !== undefined && last !== 'count')) return undefined
@@ -63,15 +65,17 @@ function placeOf(url: string): Place | undefined {
 function respond(
   registry: FailpointRegistry,
   { method, headers }: IncomingMessage,
-  { site, isCount, body }: Place & { readonly body: string },
-): Answer {
+  { site, isCount, body }: Route & { readonly body: string },
+): Reply {
   const wantsJson = headers.accept?.includes('application/json') ?? false
   if (site === '' && !isCount) {
     if (method !== 'GET') return { status: 405, allow: 'GET' }
     const sites = registry.sites()
-    return wantsJson ? { status: 200, json: sites } : { status: 200, text: sites.map(lineOf).join('\n') }
+    return wantsJson
+      ? { status: 200, json: sites }
+      : { status: 200, text: sites.map(formatSetting).join('\n') }
   }
-  const status = statusOf(registry, site)
+  const status = findStatus(registry, site)
   if (isCount)
     return method === 'GET' ? { status: 200, text: String(status.hits) } : { status: 405, allow: 'GET' }
   switch (method) {
@@ -88,31 +92,30 @@ function respond(
   }
 }
 
-/** @throws {FailpointUnknownSiteError} */
-function statusOf(registry: FailpointRegistry, site: string): FailpointSiteStatus {
+/** @throws {FailpointUnknownSiteError} If the site is not declared. */
+function findStatus(registry: FailpointRegistry, site: string): FailpointSiteStatus {
   const status = registry.sites().find(({ name }) => name === site)
   if (status !== undefined) return status
   throw new FailpointUnknownSiteError(site, registry.nearestDeclared(site))
 }
 
-/** As the setting that arms it is written. */
-function lineOf({ name, armed = '' }: FailpointSiteStatus): string {
+function formatSetting({ name, armed = '' }: FailpointSiteStatus): string {
   return `${name}=${armed}`
 }
 
-/** `undefined`: it is too large. */
-async function bodyOf(request: IncomingMessage): Promise<string | undefined> {
+/** Reads the request body. Returns `undefined` if it exceeds the size limit. */
+async function readBody(request: IncomingMessage): Promise<string | undefined> {
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of request as AsyncIterable<Buffer>) {
     bytes += chunk.length
-    if (bytes > bodyBytesMax) return undefined
+    if (bytes > maxBodyBytes) return undefined
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString('utf8')
 }
 
-function send(response: ServerResponse, { status, text, json, allow, challenge }: Answer): void {
+function send(response: ServerResponse, { status, text, json, allow, challenge }: Reply): void {
   const body = json === undefined ? (text ?? '') : JSON.stringify(json)
   const type = json === undefined ? 'text/plain; charset=utf-8' : 'application/json'
   response.writeHead(status, {
@@ -121,7 +124,7 @@ function send(response: ServerResponse, { status, text, json, allow, challenge }
     'Cache-Control': 'no-store',
     ...(allow !== undefined && { Allow: allow }),
     ...(challenge === true && status === 401 && { 'WWW-Authenticate': 'Bearer' }),
-    // What is left of a request that was refused is not read.
+    // Close the connection, because the body of a rejected request may be unread.
     ...(status >= 400 && { Connection: 'close' }),
   })
   response.end(status === 204 ? undefined : `${body}\n`)

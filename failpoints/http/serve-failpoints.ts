@@ -1,6 +1,6 @@
 /**
- * Lists, arms and disarms the failpoints of a running process over HTTP. Whoever can reach it can kill the process: so it listens on
- * this machine alone, unless a token is given, and then every request must have that.
+ * An HTTP server that lists, arms and disarms failpoints. Any client can kill the process through it, so it
+ * binds only to loopback addresses unless a token is configured.
  */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -11,38 +11,40 @@ import { createHandler } from './handler.ts'
 
 export interface FailpointServerOptions {
   readonly registry: FailpointRegistry
-  /** 0 to 65,535; 0 takes any that is free. */
+  /** The TCP port, from 0 to 65,535. Use 0 to pick a free port. */
   readonly port: number
-  /** Name or address to listen at. Default `127.0.0.1`. */
+  /** The host name or address to bind to. Default: `127.0.0.1`. */
   readonly host?: string | undefined
-  /** What requests must have as `Authorization: Bearer`, 16 characters or more. Needed to listen beyond this machine. Default: none. */
+  /**
+   * The bearer token that every request must carry: at least 16 visible ASCII characters. Required unless
+   * `host` is a loopback address. Default: none.
+   */
   readonly token?: string | undefined
 }
 
-/** A server that listens. It does not keep the process alive. */
+/** A running server. It does not keep the process alive. */
 export interface FailpointServer {
-  /** The one that was taken, where 0 was asked for. */
+  /** The bound port. */
   readonly port: number
-  /** Without a slash at its end. */
+  /** The base URL, without a trailing slash. */
   readonly url: string
-  /** Stops listening, and ends the connections that are open. Twice is fine. */
+  /** Stops listening and closes all connections. Idempotent. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-const tokenCharactersMin = 16
-/** A request that takes longer is ended. */
-const requestMsMax = 10_000
+const minTokenLength = 16
+const requestTimeoutMs = 10_000
 
 /**
- * Listens when the promise is fulfilled.
- * @throws {FailpointServerError} the host is beyond this machine and there is no token, or an option makes no sense
- * @throws the system's error, when the port is taken
+ * Starts the server and resolves once it is listening. System errors such as EADDRINUSE propagate unchanged.
+ *
+ * @throws {FailpointServerError} If an option is invalid, or a non-loopback host is used without a token.
  */
 export async function serveFailpoints(options: FailpointServerOptions): Promise<FailpointServer> {
   const { registry, port, host = '127.0.0.1', token } = options
   checkOptions(port, host, token)
-  const server = createServer({ requestTimeout: requestMsMax }, createHandler(registry, token))
+  const server = createServer({ requestTimeout: requestTimeoutMs }, createHandler(registry, token))
   await listen(server, port, host)
   server.unref()
   return asFailpointServer(server)
@@ -51,23 +53,21 @@ export async function serveFailpoints(options: FailpointServerOptions): Promise<
 function checkOptions(port: number, host: string, token: string | undefined): void {
   if (!(Number.isInteger(port) && port >= 0 && port <= 65_535)) {
     throw new FailpointServerError(
-      `Cannot serve failpoints at port ${port}: a port is an integer from 0 to 65535`,
+      `Invalid failpoint server port ${port}: expected an integer from 0 to 65535`,
     )
   }
   if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) {
-    throw new FailpointServerError(
-      'Cannot serve failpoints with this token: a token is of visible ASCII characters',
-    )
+    throw new FailpointServerError('Invalid failpoint server token: expected only visible ASCII characters')
   }
-  if (token !== undefined && token.length < tokenCharactersMin) {
+  if (token !== undefined && token.length < minTokenLength) {
     throw new FailpointServerError(
-      `Cannot serve failpoints with a token of ${token.length} characters: give ${tokenCharactersMin} or more`,
+      `Invalid failpoint server token: expected at least ${minTokenLength} characters, got ${token.length}`,
     )
   }
   if (token !== undefined || isLoopback(host)) return
   throw new FailpointServerError(
-    `Cannot serve failpoints at "${host}" without a token: whoever reaches it could kill this process; listen at ` +
-      '127.0.0.1, or give a token',
+    `Cannot serve failpoints at "${host}" without a token: any client could kill this process. ` +
+      'Bind to 127.0.0.1 or set a token',
   )
 }
 

@@ -1,4 +1,4 @@
-// One member of the cluster that cluster.mjs measures, and the clients of the one that leads. Started by cluster.mjs.
+// A member process started by cluster.mjs. The leader also runs the clients.
 import { json } from 'node:stream/consumers'
 import { openMember } from '../../dist/src/cluster/index.js'
 import { quantileOf } from './statistics.mjs'
@@ -21,7 +21,7 @@ const member = await openMember({
   },
 })
 
-/** Each client puts one value after the other. */
+/** Measures closed-loop clients: each waits for its put before sending the next. */
 async function measure({ clients, seconds, valueBytes }) {
   const times = []
   let number = 0
@@ -38,9 +38,9 @@ async function measure({ clients, seconds, valueBytes }) {
   return { perSecond, p50: quantileOf(times, 0.5), p99: quantileOf(times, 0.99) }
 }
 
-process.on('message', async (wanted) => {
-  if (wanted === 'role') process.send(member.status.role)
-  else process.send(await measure(wanted))
+process.on('message', async (request) => {
+  if (request === 'role') process.send(member.status.role)
+  else process.send(await measure(request))
 })
 process.on('disconnect', () => process.exit())
 process.send('open')

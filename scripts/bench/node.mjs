@@ -1,8 +1,9 @@
-// A whole node, from a client's put to its answer: on disk, committed, applied. Beside it the log alone, and SQLite.
+// Measures a put on a single node until it is durable, committed and applied. Compares it with the bare log
+// and with SQLite.
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import { openLog } from '../../dist/src/index.js'
 import {
   encodeCommand,
@@ -18,13 +19,16 @@ import { quantileOf } from './statistics.mjs'
 const keys = 100_000
 const valueBytes = 100
 const term = 1
-/** By way of a BigInt: V8 caches the strings of plain numbers, and collecting that cache would be measured as the node's work. */
-const keyOf = (number) => Buffer.from(`key-${BigInt((number * 7919) % keys)}`)
-const commandOf = (number) =>
-  encodeCommand({ command: { kind: 'put', key: keyOf(number), value: Buffer.alloc(valueBytes, number) } })
+/**
+ * Formats the key as a BigInt, because V8 caches the strings of plain numbers, and garbage collection of that
+ * cache would distort the results.
+ */
+const encodeKey = (number) => Buffer.from(`key-${BigInt((number * 7919) % keys)}`)
+const encodePut = (number) =>
+  encodeCommand({ command: { kind: 'put', key: encodeKey(number), value: Buffer.alloc(valueBytes, number) } })
 
-/** As an engine does it: what came while others were being saved is saved together. */
-function together(save) {
+/** Batches the items that arrive during a save into the next save, as a consensus engine does. */
+function batched(save) {
   let waiting = []
   let isSaving = false
   const work = async () => {
@@ -37,8 +41,8 @@ function together(save) {
     }
     isSaving = false
   }
-  return (one) => {
-    waiting.push(one)
+  return (item) => {
+    waiting.push(item)
     if (!isSaving) void work()
   }
 }
@@ -50,14 +54,14 @@ function nodeWith(Machine) {
     const replica = await Replica.open(raftReplicatedLog(raft), machine)
     raft.hardState.save({ currentTerm: term, votedFor: 1 })
     let { lastIndex } = raft.log
-    const append = together(async (entries) => {
-      // To wake another thread takes as long as to write one entry.
+    const append = batched(async (entries) => {
+      // Save a single entry synchronously, because waking a worker thread costs as much as the write.
       if (entries.length === 1) raft.saveSync({ entries })
       else await raft.save({ entries })
       replica.committed(entries.at(-1).index)
     })
     const put = (number) => {
-      const entry = { index: ++lastIndex, term, kind: 'command', data: commandOf(number) }
+      const entry = { index: ++lastIndex, term, kind: 'command', data: encodePut(number) }
       append(entry)
       return replica.result(entry)
     }
@@ -65,77 +69,78 @@ function nodeWith(Machine) {
   }
 }
 
-/** Each has `put(number)`, which resolves when the client may be answered: to nothing, or to a result with `ok`. */
+/**
+ * Each contender's `put(number)` resolves when it is safe to reply, with `undefined` or a result with `ok`.
+ */
 const contenders = {
   'node on files': nodeWith(FileStateMachine),
   'node on LMDB': nodeWith(LmdbStateMachine),
 
-  async 'the log alone'(directory) {
+  async 'log only'(directory) {
     const log = openLog(directory, { create: true })
-    const append = together(async (calls) => {
+    const append = batched(async (calls) => {
       const ops = [{ kind: 'append', entries: calls.map(({ entry }) => entry) }]
       if (calls.length === 1) log.commit(ops)
       else await log.write(ops)
       for (const { done } of calls) done()
     })
-    const put = (number) => new Promise((done) => append({ entry: commandOf(number), done }))
+    const put = (number) => new Promise((done) => append({ entry: encodePut(number), done }))
     return { put, close: () => log.close() }
   },
 
-  async 'SQLite FULL, a transaction a put'(directory) {
+  async 'SQLite FULL, one transaction per put'(directory) {
     const { default: Sqlite } = await import('better-sqlite3')
     const database = new Sqlite(join(directory, 'sqlite.db'))
     database.pragma('journal_mode = WAL')
     database.pragma('synchronous = FULL')
     database.exec('CREATE TABLE kv (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID')
     const insert = database.prepare('INSERT OR REPLACE INTO kv VALUES (?, ?)')
-    const run = together(async (calls) => {
+    const run = batched(async (calls) => {
       for (const { number, done } of calls) {
-        insert.run(keyOf(number), Buffer.alloc(valueBytes, number))
+        insert.run(encodeKey(number), Buffer.alloc(valueBytes, number))
         done()
-        await turn()
+        await yieldToEventLoop()
       }
     })
     return { put: (number) => new Promise((done) => run({ number, done })), close: () => database.close() }
   },
 }
 
-/** `result`: what a put has resolved to. */
-function assertDone(result) {
-  if (result?.ok === false) throw new Error(`A put has the result ${result.code}`)
+function assertSucceeded(result) {
+  if (result?.ok === false) throw new Error(`A put failed with ${result.code}`)
 }
 
-/** Some puts each by turns, so that the disk is as fast for one as for the next. */
+/** Measures single-client latency. Interleaves the contenders, so that disk speed affects them equally. */
 async function oneClient(opened, floor, rounds) {
-  const all = [{ name: 'floor', put: () => floor.commit([commandOf(0)]) }, ...opened]
+  const all = [{ name: 'floor', put: () => floor.commit([encodePut(0)]) }, ...opened]
   const samples = all.map(() => [])
-  // Another value each time: SQLite writes nothing where it is the same.
+  // Vary the value, because SQLite skips writes that change nothing.
   let number = 0
-  // Half as many again come first: code that has just begun to run is slow.
+  // Negative rounds are warm-up.
   for (let round = -rounds / 2; round < rounds; round++) {
     for (const [at, { put }] of all.entries()) {
       for (let count = 0; count < 20; count++) {
         const startedAt = performance.now()
-        assertDone(await put(number++))
+        assertSucceeded(await put(number++))
         if (round >= 0) samples[at].push(performance.now() - startedAt)
-        await turn()
+        await yieldToEventLoop()
       }
     }
   }
   const median = quantileOf(samples[0], 0.5)
   return all.map(({ name }, at) => {
-    const [p50, p99] = [0.5, 0.99].map((part) => quantileOf(samples[at], part))
-    return { name, clients: 1, perSecond: 1000 / p50, p50, p99, toFloor: p50 / median }
+    const [p50, p99] = [0.5, 0.99].map((fraction) => quantileOf(samples[at], fraction))
+    return { name, clients: 1, perSecond: 1000 / p50, p50, p99, floorRatio: p50 / median }
   })
 }
 
 async function manyClients({ name, put }, clients, seconds) {
-  // In microseconds. An array of millions would hold the event loop each time it grows.
+  // Latencies in microseconds. An array of millions of samples would block the event loop as it grew.
   const times = createHistogram()
   let number = 0
   const callUntil = async (end) => {
     for (let startedAt = performance.now(); startedAt < end; startedAt = performance.now()) {
-      assertDone(await put(number++))
+      assertSucceeded(await put(number++))
       times.record(Math.ceil((performance.now() - startedAt) * 1000))
     }
   }
@@ -152,29 +157,29 @@ async function manyClients({ name, put }, clients, seconds) {
   const perSecond = (times.count / (performance.now() - startedAt)) * 1000
   delay.disable()
   const [p50, p99] = [50, 99].map((percent) => times.percentile(percent) / 1000)
-  // What is measured is the time from one beat to the next. They are a millisecond apart where nothing holds up the loop.
-  return { name, clients, perSecond, p50, p99, heldMs: delay.max / 1e6 - 1 }
+  // The monitor measures the interval between samples, so subtract its 1 ms resolution.
+  return { name, clients, perSecond, p50, p99, blockedMs: delay.max / 1e6 - 1 }
 }
 
-/** Prints a table of puts of 100 bytes by 1, 64 and 1,000 clients. */
-export async function benchNode(home, { rounds, seconds, print }) {
+/** Prints results for 100-byte puts with 1, 64 and 1,000 clients. */
+export async function benchNode(root, { rounds, seconds, print }) {
   installPeers()
   const opened = []
   for (const [name, open] of Object.entries(contenders)) {
-    const directory = join(home, `node-${opened.length}`)
+    const directory = join(root, `node-${opened.length}`)
     mkdirSync(directory)
     opened.push({ name, ...(await open(directory)) })
   }
-  const floor = peers.floor(home)
+  const floor = peers.floor(root)
   const rows = await oneClient(opened, floor, rounds)
   floor.close()
   for (const clients of [64, 1000])
-    for (const one of opened) rows.push(await manyClients(one, clients, seconds))
+    for (const contender of opened) rows.push(await manyClients(contender, clients, seconds))
   for (const { close } of opened) await close()
   print(
-    '| clients | | puts a second | p50 | p99 | p50 to one flush | event loop held |\n| --- | --- | --- | --- | --- | --- | --- |',
+    '| clients | | puts/s | p50 | p99 | p50 / one flush | max event loop delay |\n| --- | --- | --- | --- | --- | --- | --- |',
   )
-  for (const { name, clients, perSecond, p50, p99, toFloor, heldMs } of rows) {
+  for (const { name, clients, perSecond, p50, p99, floorRatio, blockedMs } of rows) {
     const cells = [
       clients,
       name,
@@ -183,10 +188,10 @@ export async function benchNode(home, { rounds, seconds, print }) {
       `${p99.toFixed(2)} ms`,
     ]
     print(
-      `| ${[...cells, toFloor?.toFixed(2) ?? '', heldMs === undefined ? '' : `${heldMs.toFixed(1)} ms`].join(' | ')} |`,
+      `| ${[...cells, floorRatio?.toFixed(2) ?? '', blockedMs === undefined ? '' : `${blockedMs.toFixed(1)} ms`].join(' | ')} |`,
     )
   }
   print(
-    '\nTargets: 1 client 1.30 times one flush; 1,000 clients 50,000 puts a second where a disk does 3,000 flushes; 10 ms.',
+    '\nTargets: 1.30 times one flush with 1 client; 50,000 puts/s with 1,000 clients at 3,000 flushes/s; 10 ms event loop delay.',
   )
 }

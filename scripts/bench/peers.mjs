@@ -1,5 +1,5 @@
-// Logs to compare with, all with the same durability: a commit is on disk when the call, or its promise, is done.
-// Each opens in a new directory, and has `commit(values)`, and `close()`.
+// The storage engines to compare. Each opens in a new directory and provides `commit(values)` and `close()`.
+// All give the same guarantee: a commit is durable when the call returns or its promise resolves.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, constants, existsSync, fsyncSync, mkdirSync, openSync, writeSync } from 'node:fs'
@@ -9,22 +9,22 @@ import { openLog } from '../../dist/src/index.js'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
 
-/** The peers from npm are no dependencies of the project. What cannot be installed is left out by name. */
+/** Installs the peers, which are not project dependencies. `openPeers` skips any that fail to install. */
 export function installPeers() {
   if (existsSync(`${here}node_modules/.package-lock.json`)) return
   process.stderr.write('Installing the peers ...\n')
-  const words = ['install', '--prefix', here, '--no-audit', '--no-fund', '--silent', '--no-package-lock']
-  spawnSync('npm', words, { stdio: ['ignore', 'ignore', 'inherit'] })
+  const args = ['install', '--prefix', here, '--no-audit', '--no-fund', '--silent', '--no-package-lock']
+  spawnSync('npm', args, { stdio: ['ignore', 'ignore', 'inherit'] })
 }
 
-function keyOf(index) {
+function encodeKey(index) {
   const key = Buffer.alloc(8)
   key.writeUInt32BE(index, 4)
   return key
 }
 
 export const peers = {
-  /** The least that a durable write costs: one `O_DSYNC` write of the same bytes into a file that is allocated and full of zeros. */
+  /** The lower bound for a durable commit: one `O_DSYNC` write into a preallocated, zero-filled file. */
   floor(directory) {
     const bytes = 64 * 1024 * 1024
     const fill = openSync(`${directory}/floor`, 'w')
@@ -32,7 +32,8 @@ export const peers = {
     fsyncSync(fill)
     closeSync(fill)
     const descriptor = openSync(`${directory}/floor`, constants.O_WRONLY | (constants.O_DSYNC ?? 0))
-    // As every log it has a header: from 0 on, half of the writes of 10 entries would end with a page, and touch one less.
+    // Start after a header, as a real log does. From offset 0, more writes would end on a page boundary and
+    // touch one page fewer.
     const headerBytes = 64
     let offset = headerBytes
     return {
@@ -70,20 +71,20 @@ export const peers = {
     const level = new ClassicLevel(directory, { keyEncoding: 'buffer', valueEncoding: 'buffer' })
     await level.open()
     let next = 0
-    const put = (value) => ({ type: 'put', key: keyOf(next++), value })
+    const put = (value) => ({ type: 'put', key: encodeKey(next++), value })
     return { commit: (values) => level.batch(values.map(put), { sync: true }), close: () => level.close() }
   },
 
   async 'RocksDB sync'(directory) {
     const { default: rocksdb } = await import('rocksdb')
     const database = rocksdb(directory)
-    const call = (method, ...words) =>
+    const call = (method, ...args) =>
       new Promise((resolve, reject) =>
-        database[method](...words, (error) => (error ? reject(error) : resolve())),
+        database[method](...args, (error) => (error ? reject(error) : resolve())),
       )
     await call('open', {})
     let next = 0
-    const put = (value) => ({ type: 'put', key: keyOf(next++), value })
+    const put = (value) => ({ type: 'put', key: encodeKey(next++), value })
     return { commit: (values) => call('batch', values.map(put), { sync: true }), close: () => call('close') }
   },
 
@@ -100,7 +101,7 @@ export const peers = {
     return {
       commit: (values) =>
         root.transactionSync(() => {
-          for (const value of values) root.putSync(keyOf(next++), value, { append: true })
+          for (const value of values) root.putSync(encodeKey(next++), value, { append: true })
         }),
       close: () => root.close(),
     }
@@ -108,8 +109,9 @@ export const peers = {
 }
 
 /**
- * A program as a peer: it opens its log in the directory that it is given, reads a number per line, commits so many new entries of 256
- * bytes, and answers with the microseconds that it took.
+ * Wraps an external program as a peer. The program opens a log in the directory passed as its argument. For
+ * each count that it reads from standard input, one per line, it commits that many 256-byte entries and
+ * prints the elapsed microseconds.
  */
 export function programPeer(command) {
   return (directory) => {
@@ -128,16 +130,16 @@ export function programPeer(command) {
   }
 }
 
-/** Opens those of `all` that can be had, each in a directory of its own below `home`. */
-export async function openPeers(all, home) {
+/** Opens each peer in its own subdirectory of `root`. Reports and skips peers that fail to open. */
+export async function openPeers(all, root) {
   const opened = []
   for (const [name, open] of Object.entries(all)) {
-    const directory = `${home}/${name.replaceAll(' ', '-')}`
+    const directory = `${root}/${name.replaceAll(' ', '-')}`
     mkdirSync(directory, { recursive: true })
     try {
       opened.push({ name, ...(await open(directory)) })
     } catch (error) {
-      process.stderr.write(`${name} is left out: ${String(error.message).split('\n')[0]}\n`)
+      process.stderr.write(`Skipping ${name}: ${String(error.message).split('\n')[0]}\n`)
     }
   }
   return opened

@@ -1,4 +1,5 @@
-// A node with a large state. `fill` makes it; `serve` opens it, reads a key, and ends as SIGKILL would. Started by restart.mjs.
+// A node process started by restart.mjs. Mode `fill` creates a large state. Mode `serve` opens it, reads one
+// key, and simulates a crash.
 import { join } from 'node:path'
 import {
   encodeCommand,
@@ -11,7 +12,7 @@ import { RaftStorage } from '../../dist/src/raft/index.js'
 
 const [mode, machineName, directory, mebibytes] = process.argv.slice(2)
 const valueBytes = 4096
-const keyOf = (number) => Buffer.from(`key-${number}`)
+const encodeKey = (number) => Buffer.from(`key-${number}`)
 
 const create = mode === 'fill'
 const startedAt = performance.now()
@@ -21,8 +22,8 @@ const machine = new Machine(join(directory, 'state'), { create, snapshots: raft.
 const replica = await Replica.open(raftReplicatedLog(raft), machine, { snapshots: false })
 
 if (mode === 'serve') {
-  const value = machine.get(keyOf(0))
-  process.send({ openMs: performance.now() - startedAt, isThere: value?.value.length === valueBytes })
+  const value = machine.get(encodeKey(0))
+  process.send({ openMs: performance.now() - startedAt, isFound: value?.value.length === valueBytes })
   replica.abandon()
 } else {
   raft.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
@@ -30,7 +31,7 @@ if (mode === 'serve') {
   while (raft.log.lastIndex < keys) {
     const from = raft.log.lastIndex + 1
     const entries = Array.from({ length: 1024 }, (_, at) => {
-      const command = { kind: 'put', key: keyOf(from - 1 + at), value: Buffer.alloc(valueBytes, at) }
+      const command = { kind: 'put', key: encodeKey(from - 1 + at), value: Buffer.alloc(valueBytes, at) }
       return { index: from + at, term: 1, kind: 'command', data: encodeCommand({ command }) }
     })
     await raft.save({ entries })

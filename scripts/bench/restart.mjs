@@ -1,4 +1,4 @@
-// How long a node with a large state and its snapshot takes until it serves again, when there is nothing to be replayed.
+// Measures the restart time of a node with a large state, a snapshot, and no entries to replay.
 import { fork, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { quantileOf } from './statistics.mjs'
 const program = fileURLToPath(new URL('restart-node.mjs', import.meta.url))
 const rounds = 5
 
-/** Whether what is read next comes from the disk. */
+/** Drops the page cache and returns whether that succeeded. Requires root. */
 function emptyPageCache() {
   spawnSync('sync')
   try {
@@ -20,23 +20,23 @@ function emptyPageCache() {
   }
 }
 
-async function serve(words) {
+async function serve(args) {
   const startedAt = performance.now()
-  const child = fork(program, ['serve', ...words])
-  const [{ openMs, isThere }] = await once(child, 'message')
+  const child = fork(program, ['serve', ...args])
+  const [{ openMs, isFound }] = await once(child, 'message')
   const totalMs = performance.now() - startedAt
-  if (!isThere) throw new Error('A key of the state is missing')
+  if (!isFound) throw new Error('A key is missing after the restart')
   await once(child, 'exit')
   return { openMs, totalMs }
 }
 
-/** Prints a line for each state machine. */
-export async function benchRestart(home, { mebibytes, print }) {
+/** Prints the median restart time of each state machine backend. */
+export async function benchRestart(root, { mebibytes, print }) {
   for (const name of ['LmdbStateMachine', 'FileStateMachine']) {
-    const directory = join(home, name)
+    const directory = join(root, name)
     const filling = fork(program, ['fill', name, directory, String(mebibytes)])
     const [code] = await once(filling, 'exit')
-    if (code !== 0) throw new Error(`Filling the state ended with ${code}`)
+    if (code !== 0) throw new Error(`The fill process exited with code ${code}`)
     const times = []
     let isCold = true
     for (let round = 0; round < rounds; round++) {
@@ -51,11 +51,11 @@ export async function benchRestart(home, { mebibytes, print }) {
         ),
       ),
     )
-    const cache = isCold ? 'from a cold cache' : 'from a warm cache, as only root can empty it'
+    const cache = isCold ? 'cold cache' : 'warm cache: dropping it requires root'
     print(
-      `${name} with ${mebibytes} MiB serves ${total} ms after its process began, ${cache}; ${open} ms of it open the node`,
+      `${name} with ${mebibytes} MiB: first read ${total} ms after process start, including ${open} ms to open the node (${cache})`,
     )
     rmSync(directory, { recursive: true })
   }
-  print('Target: under a second, where nothing must be replayed.')
+  print('Target: under one second with no entries to replay.')
 }

@@ -1,4 +1,4 @@
-// A server that appends to a log, and answers other requests. Started by main.mjs.
+// An HTTP server that appends to a log in the background. Started by main.mjs.
 import { createServer } from 'node:http'
 import { openLog } from '../../dist/src/index.js'
 

@@ -1,38 +1,46 @@
-/** Checks of arguments that every part makes at its public edge. */
+/** Argument validation shared by the public APIs. */
+import { inspect } from 'node:util'
 import { InvalidArgumentError } from './errors.ts'
 
-/** @throws {InvalidArgumentError} `value` is not a safe integer >= 0 */
+/** @throws {InvalidArgumentError} If `value` is not a non-negative safe integer. */
 export function checkIndex(argument: string, value: unknown): asserts value is number {
   if (Number.isSafeInteger(value) && (value as number) >= 0) return
   throw new InvalidArgumentError(
     argument,
-    `Cannot use ${show(value)} as ${argument}: an index is an integer from 0 to ${Number.MAX_SAFE_INTEGER}`,
+    `Invalid ${argument}: expected an integer from 0 to ${Number.MAX_SAFE_INTEGER}, got ${formatValue(value)}`,
   )
 }
 
-/** @throws {InvalidArgumentError} `directory` is no path */
+/** @throws {InvalidArgumentError} If `directory` is not a non-empty string without NUL characters. */
 export function checkDirectory(directory: unknown): asserts directory is string {
   if (typeof directory === 'string' && directory !== '' && !directory.includes('\0')) return
-  throw new InvalidArgumentError('directory', `Cannot open ${show(directory)}: give the path of a directory`)
+  throw new InvalidArgumentError(
+    'directory',
+    `Invalid directory: expected a path, got ${formatValue(directory)}`,
+  )
 }
 
-/** @throws {InvalidArgumentError} `value` is no object, or is a list; `wanted` says what to give */
-export function checkObject(argument: string, value: unknown, wanted: string): asserts value is object {
+/**
+ * Checks that `value` is an object other than an array.
+ *
+ * @param expected A description of a valid value, for the error message.
+ * @throws {InvalidArgumentError} If the check fails.
+ */
+export function checkObject(argument: string, value: unknown, expected: string): asserts value is object {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
-  throw new InvalidArgumentError(argument, `Cannot use ${show(value)} as ${argument}: give ${wanted}`)
+  throw new InvalidArgumentError(
+    argument,
+    `Invalid ${argument}: expected ${expected}, got ${formatValue(value)}`,
+  )
 }
 
-/** Whether UTF-8 keeps `text`: a lone surrogate would come back as another character. */
-export function isWellFormed(text: string): boolean {
-  return !/\p{Surrogate}/u.test(text)
-}
-
-/** A value in an error's message: as it was, and short. */
-export function show(value: unknown): string {
+/**
+ * Formats a value for an error message. Strings are double-quoted and truncated. The properties of objects
+ * are omitted, because they may be large or confidential.
+ */
+export function formatValue(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}...` : value)
-  if (typeof value === 'object' && value !== null)
-    return `a value of type ${value.constructor?.name ?? 'object'}`
-  return typeof value === 'bigint' ? `${value}n` : String(value)
+  return inspect(value, { depth: -1, customInspect: false })
 }
 
 /** Detects promises from other libraries and realms too, which `instanceof Promise` misses. */

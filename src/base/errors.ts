@@ -1,12 +1,11 @@
 /**
- * Every error that Holdfast throws on purpose. A message says what was being done, to which log, at which index, and what
- * to do next; programs look at `code` and the fields, never at the message.
+ * Error classes shared by all layers. Messages are for people and may change between versions. Programs
+ * should check `code` and the other fields.
  */
-import { messageOf } from './message-of.ts'
 
 /**
- * Why a write failed, from a closed list. The same word is `error.reason` on what is thrown and the `reason` label of the
- * write-failure metric, so that a log line and an alert can be matched.
+ * Failure categories. The same value appears in `error.reason` and in the `reason` label of the failure
+ * metrics, so that a logged error can be matched with an alert.
  */
 export const failureReasons = [
   'no_space',
@@ -24,7 +23,7 @@ export const failureReasons = [
 
 export type FailureReason = (typeof failureReasons)[number]
 
-/** The base of every error here. `code` is stable across versions; `reason` is the metric's word for it. */
+/** Base class of Holdfast's errors. `code` is stable across versions, and `reason` is the metric label. */
 export abstract class HoldfastError extends Error {
   abstract readonly code: `HOLDFAST_${string}`
   abstract readonly reason: FailureReason
@@ -34,16 +33,26 @@ export abstract class HoldfastError extends Error {
   }
 }
 
-/** Why something failed that ended with `error`, whatever was thrown. */
+/** Returns the `reason` of a {@link HoldfastError}, or `other` for any other value. */
 export function reasonOf(error: unknown): FailureReason {
   return error instanceof HoldfastError ? error.reason : 'other'
 }
 
-/** An argument is of the wrong type, out of range, or cannot be stored. Nothing was changed. */
+/** Returns the message of any thrown value, including values that cannot be converted to a string. */
+export function messageOf(error: unknown): string {
+  if (error instanceof Error) return error.message
+  try {
+    return String(error)
+  } catch {
+    return 'unprintable value'
+  }
+}
+
+/** An argument has the wrong type, is out of range, or cannot be stored. The store is unchanged. */
 export class InvalidArgumentError extends HoldfastError {
   readonly code = 'HOLDFAST_INVALID_ARGUMENT'
   readonly reason = 'invalid'
-  /** The argument's name, as in the documentation. */
+  /** The documented name of the argument. */
   readonly argument: string
 
   constructor(argument: string, message: string, options?: ErrorOptions) {
@@ -52,7 +61,7 @@ export class InvalidArgumentError extends HoldfastError {
   }
 }
 
-/** The operation needs an index that was trimmed, or that lies below the compaction floor. Nothing was changed. */
+/** The requested index has been trimmed or is below the compacted index. The log is unchanged. */
 export class CompactedError extends HoldfastError {
   readonly code = 'HOLDFAST_COMPACTED'
   readonly reason = 'invalid'
@@ -60,51 +69,51 @@ export class CompactedError extends HoldfastError {
   readonly firstIndex: number
   readonly compactedIndex: number
 
-  constructor(at: { index: number; firstIndex: number; compactedIndex: number }, message?: string) {
+  constructor(context: { index: number; firstIndex: number; compactedIndex: number }, message?: string) {
     super(
       message ??
-        `Cannot replace the log from index ${at.index}: it begins at ${at.firstIndex} and is compacted below ` +
-          `${at.compactedIndex}; replace from ${Math.max(at.firstIndex, at.compactedIndex)} or later`,
+        `Cannot replace the log from index ${context.index}: the first index is ${context.firstIndex} and the compacted index is ` +
+          `${context.compactedIndex}. Replace from index ${Math.max(context.firstIndex, context.compactedIndex)} or later`,
     )
-    this.index = at.index
-    this.firstIndex = at.firstIndex
-    this.compactedIndex = at.compactedIndex
+    this.index = context.index
+    this.firstIndex = context.firstIndex
+    this.compactedIndex = context.compactedIndex
   }
 }
 
-/** The operation needs an index that the log has not reached yet. Nothing was changed. */
+/** The requested index is beyond the end of the log. The log is unchanged. */
 export class UnavailableError extends HoldfastError {
   readonly code = 'HOLDFAST_UNAVAILABLE'
   readonly reason = 'invalid'
   readonly index: number
-  /** The last index that there is. */
+  /** The last index in the log. */
   readonly lastIndex: number
 
-  constructor(at: { index: number; lastIndex: number }, message: string) {
+  constructor(context: { index: number; lastIndex: number }, message: string) {
     super(message)
-    this.index = at.index
-    this.lastIndex = at.lastIndex
+    this.index = context.index
+    this.lastIndex = context.lastIndex
   }
 }
 
-/** The write would leave a hole between the end of the log and its first entry. Nothing was changed. */
+/** The write would leave a gap between the end of the log and the new entries. The log is unchanged. */
 export class LogGapError extends HoldfastError {
   readonly code = 'HOLDFAST_LOG_GAP'
   readonly reason = 'invalid'
   readonly index: number
   readonly nextIndex: number
 
-  constructor(at: { index: number; nextIndex: number }) {
+  constructor(context: { index: number; nextIndex: number }) {
     super(
-      `Cannot write entries from index ${at.index}: the log ends before ${at.nextIndex}, and a gap may not be left; ` +
-        `first write the entries from ${at.nextIndex} on`,
+      `Cannot write entries at index ${context.index}: the next index is ${context.nextIndex}, so this would leave a gap. ` +
+        'Write the missing entries first',
     )
-    this.index = at.index
-    this.nextIndex = at.nextIndex
+    this.index = context.index
+    this.nextIndex = context.nextIndex
   }
 }
 
-/** No log of that name is there, and it was not asked to be created. */
+/** The log does not exist, and the caller did not ask to create it. */
 export class LogNotFoundError extends HoldfastError {
   readonly code = 'HOLDFAST_LOG_NOT_FOUND'
   readonly reason = 'missing'
@@ -116,96 +125,99 @@ export class LogNotFoundError extends HoldfastError {
   }
 }
 
-/** The process that has a store open. */
-export interface Owner {
+/** The process that holds a store's lock. */
+export interface LockOwner {
   readonly pid: number
-  /** Its host's name; in a container, the container's. */
+  /** The host name. Inside a container, this is the container's host name. */
   readonly host: string
-  /** When it opened the store: ISO 8601. */
+  /** The time the store was opened, in ISO 8601 format. */
   readonly since: string
-  /** Of a process in a container: its namespace, by which `lsns -t pid` on the host finds it. */
+  /** The PID namespace of a process in a container, as listed by `lsns -t pid` on the host. */
   readonly pidNamespace?: number
 }
 
-/** The log has an owner already, in this process or another. */
+/** The log is already open, in this process or another. */
 export class LogLockedError extends HoldfastError {
   readonly code = 'HOLDFAST_LOG_LOCKED'
   readonly reason = 'locked'
   readonly log: string
-  /** `undefined` when the lock file does not say. */
-  readonly owner: Owner | undefined
+  /** The lock holder, or `undefined` if the lock file does not identify it. */
+  readonly owner: LockOwner | undefined
 
-  constructor(log: string, owner: Owner | undefined) {
+  constructor(log: string, owner: LockOwner | undefined) {
     super(
-      `Cannot open ${log}: ${describeOwner(owner)} has it open; close it there, or open another directory`,
+      `Cannot open ${log}: ${formatLockOwner(owner)} has it open. Close it there, or use another directory`,
     )
     this.log = log
     this.owner = owner
   }
 }
 
-/** "process 1 (in PID namespace 4026532301) on host web-3, since 2026-12-17T08:00:00.000Z," */
-export function describeOwner(owner: Owner | undefined): string {
+/**
+ * Formats a lock holder as the subject of a sentence, for example "process 1 (in PID namespace 4026532301) on
+ * host web-3, since 2026-12-17T08:00:00.000Z,".
+ */
+export function formatLockOwner(owner: LockOwner | undefined): string {
   if (owner === undefined) return 'another owner'
   const { pid, host, since, pidNamespace } = owner
   const container = pidNamespace === undefined ? '' : ` (in PID namespace ${pidNamespace})`
   return `process ${pid}${container} on host ${host}, since ${since},`
 }
 
-/** The log was closed or abandoned. Open it again. */
+/** The log was used after `close()` or `simulateCrash()`. */
 export class LogClosedError extends HoldfastError {
   readonly code = 'HOLDFAST_LOG_CLOSED'
   readonly reason = 'other'
   readonly log: string
 
   constructor(log: string, operation: string) {
-    super(`Cannot ${operation}: log "${log}" is closed; open it again`)
+    super(`Cannot ${operation}: log "${log}" is closed. Reopen it first`)
     this.log = log
   }
 }
 
-/** What a vote depends on: see `HardState` of `holdfast/raft`. */
+/** The election fields of Raft's hard state. See `HardState` in `holdfast/raft`. */
 export interface TermAndVote {
   readonly currentTerm: number
   readonly votedFor: number | string | undefined
 }
 
-/** The hard state would go back: a lower term, or another vote within the same term. Nothing was changed. */
+/** The write would lower the term or change the vote within a term. The hard state is unchanged. */
 export class HardStateRegressionError extends HoldfastError {
   readonly code = 'HOLDFAST_HARD_STATE_REGRESSION'
   readonly reason = 'invalid'
   readonly log: string
   readonly stored: TermAndVote
-  readonly given: TermAndVote
+  readonly attempted: TermAndVote
 
-  constructor(log: string, stored: TermAndVote, given: TermAndVote) {
+  constructor(log: string, stored: TermAndVote, attempted: TermAndVote) {
     super(
-      `Cannot save ${describeVote(given)} on log "${log}": ${describeVote(stored)} is stored, and a node that goes back ` +
-        'behind its term or its vote may vote twice; load the hard state, and go on from there',
+      `Cannot save ${formatVote(attempted)} on log "${log}": ${formatVote(stored)} is stored. ` +
+        'Reverting the term or vote could let the node vote twice. Resume from the stored hard state',
     )
     this.log = log
     this.stored = stored
-    this.given = given
+    this.attempted = attempted
   }
 }
 
-function describeVote({ currentTerm, votedFor }: TermAndVote): string {
+function formatVote({ currentTerm, votedFor }: TermAndVote): string {
   return `term ${currentTerm} with ${votedFor === undefined ? 'no vote' : `a vote for ${JSON.stringify(votedFor)}`}`
 }
 
-/** The log may not be purged so far: what would go is nowhere else. Nothing was changed. */
+/** The purge would remove entries that no snapshot or durable state covers. The log is unchanged. */
 export class PurgeRefusedError extends HoldfastError {
   readonly code = 'HOLDFAST_PURGE_REFUSED'
   readonly reason = 'invalid'
   readonly log: string
   readonly index: number
-  /** How far it may be purged now. */
+  /** The highest index that can currently be purged. */
   readonly coveredIndex: number
 
   constructor(log: string, index: number, coveredIndex: number) {
     super(
-      `Cannot purge log "${log}" through index ${index}: what is durable elsewhere ends at ${coveredIndex}; ` +
-        'take a snapshot first, or purge less',
+      `Cannot purge log "${log}" through index ${index}: snapshots and durable state only cover entries through ` +
+        `${coveredIndex}. Take a snapshot first, or purge fewer entries`,
     )
     this.log = log
     this.index = index
@@ -214,29 +226,32 @@ export class PurgeRefusedError extends HoldfastError {
 }
 
 /**
- * `ahead`: the state knows more than the log. `gap`: entries between the state and the log's first are gone. `term`: they disagree
- * on an entry. `cluster`: the log is another cluster's.
+ * Kinds of inconsistency between a log and a state machine:
+ * - `ahead`: the state machine has applied entries beyond the end of the log.
+ * - `gap`: entries between the applied index and the start of the log are missing.
+ * - `term`: the two disagree on the term of an entry.
+ * - `cluster`: the log belongs to another cluster.
  */
 export type ReplicaMismatch = 'ahead' | 'gap' | 'term' | 'cluster'
 
-/** A log and a state cannot be of one node, or have lost what joins them. Nothing was changed. */
+/** A log and a state machine belong to different nodes, or one has lost data. Both are unchanged. */
 export class ReplicaMismatchError extends HoldfastError {
   readonly code = 'HOLDFAST_REPLICA_MISMATCH'
   readonly reason = 'invalid'
   readonly kind: ReplicaMismatch
   readonly log: string
-  /** The index in question; `undefined` for `cluster`. */
+  /** The index of the mismatch, or `undefined` if `kind` is `cluster`. */
   readonly index: number | undefined
 
-  constructor(kind: ReplicaMismatch, log: string, index: number | undefined, what: string) {
-    super(`Cannot use log "${log}" with this state: ${what}`)
+  constructor(kind: ReplicaMismatch, log: string, index: number | undefined, detail: string) {
+    super(`Cannot use log "${log}" with this state: ${detail}`)
     this.kind = kind
     this.log = log
     this.index = index
   }
 }
 
-/** What is wrong with a snapshot, or with what was asked of it. */
+/** The reason a snapshot operation failed. */
 export type SnapshotErrorKind =
   | 'corrupt'
   | 'incomplete'
@@ -256,27 +271,27 @@ const snapshotReasons: Readonly<Record<SnapshotErrorKind, FailureReason>> = {
   stale: 'invalid',
 }
 
-/** A snapshot is damaged, cut short or not there, does not fit the log, or is closed already. */
+/** A snapshot is unusable, or an operation on it is not allowed. `kind` identifies the case. */
 export class SnapshotError extends HoldfastError {
   readonly code = 'HOLDFAST_SNAPSHOT'
   readonly reason: FailureReason
-  /** The snapshot's id, as far as it has one. */
+  /** The snapshot ID, if known. */
   readonly snapshot: string | undefined
   readonly kind: SnapshotErrorKind
 
   constructor(
-    at: { readonly snapshot: string | undefined; readonly kind: SnapshotErrorKind },
+    context: { readonly snapshot: string | undefined; readonly kind: SnapshotErrorKind },
     message: string,
     options?: ErrorOptions,
   ) {
     super(message, options)
-    this.reason = snapshotReasons[at.kind]
-    this.snapshot = at.snapshot
-    this.kind = at.kind
+    this.reason = snapshotReasons[context.kind]
+    this.snapshot = context.snapshot
+    this.kind = context.kind
   }
 }
 
-/** This host lacks something that the asked feature stands on. */
+/** The requested feature needs a dependency that is unavailable on this host. */
 export class FeatureDisabledError extends HoldfastError {
   readonly code = 'HOLDFAST_FEATURE_DISABLED'
   readonly reason = 'other'
@@ -289,44 +304,46 @@ export class FeatureDisabledError extends HoldfastError {
 }
 
 /**
- * The disk refused a write. Nothing of that write is there, and the store stays usable, unless `inDoubt` is true: then every later call
- * throws {@link PoisonedError}.
+ * A write failed. If `inDoubt` is false, the write had no effect and the store remains usable. Otherwise
+ * every later call throws {@link PoisonedError}.
  */
 export class WriteFailedError extends HoldfastError {
   readonly code = 'HOLDFAST_WRITE_FAILED'
   readonly reason: FailureReason
   readonly log: string
   readonly operation: string
-  /** True when it cannot be known what is on disk: close the store, open it again, and read what is there. */
+  /** True if the write may or may not be on disk. Reopen the store and read it to learn the outcome. */
   readonly inDoubt: boolean
 
-  constructor(at: {
+  constructor(context: {
     log: string
     operation: string
     reason: FailureReason
     inDoubt: boolean
     cause: unknown
   }) {
-    const said = messageOf(at.cause)
-    const next = at.inDoubt
-      ? 'it may or may not be on disk, so every later call is refused: close the store, open it again, and read what is there'
-      : `nothing was written${remedies[at.reason] ?? ', and you can go on'}`
-    const what = at.operation === 'open' ? 'open log' : `${at.operation} on log`
-    super(`Cannot ${what} "${at.log}" (${at.reason}: ${said}): ${next}`, { cause: at.cause })
-    this.reason = at.reason
-    this.log = at.log
-    this.operation = at.operation
-    this.inDoubt = at.inDoubt
+    const causeMessage = messageOf(context.cause)
+    const outcome = context.inDoubt
+      ? 'the write may or may not be on disk, so the store is poisoned. Close and reopen it, then check its contents'
+      : `nothing was written${remedies[context.reason] ?? ' and the store remains usable'}`
+    const action = context.operation === 'open' ? 'open log' : `${context.operation} on log`
+    super(`Cannot ${action} "${context.log}" (${context.reason}: ${causeMessage}): ${outcome}`, {
+      cause: context.cause,
+    })
+    this.reason = context.reason
+    this.log = context.log
+    this.operation = context.operation
+    this.inDoubt = context.inDoubt
   }
 }
 
 const remedies: Partial<Record<FailureReason, string>> = {
-  no_space: '; free some space or raise the limit, then write again',
-  map_full: '; raise the limit of its address space, then write again',
-  read_only: '; make the directory writable, then open it again',
+  no_space: '. Free disk space or raise the limit, then retry',
+  map_full: '. Raise the address space limit, then retry',
+  read_only: '. Make the directory writable, then reopen the store',
 }
 
-/** An earlier write failed, and may or may not be on disk. Every call is refused until the store is closed and opened again. */
+/** An earlier write failed and may or may not be on disk. Every call fails until the store is reopened. */
 export class PoisonedError extends HoldfastError {
   readonly code = 'HOLDFAST_POISONED'
   readonly reason = 'poisoned'
@@ -334,29 +351,29 @@ export class PoisonedError extends HoldfastError {
 
   constructor(log: string, operation: string, cause: unknown) {
     super(
-      `Cannot ${operation}: log "${log}" is poisoned: an earlier write failed, and may or may not be on disk; ` +
-        'close it, open it again, and read what is there before you go on',
+      `Cannot ${operation}: log "${log}" is poisoned: an earlier write failed and may or may not be on disk. ` +
+        'Close and reopen the log, then check its contents',
       { cause },
     )
     this.log = log
   }
 }
 
-/** Where a defect was found, as far as it is known. */
-export interface DefectPlace {
-  /** The log's name, or the directory when no log is open yet. */
+/** The location of corrupt data. Unknown fields are omitted. */
+export interface CorruptionLocation {
+  /** The log name, or the directory if no log is open yet. */
   readonly log: string
-  /** Index of the entry, when it is one. */
+  /** The index of the corrupt entry. */
   readonly index?: number | undefined
-  /** Bytes that should be there, and bytes that are. */
+  /** The expected and actual length of the data. */
   readonly expectedBytes?: number | undefined
   readonly actualBytes?: number | undefined
-  /** The file's name, and how far into it, where the store is made of several. */
+  /** The file name and byte offset, for stores that consist of several files. */
   readonly file?: string | undefined
   readonly offset?: number | undefined
 }
 
-/** What is on disk is not what was written. Nothing is repaired, and nothing of it is returned as data. */
+/** Stored data failed validation. Corrupt data is never repaired automatically or returned to the caller. */
 export class CorruptionError extends HoldfastError {
   readonly code = 'HOLDFAST_CORRUPTION'
   readonly reason = 'corrupt'
@@ -366,25 +383,25 @@ export class CorruptionError extends HoldfastError {
   readonly actualBytes: number | undefined
   readonly file: string | undefined
   readonly offset: number | undefined
-  /** The finding alone, without the advice in `message`. */
+  /** The description of the corruption, without the advice in `message`. */
   readonly detail: string
 
-  constructor(place: DefectPlace, what: string, options?: ErrorOptions) {
+  constructor(location: CorruptionLocation, detail: string, options?: ErrorOptions) {
     super(
-      `Log "${place.log}" is corrupt: ${what}; do not write to it again, and rebuild this node from its peers or a snapshot`,
+      `Log "${location.log}" is corrupt: ${detail}. Stop writing to it, and rebuild this node from its peers or a snapshot`,
       options,
     )
-    this.detail = what
-    this.log = place.log
-    this.index = place.index
-    this.expectedBytes = place.expectedBytes
-    this.actualBytes = place.actualBytes
-    this.file = place.file
-    this.offset = place.offset
+    this.detail = detail
+    this.log = location.log
+    this.index = location.index
+    this.expectedBytes = location.expectedBytes
+    this.actualBytes = location.actualBytes
+    this.file = location.file
+    this.offset = location.offset
   }
 }
 
-/** The data was written by a version of Holdfast that this one does not read. */
+/** The data has a format version that this version of Holdfast cannot read. */
 export class FormatVersionError extends HoldfastError {
   readonly code = 'HOLDFAST_FORMAT_VERSION'
   readonly reason = 'corrupt'
@@ -392,13 +409,13 @@ export class FormatVersionError extends HoldfastError {
   readonly found: number
   readonly supported: number
 
-  constructor(log: string, found: number, supported: number, what: string) {
+  constructor(log: string, found: number, supported: number, subject: string) {
     const advice =
       found > supported
-        ? `reads up to ${supported}; open it with the version that wrote it, or a later one`
-        : `reads only ${supported}; open it with the version that wrote it`
+        ? `reads up to ${supported}. Open it with the version that wrote it, or a later one`
+        : `reads only ${supported}. Open it with the version that wrote it`
     super(
-      `Cannot read ${what} of log "${log}": it has format version ${found} and this version of Holdfast ${advice}`,
+      `Cannot read ${subject} of log "${log}": it has format version ${found} and this version of Holdfast ${advice}`,
     )
     this.log = log
     this.found = found
@@ -406,18 +423,17 @@ export class FormatVersionError extends HoldfastError {
   }
 }
 
-/** A consensus engine has stopped for good. What was saved is safe: close its member, find out why, and open it again. */
+/**
+ * The consensus engine stopped on a fatal error. Saved data is safe. Fix the cause and restart the member.
+ */
 export class EngineFailedError extends HoldfastError {
   readonly code = 'HOLDFAST_ENGINE_FAILED'
   readonly reason: FailureReason
 
   constructor(cause: unknown) {
-    super(
-      `The consensus engine has failed: ${messageOf(cause)}; close the member, and open it again when the cause is removed`,
-      {
-        cause,
-      },
-    )
+    super(`The consensus engine has failed: ${messageOf(cause)}. Fix the cause and restart the member`, {
+      cause,
+    })
     this.reason = reasonOf(cause)
   }
 }

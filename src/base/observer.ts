@@ -1,43 +1,42 @@
 /**
- * How stores report upward: what happened, to which log, by which operation, how long it took, and why it failed. The
- * stores know this interface and nothing of metrics.
+ * Events that stores report. Metrics are built on {@link StoreObserver}, so that stores do not depend on a
+ * metrics library.
  */
 import { isThenable } from './arguments.ts'
-import { type FailureReason, LogClosedError, LogLockedError, reasonOf } from './errors.ts'
-import { messageOf } from './message-of.ts'
+import { type FailureReason, LogClosedError, LogLockedError, messageOf, reasonOf } from './errors.ts'
 
-/** Whether the write had to be durable before it returned. */
+/** A `commit` write is durable when it completes. A `deferred` write is visible but not yet durable. */
 export type WriteClass = 'commit' | 'deferred'
 
-/** What a log knows of itself, for an operator. Sizes are bytes. */
+/** Current statistics of a log. */
 export interface LogStats {
   readonly firstIndex: number
   readonly nextIndex: number
   readonly compactedIndex: number
-  /** Entries that may be read. */
+  /** The number of readable entries. */
   readonly entries: number
-  /** Operations deferred since the last commit or flush. */
+  /** The number of operations deferred since the last commit or flush. */
   readonly deferredOps: number
-  /** How long the oldest of them has waited; 0 when there is none. */
+  /** The age of the oldest deferred operation, or 0 if there are none. */
   readonly oldestDeferredMs: number
-  /** How long the oldest `write` that is not on disk yet has waited; 0 when there is none. */
+  /** The age of the oldest `write` that is not yet durable, or 0 if there are none. */
   readonly longestWaitMs: number
   readonly isPoisoned: boolean
-  /** Size of the data file, which all logs of an environment share; for a store in memory, of the stored values. */
+  /** The size of the data files. All logs in an LMDB environment share one file. */
   readonly sizeBytes: number
-  /** Of which pages were ever in use. */
+  /** The part of `sizeBytes` that has been used. For LMDB, this includes pages that were later freed. */
   readonly usedBytes: number
-  /** What the file may grow to before the map must, where there is a map. */
+  /** The size the file can reach before the memory map must grow. LMDB only. */
   readonly mapSizeBytes: number | undefined
-  /** What is free for this process on the file system, where there is one. */
+  /** The file system space available to this process, if known. */
   readonly filesystemAvailBytes: number | undefined
-  /** Readers registered with LMDB: an old one keeps pages from being used again. */
+  /** The number of LMDB readers. A long-lived reader prevents pages from being reused. */
   readonly openReadTransactions: number | undefined
 }
 
-/** What every event says. */
+/** Fields common to all events. */
 export interface LogEvent {
-  /** The log's name. */
+  /** The name of the store. */
   readonly log: string
 }
 
@@ -60,18 +59,21 @@ export interface OpenEvent extends LogEvent {
   readonly firstIndex: number
   readonly nextIndex: number
   readonly compactedIndex: number
-  /** What the log knows of itself at the moment of the call, until it is closed. */
+  /** Returns current statistics. Valid until the log is closed. */
   readonly stats: () => LogStats
 }
 
 export interface WriteEvent extends LogEvent {
-  /** The operation as the engine named it: `append_entry`, `set_promise`, ... */
+  /** The operation name, such as `append_entry` or `set_promise`. */
   readonly operation: string
   readonly class: WriteClass
   readonly durationMs: number
   readonly appendedEntries: number
   readonly appendedBytes: number
-  /** Indexes that left the log at its tail, and at its head: a hole that a floor left behind is counted with them. */
+  /**
+   * The number of indexes removed from the end (truncated) and from the start (trimmed) of the log, including
+   * any gap left by compacting past the last entry.
+   */
   readonly truncatedEntries: number
   readonly trimmedEntries: number
 }
@@ -92,41 +94,43 @@ export interface ReadFailureEvent extends LogEvent {
   readonly error: Error
 }
 
-/** What is done with snapshots: this node's own is written, a leader's is written, one is read to its end, one is removed. */
-export const snapshotOperations = ['create', 'install', 'open', 'remove'] as const
-
-export type SnapshotOperation = (typeof snapshotOperations)[number]
+/**
+ * Snapshot operations: write a local snapshot (`create`), write one received from the leader (`install`),
+ * read one to the end (`open`), and delete one (`remove`).
+ */
+export type SnapshotOperation = 'create' | 'install' | 'open' | 'remove'
 
 export interface SnapshotEvent extends LogEvent {
   readonly operation: SnapshotOperation
-  /** The snapshot's id. */
+  /** The snapshot ID. */
   readonly snapshot: string
-  /** Length of its data. */
+  /** The length of the snapshot data. */
   readonly bytes: number
-  /** From the beginning of the operation to its end; a snapshot's writing ends when it is durable. */
+  /** The duration of the operation. A write ends when the snapshot is durable. */
   readonly durationMs: number
 }
 
 export interface SnapshotFailureEvent extends LogEvent {
   readonly operation: SnapshotOperation
-  /** The snapshot's id, as far as it has one. */
+  /** The snapshot ID, if known. */
   readonly snapshot: string | undefined
   readonly reason: FailureReason
   readonly durationMs: number
   readonly error: unknown
 }
 
-/** What a state machine knows of itself, for an operator. */
+/** Current statistics of a key-value state machine. */
 export interface StateStats {
   readonly appliedIndex: number
-  /** What a loss of power would leave. */
+  /** The last applied index that would survive a power failure. */
   readonly durableIndex: number
-  /** What can be seen: expired keys do not count. */
+  /** The number of visible keys, which excludes expired keys. */
   readonly keys: number
-  readonly leases: number
-  /** Keys that have expired and were not removed yet. */
+  /** The number of keys with a TTL. */
+  readonly expiringKeys: number
+  /** The number of expired keys that have not been removed yet. */
   readonly expiredKeys: number
-  /** Of its files. */
+  /** The total size of the state machine's files. */
   readonly sizeBytes: number
   readonly hasFailed: boolean
 }
@@ -135,14 +139,14 @@ export interface StateOpenEvent extends LogEvent {
   readonly discardedTail?: DiscardedTail | undefined
   readonly durationMs: number
   readonly appliedIndex: number
-  /** What the state machine knows of itself at the moment of the call, until it is closed. */
+  /** Returns current statistics. Valid until the state machine is closed. */
   readonly stats: () => StateStats
 }
 
 export interface ApplyEvent extends LogEvent {
   readonly durationMs: number
   readonly appliedIndex: number
-  /** How many entries came to each result, by its code. */
+  /** The number of entries per result code. */
   readonly results: ReadonlyMap<string, number>
 }
 
@@ -153,12 +157,12 @@ export interface ApplyFailureEvent extends LogEvent {
 }
 
 export interface CollectEvent extends LogEvent {
-  /** Expired keys that were removed. */
+  /** The number of expired keys removed. */
   readonly keys: number
 }
 
 export interface InstallEvent extends LogEvent {
-  /** From the beginning of the verification to the new state being in use. */
+  /** The time from the start of verification until the new state is active. */
   readonly durationMs: number
   readonly bytes: number
 }
@@ -170,7 +174,7 @@ export interface InstallFailureEvent extends LogEvent {
 
 export interface StateCheckpointEvent extends LogEvent {
   readonly durationMs: number
-  /** Length of the checkpoint. */
+  /** The size of the checkpoint. */
   readonly bytes: number
 }
 
@@ -180,7 +184,7 @@ export interface StateCheckpointFailureEvent extends LogEvent {
   readonly error: unknown
 }
 
-/** What a replica knows of itself, for an operator. */
+/** Current statistics of a replica. */
 export interface ReplicaStats {
   readonly committedIndex: number
   readonly appliedIndex: number
@@ -188,7 +192,7 @@ export interface ReplicaStats {
 }
 
 export interface ReplicaOpenEvent extends LogEvent {
-  /** What the replica knows of itself at the moment of the call, until it is closed. */
+  /** Returns current statistics. Valid until the replica is closed. */
   readonly stats: () => ReplicaStats
 }
 
@@ -197,124 +201,129 @@ export interface ReplicaFailureEvent extends LogEvent {
   readonly error: unknown
 }
 
-/** What a member of a cluster knows of itself and, if it leads, of the others. */
+/** Current statistics of a cluster member. */
 export interface MemberStats {
   /** `leader`, `follower`, `candidate` or `precandidate`. */
   readonly role: string
-  /** Id of the leader, if it knows one. */
+  /** The ID of the leader, if known. */
   readonly leader: number | undefined
   readonly term: number
-  /** How often it has heard of a new leader. */
+  /** The number of leader changes this member has observed. */
   readonly leaderChanges: number
-  /** How many entries of the log each other member lacks, by its id; empty unless this one leads. */
+  /** The replication lag in entries, by member ID. Empty unless this member is the leader. */
   readonly followerLags: ReadonlyMap<number, number>
 }
 
-export interface MemberOpenEvent extends LogEvent {
-  /** What the member knows at the moment of the call, until it is closed. */
+interface MemberOpenEvent extends LogEvent {
+  /** Returns current statistics. Valid until the member is closed. */
   readonly stats: () => MemberStats
 }
 
-/** What became of a proposal: `not_committed` was surely not made. */
+/** Outcomes of a proposal. `not_committed` guarantees that it had no effect, and `unknown` does not. */
 export const proposalOutcomes = ['applied', 'not_committed', 'unknown'] as const
 
 export type ProposalOutcome = (typeof proposalOutcomes)[number]
 
 export interface ProposalEvent extends LogEvent {
   readonly outcome: ProposalOutcome
-  /** From the call to its answer. */
+  /** The time from submitting the proposal until it settled. */
   readonly durationMs: number
 }
 
-/** A store that could not be opened. */
-export interface OpenFailureEvent extends LogEvent {
+interface OpenFailureEvent extends LogEvent {
   readonly store: 'log' | 'state' | 'replica' | 'member'
   readonly reason: FailureReason
   readonly error: unknown
 }
 
 export interface CloseEvent extends LogEvent {
-  /** Whether it had refused everything since a failure. */
+  /** True if a fatal error had made the store unusable before it closed. */
   readonly hasFailed: boolean
 }
 
 /**
- * What a store tells. Every method is optional and is called synchronously, when the store's own state is settled (and
- * `onCommitStart` before it changes: a write from there is refused). An observer that throws cannot fail a write: its error
- * becomes a process warning.
+ * Receives events from stores. Every method is optional. Methods are called synchronously after the store has
+ * updated its state, except for `onCommitStart`, which runs inside the write and must not start another.
+ *
+ * An error thrown by an observer is emitted as a process warning and never fails the write.
  */
 export interface StoreObserver {
-  /** A log was opened, and this is what recovery found. */
+  /** Called after a log has been opened and recovered. */
   onOpen?(event: OpenEvent): void
-  /** A store could not be opened. Not told when another owner has it open, or when it was closed meanwhile. */
+  /** Called when a store fails to open, unless it is locked by another owner or was closed while opening. */
   onOpenFailure?(event: OpenFailureEvent): void
-  /** A transaction is about to wait for the disk. Always followed by `onWrite` or `onWriteFailure`, if the disk answers. */
+  /**
+   * Called before a commit waits for the disk. `onWrite` or `onWriteFailure` follows unless the I/O hangs.
+   */
   onCommitStart?(event: WriteStartEvent): void
-  /** A write succeeded. A `commit` is durable now; a `deferred` one is visible now. */
+  /** Called after a write succeeds. */
   onWrite?(event: WriteEvent): void
-  /** A write failed or was refused, and nothing of it is visible. */
+  /** Called when a write fails or is rejected. No part of the write is visible. */
   onWriteFailure?(event: WriteFailureEvent): void
-  /** Something could not be read: it is damaged, or the system refused. */
+  /** Called when a read fails because of corruption or a system error. */
   onReadFailure?(event: ReadFailureEvent): void
-  /** A snapshot was written and is durable, was read and is what was written, or was removed. */
+  /** Called after a snapshot has been durably written, read and verified, or removed. */
   onSnapshot?(event: SnapshotEvent): void
-  /** A snapshot could not be written, read or removed. What the caller gave up itself is not told. */
+  /** Called when a snapshot cannot be written, read or removed. Not called if the caller aborts. */
   onSnapshotFailure?(event: SnapshotFailureEvent): void
-  /** A state machine was opened, and this is what recovery found. */
+  /** Called after a state machine has been opened and recovered. */
   onStateOpen?(event: StateOpenEvent): void
-  /** A batch was applied, and can be read. */
+  /** Called after a batch has been applied and is visible to reads. */
   onApply?(event: ApplyEvent): void
-  /** A batch could not be applied, or was refused; nothing of it can be seen. */
+  /** Called when a batch fails or is rejected. No part of the batch is visible. */
   onApplyFailure?(event: ApplyFailureEvent): void
-  /** Expired keys were removed, by themselves or with a batch. */
+  /** Called after expired keys are removed, either separately or as part of a batch. */
   onCollect?(event: CollectEvent): void
-  /** Another replica's snapshot is in use now. */
+  /** Called after a snapshot from another replica has been activated. */
   onInstall?(event: InstallEvent): void
-  /** Another replica's snapshot could not be put in use. */
+  /** Called when a snapshot from another replica cannot be installed. */
   onInstallFailure?(event: InstallFailureEvent): void
-  /** A state machine has written its whole state down, and the journal before it is not needed any more. */
+  /** Called after a state machine writes a checkpoint, which makes earlier journal records obsolete. */
   onCheckpoint?(event: StateCheckpointEvent): void
-  /** A checkpoint could not be written: the journal goes on, and the next one tries again. */
+  /** Called when a checkpoint fails. The journal keeps growing until a later checkpoint succeeds. */
   onCheckpointFailure?(event: StateCheckpointFailureEvent): void
-  /** The state machine was closed or abandoned: nothing more will be told of it. */
+  /** Called when a state machine closes, including by `simulateCrash()`. This is its last event. */
   onStateClose?(event: CloseEvent): void
-  /** A replica was opened. Its `log` is the name of its log. */
+  /** Called after a replica has been opened. `event.log` is the name of its log. */
   onReplicaOpen?(event: ReplicaOpenEvent): void
-  /** Its state machine refused cleanly: applying is tried again. */
+  /** Called when a replica's state machine fails with a recoverable error. The replica retries the batch. */
   onReplicaStall?(event: ReplicaFailureEvent): void
-  /** A snapshot that was due, or the purge behind it, failed. */
+  /** Called when an automatic snapshot, or the purge that follows it, fails. */
   onReplicaSnapshotFailure?(event: ReplicaFailureEvent): void
-  /** The replica was closed or abandoned: nothing more will be told of it. */
+  /** Called when a replica closes, including by `simulateCrash()`. This is its last event. */
   onReplicaClose?(event: CloseEvent): void
-  /** A member of a cluster was opened. Its `log` is the name of its log. */
+  /** Called after a cluster member has been opened. `event.log` is the name of its log. */
   onMemberOpen?(event: MemberOpenEvent): void
-  /** A proposal that was made at this member was answered. */
+  /** Called when a proposal submitted on this member settles. */
   onProposal?(event: ProposalEvent): void
-  /** The member was closed, or has stopped by itself: nothing more will be told of it. */
+  /** Called when a member is closed or stops on its own. This is its last event. */
   onMemberClose?(event: CloseEvent): void
-  /** The log was closed or abandoned: nothing more will be told of it. */
+  /** Called when a log closes, including by `simulateCrash()`. This is its last event. */
   onClose?(event: CloseEvent): void
 }
 
-/** An observer that looks away: the default. */
+/** The default observer, which ignores all events. */
 export const silentObserver: StoreObserver = Object.freeze({})
 
-/** Tells `observer` that a store could not be opened. Returns `error`, to be thrown. */
-export function toldOpenFailure(
+/** Notifies `observer` that a store failed to open. Returns `error` so that the caller can throw it. */
+export function reportOpenFailure(
   observer: StoreObserver | undefined,
-  at: Pick<OpenFailureEvent, 'log' | 'store'>,
+  context: Pick<OpenFailureEvent, 'log' | 'store'>,
   error: unknown,
 ): unknown {
-  const isOfCaller = error instanceof LogLockedError || error instanceof LogClosedError
-  if (!isOfCaller) notify(() => observer?.onOpenFailure?.({ ...at, reason: reasonOf(error), error }))
+  const isCallerError = error instanceof LogLockedError || error instanceof LogClosedError
+  if (!isCallerError) notify(() => observer?.onOpenFailure?.({ ...context, reason: reasonOf(error), error }))
   return error
 }
 
-/** Calls `tell` so that an observer's error, also of one that is `async`, cannot be mistaken for a failed write. */
-export function notify(tell: () => unknown): void {
+/**
+ * Runs an observer callback. Exceptions and rejected promises become process warnings, so that they cannot be
+ * mistaken for a failed write.
+ */
+export function notify(callback: () => unknown): void {
   try {
-    const told = tell()
-    if (isThenable(told)) Promise.resolve(told).catch(warn)
+    const result = callback()
+    if (isThenable(result)) Promise.resolve(result).catch(warn)
   } catch (error) {
     warn(error)
   }

@@ -1,10 +1,12 @@
-/** Long work in short pieces, between which the event loop has its turn. */
+/** Cooperative time slicing, so that long computations do not block the event loop. */
 import { setImmediate } from 'node:timers/promises'
 
-/** Of work that goes on without a turn for anybody else, in milliseconds. */
+/** The time to run before yielding. */
 const sliceMs = 1
 
-/** `if (slice.isOver) await slice.next()` between two small pieces of work. */
+/**
+ * Tracks the time since the last yield. Call `if (slice.isOver) await slice.next()` between units of work.
+ */
 export class TimeSlice {
   #startedAt = performance.now()
 
@@ -12,7 +14,7 @@ export class TimeSlice {
     return performance.now() - this.#startedAt >= sliceMs
   }
 
-  /** Resolves after everybody else had their turn; another slice begins then. */
+  /** Yields to the event loop, then starts a new slice. */
   async next(): Promise<void> {
     await setImmediate()
     this.#startedAt = performance.now()

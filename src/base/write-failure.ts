@@ -1,18 +1,18 @@
 /**
- * What a failed write means: the reason, in the closed list's word, and whether it is in doubt. A write is in doubt
- * when what reached the disk cannot be known, above all when a sync failed: the kernel may have dropped the pages and will
- * call the next sync a success ("fsyncgate", Rebello et al., USENIX ATC 2020), so it is never tried again.
+ * Classifies write errors by reason and by whether the write is in doubt, meaning that it may or may not have
+ * reached the disk. A failed fsync is the main example: the kernel may drop the dirty pages and report
+ * success for the next fsync, so it must never be retried ("fsyncgate", Rebello et al., USENIX ATC 2020).
  */
 import { constants } from 'node:os'
 import { FailpointError, type FailpointRegistry, type FailpointReturn } from '../../failpoints/index.ts'
 import { type FailureReason, HoldfastError, WriteFailedError } from './errors.ts'
 
-export interface WriteFailure {
+interface WriteFailure {
   readonly reason: FailureReason
   readonly inDoubt: boolean
 }
 
-/** LMDB's own error codes (lmdb.h). */
+/** LMDB error codes, from lmdb.h. */
 const lmdbCodes = {
   readersFull: -30790,
   pageNotFound: -30797,
@@ -40,33 +40,39 @@ const failures = new Map<number, WriteFailure>([
   [lmdbCodes.pageNotFound, { reason: 'corrupt', inDoubt: true }],
 ])
 
-/** Somebody else changed the files: what is there is not what this process left there. */
+/** The store's files were modified externally while it was open. */
 export class DiskChangedError extends Error {
   override readonly name = 'DiskChangedError'
 }
 
-/** A failure that a failpoint asked for. With an errno, as in `return(EIO)`, it is treated as the system's own. */
+/**
+ * An error injected by a failpoint. With an errno, as in `return(EIO)`, it is treated as that system error.
+ */
 export class InjectedFailure extends Error {
   readonly code: string | undefined
   readonly site: string
 
-  constructor(site: string, asked: FailpointReturn) {
-    super(`${asked.value ?? 'failure'} injected at ${site}`)
+  constructor(site: string, injected: FailpointReturn) {
+    super(`${injected.value ?? 'failure'} injected at ${site}`)
     this.name = 'InjectedFailure'
     this.site = site
-    this.code = asked.value
+    this.code = injected.value
   }
 }
 
-/** Hits a site. @throws {InjectedFailure} it is armed to fail */
+/**
+ * Hits a failpoint site inside an operation whose caller classifies errors.
+ *
+ * @throws {InjectedFailure} If a `return` action fires.
+ */
 export function hitSite(failpoints: FailpointRegistry | undefined, site: string): void {
-  const asked = failpoints?.hit(site)
-  if (asked !== undefined) throw new InjectedFailure(site, asked)
+  const injected = failpoints?.hit(site)
+  if (injected !== undefined) throw new InjectedFailure(site, injected)
 }
 
 /**
- * What `error`, thrown while writing, means. `undefined` when it is not the disk's: an error of the caller's, or a defect
- * of ours, which must reach the caller as it is.
+ * Classifies an error thrown during a write. Returns `undefined` if it is not a storage error (for example an
+ * invalid argument or a bug), in which case it must be rethrown unchanged.
  */
 export function classifyWriteFailure(error: unknown): WriteFailure | undefined {
   if (error instanceof FailpointError) return { reason: 'injected', inDoubt: false }
@@ -78,7 +84,7 @@ export function classifyWriteFailure(error: unknown): WriteFailure | undefined {
   return code === undefined ? undefined : (failures.get(code) ?? { reason: 'other', inDoubt: true })
 }
 
-/** The errno or LMDB code of `error`, as a number. lmdb gives numbers, Node gives names. */
+/** Returns the numeric errno or LMDB code of `error`. lmdb reports numbers, while Node.js reports names. */
 function systemCode(error: unknown): number | undefined {
   if (!(error instanceof Error) || !('code' in error)) return undefined
   const { code } = error
@@ -88,38 +94,43 @@ function systemCode(error: unknown): number | undefined {
 }
 
 /**
- * Runs `body`, which opens something, so that nothing is in doubt yet: what the system refuses becomes a `WriteFailedError` of
- * the operation "open".
+ * Runs one step of opening a store. No write can be in doubt at that stage, so system errors are rethrown as
+ * a recoverable `WriteFailedError` for the operation "open".
  */
-export function refusingCleanly<T>(log: string, body: () => T): T {
+export function withOpenErrors<T>(log: string, body: () => T): T {
   try {
     return body()
   } catch (cause) {
-    throw asCleanRefusal({ log, operation: 'open' }, cause)
+    throw toRecoverableError({ log, operation: 'open' }, cause)
   }
 }
 
 /**
- * Hits a site in front of a write. What it asks for is a clean failure, whatever it names: nothing was tried yet.
- * @throws {WriteFailedError} the site is armed to fail
+ * Hits a failpoint site that precedes a write. The injected error is never in doubt, regardless of its errno,
+ * because the write has not started.
+ *
+ * @throws {WriteFailedError} If the site injects a failure.
  */
-export function failIfAsked(
+export function hitFailpoint(
   failpoints: FailpointRegistry | undefined,
   site: string,
-  at: { readonly log: string; readonly operation: string },
+  context: { readonly log: string; readonly operation: string },
 ): void {
   try {
     hitSite(failpoints, site)
   } catch (cause) {
-    throw asCleanRefusal(at, cause)
+    throw toRecoverableError(context, cause)
   }
 }
 
-/** `cause`, after which nothing that was written counts, as the caller is to see it: what is not the disk's stays as it is. */
-export function asCleanRefusal(
-  at: { readonly log: string; readonly operation: string },
+/**
+ * Wraps a storage error in a `WriteFailedError` with `inDoubt: false`, and returns other errors unchanged.
+ * Use it only if the failed operation is known to have had no effect.
+ */
+export function toRecoverableError(
+  context: { readonly log: string; readonly operation: string },
   cause: unknown,
 ): unknown {
   const failure = cause instanceof HoldfastError ? undefined : classifyWriteFailure(cause)
-  return failure ? new WriteFailedError({ ...at, cause, reason: failure.reason, inDoubt: false }) : cause
+  return failure ? new WriteFailedError({ ...context, cause, reason: failure.reason, inDoubt: false }) : cause
 }

@@ -1,43 +1,50 @@
-/** Nothing may write from inside a write: it would stand on what is about to change, or be undone with it. */
+/**
+ * Prevents reentrant writes, which would depend on state that the outer write is about to change, or be
+ * rolled back with it.
+ */
 import { InvalidArgumentError } from './errors.ts'
 
-/** What is guarded, as an error says it: `on log "a"`, and which of its `writes` one is inside of. */
-export interface GuardedPlace {
-  readonly where: string
-  readonly what: 'writes' | 'transactions'
+/** Wording for the error message. `location` is a phrase such as `on log "a"`. */
+interface WriteGuardLabels {
+  readonly location: string
+  readonly activity: 'writes' | 'transactions'
 }
 
-/** Knows whether a write is going on, and refuses calls from inside it: from an observer, or a failpoint's callback. */
+/** Rejects calls made during a write, for example from an observer or a failpoint callback. */
 export class WriteGuard {
-  readonly #place: GuardedPlace
+  readonly #labels: WriteGuardLabels
   #isInside = false
 
-  constructor(place: GuardedPlace) {
-    this.#place = place
+  constructor(labels: WriteGuardLabels) {
+    this.#labels = labels
   }
 
   get isInside(): boolean {
     return this.#isInside
   }
 
-  /** A write begins. @throws {InvalidArgumentError} from inside another */
+  /**
+   * Marks the start of a write.
+   *
+   * @throws {InvalidArgumentError} If a write is already in progress.
+   */
   enter(operation: string): void {
     this.assertOutside(operation)
     this.#isInside = true
   }
 
-  /** It ended, in whatever way. */
+  /** Marks the end of a write, whether it succeeded or failed. */
   leave(): void {
     this.#isInside = false
   }
 
-  /** @throws {InvalidArgumentError} from inside a write */
+  /** @throws {InvalidArgumentError} If a write is in progress. */
   assertOutside(operation: string): void {
     if (!this.#isInside) return
-    const { where, what } = this.#place
+    const { location, activity } = this.#labels
     throw new InvalidArgumentError(
       'operation',
-      `Cannot ${operation} ${where} from inside one of its ${what}: wait until that has returned`,
+      `Cannot ${operation} ${location} from inside one of its ${activity}. Wait until the outer call returns`,
     )
   }
 }

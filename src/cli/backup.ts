@@ -3,7 +3,7 @@ import { Path } from '../files/index.ts'
 import { type CopyReport, createBackup, restoreBackup, salvageStores } from './copy-stores.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { withProgress } from './progress.ts'
-import { UsageError } from './usage-error.ts'
+import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 export async function backup(from: string, to: string, hasExternalState?: boolean): Promise<ExitCode> {
@@ -15,7 +15,7 @@ export async function backup(from: string, to: string, hasExternalState?: boolea
     ...render(report),
     'A node cannot open it, because it lacks later votes. Use "holdfast restore" to start a new cluster from it.',
   ])
-  return exitCodes.fine
+  return exitCodes.success
 }
 
 export async function salvage(from: string, to: string, hasExternalState?: boolean): Promise<ExitCode> {
@@ -27,12 +27,12 @@ export async function salvage(from: string, to: string, hasExternalState?: boole
     `${to} contains the readable data of ${from}.${isComplete ? ' Nothing is lost.' : ''}`,
     ...render(report),
   ])
-  return isComplete ? exitCodes.fine : exitCodes.bad
+  return isComplete ? exitCodes.success : exitCodes.checkFailed
 }
 
 export async function restore(from: string, to: string, isNewCluster: boolean): Promise<ExitCode> {
   if (!isNewCluster)
-    throw new UsageError(
+    throw new CliUsageError(
       'A backup lacks the votes and entries that its node acknowledged later. If it rejoined the cluster, ' +
         'two leaders could be elected. To replace a node, add an empty one with a new id. If the cluster is lost, ' +
         'stop its remaining nodes and pass --new-cluster',
@@ -44,7 +44,7 @@ export async function restore(from: string, to: string, isNewCluster: boolean): 
     'Open it alone, with a new id and a new cluster name. Then add the other nodes with empty stores.',
     'Never start a node of the old cluster again.',
   ])
-  return exitCodes.fine
+  return exitCodes.success
 }
 
 function render({ lost, others }: CopyReport): string[] {

@@ -1,11 +1,11 @@
 import type { DiscardedTail } from '../base/index.ts'
 import { findOwner, type Path, readLockFile } from '../files/index.ts'
-import { checkManifest } from './manifest.ts'
+import { verifyBackupManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
 import { findInconsistency, needsExternalState } from './stores/nodes.ts'
-import { type Defect, isDefect, orDefect } from './stores/store.ts'
+import { type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
 import { manifestName } from './stores/walk-tree.ts'
 
 export interface StoreCheck {
@@ -16,14 +16,14 @@ export interface StoreCheck {
   readonly unit: string
   /** The number of valid entries, snapshots or keys. */
   readonly items: number
-  readonly defects: Defect[]
+  readonly errors: IntegrityError[]
   /** A torn write that the next recovery will discard. */
   readonly discardedTail?: DiscardedTail | undefined
   /** Properties that could not be checked, and losses recorded by `salvage`. */
   readonly warnings: string[]
 }
 
-const maxDefectsPerStore = 1000
+const maxErrorsPerStore = 1000
 
 /** Verifies every store in `root`, their consistency, and the manifest if `root` is a backup. */
 export async function verifyStores(
@@ -39,46 +39,47 @@ export async function verifyStores(
     root.join(manifestName).exists() ||
     checks.some(({ directory }) => readLockFile(badSectors.root.join(directory)).backup)
   const manifest = isBackup
-    ? orDefect(() => checkManifest(findManifest(badSectors.root), progress))
+    ? tryRead(() => verifyBackupManifest(findManifest(badSectors.root), progress))
     : undefined
-  checks[0]?.defects.push(...[manifest].filter(isDefect), ...badSectors.defects())
-  if (manifest && !isDefect(manifest))
+  checks[0]?.errors.push(...[manifest].filter(isIntegrityError), ...badSectors.errors())
+  if (manifest && !isIntegrityError(manifest))
     checks[0]?.warnings.push(...manifest.lost.map((loss) => `salvaged: ${loss}`))
   return checks
 }
 
 export async function checkStores({ stores, nodes }: Capture, progress: Progress): Promise<StoreCheck[]> {
   const checks: StoreCheck[] = []
-  for (const { place, store } of stores) {
-    progress.begin(`Verifying ${place.directory}`, store.workUnits)
-    const defects = [...store.damage]
+  for (const { location, store } of stores) {
+    progress.begin(`Verifying ${location.directory}`, store.workUnits)
+    const errors = [...store.openErrors]
     const warnings: string[] = []
     let items = 0
     for await (const item of store.items(progress)) {
-      if (!isDefect(item)) items += 1
-      else if (defects.push(item) >= maxDefectsPerStore) break
+      if (!isIntegrityError(item)) items += 1
+      else if (errors.push(item) >= maxErrorsPerStore) break
     }
-    if (nodes.length === 0 && checks.length === 0 && place.relativePath !== '.')
+    if (nodes.length === 0 && checks.length === 0 && location.relativePath !== '.')
       warnings.push('no readable log is in this directory')
     const node = nodes.find(({ log }) => log === store)
     if (node?.isRacing)
       warnings.push('the log was trimmed during the check, so it was not compared with its state')
-    else if (node !== undefined && node.rebase === undefined && defects.length === 0) {
+    else if (node !== undefined && node.rebase === undefined && errors.length === 0) {
       if (needsExternalState(node))
         warnings.push(
           'no state machine or snapshot here covers the purged entries: the node can start only with a state kept elsewhere',
         )
-      else defects.push(...[findInconsistency(node)].filter(isDefect))
+      else errors.push(...[findInconsistency(node)].filter(isIntegrityError))
     }
     // Under a running owner, an incomplete record is a write in progress.
-    const discardedTail = store.discardedTail && !findOwner(place.directory) ? store.discardedTail : undefined
+    const discardedTail =
+      store.discardedTail && !findOwner(location.directory) ? store.discardedTail : undefined
     checks.push({
-      directory: place.relativePath,
-      log: place.log,
+      directory: location.relativePath,
+      log: location.log,
       kind: store.kind,
       unit: store.unit,
       items,
-      defects,
+      errors,
       discardedTail,
       warnings,
     })

@@ -4,20 +4,20 @@ import { symlinkSync } from 'node:fs'
 import { dirname, relative, sep } from 'node:path'
 import { flushDirectorySync, makeDirectoryDurable, markBackup, type Path } from '../files/index.ts'
 import { checkStores } from './check-stores.ts'
-import { type BackupInfo, checkManifest, writeManifest } from './manifest.ts'
+import { type BackupInfo, verifyBackupManifest, writeManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { withStaging } from './staging.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
 import type { CutRequest } from './stores/engines.ts'
-import { findStores, type StorePlace } from './stores/find-stores.ts'
+import { findStores, type StoreLocation } from './stores/find-stores.ts'
 import type { Gap } from './stores/log-store.ts'
 import { assertSelfContained, findInconsistency, needsExternalState, usableRange } from './stores/nodes.ts'
-import { type Defect, describeDefect, isDefect, orDefect } from './stores/store.ts'
+import { formatIntegrityError, type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
 import { type Alias, manifestName } from './stores/walk-tree.ts'
-import { InconclusiveError, UsageError } from './usage-error.ts'
+import { CliUsageError, InconclusiveError } from './usage-error.ts'
 
-export interface CopyOptions {
+interface CopyOptions {
   readonly progress?: Progress | undefined
   /** Accepts a purged log without the state that covers it, because the application keeps that elsewhere. */
   readonly hasExternalState?: boolean | undefined
@@ -30,19 +30,24 @@ export interface CopyReport {
   readonly others: readonly string[]
 }
 
-/** Resolves only if the copy is durable, can start, and has everything committed before the call. */
+/**
+ * Creates a backup. Resolves only if it is durable, restores to a node that can start, and contains
+ * everything committed before the call.
+ */
 export async function createBackup(
   source: Path,
   target: Path,
   { progress = noProgress, hasExternalState = false }: CopyOptions = {},
 ): Promise<CopyReport> {
   if (source.join(manifestName).exists())
-    throw new UsageError(`${source} is already a backup: copy its files with any tool, then verify the copy`)
+    throw new CliUsageError(
+      `${source} is already a backup: copy its files with any tool, then verify the copy`,
+    )
   return await withCapture(source, {}, async (capture) => {
-    throwFirst(capture.stores.flatMap(({ store }) => store.damage))
-    if (capture.nodes.length === 0 && capture.stores.every(({ place }) => place.relativePath !== '.'))
+    throwFirst(capture.stores.flatMap(({ store }) => store.openErrors))
+    if (capture.nodes.length === 0 && capture.stores.every(({ location }) => location.relativePath !== '.'))
       throw new InconclusiveError(
-        `No log is in ${source}: check that its volume is mounted. To back up a store without a log, specify its own directory`,
+        `No log found in ${source}: check that its volume is mounted. To back up a store without a log, specify its own directory`,
       )
     assertStartable(capture, hasExternalState)
     await withStaging(source, target, async (staging) => {
@@ -68,26 +73,26 @@ export async function salvageStores(
   const badSectors = new BadSectors(source)
   const { root } = badSectors
   const previous = root.join(manifestName).exists()
-    ? orDefect(() => checkManifest(root, progress))
+    ? tryRead(() => verifyBackupManifest(root, progress))
     : undefined
-  const inherited = isDefect(previous) ? undefined : previous
+  const inherited = isIntegrityError(previous) ? undefined : previous
   return await withCapture(root, {}, (capture) =>
     withStaging(source, target, async (staging) => {
-      const defects = await copyAll(capture, staging, progress)
+      const errors = await copyAll(capture, staging, progress)
       const gaps: Record<string, readonly Gap[]> = { ...inherited?.gaps }
-      for (const { place } of capture.stores) if (place.role === 'log') gaps[keyOf(place)] ??= []
+      for (const { location } of capture.stores) if (location.role === 'log') gaps[storeKey(location)] ??= []
       for (const node of capture.nodes) {
-        const own = defects.get(node.place) ?? []
-        if (own.length > 0) gaps[keyOf(node.place)] = node.log.findGaps(noProgress)
+        const storeErrors = errors.get(node.location) ?? []
+        if (storeErrors.length > 0) gaps[storeKey(node.location)] = node.log.findGaps(noProgress)
         else if (!node.rebase && !(hasExternalState && needsExternalState(node)))
-          own.push(...[findInconsistency(node)].filter(isDefect))
+          storeErrors.push(...[findInconsistency(node)].filter(isIntegrityError))
       }
       const lost = [
-        ...(isDefect(previous) ? [describeDefect(previous)] : (previous?.lost ?? [])),
-        ...[...defects].flatMap(([place, own]) =>
-          own.map((defect) => `${labelOf(place)}: ${describeDefect(defect)}`),
+        ...(isIntegrityError(previous) ? [formatIntegrityError(previous)] : (previous?.lost ?? [])),
+        ...[...errors].flatMap(([location, storeErrors]) =>
+          storeErrors.map((error) => `${formatLocation(location)}: ${formatIntegrityError(error)}`),
         ),
-        ...badSectors.defects().map(describeDefect),
+        ...badSectors.errors().map(formatIntegrityError),
       ]
       finishBackup(
         capture,
@@ -108,24 +113,24 @@ export async function restoreBackup(
 ): Promise<CopyReport> {
   // Report a wrong path as a usage error, not as a corrupt backup.
   if (!source.join(manifestName).exists()) await findStores(source)
-  const info = checkManifest(source, progress)
+  const info = verifyBackupManifest(source, progress)
   const lost = [...info.lost]
   return await withCapture(source, {}, (capture) =>
     withStaging(source, target, async (staging) => {
-      const defects = await copyAll(capture, staging, progress, (node) => {
+      const errors = await copyAll(capture, staging, progress, (node) => {
         const newClusterAfterTerm = Math.max(0, ...node.snapshots.map(({ term }) => term))
         if (info.lost.length === 0) return { newClusterAfterTerm }
         // The stores of a log that is lost entirely must not be attributed to another one.
         const isPaired = node.isPaired && Object.keys(info.gaps).length === capture.nodes.length
-        const range = usableRange({ ...node, isPaired }, info.gaps[keyOf(node.place)] ?? [])
+        const range = usableRange({ ...node, isPaired }, info.gaps[storeKey(node.location)] ?? [])
         const last = node.log.view.nextIndex - 1
         if (range.to <= last)
           lost.push(
-            `${labelOf(node.place)}: entries ${range.to} to ${last} were not restored, because the log must be contiguous`,
+            `${formatLocation(node.location)}: entries ${range.to} to ${last} were not restored, because the log must be contiguous`,
           )
         return { ...range, newClusterAfterTerm }
       })
-      throwFirst([...defects.values()].flat())
+      throwFirst([...errors.values()].flat())
       await verifyCopy(capture, staging, info.hasExternalState, progress)
       for (const alias of info.aliases) restoreAlias(staging, alias)
       return { lost, others: capture.others }
@@ -133,26 +138,26 @@ export async function restoreBackup(
   )
 }
 
-/** Returns the defects of each store. */
+/** Copies every store into `staging`, and returns the integrity errors of each. */
 async function copyAll(
   { stores, nodes }: Capture,
   staging: Path,
   progress: Progress,
   requestCut = (node: Capture['nodes'][number]): Partial<CutRequest> | undefined => node.rebase,
-): Promise<Map<StorePlace, Defect[]>> {
-  const defects = new Map<StorePlace, Defect[]>()
-  for (const { place, store } of stores) {
-    progress.begin(`Copying ${labelOf(place)}`, store.workUnits)
-    const target = staging.join(place.relativePath)
+): Promise<Map<StoreLocation, IntegrityError[]>> {
+  const errors = new Map<StoreLocation, IntegrityError[]>()
+  for (const { location, store } of stores) {
+    progress.begin(`Copying ${formatLocation(location)}`, store.workUnits)
+    const target = staging.join(location.relativePath)
     const node = nodes.find(({ log }) => log === store)
     const request = node && requestCut(node)
     const copying =
       node && request
         ? node.log.copyTo(target, progress, { cut: node.log.planCut(request) })
         : store.copyTo(target, progress)
-    defects.set(place, [...store.damage, ...(await copying)])
+    errors.set(location, [...store.openErrors, ...(await copying)])
   }
-  return defects
+  return errors
 }
 
 async function verifyCopy(
@@ -162,16 +167,16 @@ async function verifyCopy(
   progress: Progress,
 ): Promise<void> {
   await withCapture(staging, {}, async (capture) => {
-    const names = ({ stores }: Capture): string[] => stores.map(({ place }) => keyOf(place)).sort()
+    const names = ({ stores }: Capture): string[] => stores.map(({ location }) => storeKey(location)).sort()
     assert.deepEqual(names(capture), names(source), 'the copy has the same stores as its source')
-    throwFirst((await checkStores(capture, progress)).flatMap(({ defects }) => defects))
+    throwFirst((await checkStores(capture, progress)).flatMap(({ errors }) => errors))
     assertStartable(capture, hasExternalState)
   })
 }
 
 function assertStartable({ nodes }: Capture, hasExternalState: boolean): void {
   for (const node of nodes.filter(({ rebase }) => rebase === undefined)) {
-    if (!needsExternalState(node)) throwFirst([findInconsistency(node)].filter(isDefect))
+    if (!needsExternalState(node)) throwFirst([findInconsistency(node)].filter(isIntegrityError))
     else if (!hasExternalState) assertSelfContained(node)
   }
 }
@@ -186,21 +191,21 @@ function restoreAlias(root: Path, { link, target }: Alias): void {
 }
 
 function finishBackup({ stores }: Capture, staging: Path, info: BackupInfo, progress: Progress): void {
-  for (const { place } of stores) {
-    const directory = staging.join(place.relativePath)
+  for (const { location } of stores) {
+    const directory = staging.join(location.relativePath)
     if (directory.exists()) markBackup(directory)
   }
   writeManifest(staging, info, progress)
 }
 
-function throwFirst([defect]: readonly Defect[]): void {
-  if (defect !== undefined) throw defect
+function throwFirst([error]: readonly IntegrityError[]): void {
+  if (error !== undefined) throw error
 }
 
-function keyOf({ relativePath, log = '' }: StorePlace): string {
+function storeKey({ relativePath, log = '' }: StoreLocation): string {
   return `${relativePath.replaceAll(sep, '/')}:${log}`
 }
 
-function labelOf({ directory, log }: StorePlace): string {
+function formatLocation({ directory, log }: StoreLocation): string {
   return log === undefined ? directory.absolute : `${directory}, log "${log}"`
 }

@@ -1,4 +1,4 @@
-/** `holdfast copy`: takes a log over from LMDB into files of its own, or back. The old one must not be used any more. */
+/** `holdfast copy`: migrates a log between the LMDB and journal backends. */
 
 import { LogLockedError } from '../base/index.ts'
 import { findOwner, Path } from '../files/index.ts'
@@ -7,13 +7,15 @@ import { withProgress } from './progress.ts'
 import { withStaging } from './staging.ts'
 import { findStores } from './stores/find-stores.ts'
 import { createLog, LogOnDisk, lmdbCreator } from './stores/log-store.ts'
-import { UsageError } from './usage-error.ts'
+import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 /**
- * `lmdb`: into an LMDB environment.
- * @throws {CorruptionError} not all of it can be read: nothing is copied
- * @throws {LogLockedError} it is open: what is written from now on would be missing
+ * Copies a log into a journal, or into an LMDB environment if `lmdb` is set. The source must not be used
+ * afterwards.
+ *
+ * @throws {CorruptionError} If any part of the log is unreadable. Nothing is copied.
+ * @throws {LogLockedError} If the log is open, because the copy would miss later writes.
  */
 export async function copy(
   from: string,
@@ -23,23 +25,23 @@ export async function copy(
   const source = new Path(from)
   const owner = findOwner(source)
   if (owner !== undefined) throw new LogLockedError(from, owner)
-  const place = (await findStores(source, name)).places.find(({ relativePath }) => relativePath === '.')
-  const store = await place?.open()
-  if (!(store instanceof LogOnDisk)) throw new UsageError(`No log is in ${from}`)
-  const create = lmdb ? await lmdbCreator(place?.log ?? 'log') : createLog
+  const location = (await findStores(source, name)).locations.find(({ relativePath }) => relativePath === '.')
+  const store = await location?.open()
+  if (!(store instanceof LogOnDisk)) throw new CliUsageError(`No log found in ${from}`)
+  const create = lmdb ? await lmdbCreator(location?.log ?? 'log') : createLog
   try {
     await withProgress((progress) =>
       withStaging(source, new Path(to), async (staging) => {
         progress.begin(`Copying ${from}`, store.workUnits)
-        const [defect] = [...store.damage, ...(await store.copyTo(staging, progress, { create }))]
-        if (defect !== undefined) throw defect
+        const [error] = [...store.openErrors, ...(await store.copyTo(staging, progress, { create }))]
+        if (error !== undefined) throw error
       }),
     )
     await writeLines([
-      `Copied ${store.workUnits} entries of ${from} to ${to}: from ${store.view.firstIndex} to before ${store.view.nextIndex}.`,
-      `Do not use ${from} any more: only one of the two copies may run.`,
+      `Copied ${store.workUnits} entries from ${from} to ${to} (first index ${store.view.firstIndex}, next index ${store.view.nextIndex}).`,
+      `Do not use ${from} again: only one of the two copies may run.`,
     ])
-    return exitCodes.fine
+    return exitCodes.success
   } finally {
     store.close()
   }

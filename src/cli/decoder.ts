@@ -1,52 +1,58 @@
-/** What the bytes of entries, members and values mean: by a module of the user's, or by a guess. */
+/** Decodes entries, memberships and values for display, with a user's module or by guessing the format. */
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { messageOf } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 import { decodeCommand } from '../kv/index.ts'
-import type { Facts } from './stores/store.ts'
-import { UsageError } from './usage-error.ts'
+import type { ReportFields } from './stores/store.ts'
+import { CliUsageError } from './usage-error.ts'
 
-/** `item` is what else is known: an entry's index, term and kind, or a value's key. */
-export type Decoder = (data: Uint8Array, item: Facts) => unknown
+/** Decodes a payload. `item` holds its context: an entry's index, term and kind, or a value's key. */
+export type Decoder = (data: Uint8Array, item: ReportFields) => unknown
 
 const cbor = createCborCodec<unknown>()
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const previewBytes = 32
 
-/** The function that the module at `path` exports, as its default or as `decode`. @throws {UsageError} there is none */
+/**
+ * Loads the default or `decode` export of the module at `path`. Returns {@link autoDecode} without a path.
+ *
+ * @throws {CliUsageError} If the module fails to load or exports no such function.
+ */
 export async function loadDecoder(path: string | undefined): Promise<Decoder> {
-  if (path === undefined) return guess
+  if (path === undefined) return autoDecode
   try {
     const module = (await import(pathToFileURL(resolve(path)).href)) as Record<string, unknown>
     const decode = module['default'] ?? module['decode']
     if (typeof decode === 'function') return decode as Decoder
   } catch (error) {
-    throw new UsageError(`Cannot load the decoder ${path}: ${messageOf(error)}`)
+    throw new CliUsageError(`Cannot load the decoder ${path}: ${messageOf(error)}`)
   }
-  throw new UsageError(`The decoder ${path} exports no function: export default (data, item) => ...`)
+  throw new CliUsageError(
+    `The decoder ${path} does not export a function: expected "export default (data, item) => ..."`,
+  )
 }
 
-/** A command of the state machine, CBOR, text, or else hexadecimal digits. */
-export function guess(data: Uint8Array): unknown {
-  for (const decode of [decodeCommand, (bytes: Uint8Array) => cbor.decode(bytes), textOf]) {
+/** Decodes `data` as a key-value command, CBOR or text, in that order. Falls back to hexadecimal. */
+export function autoDecode(data: Uint8Array): unknown {
+  for (const decode of [decodeCommand, (bytes: Uint8Array) => cbor.decode(bytes), decodePrintableText]) {
     try {
       return decode(data)
     } catch {
-      // Then it is something else.
+      // Try the next format.
     }
   }
-  return hexOf(data)
+  return formatHexPreview(data)
 }
 
-/** @throws when it is no text that can be shown */
-export function textOf(data: Uint8Array): string {
+/** @throws If `data` is not valid UTF-8, or contains control characters other than newline and tab. */
+export function decodePrintableText(data: Uint8Array): string {
   const text = utf8.decode(data)
-  if (/[^\P{C}\n\t]/u.test(text)) throw new Error('it has control characters')
+  if (/[^\P{C}\n\t]/u.test(text)) throw new Error('The text contains control characters')
   return text
 }
 
-export function hexOf(data: Uint8Array): string {
-  const shown = Buffer.from(data.subarray(0, previewBytes)).toString('hex')
-  return data.length > previewBytes ? `0x${shown}... (${data.length} bytes)` : `0x${shown}`
+export function formatHexPreview(data: Uint8Array): string {
+  const preview = Buffer.from(data.subarray(0, previewBytes)).toString('hex')
+  return data.length > previewBytes ? `0x${preview}... (${data.length} bytes)` : `0x${preview}`
 }

@@ -1,160 +1,176 @@
-/** `holdfast doctor`: whether this machine, and a directory on it, can keep a log; and what to do if not. */
+/** `holdfast doctor`: checks that a machine and a directory are suitable for a store, and suggests fixes. */
 
 import { closeSync, constants, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Path } from '../files/index.ts'
-import { addressSpaceMax, fileSizeMax } from '../lmdb/process-limits.ts'
-import { type Diagnosis, diagnoseDirectory, diagnoseFileSystem, existingPart } from './diagnose-directory.ts'
+import { maxAddressSpace, maxFileSize } from '../lmdb/process-limits.ts'
+import {
+  type Diagnosis,
+  diagnoseDirectory,
+  diagnoseFileSystem,
+  nearestExistingPath,
+} from './diagnose-directory.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { writeLines } from './write-lines.ts'
 
-export interface DoctorOptions {
+interface DoctorOptions {
   readonly json?: boolean
 }
 
-/** Exit code 1 when anything is bad. Writes only into a temporary directory inside `directory`, and removes it. */
+/**
+ * Runs every check, and returns exit code 1 if any fails. Writes only to a temporary subdirectory, which it
+ * removes afterwards.
+ */
 export async function doctor(directory: string | undefined, { json }: DoctorOptions): Promise<ExitCode> {
-  const place = directory === undefined ? tmpdir() : existingPart(directory)
+  const location = directory === undefined ? tmpdir() : nearestExistingPath(directory)
   const diagnoses = [
     diagnoseNode(),
     await diagnoseLmdb(),
     ...(directory === undefined ? [] : await diagnoseDirectory(directory)),
-    diagnoseFileSystem(place),
-    ...(await diagnoseInside(place)),
+    diagnoseFileSystem(location),
+    ...(await diagnoseWrites(location)),
     diagnoseLimits(),
   ]
   await writeLines(
-    json ? [JSON.stringify({ directory: place, diagnoses }, undefined, 2)] : diagnoses.map(render),
+    json ? [JSON.stringify({ directory: location, diagnoses }, undefined, 2)] : diagnoses.map(render),
   )
-  return diagnoses.some(({ outcome }) => outcome === 'bad') ? exitCodes.bad : exitCodes.fine
+  return diagnoses.some(({ outcome }) => outcome === 'fail') ? exitCodes.checkFailed : exitCodes.success
 }
 
-function render({ subject, outcome, says }: Diagnosis): string {
-  return `${outcome.padEnd(4)}  ${subject.padEnd(11)}  ${says}`
+function render({ subject, outcome, message }: Diagnosis): string {
+  return `${outcome.padEnd(4)}  ${subject.padEnd(11)}  ${message}`
 }
 
 function diagnoseNode(): Diagnosis {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-  const isEnough = major > 20 || (major === 20 && minor >= 19)
-  const says = `Node ${process.versions.node} on ${process.platform} ${process.arch}, ${libc()}`
-  return isEnough
-    ? { subject: 'node', outcome: 'ok', says }
-    : { subject: 'node', outcome: 'bad', says: `${says}: install Node 20.19 or later` }
+  const isSupported = major > 20 || (major === 20 && minor >= 19)
+  const message = `Node ${process.versions.node} on ${process.platform} ${process.arch}, ${libc()}`
+  return isSupported
+    ? { subject: 'node', outcome: 'ok', message }
+    : { subject: 'node', outcome: 'fail', message: `${message}: install Node 20.19 or later` }
 }
 
-/** The C library: lmdb's binaries are built for one, and need at least a certain version of it. */
+/** Identifies the C library, because each prebuilt lmdb binary needs a specific one at a minimum version. */
 function libc(): string {
   if (process.platform !== 'linux') return 'system libraries'
   const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } }
   return header.glibcVersionRuntime === undefined ? 'musl' : `glibc ${header.glibcVersionRuntime}`
 }
 
-/** Whether lmdb's binary loads, and what to do if not. Only stores in LMDB need it. */
+/** Checks that lmdb's native module loads. A failure is a warning, because only LMDB stores need it. */
 async function diagnoseLmdb(): Promise<Diagnosis> {
   try {
     await import('lmdb')
-    return { subject: 'lmdb', outcome: 'ok', says: 'its binary loads; its install script is not needed' }
+    return {
+      subject: 'lmdb',
+      outcome: 'ok',
+      message: 'native module loads; its install script is not needed',
+    }
   } catch (error) {
     return {
       subject: 'lmdb',
       outcome: 'warn',
-      says: `its binary does not load: ${adviseOnLmdb(String(error))}`,
+      message: `native module failed to load: ${adviseOnLmdb(String(error))}`,
     }
   }
 }
 
-/** What to do about an lmdb that does not load, by what the loader said. */
-function adviseOnLmdb(said: string): string {
-  if (/GLIBC_\S+' not found/.test(said)) {
-    return `this machine's C library is too old for it; use a newer system, or build it with "npm rebuild lmdb --build-from-source" (${said})`
+/** Suggests a fix based on the module loader's error message. */
+function adviseOnLmdb(loadError: string): string {
+  if (/GLIBC_\S+' not found/.test(loadError)) {
+    return `the C library is too old; upgrade the system, or run "npm rebuild lmdb --build-from-source" (${loadError})`
   }
-  if (/No native build|Cannot find module|ERR_MODULE_NOT_FOUND/.test(said)) {
-    return `its binary comes as an optional package, which was left out; install again without --omit=optional, on this kind of machine (${said})`
+  if (/No native build|Cannot find module|ERR_MODULE_NOT_FOUND/.test(loadError)) {
+    return `the optional package with the binary is missing; reinstall on this platform without --omit=optional (${loadError})`
   }
-  return `install again with "npm ci"; blocked install scripts are not the cause, for it needs none (${said})`
+  return `reinstall with "npm ci"; blocked install scripts are not the cause, because lmdb needs none (${loadError})`
 }
 
-/** What can only be told by writing. */
-async function diagnoseInside(place: string): Promise<Diagnosis[]> {
-  let inside: string
+/** Runs the checks that need to write, in a temporary subdirectory. */
+async function diagnoseWrites(location: string): Promise<Diagnosis[]> {
+  let scratch: string
   try {
-    inside = mkdtempSync(join(place, 'holdfast-doctor-'))
+    scratch = mkdtempSync(join(location, 'holdfast-doctor-'))
   } catch (error) {
     return [
       {
         subject: 'directory',
-        outcome: 'bad',
-        says: `nothing can be written there: ${(error as Error).message}`,
+        outcome: 'fail',
+        message: `write failed: ${(error as Error).message}`,
       },
     ]
   }
   try {
-    return [await diagnoseLock(inside), diagnoseSync(inside)]
+    return [await diagnoseLock(scratch), diagnoseSync(scratch)]
   } finally {
-    rmSync(inside, { recursive: true, force: true })
+    rmSync(scratch, { recursive: true, force: true })
   }
 }
 
-async function diagnoseLock(inside: string): Promise<Diagnosis> {
+async function diagnoseLock(scratch: string): Promise<Diagnosis> {
   const { OwnerLock } = await import('../files/index.ts')
   try {
-    const lock = OwnerLock.acquire(new Path(inside))
+    const lock = OwnerLock.acquire(new Path(scratch))
     try {
-      OwnerLock.acquire(new Path(inside)).release()
+      OwnerLock.acquire(new Path(scratch)).release()
       return {
         subject: 'lock',
-        outcome: 'bad',
-        says: 'a second owner is let in: this file system does not lock',
+        outcome: 'fail',
+        message: 'the lock was acquired twice: this file system does not enforce locks',
       }
     } catch {
-      return { subject: 'lock', outcome: 'ok', says: 'a second owner is refused' }
+      return { subject: 'lock', outcome: 'ok', message: 'a second owner is rejected' }
     } finally {
       lock.release()
     }
   } catch (error) {
-    return { subject: 'lock', outcome: 'bad', says: (error as Error).message }
+    return { subject: 'lock', outcome: 'fail', message: (error as Error).message }
   }
 }
 
-const syncs = 200
+const syncCount = 200
 const syncBytes = 4096
-/** No disk known to us syncs faster: what does, has not. */
-const syncMsPlausible = 0.01
-/** Consensus engines have their elections time out in hundreds of milliseconds; etcd asks for a p99 under this. */
-const syncMsWanted = 10
+/** The fastest plausible sync. A faster one probably did not reach the disk. */
+const minPlausibleSyncMs = 0.01
+/** The p99 sync latency that etcd recommends, given election timeouts of a few hundred milliseconds. */
+const maxRecommendedSyncMs = 10
 
-function diagnoseSync(inside: string): Diagnosis {
+function diagnoseSync(scratch: string): Diagnosis {
   try {
-    return judgeSyncs(timeSyncs(join(inside, 'sync')))
+    return assessSyncLatency(timeSyncs(join(scratch, 'sync')))
   } catch (error) {
     return {
       subject: 'sync',
-      outcome: 'bad',
-      says: `nothing can be written there: ${(error as Error).message}`,
+      outcome: 'fail',
+      message: `write failed: ${(error as Error).message}`,
     }
   }
 }
 
-function judgeSyncs(unsorted: readonly number[]): Diagnosis {
+function assessSyncLatency(unsorted: readonly number[]): Diagnosis {
   const times = [...unsorted].sort((a, b) => a - b)
-  const [p50 = 0, p99 = 0] = [times[syncs / 2], times[Math.floor(syncs * 0.99)]]
-  const figures = `${syncs} synced writes of ${syncBytes} bytes: p50 ${p50.toFixed(3)} ms, p99 ${p99.toFixed(3)} ms`
-  if (p50 < syncMsPlausible) {
-    return { subject: 'sync', outcome: 'warn', says: `${figures}: too fast to have reached a disk` }
+  const [p50 = 0, p99 = 0] = [times[syncCount / 2], times[Math.floor(syncCount * 0.99)]]
+  const figures = `${syncCount} synced writes of ${syncBytes} bytes: p50 ${p50.toFixed(3)} ms, p99 ${p99.toFixed(3)} ms`
+  if (p50 < minPlausibleSyncMs) {
+    return { subject: 'sync', outcome: 'warn', message: `${figures}: too fast to have reached a disk` }
   }
-  return p99 > syncMsWanted
-    ? { subject: 'sync', outcome: 'warn', says: `${figures}: slow, want a p99 under ${syncMsWanted} ms` }
-    : { subject: 'sync', outcome: 'ok', says: figures }
+  return p99 > maxRecommendedSyncMs
+    ? {
+        subject: 'sync',
+        outcome: 'warn',
+        message: `${figures}: too slow, p99 should be under ${maxRecommendedSyncMs} ms`,
+      }
+    : { subject: 'sync', outcome: 'ok', message: figures }
 }
 
-/** Milliseconds of each write to a file whose blocks are there already, as a log's are. */
+/** Returns the latency of each synced write in milliseconds. Overwrites an allocated block, as a log does. */
 function timeSyncs(file: string): number[] {
   const block = new Uint8Array(syncBytes).fill(1)
   const descriptor = openSync(file, constants.O_RDWR | constants.O_CREAT | constants.O_DSYNC)
   try {
     writeSync(descriptor, block, 0, syncBytes, 0)
-    return Array.from({ length: syncs }, () => {
+    return Array.from({ length: syncCount }, () => {
       const startedAt = performance.now()
       writeSync(descriptor, block, 0, syncBytes, 0)
       return performance.now() - startedAt
@@ -164,18 +180,18 @@ function timeSyncs(file: string): number[] {
   }
 }
 
-/** Limits that a shell or a service manager set: a log meets them when it has grown. */
+/** Warns about resource limits, set by a shell or service manager, that a growing log could reach. */
 function diagnoseLimits(): Diagnosis {
   const limits = [
-    ['ulimit -f', fileSizeMax()],
-    ['ulimit -v', addressSpaceMax()],
+    ['ulimit -f', maxFileSize()],
+    ['ulimit -v', maxAddressSpace()],
   ] as const
   const set = limits.filter(([, bytes]) => bytes !== Number.POSITIVE_INFINITY)
   return set.length === 0
-    ? { subject: 'limits', outcome: 'ok', says: 'neither the size of files nor the address space is limited' }
+    ? { subject: 'limits', outcome: 'ok', message: 'file size and address space are unlimited' }
     : {
         subject: 'limits',
         outcome: 'warn',
-        says: `${set.map(([name, bytes]) => `${name} is ${bytes} bytes`).join(', ')}: writes are refused before the log reaches it`,
+        message: `${set.map(([name, bytes]) => `${name} is ${bytes} bytes`).join(', ')}: writes are rejected as the log nears the limit`,
       }
 }

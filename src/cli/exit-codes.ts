@@ -1,31 +1,33 @@
-/** What a run of the command line tells the program that started it. */
+/** Exit codes of the `holdfast` command. */
 import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
-import { isDefect } from './stores/store.ts'
-import { InconclusiveError, UsageError } from './usage-error.ts'
+import { isIntegrityError } from './stores/store.ts'
+import { CliUsageError, InconclusiveError } from './usage-error.ts'
 
 export const exitCodes = {
-  fine: 0,
-  /** What is stored is damaged; or, of `doctor`, the machine is not fit. */
-  bad: 1,
-  /** A wrong command, or a path where no store is: nothing was done. */
+  success: 0,
+  /** Stored data is corrupt or inconsistent, or a `doctor` check failed. */
+  checkFailed: 1,
+  /** The command line is invalid, or the path contains no store. Nothing was changed. */
   usage: 2,
-  /** It could not be done: no permission, no space, or another process has the store open. */
+  /** The command could not complete, for example because of permissions, a full disk or a locked store. */
   inconclusive: 3,
-  /** A defect of Holdfast itself. */
-  ourBug: 70,
+  /** A bug in Holdfast (`EX_SOFTWARE` in sysexits.h). */
+  internalError: 70,
 } as const
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 
-/** The exit code of a command that threw `error`. */
-export function exitCodeOf(error: unknown): ExitCode {
-  const isWrong = [UsageError, InvalidArgumentError, LogNotFoundError].some((kind) => error instanceof kind)
-  if (isWrong) return exitCodes.usage
-  if (isDefect(error)) return exitCodes.bad
+/** Returns the exit code for a command that threw `error`. */
+export function exitCodeForError(error: unknown): ExitCode {
+  const isUsageError = [CliUsageError, InvalidArgumentError, LogNotFoundError].some(
+    (kind) => error instanceof kind,
+  )
+  if (isUsageError) return exitCodes.usage
+  if (isIntegrityError(error)) return exitCodes.checkFailed
   if (error instanceof HoldfastError || error instanceof InconclusiveError) return exitCodes.inconclusive
-  return isOfSystem(error) ? exitCodes.inconclusive : exitCodes.ourBug
+  return isSystemError(error) ? exitCodes.inconclusive : exitCodes.internalError
 }
 
-function isOfSystem(error: unknown): boolean {
+function isSystemError(error: unknown): boolean {
   return error instanceof Error && 'syscall' in error
 }

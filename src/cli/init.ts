@@ -1,21 +1,23 @@
-/** `holdfast init`: creates a store, once in the life of a node. So its program never has to, and a lost volume is noticed. */
+/**
+ * `holdfast init`: creates the store of a new node. The application then never needs `create: true`, so a
+ * missing volume causes an error instead of an empty store.
+ */
 import { LogNotFoundError } from '../base/index.ts'
 import { openLog } from '../log/index.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { UsageError } from './usage-error.ts'
+import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 export async function init(directory: string): Promise<ExitCode> {
-  if (isThere(directory)) throw new UsageError(`A store is in ${directory} already: nothing was changed`)
+  if (logExists(directory))
+    throw new CliUsageError(`${directory} already contains a store: nothing was changed`)
   openLog(directory, { create: true }).close()
-  await writeLines([
-    `Created an empty store in ${directory}. Do this once for each node, and never again for the same one.`,
-  ])
-  return exitCodes.fine
+  await writeLines([`Created an empty store in ${directory}. Run this command only once per node.`])
+  return exitCodes.success
 }
 
-/** What is damaged is there as well: its error says more. */
-function isThere(directory: string): boolean {
+/** Returns whether `directory` contains a log. Throws if one exists but is corrupt or locked. */
+function logExists(directory: string): boolean {
   try {
     openLog(directory).close()
     return true

@@ -1,71 +1,80 @@
-/** `holdfast inspect`: what is in a directory, beside its owner if it has one. */
+/** `holdfast inspect`: summarizes the stores in a directory, even while their owner is running. */
 import { join } from 'node:path'
-import { describeOwner, type Owner } from '../base/index.ts'
+import { formatLockOwner, type LockOwner } from '../base/index.ts'
 import { findOwner, Path, readLockFile } from '../files/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { asJson, factsInWords } from './show.ts'
-import { findStores, type StorePlace } from './stores/find-stores.ts'
-import { type Facts, isDefect, laterOrDefect } from './stores/store.ts'
+import { formatSummary, toJson } from './format.ts'
+import { findStores, type StoreLocation } from './stores/find-stores.ts'
+import { isIntegrityError, type ReportFields, tryReadAsync } from './stores/store.ts'
 import { writeLines } from './write-lines.ts'
 
-export interface LookOptions {
-  /** One log of an LMDB environment. */
+export interface InspectOptions {
+  /** The name of one log in an LMDB environment. */
   readonly log?: string | undefined
   readonly json?: boolean | undefined
-  /** The user's module. */
+  /** The path of a module that decodes payloads. */
   readonly decode?: string | undefined
 }
 
-/** Exit code 1 when a store is damaged. @throws {UsageError} no store is there */
-export async function inspect(directory: string, options: LookOptions): Promise<ExitCode> {
+/**
+ * Prints a summary of each store, and returns exit code 1 if it encounters corruption.
+ *
+ * @throws {CliUsageError} If `directory` contains no store.
+ */
+export async function inspect(directory: string, options: InspectOptions): Promise<ExitCode> {
   const decode = await loadDecoder(options.decode)
-  const found = []
-  for (const place of (await findStores(new Path(directory), options.log)).places)
-    found.push(await look(directory, place))
+  const reports = []
+  for (const location of (await findStores(new Path(directory), options.log)).locations)
+    reports.push(await inspectStore(directory, location))
   await writeLines(
     options.json
-      ? [JSON.stringify({ directory, stores: asJson(found, decode) }, undefined, 2)]
-      : found.flatMap((store) => [titleOf(store), ...factsInWords(asJson(store.facts, decode)), '']),
+      ? [JSON.stringify({ directory, stores: toJson(reports, decode) }, undefined, 2)]
+      : reports.flatMap((store) => [formatTitle(store), ...formatSummary(toJson(store.summary, decode)), '']),
   )
-  return found.some(isDamaged) ? exitCodes.bad : exitCodes.fine
+  return reports.some(isCorrupt) ? exitCodes.checkFailed : exitCodes.success
 }
 
-interface Found extends Pick<StorePlace, 'log'> {
+interface StoreReport extends Pick<StoreLocation, 'log'> {
   readonly directory: string
   readonly kind: string
-  readonly owner: Owner | undefined
-  /** When it was taken. */
+  readonly owner: LockOwner | undefined
+  /** The time of the backup, if the store is part of one. */
   readonly backup: string | undefined
-  readonly facts: Facts
+  readonly summary: ReportFields
 }
 
-async function look(root: string, { directory, relativePath, log, open }: StorePlace): Promise<Found> {
-  const place = {
+async function inspectStore(
+  root: string,
+  { directory, relativePath, log, open }: StoreLocation,
+): Promise<StoreReport> {
+  const location = {
     directory: join(root, relativePath),
     log,
     owner: findOwner(directory),
     backup: readLockFile(directory).backup,
   }
-  const store = await laterOrDefect(open)
-  if (isDefect(store)) return { ...place, kind: 'store', facts: { damage: store } }
+  const store = await tryReadAsync(open)
+  if (isIntegrityError(store)) return { ...location, kind: 'store', summary: { corruption: store } }
   const {
     kind,
-    damage: [damage],
+    openErrors: [corruption],
   } = store
-  const facts = store.facts()
+  const summary = store.summary()
   store.close()
-  return { ...place, kind, facts: damage === undefined ? facts : { damage, ...facts } }
+  return { ...location, kind, summary: corruption === undefined ? summary : { corruption, ...summary } }
 }
 
-function isDamaged({ facts }: Found): boolean {
-  return Object.values(facts).some(isDefect)
+function isCorrupt({ summary }: StoreReport): boolean {
+  return Object.values(summary).some(isIntegrityError)
 }
 
-function titleOf({ directory, log, kind, owner, backup }: Found): string {
+function formatTitle({ directory, log, kind, owner, backup }: StoreReport): string {
   const title = `${directory}${log === undefined ? '' : `, log "${log}"`}: ${kind}`
   if (backup !== undefined) return `${title}, a backup taken at ${backup}`
-  // Their owner is that of the log.
+  // A snapshot store has no lock of its own: it belongs to the owner of the log.
   if (kind === 'snapshots') return title
-  return owner === undefined ? `${title}, not open` : `${title}, open in ${describeOwner(owner).slice(0, -1)}`
+  return owner === undefined
+    ? `${title}, not open`
+    : `${title}, open in ${formatLockOwner(owner).slice(0, -1)}`
 }

@@ -1,50 +1,51 @@
 #!/usr/bin/env node
-/** The program: results go to standard output, what went wrong to standard error, and the exit code says how it went. */
+/** Entry point of the `holdfast` command. Results go to standard output and errors to standard error. */
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
 import { messageOf } from '../base/index.ts'
-import { type ExitCode, exitCodeOf, exitCodes } from './exit-codes.ts'
+import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
 import type { IndexRange } from './stores/store.ts'
-import { UsageError } from './usage-error.ts'
+import { CliUsageError } from './usage-error.ts'
 
 const help = `Usage: holdfast COMMAND [options]
 
-Look at a store: a log, Raft or Paxos storage, snapshots, a state machine, or a whole node
-  inspect DIR          show what it is, how far it is, and who has it open
-  verify DIR           read and check everything
-  dump DIR             print what it holds, one item a line
+Inspect a log, Raft or Paxos storage, snapshots, a state machine, or an entire node
+  inspect DIR          show each store's type, indexes and owning process
+  verify DIR           check all data for corruption and inconsistencies
+  dump DIR             print the contents, one item per line
                          --from INDEX, --to INDEX (exclusive)
 
-Copy a store
-  backup DIR TO        copy a node, also while it runs, and check the copy
+Copy
+  backup DIR TO        create a verified backup of a running or stopped node
                          --external-state: the application manages its own state (also salvage, truncate)
-  restore BACKUP TO    begin a new cluster with what is in a backup
-                         --new-cluster: the old cluster is gone for good
-  copy DIR TO          take a log over from LMDB into files of its own
-                         --lmdb: the other way
+  restore BACKUP TO    create the first node of a new cluster from a backup
+                         --new-cluster: confirm that the old cluster is permanently stopped
+  copy DIR TO          migrate a log from LMDB to segment files
+                         --lmdb: migrate to LMDB instead
 
 Repair
-  salvage DIR TO       copy what can still be read of a damaged store, and say what is lost
-  truncate DIR         remove the end of a damaged log, from the first bad entry on
-                         --from INDEX: from this entry on;  --yes: do not ask
+  salvage DIR TO       copy the readable data of a corrupt store, and list the losses
+  truncate DIR         truncate a log at its first corrupt entry
+                         --from INDEX: the first entry to remove;  --yes: skip the confirmation
 
-Prepare
-  init DIR             create an empty log, once in the life of a node
-  doctor [DIR]         say whether this machine, and this directory, can keep a store
+Set up
+  init DIR             create an empty log (run only once per node)
+  doctor [DIR]         check that this machine and directory are suitable for a store
 
-Options of inspect, verify and dump
-  --json               print JSON; dump prints one object a line
-  --log NAME           one log of an LMDB environment (also of copy)
-  --decode MODULE      show data as MODULE decodes them: export default (data, item) => ...
+Options
+  --json               print JSON (inspect, verify, doctor; dump prints one object per line)
+  --log NAME           select one log of an LMDB environment (inspect, verify, dump, copy)
+  --decode MODULE      decode payloads with MODULE (inspect, dump): export default (data, item) => ...
 
-inspect, verify, dump, backup and salvage write nothing into DIR. They may run while the node runs, as any user.
+inspect, verify, dump, backup and salvage never write to DIR. Any user with read access can run them,
+even while the node is running.
 
 Exit codes
-  0   fine
-  1   something is damaged, or unfit
-  2   the command or the path is wrong: nothing was done
-  3   it could not be done: no permission, no space, or another process has it open
-  70  a defect of Holdfast: please report it
+  0   success
+  1   data is corrupt or inconsistent, or a doctor check failed
+  2   invalid command or path; nothing was changed
+  3   could not complete, for example: permission denied, disk full, or store locked
+  70  internal error; please report it
 `
 
 const options = {
@@ -62,72 +63,72 @@ const options = {
 } as const
 
 type Values = ReturnType<typeof parse>['values']
-type Given = Omit<Values, 'from' | 'to'> & IndexRange
+type Flags = Omit<Values, 'from' | 'to'> & IndexRange
 
 interface Command {
-  /** How many directories it takes. */
-  readonly takes: readonly [least: number, most: number]
-  readonly allows: readonly (keyof typeof options)[]
-  readonly run: (directories: readonly string[], given: Given) => Promise<ExitCode>
+  /** The number of directory arguments. */
+  readonly arity: readonly [min: number, max: number]
+  readonly allowedOptions: readonly (keyof typeof options)[]
+  readonly run: (directories: readonly string[], flags: Flags) => Promise<ExitCode>
 }
 
 const commands: Readonly<Record<string, Command>> = {
   inspect: {
-    takes: [1, 1],
-    allows: ['log', 'json', 'decode'],
-    run: async ([directory = ''], given) => (await import('./inspect.ts')).inspect(directory, given),
+    arity: [1, 1],
+    allowedOptions: ['log', 'json', 'decode'],
+    run: async ([directory = ''], flags) => (await import('./inspect.ts')).inspect(directory, flags),
   },
   verify: {
-    takes: [1, 1],
-    allows: ['log', 'json'],
-    run: async ([directory = ''], given) => (await import('./verify.ts')).verify(directory, given),
+    arity: [1, 1],
+    allowedOptions: ['log', 'json'],
+    run: async ([directory = ''], flags) => (await import('./verify.ts')).verify(directory, flags),
   },
   dump: {
-    takes: [1, 1],
-    allows: ['log', 'json', 'decode', 'from', 'to'],
-    run: async ([directory = ''], given) => (await import('./dump.ts')).dump(directory, given),
+    arity: [1, 1],
+    allowedOptions: ['log', 'json', 'decode', 'from', 'to'],
+    run: async ([directory = ''], flags) => (await import('./dump.ts')).dump(directory, flags),
   },
   backup: {
-    takes: [2, 2],
-    allows: ['external-state'],
-    run: async ([from = '', to = ''], given) =>
-      (await import('./backup.ts')).backup(from, to, given['external-state']),
+    arity: [2, 2],
+    allowedOptions: ['external-state'],
+    run: async ([from = '', to = ''], flags) =>
+      (await import('./backup.ts')).backup(from, to, flags['external-state']),
   },
   restore: {
-    takes: [2, 2],
-    allows: ['new-cluster'],
-    run: async ([from = '', to = ''], given) =>
-      (await import('./backup.ts')).restore(from, to, given['new-cluster'] ?? false),
+    arity: [2, 2],
+    allowedOptions: ['new-cluster'],
+    run: async ([from = '', to = ''], flags) =>
+      (await import('./backup.ts')).restore(from, to, flags['new-cluster'] ?? false),
   },
   copy: {
-    takes: [2, 2],
-    allows: ['log', 'lmdb'],
-    run: async ([from = '', to = ''], given) => (await import('./copy.ts')).copy(from, to, given),
+    arity: [2, 2],
+    allowedOptions: ['log', 'lmdb'],
+    run: async ([from = '', to = ''], flags) => (await import('./copy.ts')).copy(from, to, flags),
   },
   salvage: {
-    takes: [2, 2],
-    allows: ['external-state'],
-    run: async ([from = '', to = ''], given) =>
-      (await import('./backup.ts')).salvage(from, to, given['external-state']),
+    arity: [2, 2],
+    allowedOptions: ['external-state'],
+    run: async ([from = '', to = ''], flags) =>
+      (await import('./backup.ts')).salvage(from, to, flags['external-state']),
   },
   truncate: {
-    takes: [1, 1],
-    allows: ['from', 'yes', 'external-state'],
-    run: async ([directory = ''], given) =>
+    arity: [1, 1],
+    allowedOptions: ['from', 'yes', 'external-state'],
+    run: async ([directory = ''], flags) =>
       (await import('./truncate.ts')).truncate(directory, {
-        ...given,
-        hasExternalState: given['external-state'],
+        ...flags,
+        hasExternalState: flags['external-state'],
       }),
   },
   init: {
-    takes: [1, 1],
-    allows: [],
+    arity: [1, 1],
+    allowedOptions: [],
     run: async ([directory = '']) => (await import('./init.ts')).init(directory),
   },
   doctor: {
-    takes: [0, 1],
-    allows: ['json'],
-    run: async ([directory], given) => (await import('./doctor.ts')).doctor(directory, given),
+    arity: [0, 1],
+    allowedOptions: ['json'],
+    run: async ([directory], flags) => (await import('./doctor.ts')).doctor(directory, flags),
   },
 }
 
@@ -135,40 +136,45 @@ function parse() {
   try {
     return parseArgs({ options, allowPositionals: true })
   } catch (error) {
-    throw wrongCommand(messageOf(error))
+    throw usageError(messageOf(error))
   }
 }
 
-function wrongCommand(what: string): UsageError {
-  return new UsageError(`${what}; see "holdfast --help"`)
+function usageError(problem: string): CliUsageError {
+  return new CliUsageError(`${problem}; see "holdfast --help"`)
 }
 
-function indexIn(option: string, text: string | undefined): number | undefined {
+function parseIndex(option: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   const index = Number(text)
   if (/^\d+$/.test(text) && Number.isSafeInteger(index)) return index
-  throw new UsageError(`--${option} takes an index, and not ${JSON.stringify(text)}`)
+  throw new CliUsageError(`Invalid --${option} ${JSON.stringify(text)}: expected a non-negative integer`)
 }
 
 async function run(): Promise<ExitCode> {
   const { values, positionals } = parse()
   const [name, ...directories] = positionals
-  if (values.version === true) return say(version())
-  if (values.help === true || name === undefined) return say(help)
+  if (values.version === true) return print(version())
+  if (values.help === true || name === undefined) return print(help)
   const command = commands[name]
-  if (command === undefined) throw wrongCommand(`There is no command ${JSON.stringify(name)}`)
-  const [least, most] = command.takes
-  if (directories.length < least || directories.length > most)
-    throw wrongCommand(`holdfast ${name} takes ${most === 2 ? 'two directories' : 'one directory'}`)
+  if (command === undefined) throw usageError(`Unknown command ${JSON.stringify(name)}`)
+  const [min, max] = command.arity
+  if (directories.length < min || directories.length > max)
+    throw usageError(`holdfast ${name} takes ${max === 2 ? 'two directories' : 'one directory'}`)
   for (const option of Object.keys(values) as (keyof Values)[])
-    if (!command.allows.includes(option)) throw wrongCommand(`holdfast ${name} has no option --${option}`)
-  const { from, to, ...given } = values
-  return await command.run(directories, { ...given, from: indexIn('from', from), to: indexIn('to', to) })
+    if (!command.allowedOptions.includes(option))
+      throw usageError(`holdfast ${name} has no option --${option}`)
+  const { from, to, ...flags } = values
+  return await command.run(directories, {
+    ...flags,
+    from: parseIndex('from', from),
+    to: parseIndex('to', to),
+  })
 }
 
-function say(text: string): ExitCode {
+function print(text: string): ExitCode {
   process.stdout.write(text)
-  return exitCodes.fine
+  return exitCodes.success
 }
 
 function version(): string {
@@ -176,7 +182,7 @@ function version(): string {
   return `${manifest.version}\n`
 }
 
-// A reader that has seen enough, as `head`, is no reason to fail.
+// Ignore a reader that closes the pipe early, as `head` does.
 for (const stream of [process.stdout, process.stderr])
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') throw error
@@ -185,10 +191,10 @@ for (const stream of [process.stdout, process.stderr])
 try {
   process.exitCode = await run()
 } catch (error) {
-  process.exitCode = exitCodeOf(error)
-  if (process.exitCode === exitCodes.ourBug)
+  process.exitCode = exitCodeForError(error)
+  if (process.exitCode === exitCodes.internalError)
     process.stderr.write(
-      `${error instanceof Error ? error.stack : String(error)}\nThis is a defect of Holdfast: please report it\n`,
+      `${error instanceof Error ? error.stack : String(error)}\nThis is a bug in Holdfast. Please report it.\n`,
     )
   else process.stderr.write(`holdfast: ${messageOf(error)}\n`)
 }

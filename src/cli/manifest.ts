@@ -31,7 +31,7 @@ interface Manifest extends BackupInfo {
   readonly files: readonly { readonly path: string; readonly bytes: number; readonly sha256: string }[]
 }
 
-export class InvalidBackupError extends HoldfastError {
+class InvalidBackupError extends HoldfastError {
   readonly code = 'HOLDFAST_INVALID_BACKUP'
   readonly reason = 'corrupt'
 
@@ -59,7 +59,7 @@ export function writeManifest(root: Path, info: BackupInfo, progress: Progress):
 }
 
 /** Compares every file with the manifest. @throws {InvalidBackupError} On any difference. */
-export function checkManifest(root: Path, progress: Progress): BackupInfo {
+export function verifyBackupManifest(root: Path, progress: Progress): BackupInfo {
   if (!root.join(manifestName).exists()) throw new InvalidBackupError(root, `${manifestName} is missing`)
   const text = readFileSync(root.join(manifestName)).toString()
   const [json = ''] = text.split('\n')

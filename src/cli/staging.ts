@@ -9,12 +9,12 @@ import {
   removeTree,
 } from '../files/index.ts'
 import { manifestName, stagingInfix } from './stores/walk-tree.ts'
-import { UsageError } from './usage-error.ts'
+import { CliUsageError } from './usage-error.ts'
 
 /**
  * Lets `build` fill a staging directory, then durably publishes its content as `target`. An interrupted copy
  * is never usable. A new `target` is no more accessible to other users than `source`.
- * @throws {UsageError} If `target` is not missing or empty.
+ * @throws {CliUsageError} If `target` is not missing or empty.
  */
 export async function withStaging<T>(
   source: Path,
@@ -23,10 +23,12 @@ export async function withStaging<T>(
 ): Promise<T> {
   const existing = target.stat()
   if (existing !== undefined && existing.kind !== 'directory')
-    throw new UsageError(`${target} is a file: specify a new or empty directory`)
+    throw new CliUsageError(`${target} is a file: specify a new or empty directory`)
   const [occupant] = target.names().filter((name) => name !== 'lost+found')
   if (occupant !== undefined)
-    throw new UsageError(`${target} is not empty (it contains ${occupant}): specify a new or empty directory`)
+    throw new CliUsageError(
+      `${target} is not empty (it contains ${occupant}): specify a new or empty directory`,
+    )
   const suffix = stagingInfix + randomBytes(4).toString('hex')
   // An existing directory may be a mount point, which cannot be replaced, or have a read-only parent.
   const staging = existing ? target.join(suffix) : new Path(target.absolute + suffix, target.fileSystem)

@@ -5,7 +5,7 @@ import { ReplicaMismatchError } from '../base/index.ts'
 import { OwnerLock, Path } from '../files/index.ts'
 import { identifyJournal } from '../journal/index.ts'
 import { openLog } from '../log/index.ts'
-import { cutLog, type LogCut } from '../log/journal/damaged-log.ts'
+import { cutLog, type LogCut } from '../log/journal/corrupt-log.ts'
 import { checkStores } from './check-stores.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { noProgress, type Progress, withProgress } from './progress.ts'
@@ -13,10 +13,10 @@ import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
 import { findStores } from './stores/find-stores.ts'
 import { assertSelfContained, coveredPosition, findInconsistency, usableRange } from './stores/nodes.ts'
-import { UsageError } from './usage-error.ts'
+import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
-export interface TruncateOptions {
+interface TruncateOptions {
   /** The first entry to remove. Default: the first corrupt one that no state or snapshot covers. */
   readonly from?: number | undefined
   /** Proceeds although no store in the directory covers the log's purged entries. */
@@ -42,36 +42,36 @@ export async function truncate(
     truncateLog(new Path(directory), { ...options, progress, confirm }),
   )
   await writeLines([`The log now ends before entry ${to}.`])
-  return exitCodes.fine
+  return exitCodes.success
 }
 
 /**
  * Cuts the only journal log in `root`, or the one at its top level, and verifies the result.
- * @throws {UsageError} If there is no such log, nothing to repair, or `from` is out of range.
+ * @throws {CliUsageError} If there is no such log, nothing to repair, or `from` is out of range.
  * @throws {LogLockedError} If the log is open.
  */
 export async function truncateLog(root: Path, options: TruncateOptions = {}): Promise<LogCut> {
   const { progress = noProgress } = options
   const badSectors = new BadSectors(root)
-  const logs = (await findStores(badSectors.root)).places.filter(({ role }) => role === 'log')
-  const place = logs.length === 1 ? logs[0] : logs.find(({ relativePath }) => relativePath === '.')
-  if (place === undefined || identifyJournal(place.directory) === undefined)
-    throw new UsageError(
+  const logs = (await findStores(badSectors.root)).locations.filter(({ role }) => role === 'log')
+  const location = logs.length === 1 ? logs[0] : logs.find(({ relativePath }) => relativePath === '.')
+  if (location === undefined || identifyJournal(location.directory) === undefined)
+    throw new CliUsageError(
       `Expected exactly one log with segment files in ${root}: nothing else can be truncated`,
     )
-  const lock = OwnerLock.acquire(place.directory)
+  const lock = OwnerLock.acquire(location.directory)
   let cut: LogCut
   try {
     cut = await withCapture(badSectors.root, {}, (capture) =>
-      planCut(capture, place.relativePath, badSectors, options),
+      planCut(capture, location.relativePath, badSectors, options),
     )
-    cutLog(place.directory, cut)
+    cutLog(location.directory, cut)
   } finally {
     lock.release()
   }
-  openLog(place.directory.absolute, { fileSystem: root.fileSystem }).close()
+  openLog(location.directory.absolute, { fileSystem: root.fileSystem }).close()
   const checks = await withCapture(root, {}, (capture) => checkStores(capture, progress))
-  for (const { defects } of checks) if (defects[0] !== undefined) throw defects[0]
+  for (const { errors } of checks) if (errors[0] !== undefined) throw errors[0]
   return cut
 }
 
@@ -81,26 +81,26 @@ async function planCut(
   badSectors: BadSectors,
   { from, progress = noProgress, confirm, hasExternalState }: TruncateOptions,
 ): Promise<LogCut> {
-  const node = capture.nodes.find(({ place }) => place.relativePath === relativePath)
+  const node = capture.nodes.find(({ location }) => location.relativePath === relativePath)
   // The cut relies on the other stores, and cannot repair them or a large metadata value.
   const others = await checkStores(
     { ...capture, stores: capture.stores.filter(({ store }) => store !== node?.log) },
     progress,
   )
-  const [defect] = [...others.flatMap(({ defects }) => defects), ...(node?.log.corruptMetadata() ?? [])]
-  if (node === undefined || defect !== undefined) throw defect
+  const [error] = [...others.flatMap(({ errors }) => errors), ...(node?.log.corruptMetadata() ?? [])]
+  if (node === undefined || error !== undefined) throw error
   if (!hasExternalState) assertSelfContained(node)
-  const { log, place } = node
-  progress.begin(`Reading ${place.directory}`, log.workUnits)
+  const { log, location } = node
+  progress.begin(`Reading ${location.directory}`, log.workUnits)
   const gaps = log.findGaps(progress)
   const mismatch = findInconsistency(node)
   const isStateAhead = mismatch instanceof ReplicaMismatchError && mismatch.kind === 'ahead'
   if (
     from === undefined &&
-    gaps.length + log.damage.length + badSectors.defects().length === 0 &&
+    gaps.length + log.openErrors.length + badSectors.errors().length === 0 &&
     !isStateAhead
   )
-    throw new UsageError('The log is intact: specify the first entry to remove with --from')
+    throw new CliUsageError('The log is intact: specify the first entry to remove with --from')
   const range = usableRange(node, gaps)
   const covered = coveredPosition(node)
   const lowest = Math.max(
@@ -109,12 +109,12 @@ async function planCut(
     (covered && log.engine.positions?.indexAfter(covered)) ?? 0,
   )
   if (from !== undefined && (from < lowest || from > range.to))
-    throw new UsageError(
+    throw new CliUsageError(
       `Invalid --from ${from}: expected ${lowest} to ${range.to}. Earlier entries are compacted or applied, and later ones are not intact`,
     )
   const cut = log.planCut({ ...range, to: from ?? range.to })
   await confirm?.([
-    `This removes every entry from ${cut.to} on from the log in ${place.directory}, whose last known entry is ${log.view.nextIndex - 1}.`,
+    `This removes every entry from ${cut.to} on from the log in ${location.directory}, whose last known entry is ${log.view.nextIndex - 1}.`,
     ...(node.isPaired && node.states.length > 0
       ? []
       : ['No state machine was checked. One that has applied a removed entry will not start.']),
@@ -127,9 +127,9 @@ async function planCut(
 
 async function askForConfirmation(): Promise<void> {
   const { stdin: input, stderr: output } = process
-  if (!input.isTTY) throw new UsageError('Confirmation required: pass --yes')
+  if (!input.isTTY) throw new CliUsageError('Confirmation required: pass --yes')
   const prompt = createInterface({ input, output })
   const answer = await prompt.question('Type "yes" to continue: ')
   prompt.close()
-  if (answer.trim() !== 'yes') throw new UsageError('Nothing was changed')
+  if (answer.trim() !== 'yes') throw new CliUsageError('Nothing was changed')
 }

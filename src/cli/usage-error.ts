@@ -1,6 +1,6 @@
 /** The command line or a path is wrong. Nothing was changed. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError'
+export class CliUsageError extends Error {
+  override readonly name = 'CliUsageError'
 }
 
 /** The command could not reach a result, although it found no corruption. */

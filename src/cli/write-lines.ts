@@ -1,7 +1,10 @@
-/** Writes results to standard output as fast as their reader takes them, and stops when the reader has gone. */
 import { once } from 'node:events'
 
-/** Returns whether all of `lines` were taken: `false` when the reader, as `head`, has seen enough. */
+/**
+ * Writes lines to standard output, respecting backpressure.
+ *
+ * @returns `false` if the reader closed the pipe early, as `head` does.
+ */
 export async function writeLines(lines: Iterable<string> | AsyncIterable<string>): Promise<boolean> {
   const { stdout } = process
   for await (const line of lines) {

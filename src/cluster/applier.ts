@@ -4,12 +4,12 @@
  */
 import { HoldfastError, isThenable } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
-import type { Engine } from '../engines/index.ts'
+import type { ConsensusEngine } from '../engines/index.ts'
 import type { RaftEntry, RaftStorage } from '../raft/index.ts'
 import { MachineFailedError, OutcomeUnknownError, ResultLostError } from './errors.ts'
 import type { Machine } from './machine.ts'
-import { changeMembership, type MemberChange, type Membership, membershipCodec } from './membership.ts'
-import { decodeProposal, type Proposal, showId } from './proposal.ts'
+import { type ClusterMembership, changeMembership, type MemberChange, membershipCodec } from './membership.ts'
+import { decodeProposal, formatProposalId, type Proposal } from './proposal.ts'
 import type { Proposals } from './proposals.ts'
 import type { Sessions, Verdict } from './sessions.ts'
 import { loadSnapshot, writeSnapshot } from './snapshots.ts'
@@ -18,9 +18,9 @@ import { loadSnapshot, writeSnapshot } from './snapshots.ts'
 const entryOverheadBytes = 64
 
 /** What a member begins with. */
-export interface AppliedState {
+export interface ApplierState {
   readonly applied: number
-  readonly membership: Membership
+  readonly membership: ClusterMembership
   readonly sessions: Sessions
 }
 
@@ -29,10 +29,10 @@ export interface ApplierOptions<C, R> {
   readonly machine: Machine<C, R>
   /** So many bytes of the log are applied between two snapshots, or as many as the last snapshot had, if that is more. */
   readonly snapshotAfterBytes: number
-  readonly engine: Pick<Engine, 'refuseMember'>
+  readonly engine: Pick<ConsensusEngine, 'rejectMemberChange'>
   /** Those of this member are told what became of them. */
   readonly proposals: Pick<Proposals, 'settle'>
-  readonly onMembership: (membership: Membership) => void
+  readonly onMembership: (membership: ClusterMembership) => void
   readonly onFailed: (error: unknown) => void
 }
 
@@ -41,14 +41,14 @@ export class Applier<C, R> {
   readonly #commands = createCborCodec<C>()
   readonly #changes = createCborCodec<MemberChange>()
   #sessions: Sessions
-  #membership: Membership
+  #membership: ClusterMembership
   #applied: number
   #isBusy = false
   #bytesSinceSnapshot = 0
   #snapshotAfterBytes: number
   #snapshotting: Promise<void> | undefined
 
-  constructor(options: ApplierOptions<C, R>, { applied, membership, sessions }: AppliedState) {
+  constructor(options: ApplierOptions<C, R>, { applied, membership, sessions }: ApplierState) {
     this.#options = options
     this.#applied = applied
     this.#membership = membership
@@ -61,7 +61,7 @@ export class Applier<C, R> {
     return this.#applied
   }
 
-  get membership(): Membership {
+  get membership(): ClusterMembership {
     return this.#membership
   }
 
@@ -92,12 +92,12 @@ export class Applier<C, R> {
     for (const { index, kind, data } of entries) {
       if (kind !== 'noop') {
         const proposal = decodeProposal(data)
-        const verdict = this.#sessions.judge(proposal)
+        const verdict = this.#sessions.check(proposal)
         if (verdict.kind === 'new') {
           const result = kind === 'config' ? this.#change(index, proposal) : this.#command(index, proposal)
-          this.#sessions.keep(proposal, isThenable(result) ? await result : result)
-        } else if (kind === 'config') this.#options.engine.refuseMember(index)
-        this.#answer(proposal, verdict.kind === 'new' ? this.#sessions.judge(proposal) : verdict)
+          this.#sessions.recordResult(proposal, isThenable(result) ? await result : result)
+        } else if (kind === 'config') this.#options.engine.rejectMemberChange(index)
+        this.#settle(proposal, verdict.kind === 'new' ? this.#sessions.check(proposal) : verdict)
       }
       this.#bytesSinceSnapshot += data.length + entryOverheadBytes
     }
@@ -123,7 +123,7 @@ export class Applier<C, R> {
     const at = { index: this.#applied, term: storage.log.term(this.#applied) }
     const state = machine.save()
     const writer = storage.createSnapshot({ ...at, membership: membershipCodec.encode(this.#membership) })
-    const writing = writeSnapshot(writer, this.#sessions.record(), state).then(async ({ bytes }) => {
+    const writing = writeSnapshot(writer, this.#sessions.toRecord(), state).then(async ({ bytes }) => {
       this.#snapshotAfterBytes = Math.max(snapshotAfterBytes, bytes)
       if (previous !== undefined && previous.index > storage.log.purgeBoundary.index)
         storage.log.purge(previous)
@@ -155,19 +155,19 @@ export class Applier<C, R> {
   #change(index: number, { command }: Proposal): boolean {
     const isOld = index <= this.#membership.index
     const next = isOld ? undefined : changeMembership(this.#membership, this.#changes.decode(command), index)
-    if (next === undefined) this.#options.engine.refuseMember(index)
+    if (next === undefined) this.#options.engine.rejectMemberChange(index)
     else this.#setMembership(next)
     return next !== undefined
   }
 
-  #setMembership(membership: Membership): void {
+  #setMembership(membership: ClusterMembership): void {
     this.#membership = membership
     this.#options.onMembership(membership)
   }
 
-  #answer(proposal: Proposal, verdict: Verdict): void {
+  #settle(proposal: Proposal, verdict: Verdict): void {
     this.#options.proposals.settle(proposal, ({ resolve, reject }) => {
-      const id = showId(proposal)
+      const id = formatProposalId(proposal)
       if (verdict.kind !== 'applied')
         reject(new OutcomeUnknownError(id, 'it was first proposed too long ago'))
       else if (verdict.result === undefined) reject(new ResultLostError(id))

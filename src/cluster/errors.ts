@@ -1,75 +1,83 @@
-/** What a cluster refuses or cannot tell, beside the errors of the storage under it. */
+/** Errors thrown by cluster members, in addition to the errors of the underlying store. */
 import { type FailureReason, HoldfastError, messageOf, reasonOf } from '../base/index.ts'
 
-/** The proposal was not made, and never will be: propose it again. */
+/** The proposal did not take effect and never will. It is safe to propose the command again. */
 export class NotCommittedError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_COMMITTED'
   readonly reason = 'other'
 
-  constructor(why: string, options?: ErrorOptions) {
-    super(`Nothing was proposed: ${why}`, options)
+  constructor(detail: string, options?: ErrorOptions) {
+    super(`Proposal was not committed: ${detail}`, options)
   }
 }
 
 /**
- * The proposal may have been committed, or may still be. To find out, and to have it made if it was not, propose it again with this `id`,
- * at any member: it is applied once all the same.
+ * The proposal may have been committed, or may be committed later. Retry it on any member with this `id`:
+ * proposals are deduplicated by id, so the command is applied at most once.
  */
 export class OutcomeUnknownError extends HoldfastError {
   readonly code = 'HOLDFAST_OUTCOME_UNKNOWN'
   readonly reason = 'other'
   readonly id: string
 
-  constructor(id: string, why: string, options?: ErrorOptions) {
+  constructor(id: string, detail: string, options?: ErrorOptions) {
     super(
-      `It is not known whether the proposal was committed: ${why}; propose it again with id "${id}", and it is applied once`,
+      `Proposal outcome is unknown: ${detail}. Retry with id "${id}" so that the command is not applied twice`,
       options,
     )
     this.id = id
   }
 }
 
-/** The proposal was applied, once, and what `apply` returned is not known here any more: read the state. */
+/**
+ * The proposal was applied exactly once, but this member does not have its result, because snapshots do not
+ * store results. Read the state instead of retrying.
+ */
 export class ResultLostError extends HoldfastError {
   readonly code = 'HOLDFAST_RESULT_LOST'
   readonly reason = 'other'
   readonly id: string
 
   constructor(id: string) {
-    super(`Proposal "${id}" was applied, and its result is not known here any more; read the state`)
+    super(
+      `Proposal "${id}" was applied, but its result is no longer available on this member. Read the state instead`,
+    )
     this.id = id
   }
 }
 
-/** No majority of the members has answered in time. Nothing was read: try again, here or at another member. */
-export class NoMajorityError extends HoldfastError {
-  readonly code = 'HOLDFAST_NO_MAJORITY'
+/** A read timed out before a quorum confirmed it. It is safe to retry on any member. */
+export class NoQuorumError extends HoldfastError {
+  readonly code = 'HOLDFAST_NO_QUORUM'
   readonly reason = 'other'
 
   constructor() {
     super(
-      'Cannot read: no majority of the members has answered in time; see whether they run and reach each other',
+      'Read timed out waiting for a quorum. Check that a majority of the members are running and can reach each other',
     )
   }
 }
 
-/** The state machine threw, so that this member would be another than the rest. It has stopped: mend the state machine, and open it again. */
+/**
+ * The state machine threw. The member has stopped, because its state could otherwise diverge from the other
+ * replicas. Fix the cause and restart the member.
+ */
 export class MachineFailedError extends HoldfastError {
   readonly code = 'HOLDFAST_MACHINE_FAILED'
   readonly reason = 'other'
-  /** Of the entry that was applied. */
+  /** Log index at which the state machine threw. */
   readonly index: number
 
   constructor(index: number, cause: unknown) {
     super(
-      `The state machine has thrown at entry ${index}: ${messageOf(cause)}; mend it, and open the member again`,
+      `State machine threw at index ${index}: ${messageOf(cause)}. Fix the cause and restart the member`,
       { cause },
     )
     this.index = index
   }
 }
 
-/** The member is closed, or has failed: `cause` says why. */
+/** The member was closed, or stopped after a fatal error. In the latter case, `cause` is that error. */
 export class MemberClosedError extends HoldfastError {
   readonly code = 'HOLDFAST_MEMBER_CLOSED'
   readonly reason: FailureReason
@@ -82,12 +90,17 @@ export class MemberClosedError extends HoldfastError {
   }
 }
 
-/** The directory holds the data of another member, or of another cluster. Nothing was changed: check `directory`, `id` and `cluster`. */
-export class ForeignMemberError extends HoldfastError {
-  readonly code = 'HOLDFAST_FOREIGN_MEMBER'
+/**
+ * The store belongs to another member or cluster, and was not modified. Check the `directory`, `id` and
+ * `cluster` options.
+ */
+export class IdentityMismatchError extends HoldfastError {
+  readonly code = 'HOLDFAST_IDENTITY_MISMATCH'
   readonly reason = 'invalid'
 
-  constructor(wanted: string, found: string) {
-    super(`Cannot open ${wanted}: its storage is that of ${found}; check directory, id and cluster`)
+  constructor(expected: string, actual: string) {
+    super(
+      `Cannot open ${expected}: the store belongs to ${actual}. Check the directory, id and cluster options`,
+    )
   }
 }

@@ -1,4 +1,4 @@
-/** Replicated state on etcd's raft library. See `docs/cluster.md`. */
+/** State machine replication built on etcd's raft library. See `docs/cluster.md`. */
 
 export type {
   IncomingSnapshot,

@@ -1,4 +1,4 @@
-/** The port: a user's state machine. */
+/** Interface for the application's state machine. */
 
 /**
  * What is replicated. It is the same on every member as long as `apply` and `load` depend on nothing but what they are given: no clock, no
@@ -12,6 +12,6 @@ export interface Machine<C, R> {
    * applied, so that it may read the state as it goes.
    */
   save(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>
-  /** Puts a saved state in the place of all that there is. */
+  /** Replaces the entire state with the snapshot. */
   load(data: AsyncIterable<Uint8Array>): Promise<void> | void
 }

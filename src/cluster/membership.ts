@@ -1,33 +1,36 @@
-/** Who is a member, as the log has it. */
+/** Cluster membership, and the rules for changing it. */
 import { type Codec, createCborCodec } from '../codec/index.ts'
 
-export interface Membership {
-  /** The entry that made it so; 0 for what a member was told when it was opened. */
+export interface ClusterMembership {
+  /** Log index of the last membership change, or 0 if the membership comes from the `members` option. */
   readonly index: number
-  /** Id to address. */
+  /** Addresses by member id. */
   readonly members: ReadonlyMap<number, string>
-  /** Ids that were members. They never come back: what the old one has promised, the new one would not know. */
+  /**
+   * Ids of removed members. Ids are never reused, because a new member would lack the votes and acknowledged
+   * entries of its predecessor.
+   */
   readonly removed: readonly number[]
 }
 
-/** What is proposed: `address` is `undefined` for a member that goes. */
+/** A request to add a member, or to remove it if `address` is `undefined`. */
 export interface MemberChange {
   readonly id: number
   readonly address: string | undefined
 }
 
-export const membershipCodec: Codec<Membership> = createCborCodec<Membership>()
+export const membershipCodec: Codec<ClusterMembership> = createCborCodec<ClusterMembership>()
 
-/** `undefined` when the change is refused. */
+/** Returns the membership after the change, or `undefined` if the change is invalid. */
 export function changeMembership(
-  { members, removed }: Membership,
+  { members, removed }: ClusterMembership,
   { id, address }: MemberChange,
   index: number,
-): Membership | undefined {
+): ClusterMembership | undefined {
   if (removed.includes(id)) return undefined
   const next = new Map(members)
   if (address !== undefined) return { index, members: next.set(id, address), removed }
-  // The last one cannot go: nobody would be left to lead.
+  // The last member cannot be removed, because an empty cluster cannot elect a leader.
   if (!next.delete(id) || next.size === 0) return undefined
   return { index, members: next, removed: [...removed, id] }
 }

@@ -1,6 +1,6 @@
-/** Replicated state for a program of the user's: what `holdfast/cluster` is for. See `docs/cluster.md`. */
+/** Public API of `holdfast/cluster`. See `docs/cluster.md`. */
 import { randomInt } from 'node:crypto'
-import { InvalidArgumentError, type StoreObserver, show, toldOpenFailure } from '../base/index.ts'
+import { formatValue, InvalidArgumentError, reportOpenFailure, type StoreObserver } from '../base/index.ts'
 import { RaftStorage } from '../raft/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { tcpTransport } from '../transport/index.ts'
@@ -9,77 +9,95 @@ import type { MemberStatus } from './running-member.ts'
 import { startMember } from './start-member.ts'
 
 export interface MemberOptions<C, R> {
-  /** Where `holdfast init` has created this member's storage. */
+  /** Directory of this member's store, created with `holdfast init`. */
   readonly directory: string
-  /** This member's own, 1 or more: no other one may ever have the same. */
+  /** Id of this member: a positive integer that is unique in the cluster and never reused. */
   readonly id: number
   /**
-   * Who begins the cluster: ids and addresses, `host:port`. The same for all of them. Later the cluster itself knows its members. One that
-   * joins it is not among them, and gives its own {@link address}.
+   * Initial membership, as `host:port` addresses by id. Must be identical on every member. After the first
+   * start, the membership stored in the log takes precedence. A member that joins later is not listed here
+   * and sets {@link address} instead.
    */
   readonly members: Readonly<Record<number, string>>
   readonly machine: Machine<C, R>
-  /** Where this member listens, if `members` does not say it. */
+  /** Listen address as `host:port`. Required if this member is not listed in `members`. */
   readonly address?: string | undefined
-  /** The cluster's name: members of others are refused. Default `cluster`. */
+  /** Cluster name. Connections from other clusters are rejected. Default: `'cluster'`. */
   readonly cluster?: string | undefined
-  /** Default: TCP without TLS, for a network that you trust. */
+  /** Transport between members. Default: TCP without TLS, which is safe only on a trusted network. */
   readonly transport?: Transport | undefined
-  /** How long a proposal or a read is tried, in milliseconds. Default 10,000. */
+  /** Timeout for proposals and reads in milliseconds, including retries. Default: 10,000. */
   readonly timeoutMs?: number | undefined
-  /** For [metrics](../../docs/metrics.md): from `createMetrics`. The log's name is `CLUSTER-ID`. */
+  /**
+   * Observer from `createMetrics`; see [metrics](../../docs/metrics.md). Events use the log name
+   * `<cluster>-<id>`.
+   */
   readonly observer?: StoreObserver | undefined
-  /** The member has stopped by itself, because of `error`. Default: a process warning. */
+  /** Called when the member stops after a fatal error. Default: emits a process warning. */
   readonly onFailed?: ((error: unknown) => void) | undefined
 }
 
 export interface ProposeOptions {
-  /** Of an `OutcomeUnknownError`: the same proposal is made again, and applied once. */
+  /** The `id` of an `OutcomeUnknownError`, to retry that proposal without applying it twice. */
   readonly id?: string | undefined
 }
 
-/** Every method rejects with `MemberClosedError` once the member is closed or has stopped. */
+/**
+ * A cluster member. Once it is closed or has failed, proposals, reads and membership changes reject with
+ * `MemberClosedError`, and `status` throws it.
+ */
 export interface Member<C, R> {
   /**
-   * Replicates `command`, from any member. Resolves with what `apply` has returned here: the command is on the disks of a majority.
-   * @throws {InvalidArgumentError} it cannot be encoded, or has more than 4 MiB
-   * @throws {NotCommittedError} it was not made, and never will be
-   * @throws {OutcomeUnknownError} it may have been made, or may still be: propose it again with the error's `id`
-   * @throws {ResultLostError} it was made, and its result is not known here
+   * Replicates and applies `command`. May be called on any member: followers forward it to the leader.
+   *
+   * @returns The result of `apply` on this member. By then the command is durable on a quorum.
+   * @throws {InvalidArgumentError} If the command cannot be encoded as CBOR or exceeds 4 MiB.
+   * @throws {NotCommittedError} If the command was not committed and never will be.
+   * @throws {OutcomeUnknownError} If the command may be committed, now or later. Retry with the error's `id`.
+   * @throws {ResultLostError} If the command was applied but its result is no longer available.
    */
   propose(command: C, options?: ProposeOptions): Promise<R>
   /**
-   * Calls `read` when the state machine here has everything that was acknowledged anywhere before this call.
-   * @throws {NoMajorityError} nothing was read
+   * Performs a linearizable read. Calls `read` once the local state machine has applied every command that
+   * any member acknowledged before this call, and resolves with its return value.
+   *
+   * @throws {NoQuorumError} If no quorum responds within `timeoutMs`. `read` is not called.
    */
   read<T>(read: () => T): Promise<T>
   readonly status: MemberStatus
   readonly members: {
     /**
-     * Adds a member. Open it with an empty storage, before or after; it counts for majorities at once. Rejects as {@link propose}.
-     * @throws {InvalidArgumentError} there was one with this id before
-     * @throws {NoMajorityError} nothing was changed
+     * Adds a voting member. Open it with an empty store, before or after this call. It counts toward the
+     * quorum size immediately. Can also reject with the errors of {@link propose}.
+     *
+     * @throws {InvalidArgumentError} If the id belongs to a removed member.
+     * @throws {NoQuorumError} If no quorum responds within `timeoutMs`. The membership is unchanged.
      */
     add(id: number, address: string): Promise<void>
-    /** Removes a member for good: one that has lost its disk, for example. Its id is not given again. */
+    /**
+     * Removes a member permanently, for example after it loses its disk. Its id cannot be reused.
+     *
+     * @throws {InvalidArgumentError} If `id` is not a member, or is the last member.
+     */
     remove(id: number): Promise<void>
   }
-  /** Stops, and closes the storage. What was proposed and not answered is rejected. Twice is fine. */
+  /** Stops the member, rejects pending proposals and reads, and closes the store. Idempotent. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** Elections begin after 10 to 20 of them without a leader. */
+/** Tick interval. A member starts an election after 10 to 20 ticks without hearing from a leader. */
 const tickMs = 100
 
 const snapshotAfterBytes = 64 * 1024 * 1024
 
 /**
- * Opens a member of a cluster, which goes on with what it has on disk.
- * @throws {LogNotFoundError} there is no storage in `directory`. At the very first start run `holdfast init`; later the disk is lost, or not
- *   mounted: remove the member, and add another
- * @throws {ForeignMemberError} the storage is another member's
- * @throws {FeatureDisabledError} etcd's raft library was not built
+ * Opens a cluster member and recovers its state from disk.
+ *
+ * @throws {LogNotFoundError} If `directory` has no store. For a new member, run `holdfast init`. Otherwise,
+ *   check that the disk is mounted. If the data is lost, remove the member and add one with a new id.
+ * @throws {IdentityMismatchError} If the store belongs to another member or cluster.
+ * @throws {FeatureDisabledError} If the WebAssembly build of etcd's raft library is missing.
  */
 export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Member<C, R>> {
   const {
@@ -96,7 +114,7 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   const transport = options.transport ?? tcpTransport()
   const name = `${cluster}-${id}`
   const storage = RaftStorage.open(directory, { name, observer })
-  let ticking: NodeJS.Timeout | undefined
+  let tickTimer: NodeJS.Timeout | undefined
   const running = await startMember({
     id,
     cluster,
@@ -111,27 +129,28 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
     random: () => randomInt(2 ** 48 - 1),
     now: () => performance.now(),
     onFailed: (error) => {
-      clearInterval(ticking)
+      clearInterval(tickTimer)
       onFailed(error)
     },
   }).catch(async (error) => {
     await transport.close()
     storage.close()
-    throw toldOpenFailure(observer, { log: name, store: 'member' }, error)
+    throw reportOpenFailure(observer, { log: name, store: 'member' }, error)
   })
-  ticking = setInterval(() => running.tick(), tickMs)
+  tickTimer = setInterval(() => running.tick(), tickMs)
   const close = async (): Promise<void> => {
-    clearInterval(ticking)
+    clearInterval(tickTimer)
     await running.close()
   }
   return {
-    propose: (command, { id: known } = {}) => running.propose(command, known),
+    propose: (command, { id: retryId } = {}) => running.propose(command, retryId),
     read: (read) => running.read(read),
     get status() {
       return running.status
     },
     members: {
-      add: (added, at) => running.change({ id: checkId(added), address: checkAddress(at) }),
+      add: (added, memberAddress) =>
+        running.change({ id: checkId(added), address: checkAddress(memberAddress) }),
       remove: (removed) => running.change({ id: checkId(removed), address: undefined }),
     },
     close,
@@ -145,26 +164,29 @@ function checkMembers({
   address,
 }: Pick<MemberOptions<never, never>, 'id' | 'members' | 'address'>): ReadonlyMap<number, string> {
   checkId(id)
-  const all = new Map(
-    Object.entries(members).map(([member, at]) => [checkId(Number(member)), checkAddress(at)]),
+  const addresses = new Map(
+    Object.entries(members).map(([member, memberAddress]) => [
+      checkId(Number(member)),
+      checkAddress(memberAddress),
+    ]),
   )
-  if (all.has(id) || address !== undefined) return all
+  if (addresses.has(id) || address !== undefined) return addresses
   throw new InvalidArgumentError(
     'address',
-    `Cannot open member ${id}: give its address, or put it among \`members\``,
+    `Member ${id} has no address: set the \`address\` option or list the member in \`members\``,
   )
 }
 
 function checkId(id: unknown): number {
   if (Number.isSafeInteger(id) && (id as number) > 0) return id as number
-  throw new InvalidArgumentError('id', `Cannot use ${show(id)} as a member's id: give an integer from 1 on`)
+  throw new InvalidArgumentError('id', `Invalid member id ${formatValue(id)}: expected a positive integer`)
 }
 
 function checkAddress(address: unknown): string {
   if (typeof address === 'string' && address !== '') return address
   throw new InvalidArgumentError(
     'address',
-    `Cannot use ${show(address)} as a member's address: give \`host:port\``,
+    `Invalid member address ${formatValue(address)}: expected host:port`,
   )
 }
 

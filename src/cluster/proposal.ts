@@ -1,13 +1,13 @@
-/** A proposal as it is in the log: what tells it from all others, and its command. */
+/** Log format of a proposal: a unique id for deduplication, followed by the command. */
 
 import { InvalidArgumentError } from '../base/index.ts'
-import { encodeParts, PartReader } from '../codec/index.ts'
+import { encodeFields, FieldReader } from '../codec/index.ts'
 
-/** Proposals of one member, one after the other. */
+/** A sequence of proposals from one member. */
 export interface Session {
-  /** How far its member had applied the log when it began. */
-  readonly birth: number
-  /** At random. */
+  /** The member's applied index when the session started. */
+  readonly startIndex: number
+  /** Random number that identifies the session. */
   readonly nonce: number
 }
 
@@ -16,40 +16,43 @@ export interface ProposalId extends Session {
 }
 
 export interface Proposal extends ProposalId {
-  /** Whoever made the proposals before this one knows what became of them: no member need remember it. */
-  readonly settledBelow: number
+  /**
+   * Low-water mark. The proposer knows the outcome of all lower sequence numbers in this session, so replicas
+   * can discard those results.
+   */
+  readonly ackedBelow: number
   readonly command: Uint8Array
 }
 
-export function encodeProposal({ birth, nonce, sequence, settledBelow, command }: Proposal): Uint8Array {
-  return encodeParts([birth, nonce, sequence, settledBelow, command])
+export function encodeProposal({ startIndex, nonce, sequence, ackedBelow, command }: Proposal): Uint8Array {
+  return encodeFields([startIndex, nonce, sequence, ackedBelow, command])
 }
 
 export function decodeProposal(data: Uint8Array): Proposal {
-  const reader = new PartReader(data)
-  const [birth, nonce, sequence, settledBelow] = [
+  const reader = new FieldReader(data)
+  const [startIndex, nonce, sequence, ackedBelow] = [
     reader.number(),
     reader.number(),
     reader.number(),
     reader.number(),
   ]
-  return { birth, nonce, sequence, settledBelow, command: reader.bytes() }
+  return { startIndex, nonce, sequence, ackedBelow, command: reader.bytes() }
 }
 
-export function showId({ birth, nonce, sequence }: ProposalId): string {
-  return `${birth}-${nonce}-${sequence}`
+export function formatProposalId({ startIndex, nonce, sequence }: ProposalId): string {
+  return `${startIndex}-${nonce}-${sequence}`
 }
 
-export function parseId(text: string): ProposalId {
-  const [birth = -1, nonce = -1, sequence = -1] = String(text).split('-').map(Number)
-  const id = { birth, nonce, sequence }
+export function parseProposalId(text: string): ProposalId {
+  const [startIndex = -1, nonce = -1, sequence = -1] = String(text).split('-').map(Number)
+  const id = { startIndex, nonce, sequence }
   if (
-    [birth, nonce, sequence].every((part) => Number.isSafeInteger(part) && part >= 0) &&
-    showId(id) === text
+    [startIndex, nonce, sequence].every((field) => Number.isSafeInteger(field) && field >= 0) &&
+    formatProposalId(id) === text
   )
     return id
   throw new InvalidArgumentError(
     'id',
-    `Cannot use ${JSON.stringify(text)} as id: give that of an OutcomeUnknownError`,
+    `Invalid proposal id ${JSON.stringify(text)}: expected the id of an OutcomeUnknownError`,
   )
 }

@@ -1,39 +1,45 @@
-/** The proposals of this member that nobody was answered yet. They are sent until they are applied, or their time is over. */
+/** Tracks this member's pending proposals and resends them until they are applied or time out. */
 import { NotCommittedError, OutcomeUnknownError } from './errors.ts'
-import { encodeProposal, type ProposalId, parseId, type Session, showId } from './proposal.ts'
+import {
+  encodeProposal,
+  formatProposalId,
+  type ProposalId,
+  parseProposalId,
+  type Session,
+} from './proposal.ts'
 
-/** Hands proposals to the engine. `false`: nobody takes them now. */
+/** Submits proposals to the engine. Returns `false` if the engine dropped them. */
 export type Send = (data: readonly Uint8Array[]) => boolean
 
-/** Of what is handed over together: much more is no faster, and holds up whatever comes behind it. */
+/** Target batch size. Larger batches do not improve throughput, and they delay subsequent messages. */
 const batchBytes = 1024 * 1024
 
-interface Pending {
+interface PendingProposal {
   readonly id: ProposalId
   readonly data: Uint8Array
   readonly send: Send
-  readonly answer: Promise<unknown>
+  readonly promise: Promise<unknown>
   readonly resolve: (result: unknown) => void
   readonly reject: (error: unknown) => void
-  /** In ticks, as all times here. */
-  readonly endsAt: number
-  sendsAt: number
-  waits: number
+  /** Tick at which the proposal times out. */
+  readonly deadline: number
+  retryAt: number
+  backoffTicks: number
   wasSent: boolean
 }
 
 export interface ProposalsOptions {
-  readonly beginSession: () => Session
+  readonly startSession: () => Session
   readonly timeoutTicks: number
-  /** Heard nothing for so long, a proposal is sent again, and then after twice as long. */
+  /** Delay before the first resend. It doubles with each attempt. */
   readonly retryTicks: number
 }
 
 export class Proposals {
   readonly #options: ProposalsOptions
-  readonly #pending = new Map<string, Pending>()
-  /** Those to be sent now. */
-  readonly #due = new Set<Pending>()
+  readonly #pending = new Map<string, PendingProposal>()
+  /** Proposals to submit in the next {@link send}. */
+  readonly #queued = new Set<PendingProposal>()
   #session: Session | undefined
   #sequence = 0
   #now = 0
@@ -42,43 +48,48 @@ export class Proposals {
     this.#options = options
   }
 
-  /** How many wait for their answer. */
+  /** Number of pending proposals. */
   get count(): number {
     return this.#pending.size
   }
 
-  /** Resolves with the result, some time after {@link send}. Those with the same `send` are sent together. `known` is the id of a proposal that was made before. */
-  add(command: Uint8Array, send: Send, known?: string): Promise<unknown> {
-    const id = known === undefined ? this.#nextId() : parseId(known)
-    const key = showId(id)
-    const same = this.#pending.get(key)
-    if (same !== undefined) return same.answer
-    const settledBelow = known === undefined ? this.#settledBelow(id) : 0
+  /**
+   * Queues a proposal for the next {@link send} and resolves with its result.
+   *
+   * @param send Consecutive proposals with the same function are batched.
+   * @param retryId Id of an earlier attempt, if this is a retry.
+   */
+  add(command: Uint8Array, send: Send, retryId?: string): Promise<unknown> {
+    const id = retryId === undefined ? this.#nextId() : parseProposalId(retryId)
+    const key = formatProposalId(id)
+    const existing = this.#pending.get(key)
+    if (existing !== undefined) return existing.promise
+    const ackedBelow = retryId === undefined ? this.#ackedBelow(id) : 0
     const { timeoutTicks, retryTicks } = this.#options
-    const settlers = {} as Pick<Pending, 'resolve' | 'reject'>
-    const answer = new Promise<unknown>((resolve, reject) => {
+    const settlers = {} as Pick<PendingProposal, 'resolve' | 'reject'>
+    const promise = new Promise<unknown>((resolve, reject) => {
       Object.assign(settlers, { resolve, reject })
     })
-    const pending: Pending = {
+    const pending: PendingProposal = {
       id,
-      data: encodeProposal({ ...id, settledBelow, command }),
+      data: encodeProposal({ ...id, ackedBelow, command }),
       send,
-      answer,
+      promise,
       ...settlers,
-      endsAt: this.#now + timeoutTicks,
-      sendsAt: 0,
-      waits: retryTicks,
-      wasSent: known !== undefined,
+      deadline: this.#now + timeoutTicks,
+      retryAt: 0,
+      backoffTicks: retryTicks,
+      wasSent: retryId !== undefined,
     }
     this.#pending.set(key, pending)
-    this.#due.add(pending)
-    return answer
+    this.#queued.add(pending)
+    return promise
   }
 
-  /** What became of a proposal, whoever made it. */
-  settle(id: ProposalId, settle: (pending: Pick<Pending, 'resolve' | 'reject'>) => void): void {
+  /** Settles a pending proposal. Does nothing if the proposal is not pending on this member. */
+  settle(id: ProposalId, settle: (pending: Pick<PendingProposal, 'resolve' | 'reject'>) => void): void {
     if (this.#pending.size === 0) return
-    const key = showId(id)
+    const key = formatProposalId(id)
     const pending = this.#pending.get(key)
     if (pending === undefined) return
     this.#remove(pending)
@@ -88,72 +99,73 @@ export class Proposals {
   tick(): void {
     this.#now += 1
     for (const pending of this.#pending.values()) {
-      if (pending.endsAt <= this.#now) this.#giveUp(pending, 'it took too long')
-      else if (pending.sendsAt <= this.#now) this.#due.add(pending)
+      if (pending.deadline <= this.#now) this.#reject(pending, 'timed out')
+      else if (pending.retryAt <= this.#now) this.#queued.add(pending)
     }
   }
 
-  /** There is another leader: it may know nothing of what the last one was sent. */
-  sendAgain(): void {
-    for (const pending of this.#pending.values()) this.#due.add(pending)
+  /** Queues all pending proposals again, because a new leader may not have received them. */
+  resendAll(): void {
+    for (const pending of this.#pending.values()) this.#queued.add(pending)
   }
 
-  /** Nobody will be answered any more, because of `cause`. */
-  end(cause: Error): void {
-    for (const pending of this.#pending.values()) this.#giveUp(pending, cause.message, cause)
+  /** Rejects all pending proposals. */
+  rejectAll(cause: Error): void {
+    for (const pending of this.#pending.values()) this.#reject(pending, cause.message, cause)
   }
 
-  /** Sends what is due, in as few calls as may be. */
+  /** Submits the queued proposals in batches. */
   send(): void {
-    let batch: Pending[] = []
+    let batch: PendingProposal[] = []
     let bytes = 0
-    for (const pending of this.#due) {
+    for (const pending of this.#queued) {
       if (batch[0] !== undefined && (batch[0].send !== pending.send || bytes >= batchBytes)) {
-        this.#sendTogether(batch)
+        this.#sendBatch(batch)
         batch = []
         bytes = 0
       }
       batch.push(pending)
       bytes += pending.data.length
     }
-    this.#due.clear()
-    this.#sendTogether(batch)
+    this.#queued.clear()
+    this.#sendBatch(batch)
   }
 
-  #sendTogether(batch: readonly Pending[]): void {
+  #sendBatch(batch: readonly PendingProposal[]): void {
     if (batch[0]?.send(batch.map(({ data }) => data)) !== true) return
     for (const pending of batch) {
       pending.wasSent = true
-      pending.sendsAt = this.#now + pending.waits
-      pending.waits *= 2
+      pending.retryAt = this.#now + pending.backoffTicks
+      pending.backoffTicks *= 2
     }
   }
 
-  #remove(pending: Pending): void {
-    this.#pending.delete(showId(pending.id))
-    this.#due.delete(pending)
+  #remove(pending: PendingProposal): void {
+    this.#pending.delete(formatProposalId(pending.id))
+    this.#queued.delete(pending)
   }
 
-  #giveUp(pending: Pending, why: string, cause?: unknown): void {
+  #reject(pending: PendingProposal, detail: string, cause?: unknown): void {
     const { id, wasSent, reject } = pending
     this.#remove(pending)
     if (!wasSent) {
-      reject(new NotCommittedError(`no leader took it: ${why}`, { cause }))
+      reject(new NotCommittedError(`no leader accepted it (${detail})`, { cause }))
       return
     }
-    // The members have to remember this session as it is, in case that somebody asks again: go on with another.
+    // Switch to a new session. Advancing this session's low-water mark would discard the record that replicas
+    // need to deduplicate a retry.
     if (id.nonce === this.#session?.nonce) this.#session = undefined
-    reject(new OutcomeUnknownError(showId(id), why, { cause }))
+    reject(new OutcomeUnknownError(formatProposalId(id), detail, { cause }))
   }
 
   #nextId(): ProposalId {
-    this.#session ??= this.#options.beginSession()
+    this.#session ??= this.#options.startSession()
     this.#sequence += 1
     return { ...this.#session, sequence: this.#sequence }
   }
 
-  /** They are in order. */
-  #settledBelow({ nonce, sequence }: ProposalId): number {
+  /** Returns the session's lowest pending sequence number. Relies on the map's insertion order. */
+  #ackedBelow({ nonce, sequence }: ProposalId): number {
     for (const { id } of this.#pending.values()) if (id.nonce === nonce) return id.sequence
     return sequence
   }

@@ -1,30 +1,40 @@
-/** Linearizable reads: each waits until this member has applied what a majority had committed when the read began. */
-import type { ReadPoint } from '../engines/index.ts'
-import { NoMajorityError } from './errors.ts'
+/**
+ * Linearizable reads using ReadIndex. Each read waits until this member has applied every entry that was
+ * committed when the read started.
+ *
+ * @see Ongaro 2014, section 6.4
+ */
+import type { ReadState } from '../engines/index.ts'
+import { NoQuorumError } from './errors.ts'
 
 interface Read {
   readonly run: () => void
   readonly reject: (error: unknown) => void
-  /** In ticks. */
-  readonly endsAt: number
+  /** Tick at which the read times out. */
+  readonly deadline: number
 }
 
 export interface ReadsOptions {
-  readonly ask: (context: number) => void
-  /** At random: the answer to a question of another member, or of this one before it was started again, must not pass for one of ours. */
+  readonly requestReadIndex: (context: number) => void
+  /**
+   * Initial value of the request counter. Must be random, so that a response meant for another member, or for
+   * this member before a restart, cannot match a current request.
+   */
   readonly firstContext: number
   readonly timeoutTicks: number
-  /** Heard nothing for so long, it is asked again. */
+  /** Delay before an unanswered request is retried. */
   readonly retryTicks: number
 }
 
 export class Reads {
   readonly #options: ReadsOptions
-  /** Those that came after the last question. */
+  /** Reads waiting for the next ReadIndex request. */
   #waiting: Read[] = []
-  #asked: { readonly context: number; readonly reads: readonly Read[]; readonly at: number } | undefined
-  /** Answered, and not yet applied so far. */
-  #due: { readonly index: number; readonly reads: readonly Read[] }[] = []
+  #inFlight:
+    | { readonly context: number; readonly reads: readonly Read[]; readonly sentAt: number }
+    | undefined
+  /** Reads waiting for their read index to be applied. */
+  #confirmed: { readonly index: number; readonly reads: readonly Read[] }[] = []
   #context: number
   #now = 0
 
@@ -42,49 +52,51 @@ export class Reads {
           reject(error)
         }
       }
-      this.#waiting.push({ run, reject, endsAt: this.#now + this.#options.timeoutTicks })
+      this.#waiting.push({ run, reject, deadline: this.#now + this.#options.timeoutTicks })
     })
   }
 
-  /** One question for all that wait, when the last one is answered. */
-  ask(): void {
-    if (this.#asked !== undefined || this.#waiting.length === 0) return
+  /** Sends one ReadIndex request for all waiting reads, unless a request is already in flight. */
+  requestReadIndex(): void {
+    if (this.#inFlight !== undefined || this.#waiting.length === 0) return
     this.#context += 1
-    this.#asked = { context: this.#context, reads: this.#waiting, at: this.#now }
+    this.#inFlight = { context: this.#context, reads: this.#waiting, sentAt: this.#now }
     this.#waiting = []
-    this.#options.ask(this.#context)
+    this.#options.requestReadIndex(this.#context)
   }
 
-  answered({ index, context }: ReadPoint): void {
-    if (context !== this.#asked?.context) return
-    this.#due.push({ index, reads: this.#asked.reads })
-    this.#asked = undefined
+  confirm({ index, context }: ReadState): void {
+    if (context !== this.#inFlight?.context) return
+    this.#confirmed.push({ index, reads: this.#inFlight.reads })
+    this.#inFlight = undefined
   }
 
-  /** Everything through `index` is applied, and nothing is being applied now. */
+  /**
+   * Runs the reads whose read index is at most `index`. Must not be called while entries are being applied.
+   */
   applied(index: number): void {
-    while (this.#due[0] !== undefined && this.#due[0].index <= index)
-      for (const { run } of this.#due.shift()?.reads ?? []) run()
+    while (this.#confirmed[0] !== undefined && this.#confirmed[0].index <= index)
+      for (const { run } of this.#confirmed.shift()?.reads ?? []) run()
   }
 
   tick(): void {
     this.#now += 1
-    if (this.#asked !== undefined && this.#asked.at + this.#options.retryTicks <= this.#now) {
-      this.#waiting = [...this.#asked.reads, ...this.#waiting]
-      this.#asked = undefined
+    if (this.#inFlight !== undefined && this.#inFlight.sentAt + this.#options.retryTicks <= this.#now) {
+      this.#waiting = [...this.#inFlight.reads, ...this.#waiting]
+      this.#inFlight = undefined
     }
-    this.#waiting = this.#waiting.filter(({ endsAt, reject }) => {
-      if (endsAt > this.#now) return true
-      reject(new NoMajorityError())
+    this.#waiting = this.#waiting.filter(({ deadline, reject }) => {
+      if (deadline > this.#now) return true
+      reject(new NoQuorumError())
       return false
     })
   }
 
-  end(error: unknown): void {
-    const due = this.#due.flatMap(({ reads }) => reads)
-    for (const { reject } of [...this.#waiting, ...(this.#asked?.reads ?? []), ...due]) reject(error)
+  rejectAll(error: unknown): void {
+    const confirmed = this.#confirmed.flatMap(({ reads }) => reads)
+    for (const { reject } of [...this.#waiting, ...(this.#inFlight?.reads ?? []), ...confirmed]) reject(error)
     this.#waiting = []
-    this.#asked = undefined
-    this.#due = []
+    this.#inFlight = undefined
+    this.#confirmed = []
   }
 }

@@ -1,8 +1,9 @@
 /**
- * One member of a cluster: joins an engine, its storage, a transport and the user's state machine.
+ * The Ready loop of a cluster member, which connects the engine, store, transport and state machine.
  *
- * Messages that answer for what is saved leave when it is durable; all others leave at once, so that followers write while their leader
- * does. Whatever comes in during one turn of the event loop is handled together, and what is saved meanwhile shares a flush.
+ * Messages that acknowledge a write are sent once it is durable. All others are sent immediately, so that the
+ * followers write in parallel with the leader. Input that arrives in one event loop iteration is processed
+ * together and shares one flush (group commit).
  */
 
 import {
@@ -13,24 +14,30 @@ import {
   type StoreObserver,
 } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
-import { type Engine, type EngineMessage, proposalBytesMax, type Ready, type Role } from '../engines/index.ts'
+import {
+  type ConsensusEngine,
+  type EngineMessage,
+  maxProposalBytes,
+  type Ready,
+  type Role,
+} from '../engines/index.ts'
 import type { RaftEntry, RaftStorage } from '../raft/index.ts'
 import type { IncomingSnapshot, Transport } from '../transport/index.ts'
-import { type AppliedState, Applier } from './applier.ts'
+import { Applier, type ApplierState } from './applier.ts'
 import { MemberClosedError, NotCommittedError, OutcomeUnknownError } from './errors.ts'
+import { verifyPeerIdentity } from './identity.ts'
+import { LogWriter } from './log-writer.ts'
 import type { Machine } from './machine.ts'
 import { changeMembership, type MemberChange } from './membership.ts'
-import { hasSameStorage } from './owner.ts'
 import type { Session } from './proposal.ts'
 import { Proposals } from './proposals.ts'
 import { Reads } from './reads.ts'
-import { Saver } from './saver.ts'
 import { decodeOffer, encodeOffer, readBlocks, SnapshotInbox } from './snapshots.ts'
 
-/** Of the leader's silence, in ticks, before a member stands for election; and as long again at random. */
+/** Election timeout in ticks, randomized to between one and two times this value. */
 export const electionTicks = 10
 
-export interface MemberParts<C, R> {
+export interface MemberDeps<C, R> {
   readonly id: number
   readonly cluster: string
   readonly storage: RaftStorage
@@ -38,33 +45,33 @@ export interface MemberParts<C, R> {
   readonly transport: Transport
   readonly observer?: StoreObserver | undefined
   readonly timeoutTicks: number
-  /** So many bytes of the log are applied between two snapshots, or as many as the last snapshot had, if that is more. */
+  /** Log bytes to apply between snapshots. The size of the last snapshot is used instead if it is larger. */
   readonly snapshotAfterBytes: number
-  /** A random integer from 0 to 2^48. */
+  /** Returns a random integer in [0, 2^48). */
   readonly random: () => number
-  /** Milliseconds, to see how fast the disk is. */
+  /** Returns the time in milliseconds. Used to measure write latency. */
   readonly now: () => number
-  /** It has stopped. */
+  /** Called when the member stops after a fatal error. */
   readonly onFailed: (error: unknown) => void
 }
 
 export interface MemberStatus {
   readonly id: number
   readonly role: Role
-  /** `undefined`: none that this member knows of. */
+  /** Id of the leader, or `undefined` if no leader is known. */
   readonly leader: number | undefined
   readonly term: number
-  /** Everything through this index is applied here. */
+  /** Index of the last entry applied on this member. */
   readonly applied: number
-  /** Id to address. */
+  /** Addresses by member id. */
   readonly members: ReadonlyMap<number, string>
-  /** How far each member has the log; empty unless this one leads. */
+  /** Highest replicated log index (match index) by member id. Empty unless this member is the leader. */
   readonly progress: ReadonlyMap<number, number>
 }
 
 export class RunningMember<C, R> {
-  readonly #parts: MemberParts<C, R>
-  readonly #engine: Engine
+  readonly #deps: MemberDeps<C, R>
+  readonly #engine: ConsensusEngine
   readonly #commands = createCborCodec<C>()
   readonly #changes = createCborCodec<MemberChange>()
   readonly #proposals: Proposals
@@ -73,42 +80,42 @@ export class RunningMember<C, R> {
   /** Term of the last entry applied since the member started. */
   #appliedTerm: number | undefined
   readonly #inbox: SnapshotInbox
-  readonly #saver: Saver
+  readonly #writer: LogWriter
   readonly #applier: Applier<C, R>
   #leaderChanges = 0
-  #seen: Pick<Ready, 'leader' | 'term' | 'role'> = { leader: undefined, term: 0, role: 'follower' }
-  /** In order. */
+  #raftState: Pick<Ready, 'leader' | 'term' | 'role'> = { leader: undefined, term: 0, role: 'follower' }
+  /** Promise chain that serializes applying entries, taking snapshots and installing them. */
   #applying: Promise<void> = Promise.resolve()
-  #isAwake = false
-  #isSnapshotDue = false
-  #ended: { readonly cause: unknown } | undefined
+  #isScheduled = false
+  #isSnapshotScheduled = false
+  #stopped: { readonly cause: unknown } | undefined
   #closing: Promise<void> | undefined
 
-  constructor(parts: MemberParts<C, R>, engine: Engine, start: AppliedState) {
-    const { storage, transport, timeoutTicks } = parts
+  constructor(deps: MemberDeps<C, R>, engine: ConsensusEngine, initialState: ApplierState) {
+    const { storage, transport, timeoutTicks } = deps
     const onFailed = (error: unknown): void => this.#fail(error)
-    this.#parts = parts
+    this.#deps = deps
     this.#engine = engine
     this.#inbox = new SnapshotInbox(storage)
-    this.#saver = new Saver({ storage, now: parts.now, onFailed })
+    this.#writer = new LogWriter({ storage, now: deps.now, onFailed })
     const retryTicks = electionTicks
-    const beginSession = (): Session => ({ birth: this.#applier.applied, nonce: parts.random() })
-    this.#proposals = new Proposals({ beginSession, timeoutTicks, retryTicks })
+    const startSession = (): Session => ({ startIndex: this.#applier.applied, nonce: deps.random() })
+    this.#proposals = new Proposals({ startSession, timeoutTicks, retryTicks })
     this.#reads = new Reads({
-      ask: (context) => engine.readIndex(context),
-      firstContext: parts.random(),
+      requestReadIndex: (context) => engine.readIndex(context),
+      firstContext: deps.random(),
       timeoutTicks,
       retryTicks: retryTicks / 2,
     })
     this.#applier = new Applier(
       {
-        ...parts,
+        ...deps,
         engine,
         proposals: this.#proposals,
         onMembership: ({ members, index }) => transport.setMembers(members, index),
         onFailed,
       },
-      start,
+      initialState,
     )
   }
 
@@ -116,8 +123,8 @@ export class RunningMember<C, R> {
     this.#assertOpen()
     const engine = this.#engine
     return {
-      id: this.#parts.id,
-      ...this.#seen,
+      id: this.#deps.id,
+      ...this.#raftState,
       applied: this.#applier.applied,
       members: this.#applier.membership.members,
       get progress() {
@@ -126,77 +133,75 @@ export class RunningMember<C, R> {
     }
   }
 
-  /** `id` is that of a proposal that was made before. */
+  /** Replicates and applies a command. To retry an earlier proposal, pass its `id`. */
   async propose(command: C, id?: string): Promise<R> {
     this.#assertOpen()
     const data = this.#encode(command)
-    return (await this.#told(this.#proposals.add(data, this.#propose, id))) as R
+    return (await this.#awaitProposal(this.#proposals.add(data, this.#propose, id))) as R
   }
 
   async read<T>(read: () => T): Promise<T> {
     this.#assertOpen()
-    this.#wake()
+    this.#schedule()
     return await this.#reads.add(read)
   }
 
   async change(change: MemberChange): Promise<void> {
     this.#assertOpen()
     const { id, address } = change
-    // This one may be behind, and not know of a member yet.
+    // Validate inside a linearizable read, because this member's view of the membership may be stale.
     if ((await this.read(() => changeMembership(this.#applier.membership, change, 0))) === undefined) {
-      const why =
+      const detail =
         address === undefined
-          ? 'it is none, or the last one'
-          : 'its id was in use before; give the new member another'
+          ? 'it is not a member, or is the last member'
+          : 'the id belongs to a removed member. Use a new id'
       throw new InvalidArgumentError(
         'id',
-        `Cannot ${address === undefined ? 'remove' : 'add'} member ${id}: ${why}`,
+        `Cannot ${address === undefined ? 'remove' : 'add'} member ${id}: ${detail}`,
       )
     }
-    const isMade = await this.#told(
+    const isApplied = await this.#awaitProposal(
       this.#proposals.add(this.#changes.encode(change), ([proposal = new Uint8Array()]) =>
         this.#engine.proposeMember(id, address !== undefined, proposal),
       ),
     )
-    if (isMade !== true)
-      throw new NotCommittedError(
-        `another change came first, after which that of member ${id} cannot be made`,
-      )
+    if (isApplied !== true)
+      throw new NotCommittedError(`the change to member ${id} conflicts with a concurrent membership change`)
   }
 
   get #name(): string {
-    return this.#parts.storage.log.log.name
+    return this.#deps.storage.name
   }
 
-  /** For an observer. */
+  /** Statistics for the observer. */
   get stats(): MemberStats {
     const { id, role, leader, term, progress } = this.status
     const last = progress.get(id) ?? 0
     const others = [...progress].filter(([member]) => member !== id)
-    const followerLags = new Map(others.map(([member, has]) => [member, last - has]))
+    const followerLags = new Map(others.map(([member, matchIndex]) => [member, last - matchIndex]))
     return { role, leader, term, leaderChanges: this.#leaderChanges, followerLags }
   }
 
-  /** Waits for the answer to a new proposal, and tells the observer of it. */
-  async #told(answer: Promise<unknown>): Promise<unknown> {
-    this.#wake()
-    // Nobody else waits, so there is nothing to gather.
-    if (this.#proposals.count === 1) process.nextTick(() => this.#workIfAwake())
+  /** Waits for a proposal's result and reports its outcome and duration to the observer. */
+  async #awaitProposal(result: Promise<unknown>): Promise<unknown> {
+    this.#schedule()
+    // With no other proposal pending there is nothing to batch, so do not wait for setImmediate.
+    if (this.#proposals.count === 1) process.nextTick(() => this.#processIfScheduled())
     const startedAt = performance.now()
     let outcome: ProposalOutcome = 'applied'
     try {
-      return await answer
+      return await result
     } catch (error) {
       if (error instanceof NotCommittedError) outcome = 'not_committed'
       if (error instanceof OutcomeUnknownError) outcome = 'unknown'
       throw error
     } finally {
       const event = { log: this.#name, outcome, durationMs: performance.now() - startedAt }
-      notify(() => this.#parts.observer?.onProposal?.(event))
+      notify(() => this.#deps.observer?.onProposal?.(event))
     }
   }
 
-  /** Time has gone on by one step. */
+  /** Advances the logical clock by one tick. */
   tick(): void {
     this.#input(() => {
       this.#engine.tick()
@@ -205,7 +210,7 @@ export class RunningMember<C, R> {
     })
   }
 
-  /** Stands for election now. */
+  /** Starts an election immediately. */
   campaign(): void {
     this.#input(() => this.#engine.campaign())
   }
@@ -214,77 +219,77 @@ export class RunningMember<C, R> {
     this.#input(() => void this.#engine.step(from, message))
   }
 
-  isUnchanged(id: number, storageId: number): boolean {
+  verifyPeerStorageId(id: number, storageId: number): boolean {
     this.#assertOpen()
-    const { storage, cluster } = this.#parts
-    return hasSameStorage(storage.log.log, { cluster, id, storageId })
+    const { storage, cluster } = this.#deps
+    return verifyPeerIdentity(storage.logStore, { cluster, id, storageId })
   }
 
   async snapshot(from: number, bytes: Uint8Array, length: number): Promise<IncomingSnapshot> {
     this.#assertOpen()
     const offer = decodeOffer(bytes)
     const onDone = (): void => this.message(from, offer.message)
-    // The engine says to the leader how far this member has come without it.
+    // Skip the transfer of an obsolete snapshot. The engine still replies to the leader with its progress.
     if (offer.index <= this.#applier.applied)
-      return { have: length, write: async () => undefined, done: async () => onDone() }
+      return { offset: length, write: async () => undefined, done: async () => onDone() }
     return await this.#inbox.receive(offer, onDone)
   }
 
-  /** The newest snapshot is too old for a new member. */
-  snapshotSoon(): void {
-    // The engine asks again and again until there is one.
-    if (this.#isSnapshotDue) return
-    this.#isSnapshotDue = true
-    this.#applying = this.#inOrder(this.#applying, async () => {
+  /** Schedules a snapshot. Called when the latest one predates the addition of a member that needs it. */
+  scheduleSnapshot(): void {
+    // The engine repeats its request until the snapshot exists.
+    if (this.#isSnapshotScheduled) return
+    this.#isSnapshotScheduled = true
+    this.#applying = this.#runAfter(this.#applying, async () => {
       await this.#applier.takeSnapshot()
-      this.#isSnapshotDue = false
+      this.#isSnapshotScheduled = false
     })
   }
 
-  /** Where the membership was changed last. */
+  /** Log index of the last membership change. */
   get membershipIndex(): number {
     return this.#applier.membership.index
   }
 
-  /** Stops, and closes what it was given. Twice is fine. */
+  /** Stops the member and closes its transport and store. Idempotent. */
   close(): Promise<void> {
-    this.#end(undefined)
+    this.#stop(undefined)
     this.#closing ??= this.#close()
     return this.#closing
   }
 
-  /** What SIGKILL leaves, for tests. */
-  abandon(): void {
-    this.#end(undefined)
-    this.#parts.storage.abandon()
+  /** Stops without flushing, as if killed by SIGKILL. For tests. */
+  simulateCrash(): void {
+    this.#stop(undefined)
+    this.#deps.storage.simulateCrash()
   }
 
   async #close(): Promise<void> {
-    const { transport, storage } = this.#parts
+    const { transport, storage } = this.#deps
     await transport.close()
-    await Promise.all([this.#saver.idle, this.#applying, this.#applier.idle])
+    await Promise.all([this.#writer.idle, this.#applying, this.#applier.idle])
     storage.close()
   }
 
   #fail(error: unknown): void {
-    if (this.#ended !== undefined) return
-    this.#end(error)
+    if (this.#stopped !== undefined) return
+    this.#stop(error)
     this.close().catch(() => undefined)
-    this.#parts.onFailed(error)
+    this.#deps.onFailed(error)
   }
 
-  #end(cause: unknown): void {
-    if (this.#ended !== undefined) return
-    this.#ended = { cause }
+  #stop(cause: unknown): void {
+    if (this.#stopped !== undefined) return
+    this.#stopped = { cause }
     const hasFailed = cause !== undefined
-    notify(() => this.#parts.observer?.onMemberClose?.({ log: this.#name, hasFailed }))
-    const error = new MemberClosedError(this.#parts.id, cause)
-    this.#proposals.end(error)
-    this.#reads.end(error)
+    notify(() => this.#deps.observer?.onMemberClose?.({ log: this.#name, hasFailed }))
+    const error = new MemberClosedError(this.#deps.id, cause)
+    this.#proposals.rejectAll(error)
+    this.#reads.rejectAll(error)
   }
 
   #assertOpen(): void {
-    if (this.#ended !== undefined) throw new MemberClosedError(this.#parts.id, this.#ended.cause)
+    if (this.#stopped !== undefined) throw new MemberClosedError(this.#deps.id, this.#stopped.cause)
   }
 
   #encode(command: C): Uint8Array {
@@ -292,19 +297,19 @@ export class RunningMember<C, R> {
     try {
       data = this.#commands.encode(command)
     } catch (cause) {
-      throw new InvalidArgumentError('command', `Cannot propose this command: ${(cause as Error).message}`, {
+      throw new InvalidArgumentError('command', `Cannot encode the command: ${(cause as Error).message}`, {
         cause,
       })
     }
-    if (data.length <= proposalBytesMax) return data
+    if (data.length <= maxProposalBytes) return data
     throw new InvalidArgumentError(
       'command',
-      `Cannot propose ${data.length} bytes: a command has at most ${proposalBytesMax}`,
+      `Command is too large: expected at most ${maxProposalBytes} bytes, got ${data.length}`,
     )
   }
 
-  #doing(work: () => void): void {
-    if (this.#ended !== undefined) return
+  #guard(work: () => void): void {
+    if (this.#stopped !== undefined) return
     try {
       work()
     } catch (error) {
@@ -312,56 +317,58 @@ export class RunningMember<C, R> {
     }
   }
 
-  #input(take: () => void): void {
-    this.#doing(() => {
-      take()
-      this.#wake()
+  #input(action: () => void): void {
+    this.#guard(() => {
+      action()
+      this.#schedule()
     })
   }
 
-  /** Once for everything that comes in during this turn of the event loop. */
-  #wake(): void {
-    if (this.#isAwake) return
-    this.#isAwake = true
-    setImmediate(() => this.#workIfAwake())
+  /** Schedules one pass of the Ready loop for all input received in this event loop iteration. */
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    setImmediate(() => this.#processIfScheduled())
   }
 
-  #workIfAwake(): void {
-    if (!this.#isAwake) return
-    this.#isAwake = false
-    this.#doing(() => this.#work())
+  #processIfScheduled(): void {
+    if (!this.#isScheduled) return
+    this.#isScheduled = false
+    this.#guard(() => this.#process())
   }
 
-  #work(): void {
-    if (this.#seen.leader !== undefined) this.#proposals.send()
+  #process(): void {
+    if (this.#raftState.leader !== undefined) this.#proposals.send()
     // A sole voter answers reads from its commit index at once, but after a restart that index is stale until
     // an entry of the new term commits (Ongaro 2014, section 6.4).
-    if (this.#applier.membership.members.size > 1 || this.#appliedTerm === this.#seen.term) this.#reads.ask()
+    if (this.#applier.membership.members.size > 1 || this.#appliedTerm === this.#raftState.term)
+      this.#reads.requestReadIndex()
     const ready = this.#engine.ready()
-    if (ready !== undefined) this.#handle(ready)
+    if (ready !== undefined) this.#handleReady(ready)
   }
 
-  #handle(ready: Ready): void {
-    const { save, messages, isSaving, committed, reads, isHolding } = ready
+  #handleReady(ready: Ready): void {
+    const { save, messages, needsSaveAck, committed, reads, hasDeferredMessages } = ready
     for (const message of messages) this.#send(message)
-    if (isHolding) this.#wake()
-    if (isSaving) this.#saver.save(save, () => this.#saved(ready))
-    if (committed.length > 0) this.#applying = this.#inOrder(this.#applying, () => this.#apply(committed))
-    const isOtherLeader =
-      ready.leader !== undefined && (ready.leader !== this.#seen.leader || ready.term !== this.#seen.term)
-    this.#seen = { leader: ready.leader, term: ready.term, role: ready.role }
-    if (isOtherLeader) {
+    if (hasDeferredMessages) this.#schedule()
+    if (needsSaveAck) this.#writer.save(save, () => this.#saved(ready))
+    if (committed.length > 0) this.#applying = this.#runAfter(this.#applying, () => this.#apply(committed))
+    const hasNewLeader =
+      ready.leader !== undefined &&
+      (ready.leader !== this.#raftState.leader || ready.term !== this.#raftState.term)
+    this.#raftState = { leader: ready.leader, term: ready.term, role: ready.role }
+    if (hasNewLeader) {
       this.#leaderChanges += 1
-      this.#proposals.sendAgain()
-      this.#wake()
+      this.#proposals.resendAll()
+      this.#schedule()
     }
-    for (const read of reads) this.#reads.answered(read)
+    for (const read of reads) this.#reads.confirm(read)
     if (!this.#applier.isBusy) this.#reads.applied(this.#applier.applied)
   }
 
-  async #inOrder(before: Promise<void>, work: () => Promise<void>): Promise<void> {
-    await before
-    if (this.#ended !== undefined) return
+  async #runAfter(previous: Promise<void>, work: () => Promise<void>): Promise<void> {
+    await previous
+    if (this.#stopped !== undefined) return
     try {
       await work()
     } catch (error) {
@@ -370,23 +377,23 @@ export class RunningMember<C, R> {
   }
 
   #saved({ save: { snapshot }, messagesWhenSaved }: Ready): void | Promise<void> {
-    const goOn = (): void =>
+    const acknowledge = (): void =>
       this.#input(() => {
         for (const message of messagesWhenSaved) this.#send(message)
         this.#engine.saved()
       })
-    if (snapshot === undefined) return goOn()
-    this.#applying = this.#inOrder(this.#applying, () => this.#install(snapshot.index))
-    return this.#applying.then(goOn)
+    if (snapshot === undefined) return acknowledge()
+    this.#applying = this.#runAfter(this.#applying, () => this.#install(snapshot.index))
+    return this.#applying.then(acknowledge)
   }
 
   #send({ to, snapshot, data }: EngineMessage): void {
-    if (snapshot === 0) this.#parts.transport.send(to, data)
+    if (snapshot === 0) this.#deps.transport.send(to, data)
     else void this.#sendSnapshot(to, snapshot, data)
   }
 
   async #sendSnapshot(to: number, index: number, message: Uint8Array): Promise<void> {
-    const { storage, transport } = this.#parts
+    const { storage, transport } = this.#deps
     let isReceived = false
     try {
       const info = storage.snapshots.list().find((snapshot) => snapshot.index === index)
@@ -396,7 +403,7 @@ export class RunningMember<C, R> {
         isReceived = true
       }
     } catch {
-      // The engine asks for another attempt, and the transport has told the operator.
+      // The failure is reported to the engine below, which retries. The transport emits its own warnings.
     }
     this.#input(() => this.#engine.snapshotSent(to, isReceived))
   }

@@ -1,91 +1,100 @@
 /**
- * Which proposals were applied already. A proposal may be in the log more than once: a member sends it again when it hears nothing, and
- * networks double messages. It is a function of the log, and part of each snapshot.
+ * Session table for proposal deduplication. A proposal can appear in the log more than once, because members
+ * retry and networks duplicate messages. The table is derived deterministically from the log and is included
+ * in every snapshot.
  *
- * @see Ongaro 2014, 6.3
+ * @see Ongaro 2014, section 6.3
  */
 import type { Proposal, ProposalId, Session } from './proposal.ts'
 
-/** Of more sessions than these, the ones that began first are forgotten, and their proposals refused from then on. */
-const sessionsMax = 1024
+/** Table capacity. Above it, the oldest session is evicted and its further proposals are rejected. */
+const maxSessions = 1024
 
-interface Remembered {
-  readonly birth: number
-  settledBelow: number
-  /** Applied proposals from `settledBelow` on, and their results; of those in a snapshot there are none. */
+interface SessionState {
+  readonly startIndex: number
+  ackedBelow: number
+  /**
+   * Results of applied proposals by sequence number, starting at `ackedBelow`. Snapshots do not store
+   * results, so proposals restored from one map to `undefined`.
+   */
   readonly results: Map<number, { readonly value: unknown } | undefined>
 }
 
-/** `new`: apply it, and tell {@link Sessions.keep}. `expired`: it cannot be known whether it was applied, and it never will be again. */
+/**
+ * Outcome of the duplicate check:
+ * - `new`: apply the proposal, then call {@link Sessions.recordResult}.
+ * - `applied`: the proposal is a duplicate.
+ * - `expired`: the table no longer records whether the proposal was applied, so it must be skipped.
+ */
 export type Verdict =
   | { readonly kind: 'new' | 'expired' }
   | { readonly kind: 'applied'; readonly result: { readonly value: unknown } | undefined }
 
 export interface SessionsRecord {
-  readonly forgottenThrough: number
+  readonly evictedThrough: number
   readonly sessions: readonly (readonly [
     nonce: number,
-    birth: number,
-    settledBelow: number,
+    startIndex: number,
+    ackedBelow: number,
     applied: readonly number[],
   ])[]
 }
 
 export class Sessions {
-  readonly #sessions = new Map<number, Remembered>()
-  /** The latest birth among those that were forgotten. */
-  #forgottenThrough = -1
+  readonly #sessions = new Map<number, SessionState>()
+  /** Start index of the last evicted session. Unknown sessions that started at or before it are expired. */
+  #evictedThrough = -1
 
-  static of({ forgottenThrough, sessions }: SessionsRecord): Sessions {
-    const all = new Sessions()
-    all.#forgottenThrough = forgottenThrough
-    for (const [nonce, birth, settledBelow, applied] of sessions)
-      all.#sessions.set(nonce, {
-        birth,
-        settledBelow,
-        results: new Map(applied.map((at) => [at, undefined])),
+  static fromRecord({ evictedThrough, sessions }: SessionsRecord): Sessions {
+    const table = new Sessions()
+    table.#evictedThrough = evictedThrough
+    for (const [nonce, startIndex, ackedBelow, applied] of sessions)
+      table.#sessions.set(nonce, {
+        startIndex,
+        ackedBelow,
+        results: new Map(applied.map((seq) => [seq, undefined])),
       })
-    return all
+    return table
   }
 
-  record(): SessionsRecord {
+  toRecord(): SessionsRecord {
     const sessions = Array.from(
       this.#sessions,
-      ([nonce, { birth, settledBelow, results }]) =>
-        [nonce, birth, settledBelow, [...results.keys()]] as const,
+      ([nonce, { startIndex, ackedBelow, results }]) =>
+        [nonce, startIndex, ackedBelow, [...results.keys()]] as const,
     )
-    return { forgottenThrough: this.#forgottenThrough, sessions }
+    return { evictedThrough: this.#evictedThrough, sessions }
   }
 
-  /** Whether a committed proposal is to be applied. */
-  judge({ nonce, birth, sequence, settledBelow }: Proposal): Verdict {
-    const session = this.#sessions.get(nonce) ?? this.#begin({ nonce, birth })
+  /** Checks whether a committed proposal is a duplicate, and advances its session's low-water mark. */
+  check({ nonce, startIndex, sequence, ackedBelow }: Proposal): Verdict {
+    const session = this.#sessions.get(nonce) ?? this.#register({ nonce, startIndex })
     if (session === undefined) return { kind: 'expired' }
-    if (settledBelow > session.settledBelow) {
-      session.settledBelow = settledBelow
-      for (const at of session.results.keys()) if (at < settledBelow) session.results.delete(at)
+    if (ackedBelow > session.ackedBelow) {
+      session.ackedBelow = ackedBelow
+      for (const seq of session.results.keys()) if (seq < ackedBelow) session.results.delete(seq)
     }
     if (session.results.has(sequence)) return { kind: 'applied', result: session.results.get(sequence) }
-    return { kind: sequence < session.settledBelow ? 'expired' : 'new' }
+    return { kind: sequence < session.ackedBelow ? 'expired' : 'new' }
   }
 
-  keep({ nonce, sequence }: ProposalId, value: unknown): void {
+  recordResult({ nonce, sequence }: ProposalId, value: unknown): void {
     this.#sessions.get(nonce)?.results.set(sequence, { value })
   }
 
-  #begin({ nonce, birth }: Session): Remembered | undefined {
-    if (birth <= this.#forgottenThrough) return undefined
-    const session = { birth, settledBelow: 0, results: new Map() }
+  #register({ nonce, startIndex }: Session): SessionState | undefined {
+    if (startIndex <= this.#evictedThrough) return undefined
+    const session = { startIndex, ackedBelow: 0, results: new Map() }
     this.#sessions.set(nonce, session)
-    if (this.#sessions.size > sessionsMax) this.#forgetFirst()
+    if (this.#sessions.size > maxSessions) this.#evictOldest()
     return this.#sessions.get(nonce)
   }
 
-  #forgetFirst(): void {
-    const [[first, { birth }]] = [...this.#sessions].sort(([, a], [, b]) => a.birth - b.birth) as [
-      [number, Remembered],
-    ]
-    this.#sessions.delete(first)
-    this.#forgottenThrough = birth
+  #evictOldest(): void {
+    const [[oldest, { startIndex }]] = [...this.#sessions].sort(
+      ([, a], [, b]) => a.startIndex - b.startIndex,
+    ) as [[number, SessionState]]
+    this.#sessions.delete(oldest)
+    this.#evictedThrough = startIndex
   }
 }

@@ -1,11 +1,11 @@
 /** Snapshots of a member: taken of the user's state and of what goes with it, sent to members that are far behind, and received. */
 import { once } from 'node:events'
 import { SnapshotError } from '../base/index.ts'
-import { createCborCodec, encodeParts, PartReader } from '../codec/index.ts'
+import { createCborCodec, encodeFields, FieldReader } from '../codec/index.ts'
 import type { RaftStorage, SnapshotInfo, SnapshotWriter } from '../raft/index.ts'
 import type { IncomingSnapshot } from '../transport/index.ts'
-import { HeadedData } from './headed-data.ts'
 import type { Machine } from './machine.ts'
+import { PrefixReader } from './prefix-reader.ts'
 import { Sessions, type SessionsRecord } from './sessions.ts'
 
 const blockBytes = 256 * 1024
@@ -18,8 +18,8 @@ export async function writeSnapshot(
   state: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
 ): Promise<SnapshotInfo> {
   try {
-    writer.write(encodeParts([sessionsCodec.encode(sessions)]))
-    for await (const part of state) if (!writer.write(part)) await once(writer, 'drain')
+    writer.write(encodeFields([sessionsCodec.encode(sessions)]))
+    for await (const chunk of state) if (!writer.write(chunk)) await once(writer, 'drain')
     return await writer.finish()
   } catch (error) {
     await writer.abort()
@@ -33,13 +33,15 @@ export async function loadSnapshot(
   { id }: SnapshotInfo,
   machine: Pick<Machine<never, unknown>, 'load'>,
 ): Promise<Sessions> {
-  const data = new HeadedData(storage.snapshots.open(id))
-  const head = async (bytes: number): Promise<Uint8Array> => {
+  const data = new PrefixReader(storage.snapshots.open(id))
+  const readHeader = async (bytes: number): Promise<Uint8Array> => {
     const taken = await data.take(bytes)
     if (taken !== undefined) return taken
     throw new SnapshotError({ snapshot: id, kind: 'corrupt' }, `Snapshot ${id} is not a cluster's`)
   }
-  const sessions = Sessions.of(sessionsCodec.decode(await head(new PartReader(await head(8)).number())))
+  const sessions = Sessions.fromRecord(
+    sessionsCodec.decode(await readHeader(new FieldReader(await readHeader(8)).number())),
+  )
   await machine.load(data.rest())
   // It may have stopped before the end, and only there it is known whether all of it was right.
   for await (const _ of data.rest());
@@ -56,11 +58,11 @@ export interface SnapshotOffer {
 }
 
 export function encodeOffer({ index, term, membership, sha256, message }: SnapshotOffer): Uint8Array {
-  return encodeParts([index, term, membership, Buffer.from(sha256, 'hex'), message])
+  return encodeFields([index, term, membership, Buffer.from(sha256, 'hex'), message])
 }
 
 export function decodeOffer(bytes: Uint8Array): SnapshotOffer {
-  const reader = new PartReader(bytes)
+  const reader = new FieldReader(bytes)
   const [index, term, membership] = [reader.number(), reader.number(), reader.bytes()]
   return {
     index,
@@ -85,7 +87,7 @@ export async function* readBlocks(
 /** Receives one snapshot at a time. One whose transfer broke goes on where it ended, whoever sends it. */
 export class SnapshotInbox {
   readonly #storage: RaftStorage
-  #partial: { readonly writer: SnapshotWriter; readonly of: string; have: number } | undefined
+  #partial: { readonly writer: SnapshotWriter; readonly of: string; received: number } | undefined
 
   constructor(storage: RaftStorage) {
     this.#storage = storage
@@ -101,14 +103,14 @@ export class SnapshotInbox {
     if (this.#partial?.of !== of || this.#partial.writer.destroyed) {
       await this.#partial?.writer.abort()
       const writer = this.#storage.snapshots.create({ index, term, membership }, { operation: 'install' })
-      this.#partial = { writer, of, have: 0 }
+      this.#partial = { writer, of, received: 0 }
     }
     const partial = this.#partial
     return {
-      have: partial.have,
-      write: async (part) => {
-        partial.have += part.length
-        if (!partial.writer.write(part)) await once(partial.writer, 'drain')
+      offset: partial.received,
+      write: async (chunk) => {
+        partial.received += chunk.length
+        if (!partial.writer.write(chunk)) await once(partial.writer, 'drain')
       },
       done: async () => {
         if (this.#partial === partial) this.#partial = undefined
@@ -117,7 +119,7 @@ export class SnapshotInbox {
           await this.#storage.snapshots.remove(info.id)
           throw new SnapshotError(
             { snapshot: info.id, kind: 'corrupt' },
-            'The snapshot that was received is not what was sent',
+            'The received snapshot does not match its SHA-256 checksum',
           )
         }
         onDone()

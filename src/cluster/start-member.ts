@@ -1,90 +1,99 @@
-/** From what a member's storage holds to a member that runs. */
+/** Recovers a member from its store, then starts its engine and transport. */
 
 import { notify, UnavailableError } from '../base/index.ts'
 import { startEtcdRaft } from '../engines/index.ts'
 import { asEtcdRaftStorage } from '../raft/index.ts'
-import { type Membership, membershipCodec } from './membership.ts'
-import { claim } from './owner.ts'
-import { electionTicks, type MemberParts, RunningMember } from './running-member.ts'
+import { claimStore } from './identity.ts'
+import { type ClusterMembership, membershipCodec } from './membership.ts'
+import { electionTicks, type MemberDeps, RunningMember } from './running-member.ts'
 import { Sessions } from './sessions.ts'
 import { loadSnapshot, writeSnapshot } from './snapshots.ts'
 
-export interface MemberSettings<C, R> extends MemberParts<C, R> {
-  /** At the first start: who begins the cluster. If this member is not among them, it waits until they add it. */
+export interface MemberSettings<C, R> extends MemberDeps<C, R> {
+  /** Initial membership. A member that is not listed waits until the cluster adds it. */
   readonly members: ReadonlyMap<number, string>
-  /** Where this member is reached, if `members` does not say it. */
+  /** Listen address, used if the membership does not include this member. */
   readonly address: string | undefined
-  /** Default: {@link startEtcdRaft}. */
+  /** Engine factory. Default: {@link startEtcdRaft}. */
   readonly startEngine?: typeof startEtcdRaft | undefined
 }
 
-/** Where the first snapshot stands in the log. */
-const first = { index: 1, term: 1 }
+/** Log position of the bootstrap snapshot. */
+const bootstrapPosition = { index: 1, term: 1 }
 
 export async function startMember<C, R>(settings: MemberSettings<C, R>): Promise<RunningMember<C, R>> {
   const { id, cluster, storage, machine, transport, members, random, observer } = settings
   const { startEngine = startEtcdRaft } = settings
-  const { begun, storageId } = claim(settings)
+  const { bootstrapMembership, storageId } = claimStore(settings)
   const isNew = storage.hardState.load() === undefined && storage.log.lastIndex === 0
-  if (isNew && members.has(id)) await begin(settings)
+  if (isNew && members.has(id)) await bootstrap(settings)
 
   const recovered = await storage.recover()
   const { snapshot, applied } = recovered
-  const told = recovered.membership && membershipCodec.decode(recovered.membership)
-  const known = begun !== undefined && begun.index > (told?.index ?? 0) ? begun : told
-  const start = {
+  const stored = recovered.membership && membershipCodec.decode(recovered.membership)
+  const latest =
+    bootstrapMembership !== undefined && bootstrapMembership.index > (stored?.index ?? 0)
+      ? bootstrapMembership
+      : stored
+  const initialState = {
     applied: applied.index,
-    membership: known ?? { index: 0, members, removed: [] },
+    membership: latest ?? { index: 0, members, removed: [] },
     sessions: snapshot === undefined ? new Sessions() : await loadSnapshot(storage, snapshot, machine),
   }
   let member: RunningMember<C, R> | undefined
-  const seen = asEtcdRaftStorage(
+  const adapter = asEtcdRaftStorage(
     storage,
-    { membership: known && membershipCodec.encode(known) },
+    { membership: latest && membershipCodec.encode(latest) },
     {
       confState: (bytes) => (bytes === undefined ? [] : [...membershipCodec.decode(bytes).members.keys()]),
       membershipIndex: () => member?.membershipIndex ?? 0,
     },
   )
   const engineStorage = {
-    ...seen,
+    ...adapter,
     snapshot: () => {
       try {
-        return seen.snapshot()
+        return adapter.snapshot()
       } catch (error) {
-        if (error instanceof UnavailableError) member?.snapshotSoon()
+        if (error instanceof UnavailableError) member?.scheduleSnapshot()
         throw error
       }
     },
   }
-  const fill = (bytes: Uint8Array): void => {
-    for (const at of bytes.keys()) bytes[at] = random() % 256
+  const fillRandom = (bytes: Uint8Array): void => {
+    for (const offset of bytes.keys()) bytes[offset] = random() % 256
   }
   const engine = await startEngine({
     id,
     storage: engineStorage,
     applied: applied.index,
     electionTicks,
-    fill,
+    fillRandom,
   })
-  member = new RunningMember(settings, engine, start)
-  const address = start.membership.members.get(id) ?? settings.address
+  member = new RunningMember(settings, engine, initialState)
+  const address = initialState.membership.members.get(id) ?? settings.address
   await transport.start({ cluster, id, address, storageId }, member)
-  transport.setMembers(start.membership.members, start.membership.index)
+  transport.setMembers(initialState.membership.members, initialState.membership.index)
   const running = member
-  notify(() => observer?.onMemberOpen?.({ log: storage.log.log.name, stats: () => running.stats }))
-  // Nobody else could.
-  if (start.membership.members.size === 1) member.campaign()
+  notify(() => observer?.onMemberOpen?.({ log: storage.name, stats: () => running.stats }))
+  // A sole member has no reason to wait for the election timeout.
+  if (initialState.membership.members.size === 1) member.campaign()
   return member
 }
 
 /**
- * The log begins behind a snapshot of the state as it is now. So whoever comes later gets a snapshot, and with it the members that the
- * cluster began with.
+ * Starts the log after a snapshot of the initial state. This forces every member that joins later to receive
+ * a snapshot, which is how it learns the initial membership.
  */
-async function begin<C, R>({ storage, machine, members }: MemberSettings<C, R>): Promise<void> {
-  const membership: Membership = { index: first.index, members, removed: [] }
-  const writer = storage.snapshots.create({ ...first, membership: membershipCodec.encode(membership) })
-  await writeSnapshot(writer, new Sessions().record(), machine.save())
-  storage.saveSync({ hardState: { currentTerm: first.term, votedFor: undefined }, snapshot: first })
+async function bootstrap<C, R>({ storage, machine, members }: MemberSettings<C, R>): Promise<void> {
+  const membership: ClusterMembership = { index: bootstrapPosition.index, members, removed: [] }
+  const writer = storage.snapshots.create({
+    ...bootstrapPosition,
+    membership: membershipCodec.encode(membership),
+  })
+  await writeSnapshot(writer, new Sessions().toRecord(), machine.save())
+  storage.saveSync({
+    hardState: { currentTerm: bootstrapPosition.term, votedFor: undefined },
+    snapshot: bootstrapPosition,
+  })
 }

@@ -1,10 +1,12 @@
-/** A look at a value before it is encoded: would it come back as it is? What an encoder changes in silence is refused here. */
+/** Validation before encoding. Rejects values that the encoder would silently alter. */
 import { cborLimits } from './cbor-limits.ts'
 
 const bigintEnd = 256n ** BigInt(cborLimits.bigintBytes)
-const loneSurrogate = /\p{Surrogate}/u
 
-/** Says what in `value` cannot be encoded, or `undefined` when all of it can. Throws only what a getter of it throws. */
+/**
+ * Describes the first part of `value` that would not survive a round trip, or returns `undefined`. Throws
+ * only if a getter on `value` throws.
+ */
 export function findUnencodable(value: unknown, depth = 0): string | undefined {
   switch (typeof value) {
     case 'undefined':
@@ -12,7 +14,7 @@ export function findUnencodable(value: unknown, depth = 0): string | undefined {
     case 'number':
       return undefined
     case 'string':
-      return loneSurrogate.test(value) ? 'a string with half a surrogate pair' : undefined
+      return value.isWellFormed() ? undefined : 'a string with a lone surrogate'
     case 'bigint':
       return value < bigintEnd && value >= -bigintEnd
         ? undefined
@@ -25,10 +27,10 @@ export function findUnencodable(value: unknown, depth = 0): string | undefined {
 }
 
 function findInObject(value: object, depth: number): string | undefined {
-  // A tag counts as a level too, as it does when decoding.
+  // Tags count as nesting levels, to match the validation before decoding.
   if (depth >= cborLimits.depth) return `nesting deeper than ${cborLimits.depth}`
   const prototype: unknown = Object.getPrototypeOf(value)
-  if (prototype === null || isRoot(prototype)) return findInProperties(value, depth)
+  if (prototype === null || isObjectPrototype(prototype)) return findInProperties(value, depth)
   if (value instanceof Uint8Array) return undefined
   switch (prototype) {
     case Array.prototype:
@@ -41,14 +43,16 @@ function findInObject(value: object, depth: number): string | undefined {
     case Set.prototype:
       return findInItems(value as Set<unknown>, depth + 1)
     case Date.prototype:
-      return isKeptExactly(value as Date) ? undefined : 'a date too far away to be kept to the millisecond'
+      return roundTripsExactly(value as Date)
+        ? undefined
+        : 'a date too distant to store with millisecond precision'
     default:
       return `an instance of ${value.constructor?.name ?? 'a class'}`
   }
 }
 
-/** `Object.prototype`, of this realm or another. */
-function isRoot(prototype: unknown): boolean {
+/** Recognizes `Object.prototype` from any realm. */
+function isObjectPrototype(prototype: unknown): boolean {
   return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype as object, 'isPrototypeOf')
 }
 
@@ -65,17 +69,17 @@ function findInProperties(value: object, depth: number): string | undefined {
   if (keys.length > cborLimits.properties)
     return `an object with more than ${cborLimits.properties} properties`
   for (const key of keys) {
-    // The decoder gives it another name, so that it cannot become a prototype.
+    // The decoder renames this key to prevent prototype pollution.
     if (key === '__proto__') return 'a property called __proto__'
-    if (loneSurrogate.test(key)) return 'a property whose name has half a surrogate pair'
+    if (!key.isWellFormed()) return 'a property name with a lone surrogate'
     const found = findUnencodable((value as Record<string, unknown>)[key], depth + 1)
     if (found !== undefined) return found
   }
   return undefined
 }
 
-/** A date is stored in seconds. */
-function isKeptExactly(date: Date): boolean {
+/** Checks that a date survives conversion to floating-point seconds, its CBOR representation. */
+function roundTripsExactly(date: Date): boolean {
   const time = date.getTime()
   return Number.isNaN(time) || Math.round((time / 1000) * 1000) === time
 }

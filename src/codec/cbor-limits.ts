@@ -1,10 +1,10 @@
-/** What the CBOR codec takes, when encoding and when decoding: nothing may be stored that could not be read back. */
-export interface CborLimits {
-  /** Deepest nesting: a recursive decoder ends on its stack. */
+/** Limits that apply to both encoding and decoding, so that every stored value can be read back. */
+interface CborLimits {
+  /** The maximum nesting depth, which keeps the recursive decoder from overflowing the stack. */
   readonly depth: number
-  /** Most properties of an object: its head is written with 16 bits. */
+  /** The maximum number of properties per object. The encoder writes the count in 16 bits. */
   readonly properties: number
-  /** Largest bigint: decoding one takes the square of its length. */
+  /** The maximum size of a bigint, because decoding takes quadratic time. */
   readonly bigintBytes: number
 }
 

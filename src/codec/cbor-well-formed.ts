@@ -1,11 +1,13 @@
 /**
- * A look at CBOR before it is decoded (RFC 8949, section 5.3.1 and appendix C): is it one well-formed value, and of the part of
- * CBOR that we write? A decoder trusts more than stored bytes deserve: it reserves memory for what an array's head claims,
- * recurses as deep as they nest, and some tags let them define readers, repeat a part of themselves or count beyond it.
+ * Validation before decoding. Checks that the input is exactly one well-formed value (RFC 8949, section 5.3.1
+ * and appendix C) in the subset of CBOR that the encoder produces.
+ *
+ * The decoder is unsafe on untrusted input: it allocates arrays of any declared length, recurses without
+ * limit, and supports tags that define record readers, repeat parts of the input or refer past its end.
  */
 import { isUtf8 } from 'node:buffer'
 import { cborLimits } from './cbor-limits.ts'
-import { readU32, readU64 } from './u64.ts'
+import { readU32, readU64 } from './integers.ts'
 
 const majorTypes = {
   unsigned: 0,
@@ -18,8 +20,8 @@ const majorTypes = {
   simple: 7,
 } as const
 
-/** The tags that we write, and the major types of what may follow each. */
-const tagged: ReadonlyMap<number, readonly number[]> = new Map([
+/** The supported tags, each with the major types allowed as its content. */
+const tagContentTypes: ReadonlyMap<number, readonly number[]> = new Map([
   [1, [majorTypes.unsigned, majorTypes.simple]], // Date
   [2, [majorTypes.bytes]], // bigint
   [3, [majorTypes.bytes]], // negative bigint
@@ -42,91 +44,98 @@ export interface TextItem {
  * Validates `bytes` in linear time and returns the first error, if any.
  * @param bomTexts Receives every text string that starts with U+FEFF.
  */
-export function findCborDefect(bytes: Uint8Array, bomTexts?: TextItem[]): string | undefined {
-  // Items still to come at each level of nesting.
-  const open: number[] = [1]
-  let at = 0
-  /** The tag in front of the next item. */
+export function findCborError(bytes: Uint8Array, bomTexts?: TextItem[]): string | undefined {
+  // The number of items remaining at each nesting level.
+  const stack: number[] = [1]
+  let offset = 0
+  /** The tag that applies to the next item. */
   let tag: number | undefined
-  while (open.length > 0) {
-    const remaining = open[open.length - 1] ?? 0
+  while (stack.length > 0) {
+    const remaining = stack[stack.length - 1] ?? 0
     if (remaining === 0) {
-      open.pop()
+      stack.pop()
       continue
     }
-    open[open.length - 1] = remaining - 1
+    stack[stack.length - 1] = remaining - 1
 
-    const head = readHead(bytes, at)
-    if (typeof head === 'string') return head
-    const { major, argument, headBytes } = head
-    const defect = findTagDefect(tag, head, at)
-    if (defect !== undefined) return defect
+    const header = readItemHeader(bytes, offset)
+    if (typeof header === 'string') return header
+    const { major, argument, headerBytes } = header
+    const error = findTagError(tag, header, offset)
+    if (error !== undefined) return error
     tag = major === majorTypes.tag ? argument : undefined
-    at += headBytes
-    const left = bytes.length - at
+    offset += headerBytes
+    const left = bytes.length - offset
     if (major === majorTypes.bytes || major === majorTypes.text) {
-      if (argument > left) return `a string of ${argument} bytes at byte ${at} has ${left} left`
-      if (major === majorTypes.text && !isUtf8(bytes.subarray(at, at + argument)))
-        return `the text at byte ${at} is not UTF-8`
-      if (major === majorTypes.text && argument >= 3 && startsWithBom(bytes, at))
-        bomTexts?.push({ header: at - headBytes, start: at, end: at + argument })
-      at += argument
+      if (argument > left)
+        return `string at byte ${offset} declares ${argument} bytes, but only ${left} remain`
+      if (major === majorTypes.text && !isUtf8(bytes.subarray(offset, offset + argument)))
+        return `text at byte ${offset} is not valid UTF-8`
+      if (major === majorTypes.text && argument >= 3 && startsWithBom(bytes, offset))
+        bomTexts?.push({ header: offset - headerBytes, start: offset, end: offset + argument })
+      offset += argument
     } else if (major === majorTypes.array || major === majorTypes.map) {
       const items = major === majorTypes.map ? argument * 2 : argument
-      if (items > left) return `${items} items claimed at byte ${at} cannot be in the ${left} bytes left`
-      open.push(items)
+      if (items > left)
+        return `collection at byte ${offset} declares ${items} items, but only ${left} bytes remain`
+      stack.push(items)
     } else if (major === majorTypes.tag) {
-      open.push(1)
+      stack.push(1)
     }
-    // One level is the value itself.
-    if (open.length > cborLimits.depth + 1) return `it is nested deeper than ${cborLimits.depth}`
+    // The first stack entry represents the top-level value and does not count as nesting.
+    if (stack.length > cborLimits.depth + 1) return `nesting deeper than ${cborLimits.depth}`
   }
-  return at === bytes.length ? undefined : `${bytes.length - at} bytes follow the value`
+  return offset === bytes.length ? undefined : `${bytes.length - offset} trailing bytes after the value`
 }
 
-function startsWithBom(bytes: Uint8Array, at: number): boolean {
-  return bytes[at] === 0xef && bytes[at + 1] === 0xbb && bytes[at + 2] === 0xbf
+function startsWithBom(bytes: Uint8Array, offset: number): boolean {
+  return bytes[offset] === 0xef && bytes[offset + 1] === 0xbb && bytes[offset + 2] === 0xbf
 }
 
-interface Head {
+interface ItemHeader {
   readonly major: number
   readonly argument: number
-  readonly headBytes: number
+  readonly headerBytes: number
 }
 
-function findTagDefect(tag: number | undefined, { major, argument }: Head, at: number): string | undefined {
-  if (major === majorTypes.tag && !tagged.has(argument))
-    return `tag ${argument} at byte ${at} is none of ours`
+function findTagError(
+  tag: number | undefined,
+  { major, argument }: ItemHeader,
+  offset: number,
+): string | undefined {
+  if (major === majorTypes.tag && !tagContentTypes.has(argument))
+    return `unsupported tag ${argument} at byte ${offset}`
   if (tag === undefined) return undefined
-  if (!tagged.get(tag)?.includes(major)) return `what follows tag ${tag} at byte ${at} does not belong to it`
+  if (!tagContentTypes.get(tag)?.includes(major)) return `invalid content for tag ${tag} at byte ${offset}`
   if (bigintTags.includes(tag) && argument > cborLimits.bigintBytes)
-    return `a bigint of ${argument} bytes at byte ${at} has more than ${cborLimits.bigintBytes}`
+    return `bigint of ${argument} bytes at byte ${offset} exceeds the limit of ${cborLimits.bigintBytes}`
   return undefined
 }
 
-function readHead(bytes: Uint8Array, at: number): Head | string {
-  const initial = bytes[at]
-  if (initial === undefined) return `it ends after ${at} bytes, inside a value`
+function readItemHeader(bytes: Uint8Array, offset: number): ItemHeader | string {
+  const initial = bytes[offset]
+  if (initial === undefined) return `unexpected end of input after ${offset} bytes`
   const major = initial >> 5
   const info = initial & 0x1f
-  if (major === majorTypes.simple && !simpleValues.includes(info)) return `byte ${at} has no meaning here`
-  if (info < 24) return { major, argument: info, headBytes: 1 }
-  // 28 to 30 mean nothing. 31 is an item of indefinite length, or its end: we write none.
-  if (info > 27) return `byte ${at} has no meaning here`
+  if (major === majorTypes.simple && !simpleValues.includes(info))
+    return `unsupported item header at byte ${offset}`
+  if (info < 24) return { major, argument: info, headerBytes: 1 }
+  // 28 to 30 are reserved. 31 starts or ends an indefinite-length item, which the encoder never produces.
+  if (info > 27) return `unsupported item header at byte ${offset}`
   const argumentBytes = 1 << (info - 24)
-  if (at + 1 + argumentBytes > bytes.length) return `it ends inside the head at byte ${at}`
-  return { major, argument: readArgument(bytes, at + 1, argumentBytes), headBytes: 1 + argumentBytes }
+  if (offset + 1 + argumentBytes > bytes.length) return `truncated item header at byte ${offset}`
+  return { major, argument: readArgument(bytes, offset + 1, argumentBytes), headerBytes: 1 + argumentBytes }
 }
 
-function readArgument(bytes: Uint8Array, at: number, argumentBytes: number): number {
+function readArgument(bytes: Uint8Array, offset: number, argumentBytes: number): number {
   switch (argumentBytes) {
     case 1:
-      return bytes[at] ?? 0
+      return bytes[offset] ?? 0
     case 2:
-      return (bytes[at] ?? 0) * 256 + (bytes[at + 1] ?? 0)
+      return (bytes[offset] ?? 0) * 256 + (bytes[offset + 1] ?? 0)
     case 4:
-      return readU32(bytes, at)
+      return readU32(bytes, offset)
     default:
-      return readU64(bytes, at)
+      return readU64(bytes, offset)
   }
 }

@@ -1,27 +1,33 @@
-/** Values to bytes and back: what an embedder may replace. */
-// Not 'cbor-x' itself, which loads a native module.
+/** The pluggable serialization interface and its built-in implementations. */
+// Avoid the main entry point of cbor-x, because it loads a native module.
 import { Decoder, Encoder } from 'cbor-x/encode'
 import { findUnencodable } from './cbor-encodable.ts'
-import { findCborDefect, type TextItem } from './cbor-well-formed.ts'
+import { findCborError, type TextItem } from './cbor-well-formed.ts'
 
 /**
- * How values of an engine become bytes. `decode(encode(value))` gives an equal value; each value decodes by itself, without
- * those stored before it. Both may throw: a value that cannot be encoded is refused before anything is written, bytes that
- * cannot be decoded are reported as corruption.
+ * Serializes an engine's values. `decode(encode(value))` must equal `value`, and each value must decode
+ * independently of all others.
+ *
+ * If `encode` throws, the write is rejected before anything is stored. If `decode` throws, the store reports
+ * corruption.
  */
 export interface Codec<T> {
   encode(value: T): Uint8Array
-  /** `bytes` belongs to the codec: it may keep it. */
+  /** Decodes one value. The codec takes ownership of `bytes` and may retain it. */
   decode(bytes: Uint8Array): T
 }
 
 /**
- * CBOR (RFC 8949), by cbor-x. Records are off, so that a value never refers to a structure defined by an earlier one.
- * Plain objects, arrays, `Uint8Array`, `Map`, `Set`, `Date`, `bigint` and the primitives come back as they were (a `Buffer`
- * as a `Uint8Array`, a hole in an array as `undefined`, -0 as 0), nested up to 500 deep, where the tag of a `Map`,
- * `Set`, `Date`, `Uint8Array` or large `bigint` counts as a level. Encoding anything else (an instance of a class, a function, half a surrogate pair, a
- * property called `__proto__`, more than 65,535 properties, a bigint of more than 4 KiB) throws an `Error`, and so does
- * decoding bytes that are not one whole value of these.
+ * Creates a CBOR (RFC 8949) codec based on cbor-x. The record extension is disabled so that no value depends
+ * on a structure defined by an earlier one.
+ *
+ * Supports primitives, plain objects, arrays, `Uint8Array`, `Map`, `Set`, `Date` and `bigint`. A `Buffer`
+ * decodes as a `Uint8Array`, an array hole as `undefined`, and -0 as 0. Values may be nested 500 levels deep.
+ * The tag of a `Map`, `Set`, `Date`, `Uint8Array` or large `bigint` counts as one level.
+ *
+ * `encode` throws for anything else, including class instances, functions, lone surrogates, a property named
+ * `__proto__`, objects with more than 65,535 properties and bigints over 4 KiB. `decode` throws unless the
+ * input is exactly one supported value.
  */
 export function createCborCodec<T>(): Codec<T> {
   const encoder = new Encoder({ useRecords: false })
@@ -44,29 +50,29 @@ export function createCborCodec<T>(): Codec<T> {
   return {
     encode: (value) => {
       const found = findUnencodable(value)
-      if (found !== undefined) throw new Error(`CBOR does not keep ${found}`)
-      // The encoder reuses its buffer; what leaves here is the caller's own.
+      if (found !== undefined) throw new Error(`Cannot encode ${found} as CBOR`)
+      // Copy the result, because the encoder reuses its buffer.
       const bytes = new Uint8Array(encoder.encode(value))
-      refuseDefect(bytes)
+      assertValidCbor(bytes)
       return bytes
     },
     decode: (bytes) => {
       const bomTexts: TextItem[] = []
-      refuseDefect(bytes, bomTexts)
+      assertValidCbor(bytes, bomTexts)
       return decoder.decode(bomTexts.length === 0 ? bytes : protectBoms(bytes, bomTexts)) as T
     },
   }
 }
 
-function refuseDefect(bytes: Uint8Array, bomTexts?: TextItem[]): void {
-  const defect = findCborDefect(bytes, bomTexts)
-  if (defect !== undefined) throw new Error(`Not one CBOR value: ${defect}`)
+function assertValidCbor(bytes: Uint8Array, bomTexts?: TextItem[]): void {
+  const error = findCborError(bytes, bomTexts)
+  if (error !== undefined) throw new Error(`Invalid CBOR: ${error}`)
 }
 
-/** Codec for engines whose values are bytes already. */
+/** The identity codec, for values that are already bytes. It does not copy. */
 export const bytesCodec: Codec<Uint8Array> = {
   encode: (value) => {
-    if (!(value instanceof Uint8Array)) throw new TypeError('Not a Uint8Array')
+    if (!(value instanceof Uint8Array)) throw new TypeError('Invalid value: expected a Uint8Array')
     return value
   },
   decode: (bytes) => bytes,

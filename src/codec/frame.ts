@@ -1,68 +1,65 @@
 /**
- * The frame around every stored value: one byte of format version, four bytes of CRC-32 (big-endian), the payload.
+ * Checksummed frames: a 1-byte format version, a 4-byte big-endian CRC-32, then the payload.
  *
- * The checksum covers the version, the key that the value is stored under, and the payload. So a flipped bit, a value that
- * turns up under another key, and a torn value are all told apart from data; no checksum of 32 bits catches every possible
- * change of many bytes (one in 2^32 passes by chance).
+ * The checksum covers the version, the storage key and the payload, so it detects bit flips, torn writes and
+ * values stored under the wrong key. Random corruption goes undetected with probability 2^-32.
  */
 import { crc32 } from './checksum.ts'
-import { readU32, writeU32 } from './u64.ts'
+import { readU32, writeU32 } from './integers.ts'
 
 export const frameVersion = 1
 export const frameOverheadBytes = 5
-const checksumOfVersion = crc32(Uint8Array.of(frameVersion), 0)
+const versionChecksum = crc32(Uint8Array.of(frameVersion), 0)
 
-/** Why a frame is not to be trusted. */
-export type FrameDefect =
+/** The reason a frame failed validation. */
+export type FrameError =
   | { readonly kind: 'truncated'; readonly expectedBytes: number; readonly actualBytes: number }
   | { readonly kind: 'checksum'; readonly stored: number; readonly computed: number }
   | { readonly kind: 'version'; readonly found: number }
 
-export type FrameResult =
-  | { readonly payload: Uint8Array; readonly defect?: undefined }
-  | { readonly payload?: undefined; readonly defect: FrameDefect }
-
-/** What the checksum of a frame under `key` begins with. Of the first bytes of a key it goes on with the others. */
-export function checksumOfKey(key: Uint8Array): number {
-  return crc32(key, checksumOfVersion)
-}
+type FrameResult =
+  | { readonly payload: Uint8Array; readonly error?: undefined }
+  | { readonly payload?: undefined; readonly error: FrameError }
 
 /** Frames `payload` for storage under `key`. The bytes are copied. */
 export function encodeFrame(key: Uint8Array, payload: Uint8Array): Uint8Array {
-  // From Buffer's pool, as a frame lives only until it is stored; every byte of it is written below.
+  // Use the Buffer pool, because frames are short-lived. Every byte is overwritten below.
   const frame = Buffer.allocUnsafe(frameOverheadBytes + payload.length)
   frame[0] = frameVersion
   frame.set(payload, frameOverheadBytes)
-  // Of what was copied: somebody may be writing to the bytes that were given.
+  // Checksum the copy, because another thread may be modifying `payload`.
   writeU32(frame, 1, checksum(frameVersion, key, frame.subarray(frameOverheadBytes)))
   return frame
 }
 
 /**
- * Frames the payload that lies in `memory` from `start` + {@link frameOverheadBytes} to `end`: the frame is then from `start` to `end`.
+ * Turns the range [`start`, `end`) of `buffer` into a frame by filling in its header. The payload must
+ * already be at `start` + {@link frameOverheadBytes}.
  */
-export function encodeFrameAround(key: Uint8Array, memory: Uint8Array, start: number, end: number): void {
-  memory[start] = frameVersion
-  const payload = memory.subarray(start + frameOverheadBytes, end)
-  writeU32(memory, start + 1, checksum(frameVersion, key, payload))
+export function encodeFrameInPlace(key: Uint8Array, buffer: Uint8Array, start: number, end: number): void {
+  buffer[start] = frameVersion
+  const payload = buffer.subarray(start + frameOverheadBytes, end)
+  writeU32(buffer, start + 1, checksum(frameVersion, key, payload))
 }
 
-/** Takes the frame off a value read under `key`. The payload is a copy: `frame` may be reused. Never throws. */
+/** Validates a frame stored under `key` and returns a copy of its payload, or an error. Never throws. */
 export function decodeFrame(key: Uint8Array, frame: Uint8Array): FrameResult {
   return frame.length < frameOverheadBytes
     ? truncated(frame)
     : checkFrame(key, frame, new Uint8Array(frame.subarray(frameOverheadBytes)))
 }
 
-/** As {@link decodeFrame}, and the payload is a part of `frame`, which must stay as it is for as long as that is used. */
-export function openFrame(key: Uint8Array, frame: Uint8Array): FrameResult {
+/**
+ * Decodes like {@link decodeFrame}, but without copying. Do not modify `frame` while the payload is in use.
+ */
+export function decodeFrameInPlace(key: Uint8Array, frame: Uint8Array): FrameResult {
   return frame.length < frameOverheadBytes
     ? truncated(frame)
     : checkFrame(key, frame, frame.subarray(frameOverheadBytes))
 }
 
 function truncated({ length }: Uint8Array): FrameResult {
-  return { defect: { kind: 'truncated', expectedBytes: frameOverheadBytes, actualBytes: length } }
+  return { error: { kind: 'truncated', expectedBytes: frameOverheadBytes, actualBytes: length } }
 }
 
 function checkFrame(key: Uint8Array, frame: Uint8Array, payload: Uint8Array): FrameResult {
@@ -71,33 +68,33 @@ function checkFrame(key: Uint8Array, frame: Uint8Array, payload: Uint8Array): Fr
   const computed = checksum(frameVersion, key, payload)
   if (computed !== stored) {
     return version === frameVersion
-      ? { defect: { kind: 'checksum', stored, computed } }
-      : { defect: { kind: 'version', found: version } }
+      ? { error: { kind: 'checksum', stored, computed } }
+      : { error: { kind: 'version', found: version } }
   }
-  // The checksum fits version 1, so it is the version byte itself that was flipped: this is no newer format.
+  // The checksum matches the current version, so this is a corrupt version byte rather than a newer format.
   if (version !== frameVersion) {
-    return { defect: { kind: 'checksum', stored, computed: checksum(version, key, payload) } }
+    return { error: { kind: 'checksum', stored, computed: checksum(version, key, payload) } }
   }
   return { payload }
 }
 
-/** Says a defect in words, for an error's message. */
-export function describeDefect(defect: FrameDefect): string {
-  switch (defect.kind) {
+/** Formats a validation failure as a noun phrase for an error message. */
+export function formatFrameError(error: FrameError): string {
+  switch (error.kind) {
     case 'truncated':
-      return `${defect.actualBytes} bytes where at least ${defect.expectedBytes} belong`
+      return `${error.actualBytes} bytes (expected at least ${error.expectedBytes})`
     case 'checksum':
-      return `checksum ${hex(defect.stored)} where ${hex(defect.computed)} belongs`
+      return `checksum ${hex(error.stored)} (expected ${hex(error.computed)})`
     case 'version':
-      return `format version ${defect.found}`
+      return `format version ${error.found}`
     default:
-      return defect satisfies never
+      return error satisfies never
   }
 }
 
 function checksum(version: number, key: Uint8Array, payload: Uint8Array): number {
-  const ofVersion = version === frameVersion ? checksumOfVersion : crc32(Uint8Array.of(version), 0)
-  return crc32(payload, crc32(key, ofVersion))
+  const seed = version === frameVersion ? versionChecksum : crc32(Uint8Array.of(version), 0)
+  return crc32(payload, crc32(key, seed))
 }
 
 function hex(value: number): string {

@@ -1,18 +1,16 @@
-export { crc32, crc32OfByte } from './checksum.ts'
+/** Checksums, frames and binary encodings. */
+export { crc32 } from './checksum.ts'
 export { bytesCodec, type Codec, createCborCodec } from './codec.ts'
+export { encodeFields, FieldReader } from './fields.ts'
 export {
-  checksumOfKey,
   decodeFrame,
-  describeDefect,
+  decodeFrameInPlace,
   encodeFrame,
-  encodeFrameAround,
-  type FrameDefect,
-  type FrameResult,
+  encodeFrameInPlace,
+  type FrameError,
+  formatFrameError,
   frameOverheadBytes,
   frameVersion,
-  openFrame,
 } from './frame.ts'
-export { FrameBatch } from './frame-batch.ts'
-export { GrowingMemory } from './growing-memory.ts'
-export { encodeParts, PartReader } from './parts.ts'
-export { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from './u64.ts'
+export { GrowingBuffer } from './growing-buffer.ts'
+export { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from './integers.ts'

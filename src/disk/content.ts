@@ -57,7 +57,7 @@ export class Content {
 
   hash(): Buffer {
     const hash = createHash('sha1').update(`${this.size}`)
-    for (const [offset, block] of this.blocks()) hash.update(` ${offset} `).update(hashOf(block))
+    for (const [offset, block] of this.blocks()) hash.update(` ${offset} `).update(hashBlock(block))
     return hash.digest()
   }
 
@@ -68,7 +68,7 @@ export class Content {
   }
 }
 
-function hashOf(block: Buffer): Buffer {
+function hashBlock(block: Buffer): Buffer {
   const hash = blockHashes.get(block) ?? createHash('sha1').update(block).digest()
   blockHashes.set(block, hash)
   return hash

@@ -72,7 +72,7 @@ export class DiskState {
 
   /** @param isJournaled Directory changes persist in order and with any flush, as in ext4, XFS and Btrfs. */
   static empty(isJournaled = false): DiskState {
-    return new DiskState(new Map([[rootInode, nodeOf(new Map())]]), 0, isJournaled)
+    return new DiskState(new Map([[rootInode, durableNode(new Map())]]), 0, isJournaled)
   }
 
   /** Returns the changes that a power failure could undo, in order. Omits unreachable files. */
@@ -93,7 +93,7 @@ export class DiskState {
         if (survival !== undefined) state = apply(state, change, survival)
       }
       // Data beyond the surviving size is lost.
-      nodes.set(number, nodeOf(state instanceof Content ? state.resize(state.size) : state))
+      nodes.set(number, durableNode(state instanceof Content ? state.resize(state.size) : state))
     }
     return new DiskState(nodes, this.changeCount, this.#isJournaled)
   }
@@ -139,7 +139,7 @@ export class DiskState {
 
   create(directory: Inode, name: string, state: State, text: string): DiskState {
     const node = this.changeCount + 1
-    return this.#with(node, nodeOf(state)).setName(directory, name, node, text)
+    return this.#with(node, durableNode(state)).setName(directory, name, node, text)
   }
 
   setName(directory: Inode, name: string, target: Inode | undefined, text: string): DiskState {
@@ -227,7 +227,7 @@ export class DiskState {
       if (!node.changes.some((change) => chosen.has(change.number))) continue
       const changes = node.changes.map((change) => (chosen.has(change.number) ? update(change) : change))
       const firstPending = changes.findIndex(({ isDurable }) => !isDurable)
-      if (firstPending < 0) nodes.set(number, nodeOf(node.visible))
+      if (firstPending < 0) nodes.set(number, durableNode(node.visible))
       else {
         const durable = changes
           .splice(0, firstPending)
@@ -239,7 +239,7 @@ export class DiskState {
   }
 }
 
-function nodeOf(state: State): DiskNode {
+function durableNode(state: State): DiskNode {
   return { durable: state, changes: [], visible: state }
 }
 

@@ -1,6 +1,6 @@
 import { resolve, sep } from 'node:path'
 import { createRandom } from '../../failpoints/index.ts'
-import { checkObject, InvalidArgumentError, show } from '../base/index.ts'
+import { checkObject, formatValue, InvalidArgumentError } from '../base/index.ts'
 import type {
   Clock,
   DirectoryEntry,
@@ -228,7 +228,7 @@ export class SimulatedDisk implements FileSystem {
 
   #find(syscall: string, path: string): Inode | undefined {
     let inode: Inode | undefined = rootInode
-    for (const name of componentsOf(path)) {
+    for (const name of splitPath(path)) {
       inode = this.#namesIn(inode, syscall, path).get(name)
       if (inode === undefined) break
     }
@@ -242,7 +242,7 @@ export class SimulatedDisk implements FileSystem {
   }
 
   #link(syscall: string, path: string): Link {
-    const name = componentsOf(path).at(-1)
+    const name = splitPath(path).at(-1)
     if (name === undefined) throw systemError('EBUSY', syscall, path)
     return { directory: this.#existing(syscall, resolve(path, '..')), name }
   }
@@ -278,7 +278,7 @@ export class SimulatedDisk implements FileSystem {
 }
 
 /** Drops the root, which on Windows is a drive letter. */
-function componentsOf(path: string): string[] {
+function splitPath(path: string): string[] {
   return resolve(path).split(sep).slice(1).filter(Boolean)
 }
 
@@ -286,6 +286,6 @@ function checkInteger(argument: string, value: number, limit = 2 ** 53): void {
   if (Number.isInteger(value) && value >= 0 && value < limit) return
   throw new InvalidArgumentError(
     argument,
-    `Invalid ${argument} ${show(value)}: expected an integer in [0, ${limit})`,
+    `Invalid ${argument} ${formatValue(value)}: expected an integer in [0, ${limit})`,
   )
 }

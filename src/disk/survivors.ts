@@ -5,9 +5,9 @@ import { type DiskChange, type Survival, type Survivors, sectorBytes } from './d
 export type RandomBelow = (count: number) => number
 
 /** Up to this number of pending changes, every subset is tried. */
-const allSubsetsMax = 4
+const maxExhaustiveChanges = 4
 
-/** A page of most file systems and disks, in sectors. */
+/** The typical page size (4 KiB), in sectors. */
 const pageSectors = 8
 
 /**
@@ -16,28 +16,28 @@ const pageSectors = 8
 export function randomSurvivors(pending: readonly DiskChange[], draw: RandomBelow): Survivors {
   const shape = draw(6)
   if (shape === 0 || pending.length === 0) return keep([])
-  const survivors = new Map(shape < 3 ? keep(pending) : some(pending, draw))
+  const survivors = new Map(shape < 3 ? keep(pending) : randomSubset(pending, draw))
   for (const change of pending)
-    if (survivors.has(change.number) && sectorsOf(change) > 1 && draw(2) === 0)
-      survivors.set(change.number, someSectors(sectorsOf(change), draw))
+    if (survivors.has(change.number) && countSectors(change) > 1 && draw(2) === 0)
+      survivors.set(change.number, randomSectors(countSectors(change), draw))
   return survivors
 }
 
-/** Returns up to about `most` outcomes, starting with "all lost" and "all survived". */
+/** Returns up to about `maxOutcomes` outcomes, starting with "all lost" and "all survived". */
 export function chooseSurvivors(
   pending: readonly DiskChange[],
-  most: number,
+  maxOutcomes: number,
   draw: RandomBelow,
 ): Survivors[] {
   const chosen = [keep([]), keep(pending)]
-  if (pending.length <= allSubsetsMax)
+  if (pending.length <= maxExhaustiveChanges)
     for (let bits = 1; bits < 2 ** pending.length - 1; bits++)
       chosen.push(keep(pending.filter((_, at) => (bits >> at) & 1)))
-  const torn = pending.filter((change) => sectorsOf(change) > 1)
-  while (pending.length > 0 && chosen.length < most) {
+  const torn = pending.filter((change) => countSectors(change) > 1)
+  while (pending.length > 0 && chosen.length < maxOutcomes) {
     const isTorn = torn.length > 0 && draw(2) === 0
-    if (!isTorn && pending.length <= allSubsetsMax) break
-    chosen.push(isTorn ? tear(pending, newest(torn, draw), draw) : some(pending, draw))
+    if (!isTorn && pending.length <= maxExhaustiveChanges) break
+    chosen.push(isTorn ? tear(pending, pickRecent(torn, draw), draw) : randomSubset(pending, draw))
   }
   return chosen
 }
@@ -46,32 +46,32 @@ function keep(changes: readonly DiskChange[]): Survivors {
   return new Map(changes.map(({ number }) => [number, 'whole']))
 }
 
-function some(pending: readonly DiskChange[], draw: RandomBelow): Survivors {
-  const one = newest(pending, draw)
+function randomSubset(pending: readonly DiskChange[], draw: RandomBelow): Survivors {
+  const pivot = pickRecent(pending, draw)
   const shapes = [
-    () => pending.filter((change) => change !== one),
-    () => [one],
-    () => pending.filter(({ number }) => number <= one.number),
-    () => pending.filter(({ number }) => number >= one.number),
+    () => pending.filter((change) => change !== pivot),
+    () => [pivot],
+    () => pending.filter(({ number }) => number <= pivot.number),
+    () => pending.filter(({ number }) => number >= pivot.number),
     () => pending.filter(() => draw(2) === 0),
   ]
   return keep(shapes[draw(shapes.length)]?.() ?? [])
 }
 
 /** Picks a change, favouring recent ones because most bugs concern the last writes. */
-function newest(changes: readonly DiskChange[], draw: RandomBelow): DiskChange {
+function pickRecent(changes: readonly DiskChange[], draw: RandomBelow): DiskChange {
   const back = draw(2) === 0 ? draw(Math.min(3, changes.length)) : draw(changes.length)
   return changes.at(-1 - back) as DiskChange
 }
 
-/** Tears one change, and keeps all, the earlier, or none of the others. */
+/** Tears one change. Of the other changes, keeps all, only the earlier ones, or none. */
 function tear(pending: readonly DiskChange[], torn: DiskChange, draw: RandomBelow): Survivors {
   const others = [pending, pending.filter(({ number }) => number < torn.number), []][draw(3)] ?? []
-  return new Map([...keep(others), [torn.number, someSectors(sectorsOf(torn), draw)]])
+  return new Map([...keep(others), [torn.number, randomSectors(countSectors(torn), draw)]])
 }
 
 /** Picks a prefix, a suffix or a random subset, in units of sectors or pages. */
-function someSectors(count: number, draw: RandomBelow): Survival {
+function randomSectors(count: number, draw: RandomBelow): Survival {
   const step = count > pageSectors && draw(2) === 0 ? pageSectors : 1
   const parts = Math.ceil(count / step)
   const cut = 1 + draw(parts - 1)
@@ -82,7 +82,7 @@ function someSectors(count: number, draw: RandomBelow): Survival {
   return new Set([...Array(count).keys()].filter((sector) => kept[Math.floor(sector / step)]))
 }
 
-function sectorsOf(change: DiskChange): number {
+function countSectors(change: DiskChange): number {
   if (change.kind !== 'data') return 0
   const { offset, bytes } = change
   return Math.ceil((offset + bytes.length) / sectorBytes) - Math.floor(offset / sectorBytes)

@@ -1,6 +1,6 @@
 /**
- * The port: a consensus engine that does no I/O. It reads its storage, and hands out what is to be saved, sent and applied. Everything but
- * reading the storage is up to the caller, time included.
+ * Interface for a consensus engine that performs no I/O except reading its store. The engine returns batches
+ * of work, and the caller persists state, sends messages, applies entries and drives the clock.
  */
 import type { RaftEntry, RaftSave } from '../raft/index.ts'
 
@@ -8,38 +8,48 @@ export const roles = ['follower', 'candidate', 'leader', 'precandidate'] as cons
 
 export type Role = (typeof roles)[number]
 
-/** What one call may bring in, at most: a command, or what goes with a change of the membership. */
-export const proposalBytesMax: number = 4 * 1024 * 1024
+/** Maximum size of a command, or of the payload of a membership change. */
+export const maxProposalBytes: number = 4 * 1024 * 1024
 
-/** Every method throws {@link EngineFailedError} after one of them has: drop the engine, and begin again from the storage. */
-export interface Engine {
-  /** Time has gone on by one step. */
+/**
+ * Once a method throws {@link EngineFailedError}, all later calls throw it too. Discard the engine and start
+ * a new one from the store.
+ */
+export interface ConsensusEngine {
+  /** Advances the logical clock by one tick. */
   tick(): void
-  /** Stands for election now. */
+  /** Starts an election immediately. */
   campaign(): void
-  /** Proposes all of `data`, in order. Also forwards to the leader. `false`: nobody leads, or too much waits already; nothing was done. */
+  /**
+   * Proposes each element of `data`, in order. A follower forwards them to the leader.
+   *
+   * @returns `false` if all were dropped, because there is no leader or too much data is uncommitted.
+   */
   propose(data: readonly Uint8Array[]): boolean
-  /** Proposes that `id` becomes a member, or is none any more; `data` goes with it. Returns as {@link propose}. */
+  /** Proposes adding or removing member `id`, with `data` as the payload. Returns `false` if dropped. */
   proposeMember(id: number, isMember: boolean, data: Uint8Array): boolean
-  /** Takes a message that member `from` has sent. `false`: it is none. */
+  /** Processes a message from a peer. Returns `false` if it is malformed or its sender is not `from`. */
   step(from: number, message: Uint8Array): boolean
-  /** Asks for a {@link ReadPoint}. It may never come: ask again, with another context. */
+  /** Requests a {@link ReadState}. The request may be lost, in which case retry with a new context. */
   readIndex(context: number): void
-  /** What is to be done now: everything in it, in this order. `undefined`: nothing. */
+  /** Returns the next batch of work, if any. The caller must process every batch completely and in order. */
   ready(): Ready | undefined
-  /** The oldest `save` that was handed out, and not acknowledged yet, is durable. */
+  /** Acknowledges that the oldest outstanding {@link Ready.save} is durable. */
   saved(): void
-  /** Before {@link applied}: the change of the membership at `index` is not to be made. Every member has to refuse the same. */
-  refuseMember(index: number): void
-  /** The oldest `committed` that were handed out, and not acknowledged yet, are applied. */
+  /**
+   * Cancels the membership change at `index`. Must be called before {@link applied}, and every member must
+   * make the same decision.
+   */
+  rejectMemberChange(index: number): void
+  /** Acknowledges that the oldest outstanding {@link Ready.committed} batch has been applied. */
   applied(): void
-  /** Messages to `id` are being lost. */
+  /** Reports that messages to member `id` cannot be delivered. */
   unreachable(id: number): void
-  /** What became of the snapshot that was to be sent to `id`. */
+  /** Reports the outcome of a snapshot transfer to member `id`. */
   snapshotSent(id: number, isReceived: boolean): void
-  /** Hands over the leadership, if this member has it and `id` keeps up. */
+  /** Transfers leadership to member `id`, provided that this member is the leader and `id` catches up. */
   transferLeader(id: number): void
-  /** How far each member has the log, as far as this one knows: nothing, unless it leads. */
+  /** Returns the match index of each member. Empty unless this member is the leader. */
   progress(): ReadonlyMap<number, number>
 }
 
@@ -48,28 +58,31 @@ export interface Ready {
   readonly term: number
   readonly role: Role
   readonly save: RaftSave<Uint8Array>
-  /** Do not wait for anything. */
+  /** Messages that can be sent immediately. */
   readonly messages: readonly EngineMessage[]
-  /** May leave when `save`, and all before it, is durable. */
+  /** Messages that must not be sent until `save` and all earlier saves are durable. */
   readonly messagesWhenSaved: readonly EngineMessage[]
-  /** Whether {@link Engine.saved} is to be called for it. */
-  readonly isSaving: boolean
-  /** To be applied in order. {@link Engine.applied} is to be called for them, if there are any. */
+  /** Whether the caller must acknowledge this batch with {@link ConsensusEngine.saved}. */
+  readonly needsSaveAck: boolean
+  /** Entries to apply in order. If there are any, call {@link ConsensusEngine.applied} afterwards. */
   readonly committed: readonly RaftEntry[]
-  readonly reads: readonly ReadPoint[]
-  /** Ask again in the next turn: messages wait that say only how far the log is committed, and the next entries would say it too. */
-  readonly isHolding: boolean
+  readonly reads: readonly ReadState[]
+  /**
+   * Whether commit index updates were deferred so that they can piggyback on the next append. If so, call
+   * {@link ConsensusEngine.ready} again in the next event loop iteration.
+   */
+  readonly hasDeferredMessages: boolean
 }
 
 export interface EngineMessage {
   readonly to: number
-  /** Index of the snapshot whose data go with it; 0 for none. */
+  /** Index of the snapshot to transfer with this message, or 0 for none. */
   readonly snapshot: number
   readonly data: Uint8Array
 }
 
-/** What is read when `index` is applied is not older than the moment at which it was asked for. */
-export interface ReadPoint {
+/** Response to a ReadIndex request. The read is linearizable once `index` has been applied. */
+export interface ReadState {
   readonly index: number
   readonly context: number
 }

@@ -1,59 +1,65 @@
-/** etcd's raft library, compiled to WebAssembly from `engines/etcd-raft`, as an {@link Engine}. */
+/**
+ * A {@link ConsensusEngine} backed by etcd's raft library, compiled to WebAssembly from `engines/etcd-raft`.
+ */
 import { randomFillSync } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { CompactedError, EngineFailedError, FeatureDisabledError, UnavailableError } from '../base/index.ts'
-import { encodeParts, PartReader } from '../codec/index.ts'
+import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { EtcdRaftStorage, RaftEntry } from '../raft/index.ts'
-import { type Engine, type EngineMessage, type Ready, roles } from './engine.ts'
+import { type ConsensusEngine, type EngineMessage, type Ready, roles } from './engine.ts'
 import { Wasi, type WasmMemory } from './wasi.ts'
 
 export interface EtcdRaftOptions {
-  /** 1 or more. */
+  /** Member id, a positive integer. */
   readonly id: number
-  /** The ids of the members are its `confState`. */
+  /** Storage adapter whose `confState` is the list of voter ids. */
   readonly storage: EtcdRaftStorage<Uint8Array, readonly number[]>
-  /** The last entry that the state machine has. */
+  /** Index of the last entry applied to the state machine. */
   readonly applied: number
-  /** Ticks without a word of the leader before an election, and as many again at random. */
+  /** Election timeout in ticks, randomized to between one and two times this value. */
   readonly electionTicks: number
-  /** Fills `bytes` at random. Default: this machine's randomness. */
-  readonly fill?: ((bytes: Uint8Array) => void) | undefined
-  /** Milliseconds. Default: since this process began. */
+  /** Fills `bytes` with random data. Default: `crypto.randomFillSync`. */
+  readonly fillRandom?: ((bytes: Uint8Array) => void) | undefined
+  /** Returns the time in milliseconds. Default: `performance.now`. */
   readonly now?: (() => number) | undefined
 }
 
 /**
- * Starts a node of etcd's raft library.
- * @throws {FeatureDisabledError} the library was not built: that takes Go
- * @throws {EngineFailedError} it cannot begin with what is in its storage
+ * Starts an etcd raft node.
+ *
+ * @throws {FeatureDisabledError} If the WebAssembly module is missing. Building it requires Go.
+ * @throws {EngineFailedError} If the library cannot start from the stored state.
  */
-export async function startEtcdRaft(options: EtcdRaftOptions): Promise<Engine> {
+export async function startEtcdRaft(options: EtcdRaftOptions): Promise<ConsensusEngine> {
   const host = await instantiate(options)
   host.exports.growHeap(heapBytes)
   return new EtcdRaft(host, options)
 }
 
 /**
- * As much as a busy leader comes to need. Where it grew step by step, V8 collected all garbage with each step, several times a second for a
- * minute.
+ * Preallocated heap, sized for a busy leader. Each growth of WebAssembly memory triggers a full V8 garbage
+ * collection. Without preallocation, that happens several times a second for the first minute.
  */
 const heapBytes = 64 * 1024 * 1024
 
-/** For simulations, which start nodes all the time: a new instance takes ten times as long as the first memory of an old one. */
-export class EtcdRaftStarter {
-  #used: { readonly host: Host; readonly memory: Uint8Array } | undefined
+/**
+ * Reuses one WebAssembly instance across restarts, which are frequent in simulations. Restoring an instance's
+ * initial memory is about ten times faster than creating a new instance.
+ */
+export class EtcdRaftFactory {
+  #cached: { readonly host: Host; readonly memory: Uint8Array } | undefined
 
-  /** As {@link startEtcdRaft}. The engine that was started before is dead. */
-  async start(options: EtcdRaftOptions): Promise<Engine> {
-    const bytes = this.#used?.host.memory.buffer.byteLength ?? 0
-    if (this.#used === undefined || this.#used.host.hasFailed || bytes > usedBytesMax) {
-      // What it begins with must not depend on who was first.
-      const host = await instantiate({ ...options, fill: (seed) => void seed.fill(1), now: () => 0 })
-      this.#used = { host, memory: new Uint8Array(host.memory.buffer).slice() }
+  /** Starts a node like {@link startEtcdRaft}. The previously returned engine must no longer be used. */
+  async start(options: EtcdRaftOptions): Promise<ConsensusEngine> {
+    const bytes = this.#cached?.host.memory.buffer.byteLength ?? 0
+    if (this.#cached === undefined || this.#cached.host.hasFailed || bytes > maxReusedMemoryBytes) {
+      // Use a fixed seed and clock, so that the initial memory does not depend on the first caller.
+      const host = await instantiate({ ...options, fillRandom: (seed) => void seed.fill(1), now: () => 0 })
+      this.#cached = { host, memory: new Uint8Array(host.memory.buffer).slice() }
     }
-    const { host, memory } = this.#used
+    const { host, memory } = this.#cached
     host.options = options
     new Uint8Array(host.memory.buffer).fill(0, memory.length)
     new Uint8Array(host.memory.buffer).set(memory)
@@ -61,21 +67,21 @@ export class EtcdRaftStarter {
   }
 }
 
-/** The library asks for more memory each time. */
-const usedBytesMax = 64 * 1024 * 1024
+/** Memory size above which an instance is replaced. The Go runtime grows the memory after every reset. */
+const maxReusedMemoryBytes = 64 * 1024 * 1024
 
 async function instantiate(options: EtcdRaftOptions): Promise<Host> {
   compiled ??= compile()
   const module = await compiled
   const host = new Host(options)
-  // At once, so that a simulation knows when.
+  // Instantiate synchronously to keep simulations deterministic.
   const instance = new WebAssembly.Instance(module, host.imports)
   host.exports = instance.exports as unknown as Exports
   host.exports._initialize()
   return host
 }
 
-/** As far as it is used here: Node's types do not have it. */
+/** Subset of the WebAssembly API, which Node's type definitions do not include. */
 interface WebAssemblyApi {
   readonly Instance: new (module: object, imports: object) => { readonly exports: object }
   compile(bytes: Uint8Array): Promise<object>
@@ -89,13 +95,13 @@ async function compile(): Promise<object> {
   const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
   const file = join(root, 'dist/engines/etcd-raft.wasm')
   const bytes = await readFile(file).catch((cause) => {
-    const what = `Cannot start etcd's raft library: ${file} cannot be read; install Go 1.21 or later and run \`npm run build\``
-    throw new FeatureDisabledError('etcd-raft', what, { cause })
+    const message = `Cannot start etcd's raft library: failed to read ${file}. Install Go 1.21 or later and run \`npm run build\``
+    throw new FeatureDisabledError('etcd-raft', message, { cause })
   })
   return await WebAssembly.compile(bytes)
 }
 
-/** What `main.go` exports. A place is a pointer to address and length. */
+/** Exports of `main.go`. `ready` and `progress` return a pointer to a uint32 address and length. */
 interface Exports {
   readonly memory: WasmMemory
   _initialize(): void
@@ -114,45 +120,47 @@ interface Exports {
   snapshotSent(member: number, isReceived: number): void
   transferLeader(member: number): void
   saved(): void
-  refuseMember(index: number): void
+  rejectMemberChange(index: number): void
   applied(): void
   ready(): number
   progress(): number
 }
 
-/** In the place of a number, or a length. */
-const answers = { compacted: -1, unavailable: -2 } as const
+/** Error codes returned instead of a term or length. Must match `storage.go`. */
+const errorCodes = { compacted: -1, unavailable: -2 } as const
 
-/** What the library calls, and the memory that both write into. */
+/** Provides the imports of the WebAssembly instance and access to its memory. */
 class Host {
-  /** Set as soon as there is an instance. */
+  /** Exports of the instance, assigned right after instantiation. */
   exports!: Exports
   options: EtcdRaftOptions
-  /** It has ended in the midst of a call. */
+  /** Whether a call into the instance threw, which makes the instance unusable. */
   hasFailed = false
   readonly imports: object
   readonly #wasi: Wasi
-  #answer: Uint8Array = new Uint8Array()
+  #result: Uint8Array = new Uint8Array()
 
   constructor(options: EtcdRaftOptions) {
     this.options = options
     const now = (): number => this.options.now?.() ?? performance.now()
-    const fill = (bytes: Uint8Array): void => void (this.options.fill ?? randomFillSync)(bytes)
-    this.#wasi = new Wasi(() => this.memory, now, fill)
+    const fillRandom = (bytes: Uint8Array): void => void (this.options.fillRandom ?? randomFillSync)(bytes)
+    this.#wasi = new Wasi(() => this.memory, now, fillRandom)
     this.imports = {
       wasi_snapshot_preview1: this.#wasi.calls,
       storage: {
         firstIndex: () => this.options.storage.firstIndex(),
         lastIndex: () => this.options.storage.lastIndex(),
-        term: (index: number) => answering(() => this.options.storage.term(index)),
+        term: (index: number) => withErrorCodes(() => this.options.storage.term(index)),
         entries: (low: number, high: number, maxBytes: number) =>
-          answering(() => this.#keep(this.options.storage.entries(low, high, maxBytes).flatMap(partsOf))),
+          withErrorCodes(() =>
+            this.#setResult(this.options.storage.entries(low, high, maxBytes).flatMap(entryFields)),
+          ),
         snapshot: () =>
-          answering(() => {
+          withErrorCodes(() => {
             const { index, term, confState } = this.options.storage.snapshot().metadata
-            return this.#keep([index, term, ...confState])
+            return this.#setResult([index, term, ...confState])
           }),
-        take: (at: number) => new Uint8Array(this.memory.buffer).set(this.#answer, at),
+        take: (address: number) => new Uint8Array(this.memory.buffer).set(this.#result, address),
       },
     }
   }
@@ -161,29 +169,29 @@ class Host {
     return this.exports.memory
   }
 
-  /** The program says why it panics, and then ends in some way or other. */
-  causeOf(error: unknown): unknown {
-    const [reason] = this.#wasi.said.split('\n\ngoroutine ')
+  /** Wraps `error` with the panic message that the Go runtime printed, if any. */
+  withPanicMessage(error: unknown): unknown {
+    const [reason] = this.#wasi.output.split('\n\ngoroutine ')
     return reason ? new Error(reason.trim(), { cause: error }) : error
   }
 
-  #keep(parts: readonly (number | Uint8Array)[]): number {
-    this.#answer = encodeParts(parts)
-    return this.#answer.length
+  #setResult(fields: readonly (number | Uint8Array)[]): number {
+    this.#result = encodeFields(fields)
+    return this.#result.length
   }
 }
 
-function answering(ask: () => number): number {
+function withErrorCodes(query: () => number): number {
   try {
-    return ask()
+    return query()
   } catch (error) {
-    if (error instanceof CompactedError) return answers.compacted
-    if (error instanceof UnavailableError) return answers.unavailable
+    if (error instanceof CompactedError) return errorCodes.compacted
+    if (error instanceof UnavailableError) return errorCodes.unavailable
     throw error
   }
 }
 
-class EtcdRaft implements Engine {
+class EtcdRaft implements ConsensusEngine {
   readonly #host: Host
   #failure: EngineFailedError | undefined
 
@@ -191,7 +199,7 @@ class EtcdRaft implements Engine {
     this.#host = host
     const { hardState, confState } = storage.initialState()
     const { term, vote, commit } = hardState
-    this.#callWith(encodeParts(confState), (exports) =>
+    this.#callWith(encodeFields(confState), (exports) =>
       exports.start(id, applied, term, Number(vote), commit, electionTicks),
     )
   }
@@ -205,7 +213,7 @@ class EtcdRaft implements Engine {
   }
 
   propose(data: readonly Uint8Array[]): boolean {
-    return this.#callWith(encodeParts(data), (exports) => exports.propose()) !== 0
+    return this.#callWith(encodeFields(data), (exports) => exports.propose()) !== 0
   }
 
   proposeMember(id: number, isMember: boolean, data: Uint8Array): boolean {
@@ -236,8 +244,8 @@ class EtcdRaft implements Engine {
     this.#call((exports) => exports.saved())
   }
 
-  refuseMember(index: number): void {
-    this.#call((exports) => exports.refuseMember(index))
+  rejectMemberChange(index: number): void {
+    this.#call((exports) => exports.rejectMemberChange(index))
   }
 
   applied(): void {
@@ -245,8 +253,8 @@ class EtcdRaft implements Engine {
   }
 
   ready(): Ready | undefined {
-    const place = this.#call((exports) => exports.ready())
-    return place === 0 ? undefined : readReady(this.#read(place))
+    const pointer = this.#call((exports) => exports.ready())
+    return pointer === 0 ? undefined : readReady(this.#read(pointer))
   }
 
   progress(): ReadonlyMap<number, number> {
@@ -256,34 +264,34 @@ class EtcdRaft implements Engine {
     return progress
   }
 
-  #read(place: number): PartReader {
+  #read(pointer: number): FieldReader {
     const { buffer } = this.#host.memory
-    const [at, length] = new Uint32Array(buffer, place, 2)
-    return new PartReader(new Uint8Array(buffer, at, length))
+    const [address, length] = new Uint32Array(buffer, pointer, 2)
+    return new FieldReader(new Uint8Array(buffer, address, length))
   }
 
   #callWith<T>(input: Uint8Array, call: (exports: Exports) => T): T {
     return this.#call((exports) => {
-      const at = exports.reserve(input.length)
-      new Uint8Array(this.#host.memory.buffer).set(input, at)
+      const address = exports.reserve(input.length)
+      new Uint8Array(this.#host.memory.buffer).set(input, address)
       return call(exports)
     })
   }
 
-  /** What was thrown in the midst of a call has left the instance in no state to go on. */
+  /** Calls into the instance. An exception leaves the Go runtime inconsistent, so it poisons the engine. */
   #call<T>(call: (exports: Exports) => T): T {
     if (this.#failure !== undefined) throw this.#failure
     try {
       return call(this.#host.exports)
     } catch (error) {
       this.#host.hasFailed = true
-      this.#failure = new EngineFailedError(this.#host.causeOf(error))
+      this.#failure = new EngineFailedError(this.#host.withPanicMessage(error))
       throw this.#failure
     }
   }
 }
 
-function readReady(reader: PartReader): Ready {
+function readReady(reader: FieldReader): Ready {
   const leader = reader.number() || undefined
   const term = reader.number()
   const role = roles[reader.number()] ?? 'follower'
@@ -301,24 +309,27 @@ function readReady(reader: PartReader): Ready {
     save: { hardState, snapshot: snapshot.index === 0 ? undefined : snapshot, entries },
     messages: reader.list(() => readMessage(reader)),
     messagesWhenSaved: reader.list(() => readMessage(reader)),
-    isSaving: reader.number() === 1,
+    needsSaveAck: reader.number() === 1,
     committed: reader.list(() => readEntry(reader)),
     reads: reader.list(() => ({ index: reader.number(), context: reader.number() })),
-    isHolding: reader.number() === 1,
+    hasDeferredMessages: reader.number() === 1,
   }
 }
 
-function readMessage(reader: PartReader): EngineMessage {
+function readMessage(reader: FieldReader): EngineMessage {
   return { to: reader.number(), snapshot: reader.number(), data: reader.bytes() }
 }
 
-/** The library's types are 0 for data, which a new leader's first entry has none of, and 1 and 2 for changes of the membership. */
-function readEntry(reader: PartReader): RaftEntry {
+/**
+ * Decodes an entry. In etcd, type 0 is a normal entry (empty for a new leader's no-op), and types 1 and 2 are
+ * membership changes.
+ */
+function readEntry(reader: FieldReader): RaftEntry {
   const [index, term, type, data] = [reader.number(), reader.number(), reader.number(), reader.bytes()]
   if (type === 0) return { index, term, kind: data.length === 0 ? 'noop' : 'command', data }
   return { index, term, kind: 'config', tag: type - 1, data }
 }
 
-function partsOf({ index, term, kind, tag = 0, data }: RaftEntry): (number | Uint8Array)[] {
+function entryFields({ index, term, kind, tag = 0, data }: RaftEntry): (number | Uint8Array)[] {
   return [index, term, kind === 'config' ? tag + 1 : 0, data]
 }

@@ -1,3 +1,3 @@
-/** Consensus engines that others have proven, behind one port. */
+/** Third-party consensus engines with a common interface. */
 export * from './engine.ts'
-export { type EtcdRaftOptions, EtcdRaftStarter, startEtcdRaft } from './etcd-raft.ts'
+export { EtcdRaftFactory, type EtcdRaftOptions, startEtcdRaft } from './etcd-raft.ts'

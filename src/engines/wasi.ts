@@ -1,6 +1,9 @@
-/** What Go's runtime asks of its host: time, randomness, and a place for its last words. All of it ours, so that a run can be repeated. */
+/**
+ * Minimal WASI host for the Go runtime: a clock, randomness and panic output. The caller supplies the clock
+ * and the randomness, so that runs can be deterministic.
+ */
 
-/** As far as it is used here. */
+/** Subset of `WebAssembly.Memory`. */
 export interface WasmMemory {
   readonly buffer: ArrayBuffer
 }
@@ -10,47 +13,47 @@ type SystemCall = (...values: number[]) => number
 const success = 0
 const badFile = 8
 
-/** The module `wasi_snapshot_preview1`, for a program without arguments, environment and files. */
+/** Implements `wasi_snapshot_preview1` for a program with no arguments, environment or files. */
 export class Wasi {
-  /** What the program has written: nothing, unless it is about to end. */
-  said = ''
+  /** Captured stdout and stderr. Empty unless the program has crashed. */
+  output = ''
   readonly calls: Readonly<Record<string, SystemCall>>
 
-  /** `now` in milliseconds; `fill` fills bytes at random. */
+  /** `now` returns the time in milliseconds, and `fill` fills a buffer with random data. */
   constructor(memory: () => WasmMemory, now: () => number, fill: (bytes: Uint8Array) => void) {
     const view = (): DataView => new DataView(memory().buffer)
     const noStrings: SystemCall = (count = 0, bytes = 0) => {
-      for (const at of [count, bytes]) view().setUint32(at, 0, true)
+      for (const address of [count, bytes]) view().setUint32(address, 0, true)
       return success
     }
     const calls: Record<string, SystemCall> = {
       args_sizes_get: noStrings,
       environ_sizes_get: noStrings,
       fd_prestat_get: () => badFile,
-      clock_time_get: (_clock, _precision, at = 0) => {
-        // Go takes 0 for a broken clock.
-        view().setBigUint64(at, BigInt(Math.round(now() * 1e6)) + 1n, true)
+      clock_time_get: (_clock, _precision, address = 0) => {
+        // Add 1 ns, because the Go runtime treats a time of 0 as a fatal error.
+        view().setBigUint64(address, BigInt(Math.round(now() * 1e6)) + 1n, true)
         return success
       },
-      random_get: (at, length) => {
-        fill(new Uint8Array(memory().buffer, at, length))
+      random_get: (address, length) => {
+        fill(new Uint8Array(memory().buffer, address, length))
         return success
       },
-      fd_write: (_file, parts = 0, count = 0, written = 0) => {
+      fd_write: (_file, iovecs = 0, count = 0, written = 0) => {
         let bytes = 0
-        for (let part = parts; part < parts + 8 * count; part += 8) {
-          const length = view().getUint32(part + 4, true)
-          this.said += Buffer.from(memory().buffer, view().getUint32(part, true), length).toString()
+        for (let iovec = iovecs; iovec < iovecs + 8 * count; iovec += 8) {
+          const length = view().getUint32(iovec + 4, true)
+          this.output += Buffer.from(memory().buffer, view().getUint32(iovec, true), length).toString()
           bytes += length
         }
         view().setUint32(written, bytes, true)
         return success
       },
       proc_exit: () => {
-        throw new Error('The program has ended')
+        throw new Error('The WebAssembly module exited')
       },
     }
-    // The rest is about files, which it does not use.
-    this.calls = new Proxy(calls, { get: (all, name: string) => all[name] ?? (() => success) })
+    // Stub out the remaining imports, which the module does not rely on.
+    this.calls = new Proxy(calls, { get: (target, name: string) => target[name] ?? (() => success) })
   }
 }

@@ -1,59 +1,68 @@
-/** A new file that is written from its beginning to its end, and goes to the disk as it grows. */
+/** A new, sequentially written file that is flushed incrementally. */
 import { strict as assert } from 'node:assert'
 import type { OpenFile } from './file-system.ts'
 import type { Path } from './path.ts'
 import { writeFully } from './read-write.ts'
 
 /**
- * Left to the last sync, gigabytes would go to the disk at once, and the log beside them would wait: on ext4 each new file that the log
- * syncs waits for what others have written to theirs.
+ * Maximum dirty bytes between flushes. A single final fsync of several gigabytes would stall the log, because
+ * on ext4 the fsync of a new file also waits for the dirty data of other files.
  */
-const unsyncedBytesMax = 1024 * 1024
+const maxUnsyncedBytes = 1024 * 1024
 
 export class GrowingFile {
   readonly #file: OpenFile
   #bytes = 0
   #syncedBytes = 0
-  #work: Promise<void> = Promise.resolve()
+  #inFlight: Promise<void> = Promise.resolve()
 
-  /** Makes the file. @throws errors of the file system, also when there is one at `path` */
+  /**
+   * Creates the file.
+   * @throws A system error, with the code `EEXIST` if `path` exists.
+   */
   constructor(path: Path) {
     this.#file = path.open('create-new')
   }
 
-  /** Written so far. */
+  /** Number of bytes written so far. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** One at a time. The chunks must stay as they are until it resolves. After a failure the file is of no use. */
+  /**
+   * Appends the chunks, which must not change until the promise settles. Calls must not overlap. After a
+   * failure, discard the file.
+   */
   append(chunks: readonly Uint8Array[]): Promise<void> {
-    return this.#working(async () => {
+    return this.#track(async () => {
       await writeFully(this.#file, chunks, this.#bytes)
       this.#bytes += chunks.reduce((sum, { length }) => sum + length, 0)
-      if (this.#bytes - this.#syncedBytes < unsyncedBytesMax) return
+      if (this.#bytes - this.#syncedBytes < maxUnsyncedBytes) return
       this.#syncedBytes = this.#bytes
       await this.#file.flush()
     })
   }
 
-  /** Makes all of it durable. */
+  /** Makes the entire content durable. */
   seal(): Promise<void> {
-    return this.#working(async () => {
+    return this.#track(async () => {
       await this.#file.flush()
       const { size } = this.#file.statSync()
-      assert(size === this.#bytes, `${this.#bytes} bytes were written, and the file has ${size}`)
+      assert(size === this.#bytes, `the file has the ${this.#bytes} bytes written (actual size: ${size})`)
     })
   }
 
-  /** Closes the file when nobody uses it any more: before, its number could be another file's. To be called once. */
+  /**
+   * Closes the file. Waits for pending I/O first, because the descriptor number could be reused for another
+   * file. Call it exactly once.
+   */
   async close(): Promise<void> {
-    await this.#work.catch(() => undefined)
+    await this.#inFlight.catch(() => undefined)
     await this.#file.close()
   }
 
-  #working(work: () => Promise<void>): Promise<void> {
-    this.#work = work()
-    return this.#work
+  #track(work: () => Promise<void>): Promise<void> {
+    this.#inFlight = work()
+    return this.#inFlight
   }
 }

@@ -1,6 +1,6 @@
 /** The content of `holdfast.lock`: one line of JSON, followed by a line with its CRC-32. */
 import { crc32 } from 'node:zlib'
-import type { Owner } from '../base/index.ts'
+import type { LockOwner } from '../base/index.ts'
 import { hasCode, type OpenFile } from './file-system.ts'
 import type { Path } from './path.ts'
 import { readFullySync, writeFullySync } from './read-write.ts'
@@ -20,7 +20,7 @@ export interface LockContent {
   /** A position up to which the store was durable. Recovering less than this means corruption. */
   readonly durableEnd?: DurableEnd | undefined
   /** The last owner that has not closed the store. It may have been killed. */
-  readonly owner?: Owner | undefined
+  readonly owner?: LockOwner | undefined
   /** Incremented whenever the owner may overwrite a pinned file, so that readers can detect it. */
   readonly ignoredPins?: number | undefined
   /** Present in a backup: its creation time in ISO 8601. */
@@ -60,6 +60,6 @@ export function markBackup(directory: Path): void {
 }
 
 /** Returns whether a store was ever created in `directory`. */
-export function hasStoreMark(directory: Path): boolean {
+export function hasStoreId(directory: Path): boolean {
   return readLockFile(directory).store !== undefined
 }

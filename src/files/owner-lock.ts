@@ -8,8 +8,8 @@ import { hostname } from 'node:os'
 import {
   FeatureDisabledError,
   InvalidArgumentError,
+  type LockOwner,
   LogLockedError,
-  type Owner,
   WriteFailedError,
 } from '../base/index.ts'
 import { bestEffort, hasCode, type OpenFile } from './file-system.ts'
@@ -56,7 +56,7 @@ export class OwnerLock {
         : file.tryLock('exclusive')
       const content = readLockContent(file)
       if (isLocked === false) throw new LogLockedError(directory.absolute, content.owner)
-      if (content.backup !== undefined) throw isBackup(directory, content.backup)
+      if (content.backup !== undefined) throw backupError(directory, content.backup)
       const lock = new OwnerLock(path, file, content)
       bestEffort(() => lock.#update({ owner: thisProcess() }))
       return lock
@@ -72,7 +72,7 @@ export class OwnerLock {
   }
 
   /** Durably records the store's id. */
-  markStore(store: string): void {
+  recordStoreId(store: string): void {
     this.#update({ store })
     this.#file.flushSync()
   }
@@ -113,8 +113,8 @@ export class OwnerLock {
   }
 }
 
-/** This process as an owner, from now on. */
-export function thisProcess(): Owner {
+/** Returns the owner record for this process, with `since` set to the current time. */
+export function thisProcess(): LockOwner {
   const container = pidNamespace()
   return {
     pid: process.pid,
@@ -124,10 +124,13 @@ export function thisProcess(): Owner {
   }
 }
 
-/** That of the host itself, on every Linux. */
+/** Inode number of the initial PID namespace, which is a constant in Linux. */
 const hostNamespace = 4026531836
 
-/** In a container, where most processes have pid 1: what tells this one from the others. */
+/**
+ * Returns the id of this container's PID namespace, or `undefined` outside a container. The pid alone is
+ * ambiguous, because most containers run their process as pid 1.
+ */
 function pidNamespace(): number | undefined {
   try {
     const namespace = Number(/\d+/.exec(readlinkSync('/proc/self/ns/pid'))?.[0])
@@ -137,23 +140,27 @@ function pidNamespace(): number | undefined {
   }
 }
 
-function isBackup(directory: Path, time: string): InvalidArgumentError {
+function backupError(directory: Path, time: string): InvalidArgumentError {
   return new InvalidArgumentError(
     'directory',
-    `Cannot open ${directory}: it is a backup, taken at ${time}. A node that went on from it would have forgotten votes and entries ` +
-      'that the others count on. To replace one node, begin with an empty directory and a new id; to begin a new cluster, use ' +
-      '"holdfast restore"',
+    `Cannot open ${directory}: it is a backup, taken at ${time}. A node started from it would lack ` +
+      'votes and entries that its peers rely on. To replace one node, start it with an empty directory ' +
+      'and a new id. To start a new cluster, use "holdfast restore"',
   )
 }
 
-/** Who has `directory` open. Takes no lock, and works as any user and from any container. */
-export function findOwner(directory: Path): Owner | undefined {
+/** Returns the current owner of `directory`. Takes no lock, and works across users and containers. */
+export function findOwner(directory: Path): LockOwner | undefined {
   const { owner } = readLockFile(directory)
   return owner !== undefined && isHeld(directory, owner) ? owner : undefined
 }
 
-/** An owner that was killed has left its name. On Linux the kernel's list of locks tells; elsewhere, whether its process is there. */
-function isHeld(directory: Path, { pid, host }: Owner): boolean {
+/**
+ * Checks that the recorded owner still holds the lock, because a killed process leaves its record behind.
+ * Uses `/proc/locks` on Linux. Elsewhere, tests whether the process exists, and assumes that a remote one
+ * does.
+ */
+function isHeld(directory: Path, { pid, host }: LockOwner): boolean {
   try {
     const inode = directory.join(lockFileName).stat()?.inode
     return readFileSync('/proc/locks', 'latin1').includes(`:${inode} `)
@@ -171,12 +178,12 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** Others say that they are Node, and end at once when they load the module that locks. */
+/** Rejects Bun and Deno, which identify as Node.js but crash when they load the native lock module. */
 function assertNode(): void {
-  const other = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
-  if (other === undefined) return
-  const message = `Cannot open a store with ${other}: Holdfast runs on Node.js only, as ${other} has no owner lock for it`
-  throw new FeatureDisabledError(other, message)
+  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
+  if (runtime === undefined) return
+  const message = `Cannot open a store with ${runtime}: this runtime does not support the owner lock. Use Node.js`
+  throw new FeatureDisabledError(runtime, message)
 }
 
 function openLockFile(path: Path): OpenFile {

@@ -1,26 +1,27 @@
-/** A file in pieces, of which the next is read while the one before it is used. */
-
 /**
- * What `read` finds, call after call, until that is `undefined`. Each is in one of two memories of `bytes` bytes, which are used by turns:
- * memory of gigabytes that is new each time takes the system, and the collector, longer than what it is for. So what was found is valid
- * until the next is asked for.
- * @throws what `read` throws, when the next is asked for
+ * Yields the results of `read` until it returns `undefined`, starting each read while the consumer processes
+ * the previous result.
+ *
+ * Reads alternate between two buffers of `bytes` bytes, because allocating and collecting a buffer per chunk
+ * costs more than the read itself. A result is therefore valid only until the next one is requested.
+ *
+ * @throws The error of a failed read, when its result is requested.
  */
 export async function* readAhead<T>(
   bytes: number,
-  read: (memory: Buffer) => Promise<T | undefined>,
+  read: (buffer: Buffer) => Promise<T | undefined>,
 ): AsyncGenerator<T, void, undefined> {
-  let [memory, memoryAhead] = [Buffer.allocUnsafeSlow(bytes), Buffer.allocUnsafeSlow(bytes)]
-  let reading = read(memory)
+  let [buffer, nextBuffer] = [Buffer.allocUnsafeSlow(bytes), Buffer.allocUnsafeSlow(bytes)]
+  let pending = read(buffer)
   try {
-    for (let found = await reading; found !== undefined; found = await reading) {
-      reading = read(memoryAhead)
-      // Who asks for the next is told what went wrong; perhaps nobody does.
-      reading.catch(() => undefined)
-      yield found
-      ;[memory, memoryAhead] = [memoryAhead, memory]
+    for (let result = await pending; result !== undefined; result = await pending) {
+      pending = read(nextBuffer)
+      // Avoid an unhandled rejection. The next iteration, if there is one, rethrows the error.
+      pending.catch(() => undefined)
+      yield result
+      ;[buffer, nextBuffer] = [nextBuffer, buffer]
     }
   } finally {
-    await Promise.allSettled([reading])
+    await Promise.allSettled([pending])
   }
 }

@@ -2,8 +2,8 @@
 export class Batch {
   /** Callbacks to run once the batch is durable. */
   readonly onDurable: (() => void)[] = []
-  /** See `Journal.mark`. */
-  lowestMark: number = Number.POSITIVE_INFINITY
+  /** See `Journal.trackIndex`. */
+  lowestPendingIndex: number = Number.POSITIVE_INFINITY
   /** The time of the first call to {@link wait}. */
   awaitedSinceMs: number | undefined
   #written: Promise<void> | undefined
@@ -22,7 +22,7 @@ export class Batch {
 
   /** Idempotent. */
   succeed(): void {
-    this.lowestMark = Number.POSITIVE_INFINITY
+    this.lowestPendingIndex = Number.POSITIVE_INFINITY
     this.#resolve?.()
     if (this.onDurable.length > 0) for (const callback of this.onDurable.splice(0)) callback()
   }

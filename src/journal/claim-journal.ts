@@ -1,59 +1,64 @@
-/** Becomes the owner of a journal's directory. A store never appears out of nothing: only `create` makes one. */
+/**
+ * Locking and creation of journals. Creation is always explicit, so that a missing volume is never mistaken
+ * for an empty store.
+ */
 
 import { randomBytes } from 'node:crypto'
 import { CorruptionError, LogNotFoundError } from '../base/index.ts'
 import {
   bestEffort,
   flushDirectorySync,
-  hasStoreMark,
+  hasStoreId,
   makeDirectoryDurable,
   OwnerLock,
   type Path,
   readLockFile,
 } from '../files/index.ts'
-import { type Baseline, encodeBaseline, listSegments } from './find-journal.ts'
-import { identifyJournal } from './journal-remains.ts'
-import { recordBytes, recordHeadBytes, sealRecord, segmentBytes } from './record.ts'
+import { encodeSegmentCheckpoint, listSegments, type SegmentCheckpoint } from './find-journal.ts'
+import { recordBytes, recordHeaderBytes, sealRecord, wrapSegment } from './record.ts'
 import { defaultReserveBytes, Reserve } from './reserve.ts'
+import { identifyJournal } from './salvage.ts'
 import { allocateFileSync, isTemporaryName } from './segment-file.ts'
 import {
-  encodeHeader,
-  headerBytes,
+  encodeSegmentHeader,
   type JournalKind,
   journalIdBytes,
   type SegmentHeader,
-  seedOf,
+  segmentHeaderBytes,
   segmentName,
+  segmentSeed,
 } from './segment-header.ts'
 
-export interface ClaimOptions {
-  /** What errors call the journal. */
+interface ClaimOptions {
+  /** The store's name in errors. */
   readonly log: string
   readonly kind: JournalKind
-  /** This is the first start: create the journal if none is there. */
+  /** Whether to create the journal if it does not exist. */
   readonly create: boolean
   readonly allowUnlocked?: boolean | undefined
-  /** How long the first segment's file is to be. */
+  /** Returns the size of the first segment file, in bytes. */
   readonly fileBytes: () => number
-  /** What an empty journal begins with. */
-  readonly baseline: () => Uint8Array
+  /** Returns the body of the segment checkpoint for an empty store. */
+  readonly segmentCheckpoint: () => Uint8Array
 }
 
 /**
- * @throws {LogNotFoundError} no journal is there, and `create` is false
- * @throws {CorruptionError} a journal was there, and all its segments are gone
- * @throws {LogLockedError} @throws {WriteFailedError} @throws {FeatureDisabledError} as {@link OwnerLock.acquire}
+ * Locks the directory, deletes leftover temporary files, and creates the journal if requested. The caller
+ * releases the returned lock. See {@link OwnerLock.acquire} for locking errors.
+ *
+ * @throws {LogNotFoundError} If there is no journal and `create` is false.
+ * @throws {CorruptionError} If a journal was created here but all its segments are missing.
  */
 export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock {
   const { create, allowUnlocked } = options
   if (create) makeDirectoryDurable(directory)
-  else assertThere(directory, options)
+  else assertJournalExists(directory, options)
   const lock = OwnerLock.acquire(directory, { allowUnlocked })
   try {
     for (const name of directory.names().filter(isTemporaryName))
       bestEffort(() => directory.join(name).unlink())
     if (create) {
-      assertThere(directory, options, create)
+      assertJournalExists(directory, options, create)
       if (listSegments(directory).length === 0) createFirstSegment(directory, options)
     }
     return lock
@@ -63,34 +68,46 @@ export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock 
   }
 }
 
-/** @throws {LogNotFoundError} unless a journal of that kind is there, or `isNew` says that none has to be */
-export function assertThere(
+/**
+ * Checks that `directory` holds a journal of the given kind.
+ *
+ * @param allowMissing Also accept a directory that has never held a store.
+ * @throws {LogNotFoundError} If there is no journal, or the directory holds another kind of store.
+ * @throws {CorruptionError} If a journal was created here but all its segments are missing.
+ */
+export function assertJournalExists(
   directory: Path,
   { log, kind }: Pick<ClaimOptions, 'log' | 'kind'>,
-  isNew = false,
+  allowMissing = false,
 ): void {
   if (listSegments(directory).length > 0) {
     const found = identifyJournal(directory)?.kind ?? kind
     if (found === kind) return
-    throw new LogNotFoundError(log, `No ${kind} "${log}" is in ${directory}: a ${found} is; check the path`)
+    throw new LogNotFoundError(
+      log,
+      `No ${kind} "${log}" found in ${directory}: the directory holds a ${found}. Check the path`,
+    )
   }
   const isLmdb = directory.join('data.mdb').exists()
-  if (!isLmdb && hasStoreMark(directory)) {
-    throw new CorruptionError({ log }, `${directory} has had a store, and all of its segments are missing`)
+  if (!isLmdb && hasStoreId(directory)) {
+    throw new CorruptionError(
+      { log },
+      `a store was created in ${directory}, but all of its segments are missing`,
+    )
   }
-  if (isNew && !isLmdb) return
-  const next = isLmdb
-    ? 'an LMDB file is; open it with `openLmdbLog` of `holdfast/lmdb`, or take its log over with `holdfast copy`'
-    : 'check that the volume is mounted; if this is its first start, create it with `holdfast init` or `create: true`'
-  throw new LogNotFoundError(log, `No log "${log}" is in ${directory}: ${next}`)
+  if (allowMissing && !isLmdb) return
+  const advice = isLmdb
+    ? 'the directory holds an LMDB file. Open it with `openLmdbLog` from `holdfast/lmdb`, or convert it with `holdfast copy`'
+    : 'check that the volume is mounted. On the first start, create the store with `holdfast init` or `create: true`'
+  throw new LogNotFoundError(log, `No log "${log}" found in ${directory}: ${advice}`)
 }
 
-function createFirstSegment(directory: Path, { kind, fileBytes, baseline }: ClaimOptions): void {
+function createFirstSegment(directory: Path, { kind, fileBytes, segmentCheckpoint }: ClaimOptions): void {
   // The reserve comes first, so that no journal ever exists without one.
   const reserve = new Reserve(directory, defaultReserveBytes(fileBytes()))
   reserve.replenish()
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
-  const body = encodeBaseline({ sealed: new Map(), body: baseline() })
+  const body = encodeSegmentCheckpoint({ sealed: new Map(), body: segmentCheckpoint() })
   createSegment(
     directory,
     { ...identity, kind, fileBytes: fileBytes(), reserveBytes: reserve.fileBytes },
@@ -99,40 +116,54 @@ function createFirstSegment(directory: Path, { kind, fileBytes, baseline }: Clai
 }
 
 /**
- * Begins another segment of the journal in `directory`, behind all that there are: from then on, nothing counts but what `baseline` says.
- * To be called by its owner, while it is not open. On disk when this returns.
+ * Durably appends a segment whose checkpoint supersedes all earlier commits. The caller must hold the owner
+ * lock, and the journal must be closed.
  */
-export function continueJournal(
+export function appendSegment(
   directory: Path,
-  { kind, fileBytes, baseline }: { kind: JournalKind; fileBytes: number; baseline: Baseline },
+  {
+    kind,
+    fileBytes,
+    segmentCheckpoint,
+  }: { kind: JournalKind; fileBytes: number; segmentCheckpoint: SegmentCheckpoint },
 ): void {
   const { journalId } = identifyJournal(directory) as SegmentHeader
   // Skip past the recorded durable end, whose segment may be lost, so that recovery accepts the new one.
   const [durableSequence = 0] = readLockFile(directory).durableEnd ?? []
   const sequence = Math.max(durableSequence, ...listSegments(directory)) + 1
-  createSegment(directory, { journalId, sequence, kind, fileBytes }, encodeBaseline(baseline))
+  createSegment(
+    directory,
+    { journalId, sequence, kind, fileBytes },
+    encodeSegmentCheckpoint(segmentCheckpoint),
+  )
 }
 
-/** It gets its name when everything in it is on disk. */
+/** Creates a segment atomically: the file is renamed into place once its content is durable. */
 function createSegment(directory: Path, header: SegmentHeader, body: Uint8Array): void {
-  const used = headerBytes + recordBytes(body.length)
+  const used = segmentHeaderBytes + recordBytes(body.length)
   const fileBytes = Math.max(header.fileBytes, 2 * used)
-  const segment = segmentBytes(Buffer.alloc(used), seedOf(header))
-  encodeHeader(segment.bytes, { ...header, fileBytes })
-  segment.bytes.set(body, headerBytes + recordHeadBytes)
-  sealRecord(segment, { offset: headerBytes, bodyBytes: body.length, durableBefore: 0, role: 'last' })
+  const segment = wrapSegment(Buffer.alloc(used), segmentSeed(header))
+  encodeSegmentHeader(segment.bytes, { ...header, fileBytes })
+  segment.bytes.set(body, segmentHeaderBytes + recordHeaderBytes)
+  sealRecord(segment, { offset: segmentHeaderBytes, bodyBytes: body.length, durableBefore: 0, role: 'last' })
   allocateFileSync(directory.join(segmentName(header.sequence)), fileBytes, segment.bytes)
   flushDirectorySync(directory)
 }
 
-const fileBytesMax = 4 * 1024 * 1024
-const fileBytesMin = 64 * 1024
-/** With more segments, opening would take longer. */
-const segmentsMax = 1024
+const maxFileBytes = 4 * 1024 * 1024
+const minFileBytes = 64 * 1024
+/** Target limit on the number of segments, which bounds the time to open a store. */
+const maxSegments = 1024
 
-/** How long new segments are to be, in a log of `usedBytes`: not too much of a small disk, and not too many of a large log. */
-export function fileBytesFor(directory: Path, usedBytes: number): number {
+/**
+ * Returns the default segment size for a store of `usedBytes`: 4 MiB, scaled down on a small disk, and scaled
+ * up for a large store to limit the number of segments.
+ */
+export function defaultSegmentBytes(directory: Path, usedBytes: number): number {
   const { totalBytes } = directory.space()
-  const small = Math.min(fileBytesMax, Math.max(fileBytesMin, 2 ** Math.floor(Math.log2(totalBytes / 16))))
-  return Math.max(small, 2 ** Math.ceil(Math.log2(usedBytes / segmentsMax + 1)))
+  const baseBytes = Math.min(
+    maxFileBytes,
+    Math.max(minFileBytes, 2 ** Math.floor(Math.log2(totalBytes / 16))),
+  )
+  return Math.max(baseBytes, 2 ** Math.ceil(Math.log2(usedBytes / maxSegments + 1)))
 }

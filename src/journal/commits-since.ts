@@ -1,48 +1,55 @@
-/** Reads everything that was committed since some place, for a user of a journal that needs all of it, and not its last segment alone. */
+/** Replay across several segments, for stores that cannot recover from the tail segment alone. */
 import type { Path } from '../files/index.ts'
 import { type Commit, commitsFrom } from './commits.ts'
 import type { FoundJournal } from './find-journal.ts'
-import { readWholeSegment } from './read-segment.ts'
-import { type SegmentBytes, segmentBytes } from './record.ts'
-import { headerBytes, type JournalKind, misfitOf, seedOf, segmentDamage } from './segment-header.ts'
+import { loadSegment } from './read-segment.ts'
+import { type SegmentBytes, wrapSegment } from './record.ts'
+import {
+  describeHeaderMismatch,
+  type JournalKind,
+  segmentCorruption,
+  segmentHeaderBytes,
+  segmentSeed,
+} from './segment-header.ts'
 
-/** A place between two commits, or before the first of a segment. */
-export interface JournalPlace {
+/** A position between two commits, or at the start of a segment. */
+export interface JournalPosition {
   readonly sequence: number
   readonly offset: number
 }
 
 /**
- * The commits from `place` on, segment by segment, without the baselines that they begin with.
- * @throws {CorruptionError} a segment is missing, or not everything in it is what was written
+ * Yields the commits from `position` to the end of the journal, skipping segment checkpoints.
+ * @throws {CorruptionError} If a segment is missing or corrupt.
  */
 export function* commitsSince(
   directory: Path,
-  at: { readonly log: string; readonly kind: JournalKind },
+  context: { readonly log: string; readonly kind: JournalKind },
   found: FoundJournal,
-  place: JournalPlace,
+  position: JournalPosition,
 ): Generator<Commit & { readonly sequence: number }> {
-  for (let { sequence, offset } = place; sequence <= found.sequence; sequence++, offset = 0) {
-    const { segment, end } = sequence === found.sequence ? found : readSealed(directory, at, found, sequence)
-    let next = headerBytes
-    for (const commit of commitsFrom(segment, headerBytes)) {
-      if (next > headerBytes && next >= offset) yield { ...commit, sequence }
+  for (let { sequence, offset } = position; sequence <= found.sequence; sequence++, offset = 0) {
+    const { segment, end } =
+      sequence === found.sequence ? found : readSealed(directory, context, found, sequence)
+    let next = segmentHeaderBytes
+    for (const commit of commitsFrom(segment, segmentHeaderBytes)) {
+      if (next > segmentHeaderBytes && next >= offset) yield { ...commit, sequence }
       next = commit.last.end
     }
-    if (next < end) throw segmentDamage(at.log, sequence, `is damaged at ${next}`, next)
+    if (next < end) throw segmentCorruption(context.log, sequence, `is corrupt at offset ${next}`, next)
   }
 }
 
 function readSealed(
   directory: Path,
   { log, kind }: { readonly log: string; readonly kind: JournalKind },
-  { journalId, baseline, older }: FoundJournal,
+  { journalId, segmentCheckpoint, older }: FoundJournal,
   sequence: number,
 ): { readonly segment: SegmentBytes; readonly end: number } {
-  const sealed = baseline.sealed.get(sequence)
-  if (sealed === undefined || !older.includes(sequence)) throw segmentDamage(log, sequence, 'is missing')
-  const { header, bytes } = readWholeSegment(directory, log, sequence)
-  const misfit = misfitOf(header, { kind, journalId, sequence }, bytes.length)
-  if (misfit !== undefined) throw segmentDamage(log, sequence, misfit, 0)
-  return { segment: segmentBytes(bytes, seedOf({ journalId, sequence })), end: sealed.end }
+  const sealed = segmentCheckpoint.sealed.get(sequence)
+  if (sealed === undefined || !older.includes(sequence)) throw segmentCorruption(log, sequence, 'is missing')
+  const { header, bytes } = loadSegment(directory, log, sequence)
+  const mismatch = describeHeaderMismatch(header, { kind, journalId, sequence }, bytes.length)
+  if (mismatch !== undefined) throw segmentCorruption(log, sequence, mismatch, 0)
+  return { segment: wrapSegment(bytes, segmentSeed({ journalId, sequence })), end: sealed.end }
 }

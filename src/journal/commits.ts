@@ -1,29 +1,31 @@
-/** Reads a segment commit by commit. A commit is one record, or several when it is large: all of them count, or none. */
-import { bodyOf, headAt, type RecordHead, type SegmentBytes } from './record.ts'
+/**
+ * Groups records into commits. A large commit spans several records, and is valid only if all of them are.
+ */
+import { type RecordHeader, readRecordBody, readRecordHeader, type SegmentBytes } from './record.ts'
 
 export interface JournalRecord {
   readonly offset: number
-  /** A part of the segment's memory, not a copy. */
+  /** A zero-copy view of the segment's buffer. */
   readonly body: Buffer
 }
 
 export interface Commit {
   readonly records: readonly JournalRecord[]
-  /** The head of its last record. */
-  readonly last: RecordHead
+  /** The header of the commit's last record. */
+  readonly last: RecordHeader
 }
 
-/** The commits from `offset` on, up to the first that is not whole. */
+/** Yields the commits starting at `offset`. Stops at a seal, or at the first incomplete or corrupt commit. */
 export function* commitsFrom(segment: SegmentBytes, offset: number): Generator<Commit> {
   let records: JournalRecord[] = []
   for (let at = offset; ; ) {
-    const head = headAt(segment, at)
-    const body = head && bodyOf(segment, head)
-    if (head === undefined || body === undefined || head.role === 'seal') return
+    const header = readRecordHeader(segment, at)
+    const body = header && readRecordBody(segment, header)
+    if (header === undefined || body === undefined || header.role === 'seal') return
     records.push({ offset: at, body })
-    at = head.end
-    if (head.role === 'part') continue
-    yield { records, last: head }
+    at = header.end
+    if (header.role === 'part') continue
+    yield { records, last: header }
     records = []
   }
 }

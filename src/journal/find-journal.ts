@@ -1,72 +1,78 @@
-/** Finds out what the files of a journal hold, and changes nothing: for its owner, and for tools beside a running owner. */
+/**
+ * The read-only phase of recovery: locates and validates the tail of a journal. Used by the owner, and by
+ * tools that inspect a running store.
+ */
 
 import type { DiscardedTail } from '../base/index.ts'
 import { type Path, parseNumberedNames, readLockFile } from '../files/index.ts'
 import { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
-import { readWholeSegment, type WholeSegment } from './read-segment.ts'
+import { type LoadedSegment, loadSegment } from './read-segment.ts'
 import {
   findTag,
-  hasBrokenHead,
-  headAt,
-  type RecordHead,
-  recordHeadBytes,
+  hasBrokenHeader,
+  type RecordHeader,
+  readRecordHeader,
+  recordHeaderBytes,
   type SegmentBytes,
-  segmentBytes,
+  wrapSegment,
 } from './record.ts'
 import {
+  describeHeaderMismatch,
   encodeIdentity,
-  headerBytes,
   type JournalKind,
-  misfitOf,
-  seedOf,
-  segmentDamage,
+  segmentCorruption,
+  segmentHeaderBytes,
   segmentName,
+  segmentSeed,
 } from './segment-header.ts'
 
 export interface FoundJournal {
   readonly journalId: Buffer
-  /** The segment that the next commit goes to, and all bytes of its file. */
+  /** The number of the tail segment, which receives the next commit. `segment` holds its entire file. */
   readonly sequence: number
   readonly segment: SegmentBytes
-  /** What its first record says, and where that ends. */
-  readonly baseline: Baseline & { readonly end: number }
-  /** Where its last whole commit ends. */
+  /** The tail's first record, with its end offset. */
+  readonly segmentCheckpoint: SegmentCheckpoint & { readonly end: number }
+  /** The end offset of the last valid commit. */
   readonly end: number
-  /** Below this offset it was on disk before its last commit was written. */
+  /** The offset up to which the tail was durable when its last commit was written. */
   readonly durableBefore: number
-  /** Up to here there may be pieces of commits that a crash cut short. */
+  /** The offset up to which the tail may contain headers of torn records. */
   readonly tornEnd: number
-  /** Up to here there may be such pieces in the file for the next segment. */
+  /** The equivalent of `tornEnd` for the next segment's file, or 0 if it has no torn records. */
   readonly nextTornEnd: number
   /** The incomplete commits after `end`, if any can be recognized. */
   readonly discardedTail: DiscardedTail | undefined
   readonly reserveBytes: number | undefined
-  /** The segments before it whose files are there, needed or not. */
+  /** The numbers of all earlier segment files, including obsolete ones. */
   readonly older: readonly number[]
 }
 
 export interface SealedSegment {
-  /** Where its last commit ends. */
+  /** The end offset of the segment's last commit. */
   readonly end: number
   readonly fileBytes: number
 }
 
-export interface Baseline {
-  /** The older segments that were needed when it was written. */
+/** The first record of a segment. It summarizes earlier segments, so that recovery need not replay them. */
+export interface SegmentCheckpoint {
+  /** The earlier segments that were live when the checkpoint was written. */
   readonly sealed: ReadonlyMap<number, SealedSegment>
-  /** What the journal's user wrote. */
+  /** The store's summary of all earlier commits. It is opaque to the journal. */
   readonly body: Uint8Array
 }
 
-/** The numbers of the segments in `directory`, ascending; none when there is no such directory. */
+/** Returns the segment numbers in `directory` in ascending order. A missing directory has none. */
 export function listSegments(directory: Path): number[] {
   return parseNumberedNames('segment', directory.names())
 }
 
 /**
- * @param at  `log`: what errors call the journal. There is at least one segment in `directory`
- * @throws {CorruptionError} a file is missing, cut, renamed, damaged or another journal's
- * @throws {FormatVersionError} a later version of Holdfast wrote it
+ * Finds the last valid commit of the journal in `directory`, which must contain at least one segment. `log`
+ * is the store's name in errors.
+ *
+ * @throws {CorruptionError} If a segment is missing, truncated, renamed, corrupt or from another journal.
+ * @throws {FormatVersionError} If the journal has another format version.
  */
 export function findJournal(
   directory: Path,
@@ -75,26 +81,30 @@ export function findJournal(
   // Read this first: a running owner may advance it beyond the segments read below.
   const { store, durableEnd: [durableSequence, durableOffset] = [0, 0] } = readLockFile(directory)
   const sequences = listSegments(directory)
-  let newest = readWholeSegment(directory, log, sequences.at(-1) ?? 0)
-  // Files for segments to come: one that was made ready, or all that a crash came before.
-  const unused: WholeSegment[] = []
-  while (newest.sequence > (sequences[0] as number) && !isBegun(newest)) {
+  let newest = loadSegment(directory, log, sequences.at(-1) ?? 0)
+  // Skip trailing files without a commit: they were preallocated, or a crash preceded their first write.
+  const unused: LoadedSegment[] = []
+  while (newest.sequence > (sequences[0] as number) && !hasFirstCommit(newest)) {
     unused.push(newest)
-    const before = newest.sequence - 1
-    if (!sequences.includes(before)) throw segmentDamage(log, before, 'is missing')
-    newest = readWholeSegment(directory, log, before)
+    const previous = newest.sequence - 1
+    if (!sequences.includes(previous)) throw segmentCorruption(log, previous, 'is missing')
+    newest = loadSegment(directory, log, previous)
   }
   const { sequence, header, bytes } = newest
   const journalId = header?.journalId ?? Buffer.alloc(0)
-  const misfit = misfitOf(header, { kind, journalId, sequence }, bytes.length)
-  if (misfit !== undefined) throw segmentDamage(log, sequence, misfit, 0)
+  const mismatch = describeHeaderMismatch(header, { kind, journalId, sequence }, bytes.length)
+  if (mismatch !== undefined) throw segmentCorruption(log, sequence, mismatch, 0)
   if (store !== undefined && store !== encodeIdentity({ kind, journalId }))
-    throw segmentDamage(log, sequence, 'belongs to another store')
-  const next = unused.map((one) => scanUnused(log, one, journalId)).at(-1)
-  const { tornBytes, ...tail } = readTail(log, sequence, segmentBytes(bytes, seedOf({ journalId, sequence })))
+    throw segmentCorruption(log, sequence, 'belongs to another store')
+  const next = unused.map((candidate) => scanUnused(log, candidate, journalId)).at(-1)
+  const { tornBytes, ...tail } = readTail(
+    log,
+    sequence,
+    wrapSegment(bytes, segmentSeed({ journalId, sequence })),
+  )
   if (sequence < durableSequence || (sequence === durableSequence && tail.end < durableOffset)) {
     const expected = `offset ${durableOffset} of ${segmentName(durableSequence)}`
-    throw segmentDamage(
+    throw segmentCorruption(
       log,
       sequence,
       `ends at offset ${tail.end}, but the journal was durable up to ${expected}`,
@@ -113,25 +123,25 @@ export function findJournal(
     reserveBytes: header?.reserveBytes,
     nextTornEnd: next?.tornEnd ?? 0,
     discardedTail: discarded.bytes > 0 ? discarded : undefined,
-    older: sequences.filter((one) => one < sequence),
+    older: sequences.filter((candidate) => candidate < sequence),
   }
 }
 
-/** Whether its first commit is there. A file that is used again still has the header of its earlier use. */
-function isBegun({ sequence, bytes, header }: WholeSegment): boolean {
+/** Returns whether the segment's first commit is valid. A recycled file still has its previous header. */
+function hasFirstCommit({ sequence, bytes, header }: LoadedSegment): boolean {
   if (header?.sequence !== sequence) return false
-  const { done } = commitsFrom(segmentBytes(bytes, seedOf(header)), headerBytes).next()
+  const { done } = commitsFrom(wrapSegment(bytes, segmentSeed(header)), segmentHeaderBytes).next()
   return done !== true
 }
 
-/** Scans a file without a valid baseline, which may hold a torn first write but nothing that followed one. */
-function scanUnused(log: string, { sequence, bytes }: WholeSegment, journalId: Buffer): TornRecords {
-  const torn = scanTornRecords(segmentBytes(bytes, seedOf({ journalId, sequence })), 0)
+/** Scans a file without a valid checkpoint. A torn first write is allowed, but a later write is not. */
+function scanUnused(log: string, { sequence, bytes }: LoadedSegment, journalId: Buffer): TornRecords {
+  const torn = scanTornRecords(wrapSegment(bytes, segmentSeed({ journalId, sequence })), 0)
   if (torn.proof === undefined) return torn
-  throw segmentDamage(
+  throw segmentCorruption(
     log,
     sequence,
-    `is damaged at its beginning: a record at ${torn.proof.offset} came after it`,
+    `is corrupt at its start: the record at offset ${torn.proof.offset} proves that it was durable`,
     0,
   )
 }
@@ -140,23 +150,23 @@ interface TornRecords {
   /**
    * A record showing that data after the last valid commit was durable, and is therefore corrupt, not torn.
    */
-  readonly proof: RecordHead | undefined
+  readonly proof: RecordHeader | undefined
   /** The end of the last header, including erased ones. */
   readonly tornEnd: number
   readonly tornBytes: number
 }
 
 function scanTornRecords(segment: SegmentBytes, end: number): TornRecords {
-  const from = Math.max(end, headerBytes)
-  let proof: RecordHead | undefined
-  let tornEnd = hasBrokenHead(segment, from) ? from + recordHeadBytes : end
+  const from = Math.max(end, segmentHeaderBytes)
+  let proof: RecordHeader | undefined
+  let tornEnd = hasBrokenHeader(segment, from) ? from + recordHeaderBytes : end
   let tornBytes = tornEnd - end
   for (let at = findTag(segment, from); at !== undefined; at = findTag(segment, at + 1)) {
-    tornEnd = at + recordHeadBytes
-    const head = headAt(segment, at)
-    if (head === undefined) continue
-    if (head.durableBefore > end) proof ??= head
-    tornBytes = head.end - end
+    tornEnd = at + recordHeaderBytes
+    const header = readRecordHeader(segment, at)
+    if (header === undefined) continue
+    if (header.durableBefore > end) proof ??= header
+    tornBytes = header.end - end
   }
   return { proof, tornEnd, tornBytes }
 }
@@ -165,25 +175,30 @@ function readTail(
   log: string,
   sequence: number,
   segment: SegmentBytes,
-): Pick<FoundJournal, 'segment' | 'baseline' | 'end' | 'durableBefore' | 'tornEnd'> & {
+): Pick<FoundJournal, 'segment' | 'segmentCheckpoint' | 'end' | 'durableBefore' | 'tornEnd'> & {
   readonly tornBytes: number
 } {
   let first: Commit | undefined
   let last: Commit | undefined
-  for (const commit of commitsFrom(segment, headerBytes)) {
+  for (const commit of commitsFrom(segment, segmentHeaderBytes)) {
     first ??= commit
     last = commit
   }
-  const end = last?.last.end ?? headerBytes
+  const end = last?.last.end ?? segmentHeaderBytes
   const { proof, tornEnd, tornBytes } = scanTornRecords(segment, end)
   if (proof !== undefined || first === undefined || last === undefined) {
-    const why = proof === undefined ? '' : `: a record at ${proof.offset} proves that it was whole`
-    throw segmentDamage(log, sequence, `is damaged at ${end}${why}`, end)
+    const evidence =
+      proof === undefined ? '' : `: the record at offset ${proof.offset} proves that it was durable`
+    throw segmentCorruption(log, sequence, `is corrupt at offset ${end}${evidence}`, end)
   }
-  if (headAt(segment, end)?.role === 'seal') throw segmentDamage(log, sequence + 1, 'is missing')
+  if (readRecordHeader(segment, end)?.role === 'seal')
+    throw segmentCorruption(log, sequence + 1, 'is missing')
   return {
     segment,
-    baseline: { ...decodeBaseline((first.records[0] as JournalRecord).body), end: first.last.end },
+    segmentCheckpoint: {
+      ...decodeSegmentCheckpoint((first.records[0] as JournalRecord).body),
+      end: first.last.end,
+    },
     end,
     durableBefore: last.last.durableBefore,
     tornEnd,
@@ -193,7 +208,7 @@ function readTail(
 
 const sealedBytes = 24
 
-export function encodeBaseline({ sealed, body }: Baseline): Buffer {
+export function encodeSegmentCheckpoint({ sealed, body }: SegmentCheckpoint): Buffer {
   const bytes = Buffer.alloc(8 + sealed.size * sealedBytes + body.length)
   bytes.writeUInt32LE(sealed.size)
   let at = 8
@@ -204,7 +219,7 @@ export function encodeBaseline({ sealed, body }: Baseline): Buffer {
   return bytes
 }
 
-export function decodeBaseline(bytes: Buffer): Baseline {
+export function decodeSegmentCheckpoint(bytes: Buffer): SegmentCheckpoint {
   const sealed = new Map<number, SealedSegment>()
   const count = bytes.readUInt32LE()
   const number = (at: number): number => Number(bytes.readBigUInt64LE(at))

@@ -1,28 +1,27 @@
-/** Commits in files, durable with one flush each: what the log and the state machine on files stand on. */
+/** The write-ahead log underlying the log store and the file state machine. A commit costs one flush. */
 export {
-  assertThere,
-  type ClaimOptions,
+  appendSegment,
+  assertJournalExists,
   claimJournal,
-  continueJournal,
-  fileBytesFor,
+  defaultSegmentBytes,
 } from './claim-journal.ts'
 export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
-export { commitsSince, type JournalPlace } from './commits-since.ts'
+export { commitsSince, type JournalPosition } from './commits-since.ts'
+export { readConsistentView } from './consistent-view.ts'
 export { type FoundJournal, findJournal, listSegments, type SealedSegment } from './find-journal.ts'
-export { Journal, type JournalOptions, type JournalSite } from './journal.ts'
-export { identifyJournal, journalRemains } from './journal-remains.ts'
-export { readBesideOwner } from './read-beside-owner.ts'
-export { readSegmentPart } from './read-segment.ts'
+export { Journal } from './journal.ts'
+export { readSegmentRange } from './read-segment.ts'
 export {
-  bodyOf,
-  findHead,
-  headAt,
+  findRecordHeader,
+  readRecordBody,
+  readRecordHeader,
   recordBytes,
-  recordHeadBytes,
+  recordHeaderBytes,
   type SegmentBytes,
   uncheckedBodyBytes,
 } from './record.ts'
 export type { WritePriority } from './reserve.ts'
+export { identifyJournal, salvageJournal } from './salvage.ts'
 export { isTemporaryName } from './segment-file.ts'
-export { headerBytes, segmentDamage, segmentName } from './segment-header.ts'
+export { segmentCorruption, segmentHeaderBytes, segmentName } from './segment-header.ts'
 export { checkSegmentBytes, type StoreOptions } from './store-options.ts'

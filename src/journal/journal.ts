@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - Segments are written in order, so a crash can tear only the end of the journal.
- * - Each segment starts with a baseline that summarizes the older ones, so recovery replays only the last.
+ * - Each segment starts with a checkpoint that summarizes the older ones, so recovery replays only the last.
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
  *
@@ -15,34 +15,34 @@ import { classifyWriteFailure } from '../base/index.ts'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../files/index.ts'
 import { Batch } from './batch.ts'
 import { DurableEndRecorder } from './durable-end.ts'
-import { encodeBaseline, type FoundJournal, type SealedSegment } from './find-journal.ts'
-import { readSegmentPart } from './read-segment.ts'
+import { encodeSegmentCheckpoint, type FoundJournal, type SealedSegment } from './find-journal.ts'
+import { readSegmentRange } from './read-segment.ts'
 import {
   type RecordRole,
   recordBytes,
-  recordHeadBytes,
+  recordHeaderBytes,
   type SegmentBytes,
   sealRecord,
-  segmentBytes,
+  wrapSegment,
 } from './record.ts'
 import type { WritePriority } from './reserve.ts'
 import { SegmentAllocator } from './segment-allocator.ts'
 import { roundUpToPage, SegmentFile } from './segment-file.ts'
 import {
-  encodeHeader,
   encodeIdentity,
-  headerBytes,
+  encodeSegmentHeader,
   type JournalKind,
-  seedOf,
-  segmentDamage,
+  segmentCorruption,
+  segmentHeaderBytes,
   segmentName,
+  segmentSeed,
 } from './segment-header.ts'
 import { stabilizeTail } from './stabilize-tail.ts'
 
 /** Failpoints, which each kind of store exposes under its own prefix. */
-export type JournalSite = 'segment.next' | 'segment.remove'
+type JournalSite = 'segment.next' | 'segment.remove'
 
-export interface JournalOptions {
+interface JournalOptions {
   readonly directory: Path
   /** The store's name in errors. */
   readonly log: string
@@ -54,7 +54,7 @@ export interface JournalOptions {
   /** Returns the size for new segments, given the bytes in use. */
   readonly fileBytes: (usedBytes: number) => number
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
-  readonly baseline: () => Uint8Array
+  readonly segmentCheckpoint: () => Uint8Array
   readonly onSite: (site: JournalSite) => void
 }
 
@@ -73,7 +73,7 @@ interface OpenSegment {
 const linkCheckIntervalMs = 100
 
 /** Space kept in every segment for the close marker and the seal. */
-const trailerBytes = 2 * recordHeadBytes
+const trailerBytes = 2 * recordHeaderBytes
 
 export class Journal {
   readonly #options: JournalOptions
@@ -83,10 +83,10 @@ export class Journal {
   readonly #durableEnd: DurableEndRecorder
   /** The live segments before the tail. */
   readonly #sealed = new Map<number, SealedSegment>()
-  /** In order, ending with the tail. */
+  /** The segments with open files, in order, ending with the tail. */
   readonly #open: OpenSegment[]
   #tail: OpenSegment
-  #baselineBytes: number
+  #checkpointBytes: number
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
   #waiting = new Batch()
@@ -108,16 +108,16 @@ export class Journal {
   constructor(found: FoundJournal, options: JournalOptions) {
     const { directory, log, kind, lock, needed } = options
     const { segment: image, sequence, end, older, journalId } = found
-    for (const [number, sealed] of found.baseline.sealed)
+    for (const [number, sealed] of found.segmentCheckpoint.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
     for (const number of needed)
-      if (number !== sequence && !older.includes(number)) throw segmentDamage(log, number, 'is missing')
+      if (number !== sequence && !older.includes(number)) throw segmentCorruption(log, number, 'is missing')
     stabilizeTail(directory, found)
     this.#options = options
     this.#clock = directory.fileSystem.clock
     this.#journalId = journalId
-    this.#baselineBytes = found.baseline.end
-    this.#hasCloseMarker = found.durableBefore + recordHeadBytes === end
+    this.#checkpointBytes = found.segmentCheckpoint.end
+    this.#hasCloseMarker = found.durableBefore + recordHeaderBytes === end
     this.#obsolete = older.filter((number) => !needed.has(number))
     const file = new SegmentFile(directory.join(segmentName(sequence)))
     this.#tail = { sequence, file, fileBytes: image.bytes.length, image, end, durableEnd: end }
@@ -127,15 +127,16 @@ export class Journal {
         directory,
         sequence,
         reserveBytes: found.reserveBytes,
-        // Grow with the baseline, or a large one would leave room for only one commit per segment.
-        fileBytes: () => Math.max(options.fileBytes(this.usedBytes), roundUpToPage(3 * this.#baselineBytes)),
+        // Grow with the checkpoint, or a large one would leave room for only one commit per segment.
+        fileBytes: () =>
+          Math.max(options.fileBytes(this.usedBytes), roundUpToPage(3 * this.#checkpointBytes)),
         reclaim: () => this.#reclaim(),
         onFlushFailure: (cause) => this.fail(cause),
       })
       if (lock.store === undefined) {
-        // The mark can also be missing from a store with data, which must open even on a full disk.
+        // The id can also be missing from a store with data, which must open even on a full disk.
         bestEffort(() => this.#allocator.prepareSync())
-        bestEffort(() => lock.markStore(encodeIdentity({ kind, journalId })))
+        bestEffort(() => lock.recordStoreId(encodeIdentity({ kind, journalId })))
       }
     } catch (error) {
       file.close()
@@ -169,7 +170,7 @@ export class Journal {
     return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, this.#allocator.totalBytes)
   }
 
-  /** The space available for a baseline and a commit on a full disk. */
+  /** The space available for a checkpoint and a commit on a full disk. */
   get reserveBytes(): number {
     return this.#allocator.reserve.fileBytes
   }
@@ -180,7 +181,7 @@ export class Journal {
    * @param reserveBytes The minimum {@link reserveBytes} required after this commit.
    * @throws A system error. The journal is unchanged, unless {@link failure} is set.
    */
-  makeRoom(bytes: number, priority: WritePriority, reserveBytes = 0): void {
+  reserveSpace(bytes: number, priority: WritePriority, reserveBytes = 0): void {
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes) {
       this.#reclaim()
@@ -196,8 +197,8 @@ export class Journal {
   add(bodyBytes: number, role: RecordRole, fill: (image: SegmentBytes, at: number) => void): number {
     const { image, end: offset, durableEnd, fileBytes } = this.#tail
     assert(!this.#isEnded, 'the journal is open')
-    assert(offset + recordBytes(bodyBytes) + recordHeadBytes <= fileBytes, 'the record and a seal fit')
-    fill(image, offset + recordHeadBytes)
+    assert(offset + recordBytes(bodyBytes) + recordHeaderBytes <= fileBytes, 'the record and a seal fit')
+    fill(image, offset + recordHeaderBytes)
     this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role })
     this.#hasCloseMarker = false
     return offset
@@ -255,14 +256,17 @@ export class Journal {
     return awaitedSinceMs === undefined ? 0 : this.#clock.now() - awaitedSinceMs
   }
 
-  /** Associates a number with the current commit until it is durable. */
-  mark(mark: number): void {
-    if (mark < this.#waiting.lowestMark) this.#waiting.lowestMark = mark
+  /** Associates a log index with the current commit until it is durable. */
+  trackIndex(index: number): void {
+    if (index < this.#waiting.lowestPendingIndex) this.#waiting.lowestPendingIndex = index
   }
 
-  /** The lowest mark among the commits that are not durable yet, or `Infinity`. */
-  get lowestMark(): number {
-    return Math.min(this.#waiting.lowestMark, this.#inFlight?.lowestMark ?? Number.POSITIVE_INFINITY)
+  /** The lowest tracked index among the commits that are not durable yet, or `Infinity`. */
+  get lowestPendingIndex(): number {
+    return Math.min(
+      this.#waiting.lowestPendingIndex,
+      this.#inFlight?.lowestPendingIndex ?? Number.POSITIVE_INFINITY,
+    )
   }
 
   whenDurable(callback: () => void): void {
@@ -276,7 +280,7 @@ export class Journal {
     const open = this.#open.find((segment) => segment.sequence === sequence)
     return (
       open?.image ??
-      readSegmentPart(this.#options.directory, { journalId: this.#journalId, sequence, from, to })
+      readSegmentRange(this.#options.directory, { journalId: this.#journalId, sequence, from, to })
     )
   }
 
@@ -303,7 +307,7 @@ export class Journal {
   }
 
   /** Closes the files as SIGKILL would. */
-  abandon(): void {
+  simulateCrash(): void {
     // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's
     // records.
     if (this.#inFlight !== undefined && !this.#isEnded) this.#tryTo(() => this.flushSync())
@@ -329,12 +333,12 @@ export class Journal {
     this.#options.onSite('segment.next')
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
     const sealed = new Map([...this.#sealed, [this.sequence, previous]])
-    const baseline = encodeBaseline({ sealed, body: this.#options.baseline() })
-    this.#baselineBytes = headerBytes + recordBytes(baseline.length)
-    const minBytes = this.#baselineBytes + bytes + trailerBytes
-    const preferredBytes = Math.max(minBytes, 2 * this.#baselineBytes)
+    const segmentCheckpoint = encodeSegmentCheckpoint({ sealed, body: this.#options.segmentCheckpoint() })
+    this.#checkpointBytes = segmentHeaderBytes + recordBytes(segmentCheckpoint.length)
+    const minBytes = this.#checkpointBytes + bytes + trailerBytes
+    const preferredBytes = Math.max(minBytes, 2 * this.#checkpointBytes)
     const { file, fileBytes } = this.#allocator.take({ minBytes, preferredBytes, priority })
-    assert(fileBytes >= minBytes, 'the new segment holds the baseline and the commit')
+    assert(fileBytes >= minBytes, 'the new segment holds the checkpoint and the commit')
     const header = {
       kind: this.#options.kind,
       journalId: this.#journalId,
@@ -345,12 +349,12 @@ export class Journal {
     const buffer =
       this.#spareBuffer?.length === fileBytes ? this.#spareBuffer : Buffer.allocUnsafeSlow(fileBytes)
     this.#spareBuffer = undefined
-    encodeHeader(buffer, header)
+    encodeSegmentHeader(buffer, header)
     this.#sealed.set(this.sequence, previous)
-    const image = segmentBytes(buffer, seedOf(header))
-    this.#tail = { sequence: header.sequence, file, fileBytes, image, end: headerBytes, durableEnd: 0 }
+    const image = wrapSegment(buffer, segmentSeed(header))
+    this.#tail = { sequence: header.sequence, file, fileBytes, image, end: segmentHeaderBytes, durableEnd: 0 }
     this.#open.push(this.#tail)
-    this.add(baseline.length, 'last', (_, at) => buffer.set(baseline, at))
+    this.add(segmentCheckpoint.length, 'last', (_, at) => buffer.set(segmentCheckpoint, at))
     this.#allocator.prepare()
   }
 
@@ -467,7 +471,7 @@ export class Journal {
     this.#isEnded = true
     this.#allocator.close()
     this.#durableEnd.stop()
-    this.#takeWaiting().fail(new Error('the journal was abandoned'))
+    this.#takeWaiting().fail(new Error('the journal was closed without a flush'))
     if (this.#inFlight === undefined) this.#closeFiles()
     // After a failure the write in flight may change the file, so the lock is kept until it completes.
     else if (this.#failure === undefined) {

@@ -1,29 +1,29 @@
 /** Reads segments that are not open for writing. */
 import { type Path, readFileSync } from '../files/index.ts'
-import { type SegmentBytes, segmentBytes } from './record.ts'
-import { decodeHeader, type SegmentHeader, seedOf, segmentName } from './segment-header.ts'
+import { type SegmentBytes, wrapSegment } from './record.ts'
+import { decodeSegmentHeader, type SegmentHeader, segmentName, segmentSeed } from './segment-header.ts'
 
-export interface WholeSegment {
+export interface LoadedSegment {
   readonly sequence: number
   readonly bytes: Buffer
-  /** `undefined` when it is damaged, or there never was one. */
+  /** The header, or `undefined` if it is corrupt or was never written. */
   readonly header: SegmentHeader | undefined
 }
 
-/** @throws {FormatVersionError} */
-export function readWholeSegment(directory: Path, log: string, sequence: number): WholeSegment {
+/** @throws {FormatVersionError} If the segment has another format version. */
+export function loadSegment(directory: Path, log: string, sequence: number): LoadedSegment {
   const bytes = readFileSync(directory.join(segmentName(sequence)))
-  return { sequence, bytes, header: decodeHeader(log, bytes) }
+  return { sequence, bytes, header: decodeSegmentHeader(log, bytes) }
 }
 
-/** The bytes of segment `sequence` from `from` to `to`; fewer when its file ends before. */
-export function readSegmentPart(
+/** Reads the byte range `[from, to)` of a segment. The result is shorter if the file ends earlier. */
+export function readSegmentRange(
   directory: Path,
   { journalId, sequence, from, to }: { journalId: Buffer; sequence: number; from: number; to: number },
 ): SegmentBytes {
-  return segmentBytes(
+  return wrapSegment(
     readFileSync(directory.join(segmentName(sequence)), from, to),
-    seedOf({ journalId, sequence }),
+    segmentSeed({ journalId, sequence }),
     from,
   )
 }

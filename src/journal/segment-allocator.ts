@@ -11,7 +11,7 @@ import { defaultReserveBytes, Reserve, type WritePriority } from './reserve.ts'
 import { allocateFileSync, fillFile, SegmentFile, temporaryPath } from './segment-file.ts'
 import { segmentName } from './segment-header.ts'
 
-export interface AllocatorOptions {
+interface AllocatorOptions {
   readonly directory: Path
   /** The number of the recovered tail segment. */
   readonly sequence: number
@@ -23,7 +23,7 @@ export interface AllocatorOptions {
   readonly onFlushFailure: (cause: unknown) => void
 }
 
-export interface SegmentRequest {
+interface SegmentRequest {
   readonly minBytes: number
   /** At least `minBytes`. A smaller file is used only if no other can be allocated. */
   readonly preferredBytes: number

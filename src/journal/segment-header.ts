@@ -1,27 +1,27 @@
 /**
- * The first 64 bytes of a segment say whose it is. Numbers are little-endian.
+ * Segment header format: the first 64 bytes of each segment file. Integers are little-endian.
  *
  *      0  "HOLDFAST"
  *      8  u32  format version
- *     12  u32  what the journal is of: see `journalKinds`
- *     16  16 random bytes, made when the journal was created: all its segments have them
- *     32  u64  number of this segment, from 1
- *     40  u64  length of the file
+ *     12  u32  kind of store: an index into `journalKinds`
+ *     16  journal id: 16 random bytes, shared by all segments of the journal
+ *     32  u64  segment number, starting at 1
+ *     40  u64  file size
  *     48  u64  size of the reserve files, or 0 for the default
  *     56  zeros
- *     60  u32  checksum of what comes before
+ *     60  u32  CRC-32 of the preceding bytes
  */
 
 import { crc32 } from 'node:zlib'
 import { CorruptionError, FormatVersionError } from '../base/index.ts'
 import { numberedName } from '../files/index.ts'
 
-export const headerBytes = 64
+export const segmentHeaderBytes = 64
 export const journalIdBytes = 16
 const magic = Buffer.from('HOLDFAST')
 const version = 2
 
-export const journalKinds = ['log', 'state machine'] as const
+const journalKinds = ['log', 'state machine'] as const
 export type JournalKind = (typeof journalKinds)[number]
 
 export interface SegmentHeader {
@@ -50,18 +50,18 @@ export function segmentName(sequence: number): string {
   return numberedName('segment', sequence)
 }
 
-/** What the checksums of a segment's records start from: no two segments of a journal have the same. */
-export function seedOf({ journalId, sequence }: Pick<SegmentHeader, 'journalId' | 'sequence'>): number {
+/** Returns the initial value for a segment's record checksums. It differs for each segment of a journal. */
+export function segmentSeed({ journalId, sequence }: Pick<SegmentHeader, 'journalId' | 'sequence'>): number {
   const bytes = Buffer.alloc(8)
   bytes.writeBigUInt64LE(BigInt(sequence))
   return crc32(bytes, crc32(journalId))
 }
 
-export function encodeHeader(
+export function encodeSegmentHeader(
   bytes: Buffer,
   { kind, journalId, sequence, fileBytes, reserveBytes = 0 }: SegmentHeader,
 ): void {
-  bytes.fill(0, 0, headerBytes)
+  bytes.fill(0, 0, segmentHeaderBytes)
   magic.copy(bytes)
   bytes.writeUInt32LE(version, 8)
   bytes.writeUInt32LE(journalKinds.indexOf(kind), 12)
@@ -72,9 +72,13 @@ export function encodeHeader(
   bytes.writeUInt32LE(crc32(bytes.subarray(0, 60)), 60)
 }
 
-/** `undefined` when `bytes` do not begin with a whole header. @throws {FormatVersionError} a later version wrote it */
-export function decodeHeader(log: string, bytes: Buffer): SegmentHeader | undefined {
-  if (bytes.length < headerBytes || crc32(bytes.subarray(0, 60)) !== bytes.readUInt32LE(60)) return undefined
+/**
+ * Returns `undefined` unless `bytes` starts with an intact header.
+ * @throws {FormatVersionError} If the segment has another format version.
+ */
+export function decodeSegmentHeader(log: string, bytes: Buffer): SegmentHeader | undefined {
+  if (bytes.length < segmentHeaderBytes || crc32(bytes.subarray(0, 60)) !== bytes.readUInt32LE(60))
+    return undefined
   if (magic.compare(bytes, 0, magic.length) !== 0) return undefined
   const found = bytes.readUInt32LE(8)
   if (found !== version) throw new FormatVersionError(log, found, version, 'a segment')
@@ -87,27 +91,27 @@ export function decodeHeader(log: string, bytes: Buffer): SegmentHeader | undefi
   }
 }
 
-/** Why a segment with `header` does not belong where it was found; `undefined` when it does. */
-export function misfitOf(
+/** Describes how `header` differs from the expected identity and the actual file size, if it does. */
+export function describeHeaderMismatch(
   header: SegmentHeader | undefined,
   expected: Omit<SegmentHeader, 'fileBytes'>,
   fileBytes: number,
 ): string | undefined {
-  if (header === undefined) return 'has a damaged header'
+  if (header === undefined) return 'has a corrupt header'
   if (header.kind !== expected.kind) return `belongs to a ${header.kind}`
   if (!header.journalId.equals(expected.journalId)) return 'belongs to another store'
-  if (header.sequence !== expected.sequence) return `is segment ${header.sequence} under another name`
+  if (header.sequence !== expected.sequence) return `has the header of segment ${header.sequence}`
   if (header.fileBytes !== fileBytes) return `has ${fileBytes} bytes instead of ${header.fileBytes}`
   return undefined
 }
 
-export function segmentDamage(
+export function segmentCorruption(
   log: string,
   sequence: number,
-  what: string,
+  problem: string,
   offset: number | undefined = undefined,
   index: number | undefined = undefined,
 ): CorruptionError {
   const file = segmentName(sequence)
-  return new CorruptionError({ log, file, offset, index }, `${file} ${what}`)
+  return new CorruptionError({ log, file, offset, index }, `${file} ${problem}`)
 }

@@ -1,7 +1,7 @@
 import { flushDirectorySync, type Path, writeFullySync } from '../files/index.ts'
 import type { FoundJournal } from './find-journal.ts'
-import { eraseRecords, type SegmentBytes, segmentBytes } from './record.ts'
-import { seedOf, segmentName } from './segment-header.ts'
+import { eraseRecords, type SegmentBytes, wrapSegment } from './record.ts'
+import { segmentName, segmentSeed } from './segment-header.ts'
 
 /**
  * Makes the recovered journal durable, and erases torn records so that later commits cannot reconnect to
@@ -20,7 +20,7 @@ export function stabilizeTail(directory: Path, found: FoundJournal): void {
   if (tornEnd > end) eraseRecords(segment, end, tornEnd)
   rewrite(sequence, segment, durableBefore, tornEnd)
   if (nextTornEnd === 0) return
-  const next = segmentBytes(Buffer.alloc(nextTornEnd), seedOf({ journalId, sequence: sequence + 1 }))
+  const next = wrapSegment(Buffer.alloc(nextTornEnd), segmentSeed({ journalId, sequence: sequence + 1 }))
   eraseRecords(next, 0, nextTornEnd)
   rewrite(sequence + 1, next, 0, nextTornEnd)
 }

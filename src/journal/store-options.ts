@@ -1,29 +1,31 @@
-/** What can be chosen for every store that lies in a journal. */
+/** Options shared by all journal-backed stores. */
 
-import { InvalidArgumentError, show } from '../base/index.ts'
+import { formatValue, InvalidArgumentError } from '../base/index.ts'
 import type { FileSystemOptions } from '../files/index.ts'
 
 export interface StoreOptions extends FileSystemOptions {
-  /** This is the first start of this node: create the store if none is there. Default false. */
+  /** Whether to create the store if it is missing. Set it only on a node's first start. Default: false. */
   readonly create?: boolean | undefined
   /**
-   * Length of new segment files, in bytes: 4,096 or more. Default: 4 MiB, less on a disk below 64 MiB and more in a store above 4 GiB.
+   * Size of new segment files in bytes: a multiple of 8, at least 4,096. Default: 4 MiB, less on a disk below
+   * 64 MiB and more in a store above 4 GiB.
    */
   readonly segmentBytes?: number | undefined
   /**
-   * Go on where this host or file system has no locks. You see to it by other means that the directory has a single owner. Default false.
+   * Whether to open the store even if the host or file system does not support locks. The caller must then
+   * ensure that the directory has a single owner. Default: false.
    */
   readonly allowUnlocked?: boolean | undefined
 }
 
-const segmentBytesMin = 4096
+const minSegmentBytes = 4096
 
-/** @throws {InvalidArgumentError} */
+/** @throws {InvalidArgumentError} If the option is set and out of range. */
 export function checkSegmentBytes(segmentBytes: unknown): void {
-  const isLength = Number.isSafeInteger(segmentBytes) && (segmentBytes as number) >= segmentBytesMin
+  const isLength = Number.isSafeInteger(segmentBytes) && (segmentBytes as number) >= minSegmentBytes
   if (segmentBytes === undefined || (isLength && (segmentBytes as number) % 8 === 0)) return
   throw new InvalidArgumentError(
     'segmentBytes',
-    `Cannot use ${show(segmentBytes)} as segmentBytes: give ${segmentBytesMin} or more, a multiple of 8`,
+    `Invalid segmentBytes ${formatValue(segmentBytes)}: expected a multiple of 8, at least ${minSegmentBytes}`,
   )
 }

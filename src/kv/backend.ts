@@ -1,203 +1,233 @@
 /**
- * What a state machine keeps its state in. `StoredStateMachine` does everything else: it checks and plans batches, decides what can
- * be seen, runs one change at a time, keeps leases, makes and installs snapshots.
+ * Storage interfaces for the key-value store. A backend only stores rows. `StoredStateMachine` validates and
+ * plans batches, hides expired keys, serializes writes, and creates and installs snapshots.
  *
- * Rules for all of it: what can be read changes in one synchronous step, at the end of a method that writes, together with
- * `head`; until then, and if it fails, everything is as it was. Rows are what was stored, expired ones included: a backend knows no
- * clock. Bytes handed to `write` are the caller's own again when it has returned, also a promise; bytes handed to a builder are never
- * changed. Bytes handed out belong to who asked, unless it is said that they are lent. The methods that may return a promise are never
- * called while one of them is at work, except what a pin reads, `native`, and all of a builder but its `publish`: those go on beside
- * everything else.
+ * Every backend follows these rules:
+ * - Atomicity: rows and `metadata` change together in one synchronous step at the end of a write. A failed
+ *   write leaves the readable state unchanged.
+ * - Expiry: reads include expired rows, because a backend does not interpret the clock.
+ * - Ownership: the caller may reuse buffers passed to `write` once it completes. Buffers passed to a builder
+ *   are never modified. Returned buffers belong to the caller unless documented as borrowed.
+ * - Concurrency: methods that may return a promise are called one at a time. Reads from a pin, `native`, and
+ *   all builder methods except `publish` may run concurrently with any other call.
  */
 
 import type { DiscardedTail } from '../base/index.ts'
 import type { FileSystem } from '../files/index.ts'
 import type { PackedRow } from './core/packed-row.ts'
 import type { BatchPlan, PlanReader } from './core/plan-batch.ts'
-import type { AppliedState, Lease, Row, StateFormat, StateHead, StoredCounts } from './core/values.ts'
+import type {
+  AppliedState,
+  ExpiryEntry,
+  Row,
+  StateFormat,
+  StateMetadata,
+  StoredCounts,
+} from './core/values.ts'
 
 /** A half-open range of keys, in byte order. */
 export interface RowRange {
-  /** Default: from the first key on. */
+  /** Inclusive lower bound. Default: unbounded. */
   readonly from?: Uint8Array | undefined
-  /** Default: to the last key. */
+  /** Exclusive upper bound. Default: unbounded. */
   readonly to?: Uint8Array | undefined
-  /** From the greatest key down. Default false. */
+  /** Whether to iterate in descending key order. Default: false. */
   readonly reverse?: boolean | undefined
 }
 
 export interface RowLimit {
-  /** Most rows: 1 or more. */
+  /** Maximum number of rows, at least 1. */
   readonly rows: number
-  /** After this many bytes of keys and values no further row is given; there is always at least one, if there is any. */
+  /** Soft limit on key and value bytes. The row that reaches the limit is the last one returned. */
   readonly bytes: number
 }
 
-export interface LeaseRange {
-  /** The first expiry in it. */
+export interface ExpiryRange {
+  /** Inclusive lower bound on `expireAt`. */
   readonly from: number
-  /** The first expiry after it; may be `Infinity`. */
+  /** Exclusive upper bound on `expireAt`. May be `Infinity`. */
   readonly to: number
 }
 
-/** A state as it can be read: now, or as of one moment. */
+/** Read access to the live state or to a point-in-time view of it. */
 export interface StateReader {
-  /** The same object until it changes. */
-  readonly head: StateHead
-  /** @throws {CorruptionError} what is stored there is not what was written */
+  /** Current metadata. The object is replaced on every change, so it can be compared by identity. */
+  readonly metadata: StateMetadata
+  /** @throws {CorruptionError} If the stored row is corrupt. */
   row(key: Uint8Array): Row | undefined
-  /** @throws {CorruptionError} */
+  /** @throws {CorruptionError} If a stored row is corrupt. */
   rows(range: RowRange, limit: RowLimit): Row[]
   /**
-   * Lends rows from the key `from` on, ascending, until `take` refuses one: their bytes are valid until it returns. Returns the key of
-   * that one; `undefined`: there are no more. For who reads all of them, where to copy each takes longer than to read it.
-   * `take` must not change the state.
-   * @throws {CorruptionError}
+   * Visits rows in ascending key order, starting at `from`, until `visit` returns false. Rows are borrowed,
+   * because copying would dominate the cost of a full scan: their bytes are valid only until `visit` returns.
+   * `visit` must not modify the state.
+   *
+   * @returns The key for which `visit` returned false, or `undefined` if all rows were visited.
+   * @throws {CorruptionError} If a stored row is corrupt.
    */
-  lendRows?(from: Uint8Array | undefined, take: (row: Row) => boolean): Uint8Array | undefined
-  /** By expiry, then key: the first `limit`. */
-  leases(range: LeaseRange, limit: number): Lease[]
+  forEachRow?(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined
+  /** Returns up to `limit` entries of the expiry index, ordered by expiry time and then key. */
+  expiries(range: ExpiryRange, limit: number): ExpiryEntry[]
 }
 
-/** A state as of the moment when it was pinned. To be released soon: it keeps what was removed since. */
+/** A point-in-time view. Release it promptly, because it keeps deleted data from being reclaimed. */
 export interface PinnedState extends StateReader {
-  /** Twice is fine. */
+  /** Releases the pin. Idempotent. */
   release(): void
 }
 
 /** The writes of one batch. */
 export interface StateWrites extends Pick<BatchPlan, 'after' | 'encoded' | 'rows'> {
   /**
-   * Rows that have expired by `after`'s clock and may be removed with this write; none of them is in `rows`. Removing them cannot
-   * be seen, so that a backend that would have to write for it may leave them.
+   * Rows that are expired at the clock of `after` and do not appear in `rows`. Deleting them is invisible to
+   * readers, so a backend may skip the deletion if it would cost extra I/O.
    */
-  readonly collected: readonly Lease[]
+  readonly collected: readonly ExpiryEntry[]
 }
 
-/** What opening a backend found. */
+/** The result of opening a backend. */
 export interface BackendRecovery {
-  /** Nothing was there, and an empty state was created. */
+  /** Whether an empty state was created because none existed. */
   readonly isNew: boolean
-  /** Entries that were applied again, from a journal. */
+  /** Number of entries replayed from the backend's journal. */
   readonly replayedEntries: number
   /** The torn write that recovery discarded, if any. */
   readonly discardedTail?: DiscardedTail | undefined
-  /** Names of what a crash left and this open removed. */
+  /** Names of the files and directories that a crash left behind and recovery removed. */
   readonly removed: readonly string[]
 }
 
-/** A whole new state, built beside the present one. */
+/** Builds a replacement state while the current one stays in use. */
 export interface StateBuilder {
-  /** Adds rows: keys strictly ascending, over all calls. Their bytes are valid until it is done: who keeps them makes copies. */
-  add(rows: readonly Row[]): void | Promise<void>
-  /** Makes what was added durable, with its head: complete, and not in use yet. */
-  finish(head: StateHead): void | Promise<void>
   /**
-   * Puts it in the place of the present state: one atomic step on the backend, durable when it resolves. Pins of the old state
-   * go on reading that.
-   * @throws {WriteFailedError} `inDoubt` when the step was taken and may not be durable; else the old state is still in use
+   * Adds rows. Keys must be strictly ascending across all calls. The bytes are valid only until the call
+   * completes, so the builder must copy any that it retains.
+   */
+  add(rows: readonly Row[]): void | Promise<void>
+  /** Makes the added rows and the metadata durable, without activating the new state. */
+  finish(metadata: StateMetadata): void | Promise<void>
+  /**
+   * Atomically replaces the current state with the new one. The switch is durable when the call completes.
+   * Existing pins continue to read the old state.
+   *
+   * @throws {WriteFailedError} If `inDoubt` is set, the switch happened but may not be durable. Otherwise the
+   *   old state is still active.
    */
   publish(): void | Promise<void>
-  /** Leaves nothing of it behind. After `publish` it does nothing. */
+  /** Deletes the new state. Has no effect after `publish`. */
   discard(): void | Promise<void>
 }
 
-/** What an image of a backend's own kind holds, read from the image. */
+/** Summary of the state in a snapshot image, read from the image itself. */
 export interface ImageContent {
-  readonly head: StateHead
+  readonly metadata: StateMetadata
   readonly format: StateFormat
   readonly counts: StoredCounts
 }
 
-/** An image that is being taken. */
+/** A snapshot image in the backend's own file format. */
 export interface NativeImage extends ImageContent {
   /**
-   * Its bytes, once, in pieces that are valid until the next is asked for. The state that they are of is pinned until `release`.
-   * @throws {CorruptionError} the backend's files are damaged
+   * Image data, iterable once. Each chunk is valid until the next is requested. The underlying state stays
+   * pinned until `release`.
+   *
+   * @throws {CorruptionError} If the backend's files are corrupt.
    */
-  readonly pieces: AsyncIterable<Uint8Array>
-  /** Twice is fine. */
+  readonly chunks: AsyncIterable<Uint8Array>
+  /** Unpins the state. Idempotent. */
   release(): void
 }
 
-/** Copies of the backend's own files, for replicas on the same kind of backend. */
+/** Snapshots that copy the backend's files. Only a backend of the same kind can install them. */
 export interface NativeImages {
-  /** The kind in a snapshot's manifest: `lmdb`. */
+  /** Value of `kind` in the snapshot manifest, such as `lmdb`. */
   readonly kind: string
-  /** An image of the present state. Nothing waits for it. */
+  /** Captures an image of the current state without blocking reads or writes. */
   take(): NativeImage
   /**
-   * A builder that has everything of the image at `path` already: `add` is not called, and `finish` only makes it durable.
-   * @throws {SnapshotError} `corrupt`: it is damaged or cut short, and was not mapped
+   * Returns a builder preloaded with the image at `path`. Do not call its `add` method; `finish` only makes
+   * the image durable.
+   *
+   * @throws {SnapshotError} `corrupt` if the image is corrupt or truncated. Such an image is never mapped.
    */
   build(path: string): Promise<StateBuilder & ImageContent>
 }
 
-export interface StateBackend extends StateReader, Pick<PlanReader, 'rowToPlan'> {
-  /** In errors and metrics. */
+export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'> {
+  /** Name used in errors and metrics. */
   readonly name: string
-  /** The node's directory for this state machine: absolute. Staging files and snapshots live in it as well. */
+  /** Absolute path of the store's directory, which also holds staging files and snapshots. */
   readonly directory: string
   /** The file system of `directory`. Default: `nodeFileSystem`. */
   readonly fileSystem?: FileSystem | undefined
-  /** What it was created with. */
+  /** Settings fixed when the state was created. */
   readonly format: StateFormat
-  /** What a loss of power would leave now. */
+  /** Last applied position that would survive a power failure. */
   readonly durable: AppliedState
   readonly native?: NativeImages | undefined
   /**
-   * Opens what is there, or creates an empty state of `format`; becomes the directory's owner. Called once, first.
-   * @throws {LogLockedError} @throws {CorruptionError} @throws {FormatVersionError} @throws {WriteFailedError}
-   * @throws {ForeignStateError} what is there was created with another format; it is untouched
+   * Locks the directory and opens the existing state, or creates an empty one with `format`. Must be called
+   * once, before any other method.
+   *
+   * @throws {LogLockedError} If the directory is already in use.
+   * @throws {CorruptionError} If the stored state is corrupt.
+   * @throws {FormatVersionError} If the stored state has an unsupported format version.
+   * @throws {WriteFailedError} If a write fails.
+   * @throws {StateIdentityMismatchError} If the state was created with another `format`. It is not modified.
    */
   recover(format: StateFormat): BackendRecovery | Promise<BackendRecovery>
   /**
-   * Applies the writes of a batch: all or none. They can be read when it is done, and are durable later: see `durable`.
-   * @throws {WriteFailedError} nothing of it is there; or `inDoubt`, and the backend must not be used any more
+   * Applies the writes of a batch atomically. They are readable when the call completes and become durable
+   * later; see `durable`.
+   *
+   * @throws {WriteFailedError} If `inDoubt` is set, the backend must not be used again. Otherwise nothing was
+   *   written.
    */
   write(writes: StateWrites): void | Promise<void>
-  /** Removes rows that have expired: leases that `leases` gave. Neither head nor durability changes. */
-  collect(leases: readonly Lease[]): void | Promise<void>
+  /** Deletes expired rows returned by `expiries`. Does not change `metadata` or `durable`. */
+  collect(expiries: readonly ExpiryEntry[]): void | Promise<void>
   counts(): StoredCounts
-  /** Makes everything written durable. */
+  /** Makes all previous writes durable. */
   sync(): void | Promise<void>
-  /** Writes down the whole state where the backend does that; else as `sync`. */
+  /** Writes a checkpoint of the entire state. Equivalent to `sync` in a backend without checkpoints. */
   checkpoint(): void | Promise<void>
-  /** The present state, for as long as it is not released. */
+  /** Returns a view of the current state that stays valid until it is released. */
   pin(): PinnedState
-  /** Begins a new state of the same format. There may be several until one is published. */
+  /** Starts a new state with the same format. Several builders may coexist until one is published. */
   build(): StateBuilder | Promise<StateBuilder>
-  /** Size of its files, for an operator. */
+  /** Returns the total size of the backend's files, for monitoring. */
   sizeBytes(): number
-  /** Waits for pins and copies to end, then gives up the directory. Twice is fine. Not needed for durability. */
+  /** Waits for pins and image copies, then unlocks the directory. Not required for durability. Idempotent. */
   close(): void | Promise<void>
-  /** What SIGKILL leaves: gives up the directory at once and writes nothing. Twice is fine. */
-  abandon(): void
+  /** Unlocks the directory immediately without writing anything, as SIGKILL would. Idempotent. */
+  simulateCrash(): void
 }
 
-/** What is to become of a row on the disk. */
-export interface WaitingRow {
-  /** When the row that is there expires, if there is one, and if it does. */
+/** A buffered update or deletion of one row. */
+export interface BufferedRow {
+  /** Expiry time of the row on disk, if any. Used to delete its old entry from the expiry index. */
   readonly storedExpiry: number | undefined
   readonly expireAt: number | undefined
-  /** `undefined`: it is to be removed. */
+  /** New row, or `undefined` for a deletion. */
   readonly row: PackedRow | undefined
 }
 
-/** Everything that was changed since the last step. */
-export interface StateStep {
-  readonly head: StateHead
+/** All changes since the previous flush. */
+export interface FlushBatch {
+  readonly metadata: StateMetadata
   readonly counts: StoredCounts
-  /** By the key's text. */
-  readonly rows: ReadonlyMap<string, WaitingRow>
+  /** Changed rows, indexed by `keyToString(key)`. */
+  readonly rows: ReadonlyMap<string, BufferedRow>
 }
 
-/** A state on a disk that is written in large steps. What a `StateBackend` does besides is done in memory: see `BufferedBackend`. */
+/** On-disk state that is written in large transactions. `BufferedBackend` adapts it to `StateBackend`. */
 export interface StateDisk
   extends Omit<StateBackend, 'durable' | 'write' | 'collect' | 'sync' | 'checkpoint'> {
   /**
-   * Writes all of it or nothing. Durable when it resolves, and to be read then at the latest.
-   * @throws {WriteFailedError} nothing of it is there; or `inDoubt`, and the disk must not be used any more
+   * Writes the changes atomically. They are durable and readable by the time the promise resolves.
+   *
+   * @throws {WriteFailedError} If `inDoubt` is set, the disk must not be used again. Otherwise nothing was
+   *   written.
    */
-  write(step: StateStep): Promise<void>
+  write(batch: FlushBatch): Promise<void>
 }

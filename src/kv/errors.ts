@@ -1,89 +1,89 @@
 /**
- * Errors of state machines, beside those that they share with logs: `WriteFailedError` (the disk refused; `inDoubt`: the state
- * machine has failed), `PoisonedError` (it has failed earlier), `CorruptionError`, `FormatVersionError`, `LogLockedError`,
- * `LogClosedError` (it is closed), `InvalidArgumentError`, `SnapshotError`.
+ * Errors specific to the key-value store. The store also throws these errors, which it shares with logs:
+ * `WriteFailedError` (fatal if `inDoubt`), `PoisonedError`, `CorruptionError`, `FormatVersionError`,
+ * `LogLockedError`, `LogClosedError`, `InvalidArgumentError` and `SnapshotError`.
  */
 import { HoldfastError } from '../base/index.ts'
 
-/** What is wrong with a batch: with the order of its entries, with what is in them, or with its size. */
-export type BatchDefect = 'unordered' | 'gap' | 'termRegression' | 'missingPayload' | 'tooLarge'
+/** The validation rule that a batch violated. */
+export type BatchRejectionKind = 'unordered' | 'gap' | 'termRegression' | 'missingPayload' | 'tooLarge'
 
-/** The caller handed in what no log has. Nothing was changed, and the state machine stays usable. */
+/** The batch is malformed or too large. Nothing was applied, and the store remains usable. */
 export class BatchRejectedError extends HoldfastError {
   readonly code = 'HOLDFAST_BATCH_REJECTED'
   readonly reason = 'invalid'
-  readonly kind: BatchDefect
-  /** Index of the entry that is wrong; of `tooLarge`, of the batch's first. */
+  readonly kind: BatchRejectionKind
+  /** Index of the invalid entry. For `tooLarge`, the first index in the batch. */
   readonly index: number
 
-  constructor(kind: BatchDefect, index: number, what: string) {
-    super(`Cannot apply entry ${index}: ${what}; nothing of its batch was applied`)
+  constructor(kind: BatchRejectionKind, index: number, detail: string) {
+    super(`Cannot apply entry ${index}: ${detail}. No entry in the batch was applied`)
     this.kind = kind
     this.index = index
   }
 }
 
 /**
- * A committed entry cannot be understood, so that going on without it would make this replica another than the rest. The state
- * machine stops: open it again with what understands the entry.
+ * A committed entry cannot be decoded. The store fails, because skipping the entry would make this replica
+ * diverge. Reopen it with a Holdfast version or codec that can decode the entry.
  */
 export class UndecodableEntryError extends HoldfastError {
   readonly code = 'HOLDFAST_UNDECODABLE_ENTRY'
   readonly reason = 'invalid'
-  /** `unsupported`: a later version of Holdfast wrote it. */
+  /** Cause: `unsupported` if a newer Holdfast version wrote the entry, `undecodable` if it is malformed. */
   readonly kind: 'undecodable' | 'unsupported'
-  /** `undefined` while it is not known of which entry the bytes are. */
+  /** Index of the entry, or `undefined` if the command was decoded outside a batch. */
   readonly index: number | undefined
-  readonly what: string
+  readonly detail: string
 
   constructor(
     kind: 'undecodable' | 'unsupported',
     index: number | undefined,
-    what: string,
+    detail: string,
     options?: ErrorOptions,
   ) {
-    const next =
+    const advice =
       kind === 'unsupported'
-        ? 'open the state machine with the version that wrote it'
-        : 'find out who proposed it'
+        ? 'Open the state machine with the Holdfast version that wrote it'
+        : 'Check that the proposer uses the same codec'
     super(
-      `Cannot decode ${index === undefined ? 'a command' : `entry ${index}`}: it has ${what}; ${next}`,
+      `Cannot decode ${index === undefined ? 'command' : `entry ${index}`}: ${detail}. ${advice}`,
       options,
     )
     this.kind = kind
     this.index = index
-    this.what = what
+    this.detail = detail
   }
 }
 
-/** This replica and what it is given disagree on what was committed. The state machine stops: rebuild it from a snapshot. */
+/** An entry or snapshot conflicts with the applied history. The store fails; rebuild it from a snapshot. */
 export class DivergenceError extends HoldfastError {
   readonly code = 'HOLDFAST_DIVERGENCE'
   readonly reason = 'corrupt'
-  /** Where they disagree: on the term of an entry, or on what all entries up to it have led to. */
-  readonly kind: 'term' | 'chain'
+  /** Field that differs at `index`. */
+  readonly kind: 'term' | 'rollingChecksum'
   readonly index: number
-  readonly here: number
-  readonly there: number
+  readonly local: number
+  readonly received: number
 
-  constructor(at: {
-    readonly kind: 'term' | 'chain'
+  constructor(conflict: {
+    readonly kind: 'term' | 'rollingChecksum'
     readonly index: number
-    readonly here: number
-    readonly there: number
+    readonly local: number
+    readonly received: number
   }) {
     super(
-      `Replicas diverged at index ${at.index}: the ${at.kind} is ${at.here} here and ${at.there} there; ` +
-        'stop this replica, and rebuild it from a snapshot of a good one',
+      `Replicas diverged at index ${conflict.index}: local ${conflict.kind} is ${conflict.local}, received ${conflict.received}. ` +
+        'Stop this replica and rebuild it from a snapshot of a healthy one',
     )
-    this.kind = at.kind
-    this.index = at.index
-    this.here = at.here
-    this.there = at.there
+    this.kind = conflict.kind
+    this.index = conflict.index
+    this.local = conflict.local
+    this.received = conflict.received
   }
 }
 
-/** The state machine is not started, or was stopped: start it, and try again. */
+/** The store has not been started or was stopped. Call `start()` and retry. */
 export class NotServingError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_SERVING'
   readonly reason = 'other'
@@ -95,15 +95,15 @@ export class NotServingError extends HoldfastError {
   }
 }
 
-/** The state or the snapshot belongs to another cluster, or was made under other rules. Nothing was changed. */
-export class ForeignStateError extends HoldfastError {
-  readonly code = 'HOLDFAST_FOREIGN_STATE'
+/** The stored state or snapshot has another cluster ID or an incompatible format. Nothing was changed. */
+export class StateIdentityMismatchError extends HoldfastError {
+  readonly code = 'HOLDFAST_STATE_IDENTITY_MISMATCH'
   readonly reason = 'invalid'
   readonly stateMachine: string
 
-  constructor(stateMachine: string, what: string) {
+  constructor(stateMachine: string, detail: string) {
     super(
-      `Cannot use this with state machine "${stateMachine}": ${what}; check directory, cluster and options`,
+      `Identity mismatch in state machine "${stateMachine}": ${detail}. Check the directory, cluster ID and options`,
     )
     this.stateMachine = stateMachine
   }

@@ -1,7 +1,7 @@
-/** Replicated key-value state machines: applied from a log, with leases and snapshots. See `docs/state-machine.md`. */
+/** Replicated key-value stores with TTLs and snapshots. See `docs/state-machine.md`. */
 
 export { fileStateSites, lmdbStateSites, stateSites } from '../base/index.ts'
-export { type ApplyEntry, type BatchLimits, batchLimitsDefault } from './core/check-batch.ts'
+export { type ApplyEntry, type BatchLimits, defaultBatchLimits } from './core/check-batch.ts'
 export { ClusterClock } from './core/cluster-clock.ts'
 export {
   type Command,
@@ -11,12 +11,34 @@ export {
   encodeCommand,
   type TimedCommand,
 } from './core/command.ts'
-export { keyBytesMax, ttlMsMax, valueBytesMax } from './core/limits.ts'
-export { type ApplyResult, expiredMax } from './core/plan-batch.ts'
+export { maxKeyBytes, maxTtlMs, maxValueBytes } from './core/limits.ts'
+export { type ApplyResult, maxExpiredKeys } from './core/plan-batch.ts'
 export { type ResultCode, resultCodes } from './core/result-codes.ts'
-export { type AppliedState, type Membership, nothingApplied, type StateFormat } from './core/values.ts'
+export {
+  type AppliedMembership,
+  type AppliedState,
+  initialAppliedState,
+  type StateFormat,
+} from './core/values.ts'
 export * from './errors.ts'
 export { FileStateMachine, type FileStateMachineOptions } from './files/file-state-machine.ts'
+export type {
+  ApplyOptions,
+  ApplyReport,
+  CreateSnapshotRequest,
+  DigestOptions,
+  ExpiryView,
+  GetMultiResult,
+  KeyValueStore,
+  ReadValue,
+  RecoveryInfo,
+  ScanOptions,
+  ScanResult,
+  StateDigest,
+  StateMachineState,
+  StateSize,
+  StateView,
+} from './key-value-store.ts'
 export {
   LmdbStateMachine,
   type LmdbStateMachineOptions,
@@ -30,21 +52,4 @@ export type {
   SnapshotSource,
 } from './snapshots/manifest.ts'
 export { decodeManifest, encodeManifest } from './snapshots/manifest-codec.ts'
-export type {
-  ApplyOptions,
-  ApplyReport,
-  CreateSnapshotRequest,
-  DigestOptions,
-  GetMultiResult,
-  LeaseView,
-  ReadValue,
-  RecoveryInfo,
-  ScanOptions,
-  ScanResult,
-  StateDigest,
-  StateMachine,
-  StateMachineState,
-  StateSize,
-  StateView,
-} from './state-machine.ts'
 export type { StateMachineOptions } from './stored/options.ts'

@@ -1,30 +1,33 @@
-/** A state machine's state as it is on disk, for tools: beside its running owner, as any user, on a read-only disk. */
+/**
+ * Read-only access to a key-value store's files, for inspection tools. Works while the store is running and
+ * needs no write access to its directory.
+ */
 
 import type { DiscardedTail } from '../base/index.ts'
 import { CorruptionError, type FormatVersionError } from '../base/index.ts'
 import type { Path } from '../files/index.ts'
-import { findJournal, readBesideOwner, segmentName } from '../journal/index.ts'
+import { findJournal, readConsistentView, segmentName } from '../journal/index.ts'
 import { LmdbView } from '../lmdb/index.ts'
 import type { RowLimit, StateBackend } from './backend.ts'
 import { keyAfter } from './canonical/encode-state.ts'
-import type { Row, StateFormat, StateHead, StoredCounts } from './core/values.ts'
+import type { Row, StateFormat, StateMetadata, StoredCounts } from './core/values.ts'
 import { CheckpointFiles, checkpointName } from './files/checkpoint-files.ts'
-import { recoverDamagedState } from './files/damaged-state.ts'
 import { FilesBackend } from './files/files-backend.ts'
-import type { MapState } from './files/map-state.ts'
-import { newestBaseline, recoverState } from './files/recover-state.ts'
+import type { MemoryState } from './files/memory-state.ts'
+import { recoverCorruptState } from './files/recover-corrupt-state.ts'
+import { latestRecoveryPoint, recoverState } from './files/recover-state.ts'
 import { LmdbStateDisk } from './lmdb/lmdb-state-disk.ts'
-import { databaseNames } from './lmdb/records.ts'
+import { stateDatabaseNames } from './lmdb/records.ts'
 import { LmdbTables } from './lmdb/tables.ts'
 
 export interface StateOnDisk {
-  readonly head: StateHead
+  readonly metadata: StateMetadata
   readonly counts: StoredCounts
   readonly format: StateFormat
   readonly discardedTail?: DiscardedTail | undefined
-  /** In the order of their keys. In the place of one that cannot be read is why. */
+  /** Yields rows in key order. An unreadable row is yielded as its error. */
   rows(): Iterable<Row | CorruptionError | FormatVersionError>
-  /** A place for a copy of it, of the same kind. */
+  /** Creates a backend of the same kind in `directory` to receive a copy of the state. */
   createIn(directory: Path): Pick<StateBackend, 'recover' | 'build' | 'close'>
   close(): void
 }
@@ -32,13 +35,15 @@ export interface StateOnDisk {
 const log = 'state'
 
 /**
- * The state on files in `directory`. What is read of it stays in memory.
- * @throws {CorruptionError} @throws {FormatVersionError}
+ * Opens the `FileStateMachine` state in `directory`. Pages stay in memory once they have been read.
+ *
+ * @throws {CorruptionError} If a file is missing or corrupt.
+ * @throws {FormatVersionError} If a file has an unsupported format version.
  */
 export async function openFileState(directory: Path): Promise<StateOnDisk> {
-  const { journal, pins } = readBesideOwner(directory, (pins) => {
+  const { journal, pins } = readConsistentView(directory, (pins) => {
     const journal = findJournal(directory, { log, kind: 'state machine' })
-    const { checkpoint, from } = newestBaseline(journal)
+    const { checkpoint, from } = latestRecoveryPoint(journal)
     const files = checkpoint === undefined ? [] : [checkpointName(checkpoint.number)]
     for (let { sequence } = from; sequence < journal.sequence; sequence++) files.push(segmentName(sequence))
     for (const file of files)
@@ -46,39 +51,43 @@ export async function openFileState(directory: Path): Promise<StateOnDisk> {
     return { journal, pins }
   })
   try {
-    const { state, baseline } = await recoverState(placeIn(pins.directory), journal)
+    const { state, recoveryPoint } = await recoverState(createRecoveryContext(pins.directory), journal)
     const close = (): void => {
       state.release()
       pins.release()
     }
-    return { ...onFiles(state, baseline.format), discardedTail: journal.discardedTail, close }
+    return { ...wrapFileState(state, recoveryPoint.format), discardedTail: journal.discardedTail, close }
   } catch (error) {
     pins.release()
     throw error
   }
 }
 
-/** As {@link openFileState}, of damaged files: the newest state that can still be had. */
-export async function openDamagedFileState(directory: Path): Promise<StateOnDisk> {
-  const { state, baseline } = await recoverDamagedState(placeIn(directory))
-  return onFiles(state, baseline.format)
+/** Opens the newest state that can be salvaged from a corrupt `FileStateMachine` directory. */
+export async function salvageFileState(directory: Path): Promise<StateOnDisk> {
+  const { state, recoveryPoint } = await recoverCorruptState(createRecoveryContext(directory))
+  return wrapFileState(state, recoveryPoint.format)
 }
 
 /**
- * The state in the LMDB environment in `directory`: one generation of a state machine. It is copied aside.
- * @throws {CorruptionError} @throws {FormatVersionError} @throws {WriteFailedError} there is no room for a copy
+ * Opens a temporary copy of the LMDB environment in `directory`, which holds one generation of an
+ * `LmdbStateMachine`.
+ *
+ * @throws {CorruptionError} If the environment is corrupt.
+ * @throws {FormatVersionError} If it has an unsupported format version.
+ * @throws {WriteFailedError} If there is not enough free space for the copy.
  */
 export function openLmdbState(directory: string): StateOnDisk {
   const view = LmdbView.open(directory)
   try {
     const tables = new LmdbTables(
       log,
-      databaseNames.flatMap((name) => view.openDatabase(name) ?? []),
+      stateDatabaseNames.flatMap((name) => view.openDatabase(name) ?? []),
     )
     return {
-      ...tables.head(),
+      ...tables.metadata(),
       format: tables.format(),
-      rows: () => tables.everyRow(),
+      rows: () => tables.scanRows(),
       createIn: (to) =>
         new LmdbStateDisk({
           name: log,
@@ -95,23 +104,23 @@ export function openLmdbState(directory: string): StateOnDisk {
   }
 }
 
-function placeIn(directory: Path) {
+function createRecoveryContext(directory: Path) {
   return { directory, log, checkpoints: new CheckpointFiles(directory, log, undefined) }
 }
 
-function onFiles(state: MapState, format: StateFormat): StateOnDisk {
+function wrapFileState(state: MemoryState, format: StateFormat): StateOnDisk {
   return {
-    head: state.head,
+    metadata: state.metadata,
     counts: state.counts,
     format,
-    rows: () => rowsOf(state),
+    rows: () => readRows(state),
     createIn: (to) => new FilesBackend(to.absolute, { fileSystem: to.fileSystem, create: true }),
     close: () => state.release(),
   }
 }
 
-/** Ends at the first that cannot be read. */
-function* rowsOf(state: MapState): Iterable<Row | CorruptionError> {
+/** Yields rows in key order. At the first unreadable row, yields the error and stops. */
+function* readRows(state: MemoryState): Iterable<Row | CorruptionError> {
   let from: Uint8Array | undefined
   let limit: RowLimit = { rows: 1000, bytes: 4 * 1024 * 1024 }
   for (;;) {
@@ -127,7 +136,7 @@ function* rowsOf(state: MapState): Iterable<Row | CorruptionError> {
         yield error
         return
       }
-      // Some of them can be.
+      // Retry one row at a time to salvage the rows before the corrupt one.
       limit = { ...limit, rows: 1 }
     }
   }

@@ -1,87 +1,92 @@
 /**
- * The state machine: one implementation for every backend. A batch is checked, planned, written, and only then told of; everything
- * that changes the state does so one after the other, and what reads is synchronous and sees the state before or after.
+ * The `KeyValueStore` implementation shared by all backends. Each batch is validated, planned and written
+ * before waiters and observers are notified. A mutex serializes writes. Reads are synchronous, so they never
+ * observe a partially applied batch.
  */
 import { strict as assert } from 'node:assert'
 import {
   CorruptionError,
   checkIndex,
   FormatVersionError,
-  failIfAsked,
+  hitFailpoint,
   notify,
   reasonOf,
+  reportOpenFailure,
   type StateSite,
   type StateStats,
   type StoreObserver,
   silentObserver,
   stateSites,
-  toldOpenFailure,
   WriteFailedError,
 } from '../base/index.ts'
 import type { StateBackend } from './backend.ts'
 import type { ApplyEntry } from './core/check-batch.ts'
-import type { AppliedState, Membership } from './core/values.ts'
+import type { AppliedMembership, AppliedState } from './core/values.ts'
 import { DivergenceError, UndecodableEntryError } from './errors.ts'
-import type { SnapshotInstall, SnapshotManifest, SnapshotSource } from './snapshots/manifest.ts'
-import { StateSnapshots } from './snapshots/state-snapshots.ts'
 import type {
   ApplyOptions,
   ApplyReport,
   CreateSnapshotRequest,
   DigestOptions,
+  ExpiryView,
   GetMultiResult,
-  LeaseView,
+  KeyValueStore,
   ReadValue,
   RecoveryInfo,
   ScanOptions,
   ScanResult,
   StateDigest,
-  StateMachine,
   StateMachineState,
   StateSize,
   StateView,
-} from './state-machine.ts'
+} from './key-value-store.ts'
+import type { SnapshotInstall, SnapshotManifest, SnapshotSource } from './snapshots/manifest.ts'
+import { StateSnapshots } from './snapshots/state-snapshots.ts'
 import { AppliedWaiters } from './stored/applied-waiters.ts'
-import { prepareBatch, reportOf } from './stored/apply-batch.ts'
-import { Condition } from './stored/condition.ts'
+import { buildApplyReport, prepareBatch } from './stored/apply-batch.ts'
 import { deepDigest } from './stored/deep-digest.ts'
-import { type StateMachineOptions, type StateMachineSettings, settingsOf } from './stored/options.ts'
+import { Lifecycle } from './stored/lifecycle.ts'
+import { Mutex } from './stored/mutex.ts'
+import {
+  resolveStateMachineOptions,
+  type StateMachineOptions,
+  type StateMachineSettings,
+} from './stored/options.ts'
 import { PinnedView } from './stored/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './stored/reads.ts'
-import { expiredLeases, StoredLeases, visibleSize } from './stored/stored-leases.ts'
-import { Turns } from './stored/turns.ts'
+import { findExpired, StoredExpiries, visibleSize } from './stored/stored-expiries.ts'
 
-export class StoredStateMachine implements StateMachine {
+export class StoredStateMachine implements KeyValueStore {
   readonly name: string
-  readonly leases: LeaseView
+  readonly expiries: ExpiryView
   readonly #backend: StateBackend
   readonly #settings: StateMachineSettings
   readonly #observer: StoreObserver
-  readonly #condition: Condition
-  readonly #turns = new Turns()
+  readonly #lifecycle: Lifecycle
+  readonly #mutex = new Mutex()
   readonly #waiters = new AppliedWaiters()
   readonly #views = new Set<StateView>()
   readonly #snapshots: StateSnapshots
   #opening: Promise<RecoveryInfo> | undefined
   #closing: Promise<void> | undefined
 
-  /** @throws {InvalidArgumentError} an option is out of range */
+  /** @throws {InvalidArgumentError} If an option is out of range. */
   constructor(backend: StateBackend, options: StateMachineOptions = {}) {
     this.name = backend.name
     this.#backend = backend
-    this.#settings = settingsOf(options)
+    this.#settings = resolveStateMachineOptions(options)
     this.#observer = options.observer ?? silentObserver
-    this.#condition = new Condition(this.name)
+    this.#lifecycle = new Lifecycle(this.name)
     this.#settings.failpoints?.declare(stateSites)
-    this.leases = new StoredLeases(() => this.#serving('read leases'))
+    this.expiries = new StoredExpiries(() => this.#requireServing('read the expiry index'))
     this.#snapshots = new StateSnapshots({
       backend,
       settings: this.#settings,
       observer: this.#observer,
-      turns: this.#turns,
+      mutex: this.#mutex,
       fail: (error) => this.#fail(error),
-      whenDurable: (take) => this.#whenDurable('create a snapshot', take),
-      onReplaced: () => this.#waiters.settle(backend.head.applied),
+      whenDurable: (capture) => this.#whenDurable('create a snapshot', capture),
+      onReplaced: () => this.#waiters.settle(backend.metadata.applied),
     })
   }
 
@@ -90,26 +95,26 @@ export class StoredStateMachine implements StateMachine {
   }
 
   get state(): StateMachineState {
-    return this.#condition.state
+    return this.#lifecycle.state
   }
 
   open(): Promise<RecoveryInfo> {
-    if (this.state === 'closed') return Promise.reject(this.#condition.refusal('open'))
+    if (this.state === 'closed') return Promise.reject(this.#lifecycle.unavailableError('open'))
     this.#opening ??= this.#open().catch((error: unknown) => {
-      throw toldOpenFailure(this.#observer, { log: this.name, store: 'state' }, error)
+      throw reportOpenFailure(this.#observer, { log: this.name, store: 'state' }, error)
     })
     return this.#opening
   }
 
   async start(): Promise<void> {
     if (this.state === 'created') await this.open()
-    this.#condition.assertOpen('start')
-    this.#condition.to('running')
+    this.#lifecycle.assertOpen('start')
+    this.#lifecycle.transitionTo('running')
   }
 
   async stop(): Promise<void> {
-    this.#condition.assertOpen('stop')
-    this.#condition.to('stopped')
+    this.#lifecycle.assertOpen('stop')
+    this.#lifecycle.transitionTo('stopped')
     await this.flush()
   }
 
@@ -118,42 +123,42 @@ export class StoredStateMachine implements StateMachine {
     return this.#closing
   }
 
-  abandon(): void {
+  simulateCrash(): void {
     if (this.state === 'closed') return
     const wasOpen = this.state !== 'created'
     const hasFailed = this.state === 'failed'
-    this.#end()
+    this.#markClosed()
     this.#snapshots.close()
-    this.#backend.abandon()
+    this.#backend.simulateCrash()
     if (wasOpen) notify(() => this.#observer.onStateClose?.({ log: this.name, hasFailed }))
   }
 
   applied(): AppliedState {
-    this.#condition.assertOpen('read the applied index')
-    return this.#backend.head.applied
+    this.#lifecycle.assertOpen('read the applied index')
+    return this.#backend.metadata.applied
   }
 
   durableApplied(): AppliedState {
-    this.#condition.assertOpen('read the durable index')
+    this.#lifecycle.assertOpen('read the durable index')
     return this.#backend.durable
   }
 
-  membership(): Membership | undefined {
-    this.#condition.assertOpen('read the membership')
-    const { membership } = this.#backend.head
+  membership(): AppliedMembership | undefined {
+    this.#lifecycle.assertOpen('read the membership')
+    const { membership } = this.#backend.metadata
     return membership && { at: membership.at, bytes: new Uint8Array(membership.bytes) }
   }
 
   applyBatch(entries: readonly ApplyEntry[], options: ApplyOptions = {}): Promise<ApplyReport> {
-    return this.#turns.run(async () => {
-      this.#condition.assertServing('apply')
+    return this.#mutex.run(async () => {
+      this.#lifecycle.assertServing('apply')
       const startedAt = performance.now()
       try {
         const report = await this.#apply(entries, options)
-        this.#tellApplied(report, performance.now() - startedAt)
+        this.#reportApplied(report, performance.now() - startedAt)
         return report
       } catch (error) {
-        this.#tellFailed(error, performance.now() - startedAt)
+        this.#reportApplyFailure(error, performance.now() - startedAt)
         throw error
       }
     })
@@ -161,34 +166,36 @@ export class StoredStateMachine implements StateMachine {
 
   async waitApplied(index: number, signal?: AbortSignal): Promise<AppliedState> {
     checkIndex('index', index)
-    this.#condition.assertOpen('wait')
+    this.#lifecycle.assertOpen('wait')
     signal?.throwIfAborted()
-    const { applied } = this.#backend.head
+    const { applied } = this.#backend.metadata
     return applied.index >= index ? applied : this.#waiters.wait(index, signal)
   }
 
   get(key: Uint8Array): ReadValue | undefined {
-    return this.#reading(() => readValue(this.#serving('get'), key))
+    return this.#guardRead(() => readValue(this.#requireServing('get'), key))
   }
 
   getMulti(keys: readonly Uint8Array[]): GetMultiResult {
-    return this.#reading(() => readMany(this.#serving('get'), keys))
+    return this.#guardRead(() => readMany(this.#requireServing('get'), keys))
   }
 
   scan(options: ScanOptions): ScanResult {
-    return this.#reading(() => scanState(this.#serving('scan'), options))
+    return this.#guardRead(() => scanState(this.#requireServing('scan'), options))
   }
 
   view(): StateView {
-    const view = new PinnedView(this.#serving('take a view').pin(), this.#settings.viewAgeMaxMs, () =>
-      this.#views.delete(view),
+    const view = new PinnedView(
+      this.#requireServing('create a view').pin(),
+      this.#settings.maxViewAgeMs,
+      () => this.#views.delete(view),
     )
     this.#views.add(view)
     return view
   }
 
   size(): StateSize {
-    return this.#reading(() => visibleSize(this.#serving('read the size')))
+    return this.#guardRead(() => visibleSize(this.#requireServing('read the size')))
   }
 
   createSnapshot(request: CreateSnapshotRequest = {}): Promise<SnapshotManifest> {
@@ -196,7 +203,7 @@ export class StoredStateMachine implements StateMachine {
   }
 
   currentSnapshot(): Promise<SnapshotManifest | undefined> {
-    return this.#whenOpen('look for a snapshot', async () => (await this.#snapshots.list())[0])
+    return this.#whenOpen('find the current snapshot', async () => (await this.#snapshots.list())[0])
   }
 
   listSnapshots(): Promise<SnapshotManifest[]> {
@@ -224,26 +231,26 @@ export class StoredStateMachine implements StateMachine {
   }
 
   collectExpired(limit: number): Promise<number> {
-    return this.#turns.run(async () => {
-      this.#condition.assertOpen('collect')
+    return this.#mutex.run(async () => {
+      this.#lifecycle.assertOpen('collect')
       checkLimit(limit)
-      this.#failIfAsked('state.collect', 'collect')
-      const leases = expiredLeases(this.#backend, limit)
-      if (leases.length === 0) return 0
-      await this.#guarded(() => this.#backend.collect(leases))
-      notify(() => this.#observer.onCollect?.({ log: this.name, keys: leases.length }))
-      return leases.length
+      this.#hitFailpoint('state.collect', 'collect')
+      const expired = findExpired(this.#backend, limit)
+      if (expired.length === 0) return 0
+      await this.#guardWrite(() => this.#backend.collect(expired))
+      notify(() => this.#observer.onCollect?.({ log: this.name, keys: expired.length }))
+      return expired.length
     })
   }
 
   async digest(options: DigestOptions = {}): Promise<StateDigest> {
-    this.#condition.assertOpen('take a digest')
-    const { applied } = this.#backend.head
-    if (options.deep !== true) return { at: applied, chain: applied.chain }
-    const pin = await this.#whenDurable('take a digest', () => this.#backend.pin())
+    this.#lifecycle.assertOpen('compute a digest')
+    const { applied } = this.#backend.metadata
+    if (options.deep !== true) return { at: applied, rollingChecksum: applied.rollingChecksum }
+    const pin = await this.#whenDurable('compute a digest', () => this.#backend.pin())
     try {
-      const at = pin.head.applied
-      return { at, chain: at.chain, sha256: await deepDigest(pin, this.#backend.format) }
+      const at = pin.metadata.applied
+      return { at, rollingChecksum: at.rollingChecksum, sha256: await deepDigest(pin, this.#backend.format) }
     } finally {
       pin.release()
     }
@@ -255,13 +262,13 @@ export class StoredStateMachine implements StateMachine {
 
   async #open(): Promise<RecoveryInfo> {
     const startedAt = performance.now()
-    this.#failIfAsked('state.open', 'open')
+    this.#hitFailpoint('state.open', 'open')
     const recovery = await this.#backend.recover(this.#settings.format)
     try {
       const unusableSnapshots = await this.#snapshots.recover()
-      if (this.state === 'closed') throw this.#condition.refusal('open')
-      this.#condition.to('stopped')
-      const { applied } = this.#backend.head
+      if (this.state === 'closed') throw this.#lifecycle.unavailableError('open')
+      this.#lifecycle.transitionTo('stopped')
+      const { applied } = this.#backend.metadata
       const durationMs = performance.now() - startedAt
       const event = {
         log: this.name,
@@ -283,43 +290,43 @@ export class StoredStateMachine implements StateMachine {
     const wasOpen = this.state !== 'created' && this.state !== 'closed'
     const hasFailed = this.state === 'failed'
     await this.#opening?.catch(() => undefined)
-    this.#end()
+    this.#markClosed()
     this.#snapshots.close()
-    await this.#turns.idle()
+    await this.#mutex.idle()
     await this.#snapshots.idle()
     await this.#backend.close()
     if (wasOpen) notify(() => this.#observer.onStateClose?.({ log: this.name, hasFailed }))
   }
 
-  /** Everything that is asked for from here on is refused. */
-  #end(): void {
-    this.#condition.to('closed')
-    this.#waiters.rejectAll(this.#condition.refusal('wait'))
+  /** Rejects pending waiters and all future calls, and releases open views. */
+  #markClosed(): void {
+    this.#lifecycle.transitionTo('closed')
+    this.#waiters.rejectAll(this.#lifecycle.unavailableError('wait'))
     for (const view of this.#views) view.release()
   }
 
   async #apply(entries: readonly ApplyEntry[], { wantPrev = false }: ApplyOptions): Promise<ApplyReport> {
-    const prepared = this.#judging(() =>
+    const prepared = this.#guardPlanning(() =>
       prepareBatch(this.#backend, entries, { settings: this.#settings, wantPrev }),
     )
     const { plan, collected } = prepared
     if (plan !== undefined) {
       const { after, encoded, rows } = plan
-      this.#failIfAsked('state.apply.before', 'apply')
-      await this.#guarded(() => this.#backend.write({ after, encoded, rows, collected }))
-      assert(this.#backend.head === after, 'a backend takes over the head that was written')
+      this.#hitFailpoint('state.apply.before', 'apply')
+      await this.#guardWrite(() => this.#backend.write({ after, encoded, rows, collected }))
+      assert(this.#backend.metadata === after, 'the backend must adopt the written metadata object')
       this.#afterWrite()
-      this.#waiters.settle(this.#backend.head.applied)
+      this.#waiters.settle(this.#backend.metadata.applied)
       if (collected.length > 0) {
         notify(() => this.#observer.onCollect?.({ log: this.name, keys: collected.length }))
       }
     }
-    return reportOf(prepared, this.#backend.head.applied)
+    return buildApplyReport(prepared, this.#backend.metadata.applied)
   }
 
   #afterWrite(): void {
     try {
-      this.#failIfAsked('state.apply.after', 'apply')
+      this.#hitFailpoint('state.apply.after', 'apply')
     } catch (cause) {
       const failure = new WriteFailedError({
         log: this.name,
@@ -333,8 +340,8 @@ export class StoredStateMachine implements StateMachine {
     }
   }
 
-  /** Checks and plans: an error that says that this replica cannot go on ends it. */
-  #judging<T>(body: () => T): T {
+  /** Runs batch validation and planning, and fails the store if the error makes it unsafe to continue. */
+  #guardPlanning<T>(body: () => T): T {
     try {
       return body()
     } catch (error) {
@@ -348,76 +355,77 @@ export class StoredStateMachine implements StateMachine {
     }
   }
 
-  /** Writes: what is not a clean refusal leaves in doubt what is on disk. */
-  async #guarded(body: () => void | Promise<void>): Promise<void> {
+  /** Runs a backend write. An error fails the store unless it guarantees that nothing was written. */
+  async #guardWrite(body: () => void | Promise<void>): Promise<void> {
     try {
       await body()
     } catch (error) {
-      const isClean = error instanceof WriteFailedError && !error.inDoubt
-      if (!isClean) this.#fail(error)
+      const isRecoverable = error instanceof WriteFailedError && !error.inDoubt
+      if (!isRecoverable) this.#fail(error)
       throw error
     }
   }
 
   #write(operation: string, body: () => void | Promise<void>): Promise<AppliedState> {
-    return this.#turns.run(async () => {
-      this.#condition.assertOpen(operation)
-      await this.#guarded(body)
+    return this.#mutex.run(async () => {
+      this.#lifecycle.assertOpen(operation)
+      await this.#guardWrite(body)
       return this.#backend.durable
     })
   }
 
   #whenDurable<T>(operation: string, body: () => T): Promise<T> {
-    return this.#turns.run(async () => {
-      this.#condition.assertOpen(operation)
-      await this.#guarded(() => this.#backend.sync())
+    return this.#mutex.run(async () => {
+      this.#lifecycle.assertOpen(operation)
+      await this.#guardWrite(() => this.#backend.sync())
       return body()
     })
   }
 
   async #whenOpen<T>(operation: string, body: () => Promise<T>): Promise<T> {
-    this.#condition.assertOpen(operation)
+    this.#lifecycle.assertOpen(operation)
     return body()
   }
 
-  #serving(operation: string): StateBackend {
-    this.#condition.assertServing(operation)
+  #requireServing(operation: string): StateBackend {
+    this.#lifecycle.assertServing(operation)
     return this.#backend
   }
 
-  #reading<T>(body: () => T): T {
+  #guardRead<T>(body: () => T): T {
     try {
       return body()
     } catch (error) {
-      if (error instanceof CorruptionError || error instanceof FormatVersionError) this.#tellCorruption(error)
+      if (error instanceof CorruptionError || error instanceof FormatVersionError)
+        this.#reportCorruption(error)
       throw error
     }
   }
 
   #fail(error: unknown): void {
-    this.#condition.fail(error)
-    this.#waiters.rejectAll(this.#condition.refusal('wait'))
+    this.#lifecycle.fail(error)
+    this.#waiters.rejectAll(this.#lifecycle.unavailableError('wait'))
   }
 
-  #failIfAsked(site: StateSite, operation: string): void {
-    failIfAsked(this.#settings.failpoints, site, { log: this.name, operation })
+  #hitFailpoint(site: StateSite, operation: string): void {
+    hitFailpoint(this.#settings.failpoints, site, { log: this.name, operation })
   }
 
   #stats(): StateStats {
-    const { head, durable } = this.#backend
-    const { keys, leases } = visibleSize(this.#backend)
+    const { metadata, durable } = this.#backend
+    const { keys, expiringKeys } = visibleSize(this.#backend)
     return {
-      appliedIndex: head.applied.index,
+      appliedIndex: metadata.applied.index,
       durableIndex: durable.index,
       keys,
-      leases,
+      expiringKeys,
       expiredKeys: this.#backend.counts().keys - keys,
       sizeBytes: this.#backend.sizeBytes(),
       hasFailed: this.state === 'failed',
     }
   }
 
-  #tellApplied({ results, applied }: ApplyReport, durationMs: number): void {
+  #reportApplied({ results, applied }: ApplyReport, durationMs: number): void {
     if (this.#observer.onApply === undefined) return
     const counts = new Map<string, number>()
     for (const { code } of results) counts.set(code, (counts.get(code) ?? 0) + 1)
@@ -425,13 +433,13 @@ export class StoredStateMachine implements StateMachine {
     notify(() => this.#observer.onApply?.(event))
   }
 
-  #tellFailed(error: unknown, durationMs: number): void {
-    if (error instanceof CorruptionError) this.#tellCorruption(error)
+  #reportApplyFailure(error: unknown, durationMs: number): void {
+    if (error instanceof CorruptionError) this.#reportCorruption(error)
     const reason = reasonOf(error)
     notify(() => this.#observer.onApplyFailure?.({ log: this.name, durationMs, reason, error }))
   }
 
-  #tellCorruption(error: Error): void {
+  #reportCorruption(error: Error): void {
     notify(() => this.#observer.onReadFailure?.({ log: this.name, error }))
   }
 }

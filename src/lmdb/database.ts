@@ -1,48 +1,51 @@
 /**
- * One named database of an environment: binary keys in byte order, binary values. It can be written to only inside
- * {@link LmdbEnvironment.transact}.
+ * A named LMDB database with binary keys, sorted bytewise, and binary values. Writes are allowed only within
+ * a transaction of its {@link LmdbEnvironment}.
  */
 import { AssertionError } from 'node:assert/strict'
 import type { NativeDatabase, NativeTransaction } from './native.ts'
 
-export interface KeyRange {
+export interface LmdbKeyRange {
   /** Inclusive. */
   readonly from: Uint8Array
   /** Exclusive. */
   readonly to: Uint8Array
 }
 
-export interface DatabaseAccess {
-  /** Everything is read as of this. Default: as it is when it is read. */
+interface DatabaseAccess {
+  /** The read transaction for all reads. Default: read the latest data. */
   readonly asOf?: NativeTransaction
-  /** Called before something is written, with the most that the file may grow by. Throws unless it may. Default: it may not. */
+  /**
+   * Called before each write with the maximum file growth in bytes. Throws to reject the write. Default:
+   * reject all writes.
+   */
   readonly beforeWrite?: (bytes: number) => void
 }
 
-/** Most that LMDB copies, splits or adds to store one key, besides its value. */
+/** Allowance for the pages that LMDB copies, splits or adds to store one key, excluding its value. */
 const bytesPerKey = 3 * 4096
-const atTheEnd = { append: true } as const
+const appendOptions = { append: true } as const
 
 export class LmdbDatabase {
   readonly #database: NativeDatabase
-  readonly #reading: { readonly transaction?: NativeTransaction }
+  readonly #readOptions: { readonly transaction?: NativeTransaction }
   readonly #beforeWrite: (bytes: number) => void
 
-  constructor(database: NativeDatabase, { asOf, beforeWrite = outsideOfTransaction }: DatabaseAccess = {}) {
+  constructor(database: NativeDatabase, { asOf, beforeWrite = rejectWrite }: DatabaseAccess = {}) {
     this.#database = database
-    this.#reading = asOf ? { transaction: asOf } : {}
+    this.#readOptions = asOf ? { transaction: asOf } : {}
     this.#beforeWrite = beforeWrite
   }
 
-  /** The value under `key`, valid until the next call: LMDB lends its own memory. */
+  /** Returns the value of `key` without copying it. The result is valid until the next call into LMDB. */
   peek(key: Uint8Array): Uint8Array | undefined {
     // lmdb-js returns one large shared Buffer with an overridden `length`, which Node 24 and native code
     // ignore.
-    const shared = this.#database.getBinaryFast(key, this.#reading)
+    const shared = this.#database.getBinaryFast(key, this.#readOptions)
     return shared?.subarray(0, shared.length)
   }
 
-  /** A copy of the value under `key`. */
+  /** Returns a copy of the value of `key`, or `undefined` if the key does not exist. */
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.peek(key)
     return value && new Uint8Array(value)
@@ -50,94 +53,102 @@ export class LmdbDatabase {
 
   put(key: Uint8Array, value: Uint8Array): void {
     this.#beforeWrite(bytesToWrite(value))
-    if (!this.#database.putSync(key, value)) throw refusal()
+    if (!this.#database.putSync(key, value)) throw putFailedError()
   }
 
-  /** Adds a key above all others, which LMDB need not search a place for. False: there is one that is not below, and nothing was added. */
+  /**
+   * Appends a key without searching the tree. Returns false and writes nothing unless `key` sorts after all
+   * existing keys.
+   */
   append(key: Uint8Array, value: Uint8Array): boolean {
-    // Twice, as a page may be left half empty.
+    // Double the size, because pages may be left half empty.
     this.#beforeWrite(2 * (key.length + value.length + 64))
-    return this.#database.putSync(key, value, atTheEnd)
+    return this.#database.putSync(key, value, appendOptions)
   }
 
-  /** Part of {@link LmdbEnvironment.transactLater}, which is told of a failure. */
-  writeLater(key: Uint8Array, value: Uint8Array | undefined): void {
+  /** Queues a put or delete for {@link LmdbEnvironment.transactAsync}, which reports any failure. */
+  queueWrite(key: Uint8Array, value: Uint8Array | undefined): void {
     void (value === undefined ? this.#database.remove(key) : this.#database.put(key, value))
   }
 
-  /** Returns whether the key was there. */
+  /** Deletes a key and returns whether it existed. */
   remove(key: Uint8Array): boolean {
     this.#beforeWrite(bytesToWrite(undefined))
     return this.#database.removeSync(key)
   }
 
-  /** {@link remove} of a key whose neighbours go as well: the pages that they were on are given back, and need not be copied. */
-  removeNeighbour(key: Uint8Array): boolean {
+  /**
+   * Deletes a key as part of a range deletion. Reserves less space than {@link remove}, because the emptied
+   * pages are freed instead of copied.
+   */
+  removeInRange(key: Uint8Array): boolean {
     const value = this.peek(key)
     if (value === undefined) return false
     this.#beforeWrite(16 + value.length / 256)
     return this.#database.removeSync(key)
   }
 
-  /** The first `limit` keys of `range`, ascending, as `decode` has them. Default: copies. */
-  keys(range: KeyRange, limit: number): Uint8Array[]
-  keys<T>(range: KeyRange, limit: number, decode: (key: Uint8Array) => T): T[]
-  keys(range: KeyRange, limit: number, decode: (key: Uint8Array) => unknown = copyOf): unknown[] {
+  /** Returns the first `limit` keys of `range` in ascending order, copied or mapped through `decode`. */
+  keys(range: LmdbKeyRange, limit: number): Uint8Array[]
+  keys<T>(range: LmdbKeyRange, limit: number, decode: (key: Uint8Array) => T): T[]
+  keys(range: LmdbKeyRange, limit: number, decode: (key: Uint8Array) => unknown = copyKey): unknown[] {
     if (limit === 0) return []
     const bound = limit > 0xffff_ffff ? {} : { limit }
-    const keys = this.#database.getKeys({ start: range.from, end: range.to, ...bound, ...this.#reading })
+    const keys = this.#database.getKeys({ start: range.from, end: range.to, ...bound, ...this.#readOptions })
     return Array.from(keys, (key) => decode(key))
   }
 
-  /** The keys of `range`, from the greatest down, as they are asked for. Copies. To be read to the end, or left, in one turn. */
-  *keysDown(range: KeyRange): Generator<Uint8Array, void, undefined> {
-    // Without an `end` lmdb-js leaves out keys that begin with a byte below 5.
+  /** Yields copies of the keys in descending order. Finish or close the iterator in the same tick. */
+  *keysDescending(range: LmdbKeyRange): Generator<Uint8Array, void, undefined> {
+    // Without an explicit `end`, lmdb-js skips keys whose first byte is less than 5.
     const bounds = { start: range.to, end: range.from, inclusiveEnd: true, reverse: true }
-    for (const key of this.#database.getKeys({ ...bounds, ...this.#reading })) {
-      if (Buffer.compare(key, range.to) < 0) yield copyOf(key)
+    for (const key of this.#database.getKeys({ ...bounds, ...this.#readOptions })) {
+      if (Buffer.compare(key, range.to) < 0) yield copyKey(key)
     }
   }
 
-  /** The keys of `range`, ascending, as they are asked for. Copies. To be read to the end, or left, in one turn. */
-  *keysUp(range: KeyRange): Generator<Uint8Array, void, undefined> {
-    for (const key of this.#database.getKeys({ start: range.from, end: range.to, ...this.#reading })) {
-      yield copyOf(key)
+  /** Yields copies of the keys in ascending order. Finish or close the iterator in the same tick. */
+  *keysAscending(range: LmdbKeyRange): Generator<Uint8Array, void, undefined> {
+    for (const key of this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions })) {
+      yield copyKey(key)
     }
   }
 
   /**
-   * Lends the keys of `range` and the values under them, ascending, until `take` refuses one: both are valid until it returns. A value
-   * that is listed and not there is `undefined`. Returns a copy of the key that was refused; `undefined`: there are no more.
+   * Calls `visit` for each key of `range` in ascending order until it returns false. The key and value are
+   * valid only during the callback. The value is `undefined` if a scanned key cannot be looked up.
+   *
+   * @returns A copy of the key at which `visit` returned false, or `undefined` at the end of the range.
    */
-  lend(
-    range: KeyRange,
-    take: (key: Uint8Array, value: Uint8Array | undefined) => boolean,
+  forEach(
+    range: LmdbKeyRange,
+    visit: (key: Uint8Array, value: Uint8Array | undefined) => boolean,
   ): Uint8Array | undefined {
-    for (const key of this.#database.getKeys({ start: range.from, end: range.to, ...this.#reading })) {
-      if (!take(key, this.peek(key))) return copyOf(key)
+    for (const key of this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions })) {
+      if (!visit(key, this.peek(key))) return copyKey(key)
     }
     return undefined
   }
 
-  /** How many keys there are. */
+  /** Returns the number of keys. */
   count(): number {
     return this.#database.getStats().entryCount
   }
 }
 
-/** Most that the file may grow by when `value` is put, or without one a key is removed. */
+/** Returns the maximum file growth for writing `value`, or for a deletion if it is `undefined`. */
 export function bytesToWrite(value: Uint8Array | undefined): number {
   return bytesPerKey + (value?.length ?? 0)
 }
 
-function copyOf(key: Uint8Array): Uint8Array {
+function copyKey(key: Uint8Array): Uint8Array {
   return new Uint8Array(key)
 }
 
-function outsideOfTransaction(): never {
-  throw new AssertionError({ message: 'a database is written to inside LmdbEnvironment.transact' })
+function rejectWrite(): never {
+  throw new AssertionError({ message: 'database writes must run inside LmdbEnvironment.transact' })
 }
 
-function refusal(): Error {
-  return new AssertionError({ message: 'LMDB refused to put a key without saying why' })
+function putFailedError(): Error {
+  return new AssertionError({ message: 'LMDB rejected a put without reporting an error' })
 }

@@ -1,8 +1,8 @@
 /**
- * The LMDB environment: a directory with one data file, one owner, and fully synced transactions only.
+ * An LMDB environment: a directory with one data file and a single owner. Every commit is flushed to disk.
  *
- * Assumes of the disk that a write that was synced stays, and that the 128 bytes of a meta page are written whole or, when torn,
- * leave the other meta page in charge.
+ * Crash safety assumes that flushed writes persist, and that a 128-byte meta page write either is atomic or
+ * leaves the other meta page in effect.
  */
 
 import { strict as assert } from 'node:assert'
@@ -18,33 +18,39 @@ import {
   LogClosedError,
   LogLockedError,
   PoisonedError,
-  refusingCleanly,
   TimeSlice,
   WriteFailedError,
   WriteGuard,
+  withOpenErrors,
 } from '../base/index.ts'
 import { bestEffort, OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
 import { readDataFile } from './data-file.ts'
 import { bytesToWrite, LmdbDatabase } from './database.ts'
 import { readImage } from './file-image.ts'
-import { FileRoom } from './file-room.ts'
 import { checkMarker, writeMarker } from './marker.ts'
-import { databasesMax, type NativeRoot, type NativeTransaction, openNamed, openRoot } from './native.ts'
-import { checkDatabaseName, dataFileIn, prepareDataFile, prepareDirectory } from './opening.ts'
-import { type EnvironmentStats, statsOf } from './stats.ts'
+import { maxDatabases, type NativeRoot, type NativeTransaction, openNamed, openRoot } from './native.ts'
+import { Preallocator } from './preallocator.ts'
+import { checkDatabaseName, dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
+import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
 export interface LmdbEnvironmentOptions {
-  /** This is the first start: create the directory and the data file if they are not there. Default false. */
+  /** Whether to create a missing directory and data file. Set it only on the first start. Default: false. */
   readonly create?: boolean | undefined
-  /** Go on without an owner lock where this host has none: you promise by other means that there is one owner. Default false. */
+  /**
+   * Whether to open without an owner lock on hosts that do not support one. The caller must then guarantee
+   * exclusive access. Default: false.
+   */
   readonly allowUnlocked?: boolean | undefined
 }
 
 export interface Transaction {
-  /** Who writes, for errors. */
+  /** Name of the log or store, used in errors. */
   readonly log: string
   readonly operation: string
-  /** It adds next to nothing, and so may use the room that is kept for what makes room on a full disk. Default false. */
+  /**
+   * Whether the transaction adds almost no data. Small transactions may use the reserve that keeps votes and
+   * deletions possible on a full disk. Default: false.
+   */
   readonly isSmall?: boolean
   readonly sites?: TransactionSites
 }
@@ -56,69 +62,71 @@ export interface TransactionSites {
   readonly after: string
 }
 
-/** A key to put, or without a `value` to remove. */
+/** A put, or a deletion if `value` is `undefined`. */
 export interface LmdbWrite {
   readonly database: LmdbDatabase
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
 }
 
-/** Databases as of one moment. */
+/** A point-in-time view of a set of databases. */
 export interface LmdbPin {
-  /** In the order of the names. */
+  /** The databases, in the order in which their names were passed to `pin`. */
   readonly databases: readonly LmdbDatabase[]
   readonly isReleased: boolean
-  /** Twice is fine. */
+  /** Ends the read transaction. Idempotent. */
   release(): void
 }
 
 export class LmdbEnvironment {
-  /** Absolute. */
+  /** Absolute path of the environment. */
   readonly directory: string
   readonly #root: NativeRoot
   readonly #lock: OwnerLock
   readonly #dataFile: string
-  /** Which file was opened: another one in its place is not written to. */
+  /** Device and inode of the opened data file, used to detect its replacement. */
   readonly #identity: Stats
-  readonly #room: FileRoom
+  readonly #preallocator: Preallocator
   readonly #databases = new Map<string, LmdbDatabase>()
-  /** Inside a transaction others would see, or become part of, what may yet be undone. */
+  /** Guard against reentrant calls, which could observe or join a transaction that may still abort. */
   readonly #guard: WriteGuard
   readonly #claimed = new Set<string>()
-  /** The last one that was committed here: nobody else may commit. */
-  #transaction: number
-  /** Set once: every later call is refused until the environment is opened anew. */
+  /** ID of this owner's last commit, used to detect other writers. */
+  #lastTransactionId: number
+  /** The first in-doubt failure. Once set, calls are rejected until the environment is reopened. */
   #poison: { readonly cause: unknown } | undefined
   #isClosed = false
-  /** Pins, and a transaction of another thread: LMDB ends the process when it is closed while there are any. */
+  /** Number of pins and background transactions. Closing LMDB while any is active crashes the process. */
   #pins = 0
   /** Keeps pages from being reused while another process copies the data file. */
   #copyGuard: NativeTransaction | undefined
-  #onGivenUp: () => void = () => undefined
-  /** Resolves when the file and the lock are given up. */
+  #resolveClosed: () => void = () => undefined
+  /** Resolves when the data file is closed and the owner lock is released. */
   readonly closed: Promise<void> = new Promise((resolve) => {
-    this.#onGivenUp = resolve
+    this.#resolveClosed = resolve
   })
 
   /**
-   * Opens the environment in `directory` and becomes its owner. Everything that can be read is durable on return, also what its
-   * last owner was killed or failed in the middle of.
+   * Opens the environment in `directory` and takes its owner lock. All readable data is durable on return,
+   * even if the previous owner crashed or failed during a commit.
    *
-   * Close it before its thread ends: a worker that is terminated inside a transaction keeps the process from ending.
-   * @throws {LogLockedError} it has an owner
-   * @throws {LogNotFoundError} nothing is there and `create` is false, or the data file is another program's
-   * @throws {InvalidArgumentError} `directory` is a file
-   * @throws {CorruptionError} the data file is missing, cut short or overwritten
-   * @throws {FormatVersionError} the data file was made by a newer version
-   * @throws {WriteFailedError} the directory cannot be written to
-   * @throws {FeatureDisabledError} this host has no owner lock (see `allowUnlocked`), or no binary of lmdb
+   * Close it before its thread exits: terminating a worker during a transaction prevents the process from
+   * exiting.
+   *
+   * @throws {LogLockedError} If the environment already has an owner.
+   * @throws {LogNotFoundError} If it does not exist and `create` is false, or another program created it.
+   * @throws {InvalidArgumentError} If `directory` is a file.
+   * @throws {CorruptionError} If the data file is missing, truncated or overwritten.
+   * @throws {FormatVersionError} If a newer version wrote the data file.
+   * @throws {WriteFailedError} If the directory is not writable.
+   * @throws {FeatureDisabledError} If the host lacks owner locks (see `allowUnlocked`) or an lmdb binary.
    */
   static open(directory: string, options: LmdbEnvironmentOptions = {}): LmdbEnvironment {
     const { create = false, allowUnlocked = false } = options
     checkDirectory(directory)
-    // The process may go to another working directory later.
+    // Resolve the path now, because the working directory may change.
     const path = resolve(directory)
-    return refusingCleanly(path, () => {
+    return withOpenErrors(path, () => {
       prepareDirectory(path, create)
       const lock = OwnerLock.acquire(new Path(path), { allowUnlocked })
       try {
@@ -134,20 +142,20 @@ export class LmdbEnvironment {
   private constructor(directory: string, lock: OwnerLock) {
     this.directory = directory
     this.#lock = lock
-    this.#guard = new WriteGuard({ where: `in ${directory}`, what: 'transactions' })
-    this.#dataFile = dataFileIn(directory)
+    this.#guard = new WriteGuard({ location: `in ${directory}`, activity: 'transactions' })
+    this.#dataFile = dataFilePath(directory)
     this.#identity = statSync(this.#dataFile)
     this.#root = openRoot(directory)
-    this.#transaction = this.#root.env.info().lastTxnId
-    this.#room = new FileRoom(this.#dataFile, this.#root)
+    this.#lastTransactionId = this.#root.env.info().lastTxnId
+    this.#preallocator = new Preallocator(this.#dataFile, this.#root)
     try {
-      if (this.#transaction > 0) checkMarker(directory, this.#root)
-      // What was found may be in the kernel's memory alone, or a commit that failed may be on the disk and not be seen: a loss of power
-      // would change what is shown here. A commit of our own settles both.
+      if (this.#lastTransactionId > 0) checkMarker(directory, this.#root)
+      // The last commit may exist only in the page cache, or a failed commit may be on disk but invisible. In
+      // both cases a power failure would change the visible state. A new commit rules out both.
       this.transact({ log: directory, operation: 'open', isSmall: true }, () => writeMarker(this.#root))
-      if (lock.store === undefined) lock.markStore('LMDB')
+      if (lock.store === undefined) lock.recordStoreId('LMDB')
     } catch (error) {
-      this.#giveUp()
+      this.#releaseResources()
       throw error
     }
   }
@@ -156,7 +164,7 @@ export class LmdbEnvironment {
     return this.#poison !== undefined
   }
 
-  /** Throws unless calls can be served. `log` and `operation` are for the message. */
+  /** Throws if the environment is closed, poisoned or in a transaction. The arguments appear in the error. */
   assertUsable(log: string, operation: string): void {
     if (this.#isClosed) throw new LogClosedError(log, operation)
     if (this.#poison) throw new PoisonedError(log, operation, this.#poison.cause)
@@ -164,17 +172,22 @@ export class LmdbEnvironment {
   }
 
   /**
-   * The named database, or `undefined` when it is not there and `create` is false. Creating it is durable on return.
-   * @throws {InvalidArgumentError} it is not a name, or 1,024 databases are open
-   * @throws {WriteFailedError} it could not be created; the environment is poisoned when that was `inDoubt`
+   * Opens a named database. Returns `undefined` if it does not exist and `create` is false. A newly created
+   * database is durable on return.
+   *
+   * @throws {InvalidArgumentError} If the name is invalid or 1,024 databases are already open.
+   * @throws {WriteFailedError} If creation fails. If `inDoubt` is set, the environment is poisoned.
    */
   openDatabase(name: string, options: { readonly create: boolean }): LmdbDatabase | undefined {
     checkDatabaseName(name)
     this.assertUsable(name, 'open')
-    const known = this.#databases.get(name)
-    if (known) return known
-    if (this.#databases.size === databasesMax)
-      throw new InvalidArgumentError('name', `Cannot open "${name}": ${databasesMax} databases are open`)
+    const cached = this.#databases.get(name)
+    if (cached) return cached
+    if (this.#databases.size === maxDatabases)
+      throw new InvalidArgumentError(
+        'name',
+        `Cannot open "${name}": the limit of ${maxDatabases} open databases has been reached`,
+      )
     let opened = openNamed(this.#root, name)
     if (opened === undefined && options.create) {
       this.transact({ log: name, operation: 'create' }, () => {
@@ -183,8 +196,8 @@ export class LmdbEnvironment {
     }
     if (opened === undefined) return undefined
     const beforeWrite = (bytes: number): void => {
-      assert(this.#guard.isInside, 'a database is written to inside LmdbEnvironment.transact')
-      this.#room.take(bytes)
+      assert(this.#guard.isInside, 'database writes must run inside LmdbEnvironment.transact')
+      this.#preallocator.reserve(bytes)
     }
     const database = new LmdbDatabase(opened, { beforeWrite })
     this.#databases.set(name, database)
@@ -192,8 +205,9 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Gives `name` one user at a time. Returns what gives it up again.
-   * @throws {LogLockedError} somebody uses it
+   * Claims exclusive use of `name`, and returns a function that releases the claim.
+   *
+   * @throws {LogLockedError} If the name is already claimed.
    */
   claim(name: string): () => void {
     if (this.#claimed.has(name)) throw new LogLockedError(`log "${name}" in ${this.directory}`, thisProcess())
@@ -202,9 +216,11 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Runs `work` in the one kind of transaction. When it returns, everything `work` wrote is durable; when it throws, nothing
-   * of it is there, unless the error says `inDoubt`: then the environment is poisoned.
-   * What `work` throws of its own aborts the transaction and passes through.
+   * Runs `work` in a write transaction, which is durable on return. If `work` throws, the transaction is
+   * aborted and the error propagates.
+   *
+   * @throws {WriteFailedError} If the write fails. If `inDoubt` is set, the outcome is unknown and the
+   *   environment is poisoned. Otherwise nothing was written.
    */
   transact({ log, operation, isSmall = false, sites }: Transaction, work: () => void): void {
     this.assertUsable(log, operation)
@@ -218,12 +234,12 @@ export class LmdbEnvironment {
         hit(sites, 'inside')
       })
       isCommitted = true
-      this.#transaction = this.#root.env.info().lastTxnId
+      this.#lastTransactionId = this.#root.env.info().lastTxnId
       hit(sites, 'after')
     } catch (cause) {
       const failure = classifyWriteFailure(cause)
       if (failure === undefined) throw cause
-      const inDoubt = isCommitted || failure.inDoubt || isOfLmdb(cause)
+      const inDoubt = isCommitted || failure.inDoubt || isLmdbError(cause)
       if (inDoubt) this.#poison ??= { cause }
       throw new WriteFailedError({ log, operation, cause, reason: failure.reason, inDoubt })
     } finally {
@@ -232,10 +248,13 @@ export class LmdbEnvironment {
   }
 
   /**
-   * A transaction that LMDB makes on a thread of its own: durable when it resolves, and not seen before. There must be no other meanwhile.
-   * The bytes of `writes` must not change until then. Once it was handed over, a failure leaves the environment poisoned.
+   * Commits `writes` in one transaction on a background thread. They are durable and visible when the promise
+   * resolves. Until then, the caller must not modify their buffers or start another transaction.
+   *
+   * @throws {WriteFailedError} If the write fails. A failure after submission to LMDB poisons the
+   *   environment.
    */
-  async transactLater(
+  async transactAsync(
     { log, operation }: Pick<Transaction, 'log' | 'operation'>,
     writes: readonly LmdbWrite[],
   ): Promise<void> {
@@ -246,14 +265,14 @@ export class LmdbEnvironment {
       this.#prepare(false)
       const slice = new TimeSlice()
       for (const { value } of writes) {
-        this.#room.take(bytesToWrite(value))
+        this.#preallocator.reserve(bytesToWrite(value))
         if (slice.isOver) await slice.next()
       }
       committed = this.#root.batch(() => {
-        for (const { database, key, value } of writes) database.writeLater(key, value)
+        for (const { database, key, value } of writes) database.queueWrite(key, value)
       })
       await committed
-      this.#transaction = this.#root.env.info().lastTxnId
+      this.#lastTransactionId = this.#root.env.info().lastTxnId
     } catch (cause) {
       const failure = classifyWriteFailure(cause)
       const inDoubt = committed !== undefined || failure?.inDoubt === true
@@ -266,8 +285,8 @@ export class LmdbEnvironment {
   }
 
   /**
-   * What the named databases hold now, for as long as it is not released: what is committed later is not seen. Until then the pages
-   * that it shows cannot be used again, so it is not to be kept for long. The databases must have been opened before.
+   * Returns a point-in-time view of the named databases, which must already be open. Release it promptly,
+   * because LMDB cannot reuse the pages that it references.
    */
   pin(names: readonly string[]): LmdbPin {
     this.assertUsable(this.directory, 'pin')
@@ -278,7 +297,7 @@ export class LmdbEnvironment {
       const opened = openNamed(this.#root, name)
       assert(
         opened !== undefined && this.#databases.has(name),
-        `database "${name}" was opened before it is pinned`,
+        `database "${name}" must be opened before it is pinned`,
       )
       return new LmdbDatabase(opened, { asOf: transaction })
     })
@@ -298,35 +317,38 @@ export class LmdbEnvironment {
   }
 
   /**
-   * The data file as of a pin that was taken in this turn of the event loop, in pieces that are valid until the next. Nothing waits for it,
-   * and writes go on meanwhile. The pin is to be held until the end.
+   * Streams the data file as of `pin` without blocking writes. Each chunk is valid until the next is
+   * requested. The pin must have been taken in the current tick, and must be held until the stream ends.
    */
   image(pin: LmdbPin): AsyncGenerator<Uint8Array, void, undefined> {
     this.assertUsable(this.directory, 'copy')
     const file = readDataFile(this.#dataFile)
-    assert(file.transaction === this.#transaction, 'the pin is of the last commit')
+    assert(file.transaction === this.#lastTransactionId, 'the pin must refer to the last commit')
     return readImage(this.#dataFile, file, () => {
       if (pin.isReleased) throw new LogClosedError(this.directory, 'copy')
     })
   }
 
-  /** @throws {LogClosedError} it was closed */
+  /** @throws {LogClosedError} If the environment is closed. */
   stats(): EnvironmentStats {
     if (this.#isClosed) throw new LogClosedError(this.directory, 'read statistics')
-    return statsOf(this.directory, this.#root, this.#pins)
+    return readEnvironmentStats(this.directory, this.#root, this.#pins)
   }
 
   /**
-   * Closes the environment and gives up its lock; logs in it are closed by that. Writes nothing. Twice is fine. While a pin is held
-   * LMDB would end the process: then every call is refused at once, and file and lock are given up when it ends.
-   * @throws {InvalidArgumentError} from inside a transaction, which it would wait for
+   * Closes the environment and its logs, and releases the owner lock. Commits nothing. Idempotent.
+   *
+   * Further calls are rejected immediately, but the file and the lock are kept until the last pin is
+   * released, because LMDB would otherwise crash. See {@link closed}.
+   *
+   * @throws {InvalidArgumentError} If called inside a transaction, where it would deadlock.
    */
   close(): void {
     if (this.#isClosed) return
     this.#guard.assertOutside('close')
     this.#isClosed = true
-    if (!this.isPoisoned) this.#lock.recordDurableEndSync([this.#transaction, 0])
-    if (this.#pins === 0) this.#giveUp()
+    if (!this.isPoisoned) this.#lock.recordDurableEndSync([this.#lastTransactionId, 0])
+    if (this.#pins === 0) this.#releaseResources()
   }
 
   [Symbol.dispose](): void {
@@ -335,29 +357,29 @@ export class LmdbEnvironment {
 
   #unpin(): void {
     this.#pins -= 1
-    if (this.#isClosed && this.#pins === 0) this.#giveUp()
+    if (this.#isClosed && this.#pins === 0) this.#releaseResources()
   }
 
-  #giveUp(): void {
+  #releaseResources(): void {
     try {
       this.#copyGuard?.done()
       void this.#root.close()
-      this.#room.close()
+      this.#preallocator.close()
     } finally {
       this.#lock.release()
-      this.#onGivenUp()
+      this.#resolveClosed()
     }
   }
 
   #prepare(isSmall: boolean): void {
     const found = statSync(this.#dataFile, { throwIfNoEntry: false })
     if (found?.ino !== this.#identity.ino || found.dev !== this.#identity.dev)
-      throw new DiskChangedError(`${this.#dataFile} is not the file that was opened`)
-    // The owner lock is advisory: a second owner that came by without it would be overwritten.
-    if (this.#root.env.info().lastTxnId !== this.#transaction)
+      throw new DiskChangedError(`${this.#dataFile} was removed or replaced after it was opened`)
+    // The owner lock is advisory. Detect a writer that bypassed it, to avoid overwriting its commits.
+    if (this.#root.env.info().lastTxnId !== this.#lastTransactionId)
       throw new DiskChangedError(`another process has written to ${this.#dataFile}`)
     this.#guardCopies()
-    this.#room.begin(!isSmall)
+    this.#preallocator.begin(!isSmall)
   }
 
   /** Holds a read transaction on behalf of any `LmdbView` that has pinned the data file. */
@@ -370,7 +392,7 @@ export class LmdbEnvironment {
       )
     })
     // Without page reuse the file grows, so on a full disk votes take precedence over the copy.
-    if (isPinned && this.#room.hasReserve()) {
+    if (isPinned && this.#preallocator.hasReserve()) {
       this.#copyGuard ??= this.#root.useReadTransaction()
       return
     }
@@ -380,8 +402,8 @@ export class LmdbEnvironment {
   }
 }
 
-/** lmdb-js has numbers for codes. Whatever it refuses, a write of a page may have failed half way. */
-function isOfLmdb(error: unknown): boolean {
+/** Recognizes lmdb-js errors by their numeric code. Any of them may follow a partial page write. */
+function isLmdbError(error: unknown): boolean {
   return typeof (error as { code?: unknown }).code === 'number'
 }
 

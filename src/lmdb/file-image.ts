@@ -1,17 +1,18 @@
 /**
- * A data file as of one moment: its pages as they are, free ones included, under the meta pages of that moment.
+ * A point-in-time image of a data file: the saved meta pages followed by all other pages, including free
+ * ones.
  *
- * LMDB's own compact copies are not used: lmdb 3.5.6 ends the process when some hundred pages of one are changed in one of its first
- * transactions (`mdb_page_alloc` takes the key of a free list for read that it has not found).
+ * LMDB's compacting copy is not used, because lmdb 3.5.6 crashes when one of the first transactions on such a
+ * copy modifies a few hundred pages (`mdb_page_alloc` uses the key of a failed free list lookup).
  */
 import { createReadStream } from 'node:fs'
 import type { DataFile } from './data-file.ts'
 
-const pieceBytes = 1024 * 1024
+const chunkBytes = 1024 * 1024
 
 /**
- * The bytes of `file`, at `path`, in pieces. A read transaction of that moment must be held until the end: then none of its pages is
- * used again. `assertHeld` throws when it is not.
+ * Streams the image in chunks. The caller must hold a read transaction that matches the meta pages until the
+ * stream ends, so that no page is reused. `assertHeld` must throw if that transaction has ended.
  */
 export async function* readImage(
   path: string,
@@ -19,9 +20,9 @@ export async function* readImage(
   assertHeld: () => void,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   yield metaPages
-  const range = { start: metaPages.length, end: pageCount * pageSize - 1, highWaterMark: pieceBytes }
-  for await (const piece of createReadStream(path, range)) {
+  const range = { start: metaPages.length, end: pageCount * pageSize - 1, highWaterMark: chunkBytes }
+  for await (const chunk of createReadStream(path, range)) {
     assertHeld()
-    yield piece
+    yield chunk
   }
 }

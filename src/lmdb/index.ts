@@ -1,8 +1,8 @@
 /**
- * An LMDB environment that is safe to keep a consensus node's data in: one owner, one kind of transaction, and the ways in which LMDB ends
- * a process closed.
+ * An LMDB wrapper for consensus data. It enforces a single owner and durable commits, and guards against the
+ * conditions under which LMDB crashes the process.
  */
-export { type KeyRange, LmdbDatabase } from './database.ts'
+export { LmdbDatabase, type LmdbKeyRange } from './database.ts'
 export {
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
@@ -11,6 +11,6 @@ export {
   type Transaction,
   type TransactionSites,
 } from './environment.ts'
-export { NoRoomError } from './file-room.ts'
+export { NoSpaceError } from './preallocator.ts'
 export type { EnvironmentStats } from './stats.ts'
 export { LmdbView } from './view.ts'

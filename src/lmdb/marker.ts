@@ -1,17 +1,16 @@
-/** The record in the root database that says that a data file is ours. */
+/** The marker record in the root database, which identifies a data file as Holdfast's. */
 
 import { CorruptionError, FormatVersionError, LogNotFoundError } from '../base/index.ts'
-import { decodeFrame, describeDefect, encodeFrame, readU32, writeU32 } from '../codec/index.ts'
-import { hasStoreMark, Path, readLockFile } from '../files/index.ts'
+import { decodeFrame, encodeFrame, formatFrameError, readU32, writeU32 } from '../codec/index.ts'
+import { hasStoreId, Path, readLockFile } from '../files/index.ts'
 import { LmdbDatabase } from './database.ts'
 import type { NativeRoot } from './native.ts'
 
-/** The other keys of the root database are the names of databases. */
+/** The leading NUL avoids collisions with the other root keys, which are database names. */
 const markerKey = Buffer.from('\0holdfast')
-/** The format of the environment. */
 const environmentVersion = 1
 
-/** In a transaction. */
+/** Writes the marker. Must be called inside a transaction. */
 export function writeMarker(root: NativeRoot): void {
   const version = new Uint8Array(4)
   writeU32(version, 0, environmentVersion)
@@ -19,29 +18,31 @@ export function writeMarker(root: NativeRoot): void {
 }
 
 /**
- * @throws {LogNotFoundError} another program made the data file
- * @throws {CorruptionError} the marker is damaged or gone, or the last commits are
- * @throws {FormatVersionError} a newer version made it
+ * Validates the marker, and checks that no commit from before the last clean shutdown is missing.
+ *
+ * @throws {LogNotFoundError} If another program created the data file.
+ * @throws {CorruptionError} If the marker is corrupt or missing, or commits were lost.
+ * @throws {FormatVersionError} If a newer version wrote the data file.
  */
 export function checkMarker(directory: string, root: NativeRoot): void {
   const stored = new LmdbDatabase(root).peek(markerKey)
   if (stored === undefined) {
-    if (hasStoreMark(new Path(directory)))
+    if (hasStoreId(new Path(directory)))
       throw new CorruptionError({ log: directory }, "the environment's marker is missing")
     throw new LogNotFoundError(
       directory,
-      `The LMDB data file in ${directory} was not made by Holdfast; give another directory`,
+      `The LMDB data file in ${directory} was not created by Holdfast. Use another directory`,
     )
   }
-  const { payload, defect } = decodeFrame(markerKey, stored)
-  if (defect && defect.kind !== 'version')
-    throw new CorruptionError({ log: directory }, `the environment's marker has ${describeDefect(defect)}`)
-  const version = defect ? defect.found : readU32(payload, 0)
+  const { payload, error } = decodeFrame(markerKey, stored)
+  if (error && error.kind !== 'version')
+    throw new CorruptionError({ log: directory }, `the environment's marker has ${formatFrameError(error)}`)
+  const version = error ? error.found : readU32(payload, 0)
   if (version !== environmentVersion)
     throw new FormatVersionError(directory, version, environmentVersion, 'the data file')
   const { lastTxnId } = root.env.info()
   const [closed] = readLockFile(new Path(directory)).durableEnd ?? [0]
   if (lastTxnId >= closed) return
-  const what = `its data file ends with transaction ${lastTxnId}, and had ${closed} when it was closed`
-  throw new CorruptionError({ log: directory }, what)
+  const detail = `the data file ends at transaction ${lastTxnId}, but was closed at transaction ${closed}`
+  throw new CorruptionError({ log: directory }, detail)
 }

@@ -1,13 +1,13 @@
 /**
- * lmdb-js, loaded when it is first used, and what is used of it. The types are our own: its declarations do not compile in a strict
- * project, and leave out some of what it takes and answers.
+ * Loads lmdb-js lazily and declares the subset of its API that Holdfast uses. Its own type declarations are
+ * incomplete and do not compile in strict mode.
  */
 import { closeSync, openSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { FeatureDisabledError } from '../base/index.ts'
-import { addressSpaceMax } from './process-limits.ts'
+import { maxAddressSpace } from './process-limits.ts'
 
-/** A read transaction: everything is seen as of one moment. */
+/** A read transaction, which provides a point-in-time view. */
 export interface NativeTransaction {
   done(): void
 }
@@ -25,19 +25,21 @@ interface KeysOptions extends ReadOptions {
 }
 
 export interface NativeDatabase {
-  /** Lends LMDB's own memory, until the next call. */
+  /** Returns a buffer owned by LMDB, valid until the next call. */
   getBinaryFast(key: Uint8Array, options?: ReadOptions): Uint8Array | undefined
   getKeys(options?: KeysOptions): Iterable<Uint8Array>
-  /** False, and nothing is written, when `append` is asked for and the key is not above all others. */
+  /** Returns false and writes nothing if `append` is set and the key does not sort last. */
   putSync(key: Uint8Array, value: Uint8Array, options?: { readonly append: boolean }): boolean
   removeSync(key: Uint8Array): boolean
-  /** These two are done by a thread of lmdb-js, with the {@link NativeRoot.batch} that they are called in. */
+  /**
+   * `put` and `remove` run on the lmdb-js writer thread, as part of the enclosing {@link NativeRoot.batch}.
+   */
   put(key: Uint8Array, value: Uint8Array): unknown
   remove(key: Uint8Array): unknown
   getStats(): NativeStats
 }
 
-/** Of one tree: its pages and how many keys it has. */
+/** Page and key counts of one B+ tree. */
 export interface NativeTree {
   readonly treeBranchPageCount: number
   readonly treeLeafPageCount: number
@@ -57,58 +59,68 @@ export interface NativeRoot extends NativeDatabase {
   }
   openDB(options: { readonly name: string; readonly create: boolean }): NativeDatabase | undefined
   transactionSync(work: () => void): void
-  /** What `work` puts and removes later is one transaction. Resolves when that is durable. */
+  /** Commits the writes queued by `work` as one transaction. Resolves when it is durable. */
   batch(work: () => void): Promise<unknown>
   useReadTransaction(): NativeTransaction
   close(): unknown
 }
 
-/** Keys and values are bytes, with no lmdb-js encoding between. */
+/** Options that pass keys and values through as raw bytes. */
 const binary = { encoding: 'binary', keyEncoding: 'binary', cache: false } as const
 
-/** A batch is handed over whole, and not whenever a turn of the event loop or a number of writes is over. */
-const whole = { eventTurnBatching: false, batchStartThreshold: 2 ** 31 } as const
+/** Options that submit each batch as a unit, instead of after a tick or a number of writes. */
+const explicitBatching = { eventTurnBatching: false, batchStartThreshold: 2 ** 31 } as const
 
-/** A larger file gets a larger map by itself. */
+/** Initial map size. lmdb-js enlarges the map automatically. */
 const mapBytes = 2 ** 34
-const descriptorsMax = 6
-/** Each may be open once. */
-export const databasesMax = 1024
+const requiredDescriptors = 6
+/** Maximum number of open named databases per environment. */
+export const maxDatabases = 1024
 
 /**
- * Opens the environment in `directory`, for fully synced transactions alone. Measured on ext4: one that is not synced uses pages again
- * that the last synced meta page still needs, so that a loss of power takes what had been synced long before.
- * @throws {FeatureDisabledError} this host has no binary of lmdb, or limits the address space
+ * Opens the environment with every commit flushed. Unflushed commits are unsafe: they reuse pages that the
+ * last durable meta page still references, so a power failure can destroy old data (observed on ext4).
+ *
+ * @throws {FeatureDisabledError} If the host has no lmdb binary or limits the address space.
  */
 export function openRoot(directory: string, readOnly = false): NativeRoot {
   assertLimits(directory)
-  const options = { path: directory, noSubdir: false, overlappingSync: false, maxDbs: databasesMax, ...whole }
+  const options = {
+    path: directory,
+    noSubdir: false,
+    overlappingSync: false,
+    maxDbs: maxDatabases,
+    ...explicitBatching,
+  }
   return load().open({ ...binary, ...options, mapSize: mapBytes, readOnly })
 }
 
-/** LMDB ends the process where it cannot map its file, and closes files of others where it runs out of descriptors. */
+/**
+ * Checks resource limits in advance. LMDB crashes if it cannot map its file, and closes unrelated descriptors
+ * if it reaches the descriptor limit.
+ */
 function assertLimits(directory: string): void {
-  if (addressSpaceMax() !== Number.POSITIVE_INFINITY)
+  if (maxAddressSpace() !== Number.POSITIVE_INFINITY)
     throw new FeatureDisabledError(
       'lmdb',
-      'Cannot open LMDB where the address space is limited: lift "ulimit -v"',
+      'Cannot open LMDB with a limited address space. Set "ulimit -v" to unlimited',
     )
   const spare: number[] = []
   try {
-    while (spare.length < descriptorsMax) spare.push(openSync(directory, 'r'))
+    while (spare.length < requiredDescriptors) spare.push(openSync(directory, 'r'))
   } finally {
     for (const descriptor of spare) closeSync(descriptor)
   }
 }
 
-/** The database called `name`. `undefined`: it is not there, and `create` is false. */
+/** Opens a named database. Returns `undefined` if it does not exist and `create` is false. */
 export function openNamed(root: NativeRoot, name: string, create = false): NativeDatabase | undefined {
   return root.openDB({ ...binary, name, create })
 }
 
-/** The names of all databases, sorted. */
-export function databaseNames(root: NativeRoot): string[] {
-  // lmdb-js ends names with a zero; the marker begins with one.
+/** Returns the names of all databases, sorted. */
+export function listDatabaseNames(root: NativeRoot): string[] {
+  // lmdb-js terminates names with NUL. The key that starts with NUL is the marker record.
   const names = Array.from(root.getKeys(), (key) => Buffer.from(key).toString().replace(/\0$/, ''))
   return names.filter((name) => !name.startsWith('\0')).sort()
 }
@@ -117,7 +129,7 @@ function load(): { open(options: object): NativeRoot } {
   try {
     return createRequire(import.meta.url)('lmdb')
   } catch (cause) {
-    const message = 'Cannot load lmdb: "holdfast doctor" says why, and what to do'
+    const message = 'Cannot load lmdb. Run "holdfast doctor" for the cause and a fix'
     throw new FeatureDisabledError('lmdb', message, { cause })
   }
 }

@@ -1,13 +1,15 @@
-/** What the system lets this process have, in bytes: as Linux tells it, and no limit elsewhere. */
+/**
+ * Reads the soft resource limits of this process, in bytes. They are `Infinity` on systems other than Linux.
+ */
 import { readFileSync } from 'node:fs'
 
-/** RLIMIT_FSIZE: `ulimit -f`. */
-export function fileSizeMax(): number {
+/** Returns RLIMIT_FSIZE (`ulimit -f`). */
+export function maxFileSize(): number {
   return readLimit('Max file size')
 }
 
-/** RLIMIT_AS: `ulimit -v`. */
-export function addressSpaceMax(): number {
+/** Returns RLIMIT_AS (`ulimit -v`). */
+export function maxAddressSpace(): number {
   return readLimit('Max address space')
 }
 

@@ -1,28 +1,32 @@
-/** What an environment says of its sizes. */
+/** Size statistics of an LMDB environment. */
 
 import { statSync } from 'node:fs'
 import { knownFreeBytes, Path } from '../files/index.ts'
-import { databaseNames, type NativeRoot, type NativeTree, openNamed } from './native.ts'
-import { dataFileIn } from './opening.ts'
+import { listDatabaseNames, type NativeRoot, type NativeTree, openNamed } from './native.ts'
+import { dataFilePath } from './prepare-files.ts'
 
 export interface EnvironmentStats {
   readonly sizeBytes: number
   readonly usedBytes: number
   readonly mapSizeBytes: number
   readonly filesystemAvailBytes: number | undefined
-  /** Read transactions of this process. */
+  /** Number of read transactions open in this process. */
   readonly openReadTransactions: number
 }
 
-/** Asking takes longer than all the rest, and it never changes. */
+/** Cache of page sizes, which never change and are slow to query. */
 const pageBytes = new WeakMap<NativeRoot, number>()
 
-export function statsOf(directory: string, root: NativeRoot, openReadTransactions: number): EnvironmentStats {
+export function readEnvironmentStats(
+  directory: string,
+  root: NativeRoot,
+  openReadTransactions: number,
+): EnvironmentStats {
   const { mapSize, lastPageNumber } = root.env.info()
   const pageSize = pageBytes.get(root) ?? root.getStats().pageSize
   pageBytes.set(root, pageSize)
   return {
-    sizeBytes: statSync(dataFileIn(directory)).size,
+    sizeBytes: statSync(dataFilePath(directory)).size,
     usedBytes: (lastPageNumber + 1) * pageSize,
     mapSizeBytes: mapSize,
     filesystemAvailBytes: knownFreeBytes(new Path(directory)),
@@ -30,15 +34,15 @@ export function statsOf(directory: string, root: NativeRoot, openReadTransaction
   }
 }
 
-/** Bytes on pages of the data file that hold nothing. Takes time with the number of databases. */
+/** Returns the total size of the free pages. Takes time linear in the number of databases. */
 export function unusedBytes(root: NativeRoot): number {
   const { pageSize, root: names, free } = root.getStats()
-  const trees = databaseNames(root).map((name) => openNamed(root, name)?.getStats())
+  const trees = listDatabaseNames(root).map((name) => openNamed(root, name)?.getStats())
   const metaPages = 2
-  const usedPages = [names, free, ...trees].reduce((pages, tree) => pages + pagesOf(tree), metaPages)
+  const usedPages = [names, free, ...trees].reduce((pages, tree) => pages + countPages(tree), metaPages)
   return (root.env.info().lastPageNumber + 1 - usedPages) * pageSize
 }
 
-function pagesOf(tree: NativeTree | undefined): number {
+function countPages(tree: NativeTree | undefined): number {
   return tree === undefined ? 0 : tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages
 }

@@ -1,8 +1,10 @@
 /**
- * An environment as it is at one moment, read-only: for tools. It is a copy of the data file in the system's directory for temporary files,
- * which needs that much room. So a tool takes no lock, writes nothing beside the log, and cannot keep an owner from anything.
- * LMDB's own way to read beside an owner is a table of readers in `lock.mdb`: it knows them by their pid, which in another container is
- * another process, and it must be written to.
+ * A read-only, point-in-time view of an environment, for tools. It copies the data file to the system's
+ * temporary directory, which must have enough space. A view therefore needs neither the owner lock nor write
+ * access, and never blocks the owner.
+ *
+ * LMDB's own reader table (`lock.mdb`) is unsuitable: it needs write access, and it identifies readers by
+ * PID, which is ambiguous across containers.
  */
 
 import { constants, copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,20 +16,20 @@ import {
   LogClosedError,
   LogLockedError,
   LogNotFoundError,
-  refusingCleanly,
   WriteFailedError,
+  withOpenErrors,
 } from '../base/index.ts'
 import { findOwner, Path, readLockFile, tryLockIfSupported } from '../files/index.ts'
 import { readDataFile } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
 import type { Transaction } from './environment.ts'
 import { checkMarker } from './marker.ts'
-import { databaseNames, type NativeRoot, openNamed, openRoot } from './native.ts'
-import { checkDatabaseName, dataFileIn, hasDataFile } from './opening.ts'
-import { type EnvironmentStats, statsOf } from './stats.ts'
+import { listDatabaseNames, type NativeRoot, openNamed, openRoot } from './native.ts'
+import { checkDatabaseName, dataFilePath, hasDataFile } from './prepare-files.ts'
+import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
-/** An owner that is not busy lets one of so many copies through. */
-const copiesMax = 20
+/** Number of attempts to obtain a consistent copy while the owner is writing. */
+const maxCopyAttempts = 20
 
 export class LmdbView {
   readonly directory: string
@@ -36,20 +38,22 @@ export class LmdbView {
   #isClosed = false
 
   /**
-   * @throws {LogNotFoundError} no data file of ours is there
-   * @throws {LogLockedError} its owner writes faster than it can be copied
-   * @throws {CorruptionError} it is cut short or overwritten
-   * @throws {FormatVersionError} it was made by a newer version
-   * @throws {WriteFailedError} there is no room for a copy
+   * Copies the data file in `directory` and opens the copy.
+   *
+   * @throws {LogNotFoundError} If the directory has no Holdfast data file.
+   * @throws {LogLockedError} If the owner's writes invalidated every copy attempt.
+   * @throws {CorruptionError} If the data file is truncated or overwritten.
+   * @throws {FormatVersionError} If a newer version wrote the data file.
+   * @throws {WriteFailedError} If there is no space for the copy.
    */
   static open(directory: string): LmdbView {
     checkDirectory(directory)
-    return refusingCleanly(directory, () => new LmdbView(resolve(directory)))
+    return withOpenErrors(directory, () => new LmdbView(resolve(directory)))
   }
 
   private constructor(directory: string) {
     if (!hasDataFile(directory))
-      throw new LogNotFoundError(directory, `No log is in ${directory}; check the path`)
+      throw new LogNotFoundError(directory, `No log found in ${directory}. Check the path`)
     this.directory = directory
     this.#root = openCopy(directory)
     try {
@@ -60,12 +64,12 @@ export class LmdbView {
     }
   }
 
-  /** The names of all databases, sorted. */
+  /** Returns the names of all databases, sorted. */
   databaseNames(): string[] {
-    return databaseNames(this.#root)
+    return listDatabaseNames(this.#root)
   }
 
-  /** The named database; `undefined`: it is not there. */
+  /** Opens a named database, or returns `undefined` if it does not exist. */
   openDatabase(name: string): LmdbDatabase | undefined {
     checkDatabaseName(name)
     const opened = openNamed(this.#root, name)
@@ -76,17 +80,17 @@ export class LmdbView {
     if (this.#isClosed) throw new LogClosedError(log, operation)
   }
 
-  /** Refuses: @throws {WriteFailedError} with reason `read_only` */
+  /** @throws {WriteFailedError} Always, with reason `read_only`. */
   transact({ log, operation }: Transaction): never {
-    const cause = new Error('it is open read-only')
+    const cause = new Error('the view is read-only')
     throw new WriteFailedError({ log, operation, cause, reason: 'read_only', inDoubt: false })
   }
 
   stats(): EnvironmentStats {
-    return statsOf(this.directory, this.#root, 0)
+    return readEnvironmentStats(this.directory, this.#root, 0)
   }
 
-  /** Twice is fine. */
+  /** Closes the view and frees its copy. Idempotent. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -94,15 +98,16 @@ export class LmdbView {
   }
 }
 
-/** The copy has no name any more when this returns, and goes when it is closed. */
+/** Opens a temporary copy and unlinks it, so that its space is freed when it is closed. */
 function openCopy(directory: string): NativeRoot {
-  const aside = mkdtempSync(join(tmpdir(), 'holdfast-'))
+  const copyDirectory = mkdtempSync(join(tmpdir(), 'holdfast-'))
   try {
-    for (let copy = 0; copy < copiesMax; copy++)
-      if (copyDataFile(dataFileIn(directory), dataFileIn(aside))) return openRoot(aside, true)
+    for (let attempt = 0; attempt < maxCopyAttempts; attempt++)
+      if (copyDataFile(dataFilePath(directory), dataFilePath(copyDirectory)))
+        return openRoot(copyDirectory, true)
     throw new LogLockedError(directory, findOwner(new Path(directory)))
   } finally {
-    rmSync(aside, { recursive: true })
+    rmSync(copyDirectory, { recursive: true })
   }
 }
 

@@ -1,28 +1,28 @@
-/** What the one implementation of a log needs of the place where bytes are kept: a journal, LMDB, or memory. */
+/** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
 import type { DiscardedTail } from '../base/index.ts'
 import type { Cursor } from './cursor.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 
-/** One commit: everything in it, and the cursor that counts it, or none of it. */
+/** One atomic commit, with the cursor that results from it. */
 export interface LogWrites {
   readonly cursor: Cursor
-  /** Every stored entry at or above this index goes, before `runs` are written. */
+  /** The index from which stored entries are deleted before `runs` are written. */
   readonly truncateFrom: number
-  /** Entries to add, ascending, all above every entry that is left. */
+  /** Entries to add, in ascending order and above all remaining entries. */
   readonly runs: readonly EntryRun[]
-  /** `undefined` deletes. */
+  /** Metadata changes. `undefined` deletes a key. */
   readonly meta: ReadonlyMap<string, Uint8Array | undefined>
 }
 
-/** Neighbouring entries: the first one's index is `from`. */
+/** Consecutive entries starting at index `from`. */
 export interface EntryRun {
   readonly from: number
   readonly entries: readonly Uint8Array[]
-  /** Of all of them. */
+  /** Total size of the entries. */
   readonly bytes: number
 }
 
-/** Where nobody waits for the disk, there is no `longestWaitMs`. */
+/** Backend statistics. Backends without asynchronous flushes omit `longestWaitMs`. */
 export type BackendStats = Pick<
   LogStats,
   'sizeBytes' | 'usedBytes' | 'mapSizeBytes' | 'filesystemAvailBytes' | 'openReadTransactions'
@@ -33,51 +33,62 @@ export interface LogBackend {
   /** The log's name, for errors. */
   readonly name: string
   readonly isPoisoned: boolean
-  /** The lowest index whose entry may not be on disk yet; `Infinity` when all are. */
+  /** The lowest index whose entry may not be durable yet, or `Infinity` if all commits are durable. */
   readonly undurableFrom: number
   readonly discardedTail?: DiscardedTail | undefined
 
   /** Returns whether `meta` is certain to fit into a later commit, even if the disk is full by then. */
   canDefer(meta: LogWrites['meta']): boolean
 
-  /** Throws `LogClosedError` or `PoisonedError` when no call is taken any more. */
+  /** Throws `LogClosedError` if the backend is closed, or `PoisonedError` if it is poisoned. */
   assertUsable(operation: string): void
 
-  /** The stored cursor. @throws {CorruptionError} */
+  /** @throws {CorruptionError} If the stored cursor is corrupt. */
   loadCursor(): Cursor
 
-  /** The entry stored under `index`, checked; `undefined` when there is none. A copy. */
+  /** Returns a checksum-verified copy of the entry at `index`, if any. */
   entry(index: number): Uint8Array | undefined
 
-  /** The first `limit` indexes in `[from, to)` that have an entry, ascending. @throws {CorruptionError} */
+  /**
+   * Returns the first `limit` indexes in `[from, to)` that have an entry, in ascending order.
+   * @throws {CorruptionError} If a stored key is malformed.
+   */
   storedIndexes(from: number, to: number, limit: number): number[]
 
-  /** The highest index that has an entry. */
+  /** Returns the highest index that has an entry, if any. */
   lastStoredIndex(): number | undefined
 
-  /** A copy. */
+  /** Returns a copy of the metadata value, if any. */
   meta(key: string): Uint8Array | undefined
 
-  /** The keys of all metadata, sorted. */
+  /** Returns all metadata keys, sorted. */
   metaKeys(): string[]
 
   /**
-   * Takes a commit: it can be read when this returns, and is on disk after the next flush, with all that was taken before.
-   * @throws {WriteFailedError} nothing of it is there, unless `inDoubt`: then the log is poisoned
+   * Applies a commit. It is readable on return, and durable after the next flush, along with all earlier
+   * commits.
+   * @throws {WriteFailedError} If the write fails. With `inDoubt` the log is poisoned; otherwise it is
+   *   unchanged.
    */
   write(writes: LogWrites, operation: string): void
 
-  /** On disk when it returns. @throws {WriteFailedError} in doubt: the log is poisoned */
+  /**
+   * Makes all commits durable.
+   * @throws {WriteFailedError} If the flush fails. The commits are then in doubt and the log is poisoned.
+   */
   flushSync(operation: string): void
 
-  /** As {@link flushSync}, without holding up the event loop. All who wait share a flush. */
+  /** Flushes without blocking the event loop. Concurrent callers share one flush (group commit). */
   flush(operation: string): Promise<void>
 
-  /** Defects that no entry index names. */
+  /** Returns the audit findings that have no entry index, such as malformed keys. */
   auditKeys(): AuditFinding[]
 
   stats(): BackendStats
 
-  /** Gives up the files and their lock; `close` leaves proof that all was on disk, `abandon` what SIGKILL leaves. Twice is fine. */
-  end(how: 'close' | 'abandon'): void
+  /**
+   * Closes the files and releases the lock. `close` records a clean shutdown, while `simulateCrash` leaves
+   * the files as SIGKILL would. Idempotent.
+   */
+  end(mode: 'close' | 'simulateCrash'): void
 }

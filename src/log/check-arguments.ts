@@ -1,30 +1,30 @@
-/** The public edge: every index, key and value is checked here, once, before anything is planned. */
+/** Validates the arguments of the log's public methods, so that the layers below can trust them. */
 import { types } from 'node:util'
-import { checkIndex, InvalidArgumentError, isWellFormed, show } from '../base/index.ts'
+import { checkIndex, formatValue, InvalidArgumentError } from '../base/index.ts'
 import type { LogOp } from './log-store.ts'
 
 /** Largest entry or metadata value, in bytes. */
-export const valueBytesMax: number = 256 * 1024 * 1024
+export const maxLogValueBytes: number = 256 * 1024 * 1024
 /** Longest metadata key, in bytes of UTF-8. */
-export const metaKeyBytesMax = 255
+export const maxMetaKeyBytes = 255
 
 const opKinds = ['append', 'replaceSuffix', 'trim', 'compact', 'setMeta', 'deleteMeta'] as const
 const deferrableKinds: readonly string[] = ['trim', 'compact', 'setMeta', 'deleteMeta']
 
 export function checkMetaKey(key: unknown): asserts key is string {
   const bytes = typeof key === 'string' ? Buffer.byteLength(key) : 0
-  if (bytes >= 1 && bytes <= metaKeyBytesMax && isWellFormed(key as string)) return
+  if (bytes >= 1 && bytes <= maxMetaKeyBytes && (key as string).isWellFormed()) return
   throw new InvalidArgumentError(
     'key',
-    `Cannot use ${show(key)} as a metadata key: it is a string of 1 to ${metaKeyBytesMax} bytes of UTF-8`,
+    `Invalid metadata key ${formatValue(key)}: expected a string of 1 to ${maxMetaKeyBytes} bytes of UTF-8`,
   )
 }
 
 export function checkOps(ops: readonly LogOp[]): void {
   if (!Array.isArray(ops)) {
-    throw new InvalidArgumentError('ops', `Cannot write ${show(ops)}: give an array of operations`)
+    throw new InvalidArgumentError('ops', `Invalid ops ${formatValue(ops)}: expected an array of operations`)
   }
-  // Not forEach, which skips the holes of a sparse array.
+  // Avoid forEach, because it skips the holes of a sparse array.
   for (let position = 0; position < ops.length; position++) checkOp(ops[position] as LogOp)
 }
 
@@ -33,7 +33,7 @@ export function checkDeferrable(ops: readonly LogOp[]): void {
     if (!deferrableKinds.includes(kind)) {
       throw new InvalidArgumentError(
         'ops',
-        `Cannot defer "${kind}": an entry must be durable when it is acked, so commit it`,
+        `Cannot defer "${kind}": entries must be durable when acknowledged. Use commit() or write()`,
       )
     }
   }
@@ -41,10 +41,7 @@ export function checkDeferrable(ops: readonly LogOp[]): void {
 
 export function checkMaxBytes(maxBytes: unknown): void {
   if (typeof maxBytes === 'number' && maxBytes >= 0) return
-  throw new InvalidArgumentError(
-    'maxBytes',
-    `Cannot read at most ${String(maxBytes)} bytes: give a number >= 0`,
-  )
+  throw new InvalidArgumentError('maxBytes', `Invalid maxBytes ${String(maxBytes)}: expected a number >= 0`)
 }
 
 function checkOp(op: LogOp): void {
@@ -72,43 +69,49 @@ function checkOp(op: LogOp): void {
     default:
       throw new InvalidArgumentError(
         'ops',
-        `Cannot do ${show((op as { kind?: unknown } | undefined)?.kind ?? op)}: an operation's kind is one of ${opKinds.join(', ')}`,
+        `Invalid operation kind ${formatValue((op as { kind?: unknown } | undefined)?.kind ?? op)}: expected one of ${opKinds.join(', ')}`,
       )
   }
 }
 
 function checkEntries(entries: unknown): void {
   if (!Array.isArray(entries)) {
-    throw new InvalidArgumentError('entries', `Cannot append ${show(entries)}: give an array of Uint8Arrays`)
+    throw new InvalidArgumentError(
+      'entries',
+      `Invalid entries ${formatValue(entries)}: expected an array of Uint8Arrays`,
+    )
   }
-  // Not forEach, which skips the holes of a sparse array.
+  // Avoid forEach, because it skips the holes of a sparse array.
   for (let position = 0; position < entries.length; position++) {
     const entry = entries[position]
-    // The name of a good one is not needed, and making it would cost more than the check.
-    if (!isStorable(entry)) checkValue(`entries[${position}]`, entry)
+    // Format the argument name only on the slow path, because that costs more than the check.
+    if (!passesFastCheck(entry)) checkValue(`entries[${position}]`, entry)
   }
 }
 
-/** Surely good: what is not may be good as well, and is looked at more closely. */
-function isStorable(value: unknown): boolean {
-  return value instanceof Uint8Array && value.length > 0 && value.length <= valueBytesMax
+/** Accepts common values quickly. Others may still be valid, and need {@link checkValue}. */
+function passesFastCheck(value: unknown): boolean {
+  return value instanceof Uint8Array && value.length > 0 && value.length <= maxLogValueBytes
 }
 
 function checkValue(argument: string, value: unknown): void {
-  // Not instanceof, which refuses those of other realms.
+  // Avoid instanceof, because it rejects arrays from other realms.
   if (!types.isUint8Array(value)) {
-    throw new InvalidArgumentError(argument, `Cannot store ${show(value)} as ${argument}: give a Uint8Array`)
+    throw new InvalidArgumentError(
+      argument,
+      `Invalid ${argument} ${formatValue(value)}: expected a Uint8Array`,
+    )
   }
   if (value.length === 0 && isDetached(value)) {
     throw new InvalidArgumentError(
       argument,
-      `Cannot store ${argument}: its bytes were given away (its buffer is detached)`,
+      `Cannot store ${argument}: its buffer is detached. Copy the bytes before transferring the buffer`,
     )
   }
-  if (value.length > valueBytesMax) {
+  if (value.length > maxLogValueBytes) {
     throw new InvalidArgumentError(
       argument,
-      `Cannot store ${argument} of ${value.length} bytes: a value has at most ${valueBytesMax} bytes`,
+      `Cannot store ${argument} of ${value.length} bytes: expected at most ${maxLogValueBytes} bytes`,
     )
   }
 }

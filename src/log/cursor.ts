@@ -1,16 +1,13 @@
 /**
- * Pure arithmetic of `firstIndex`, `nextIndex` and `compactedIndex`: the one place that knows how an operation moves them.
+ * The cursor holds the bounds of a log. These pure functions define how each operation moves it, and derive
+ * `firstIndex`, `nextIndex` and `compactedIndex` from its four fields.
  *
- * Four numbers are stored, from which the three are derived:
- *
- *     first <= denseFrom <= end          floor
- *
- * - Entries live in `[first, end)`; every index of `[denseFrom, end)` is stored. Below `denseFrom` there may be a hole, which
- *   only a floor that jumped past the end of a log with entries leaves behind (a snapshot from a leader).
- * - `floor` is the compaction floor, anywhere.
- * - `nextIndex` is `max(end, floor)`: the next append continues at the floor when a snapshot covers more than the log holds.
- *   A floor that is lowered again gives back what it had added, and never less than `end`: a store that kept the higher
- *   number would claim to have accepted entries that it never stored.
+ * - `first <= denseFrom <= end`. All entries lie in `[first, end)`.
+ * - Every index in `[denseFrom, end)` has an entry. There may be holes below `denseFrom`: they arise when a
+ *   leader's snapshot raises the floor past the end of a non-empty log, and appends resume there.
+ * - `floor` is the compaction floor. It is independent of the other three.
+ * - `nextIndex` is `max(end, floor)`. It is derived rather than stored, so that lowering the floor lowers it
+ *   again. Otherwise the log would claim to have accepted entries that it never stored.
  */
 import { CompactedError, InvalidArgumentError, LogGapError } from '../base/index.ts'
 
@@ -23,7 +20,7 @@ export interface Cursor {
 
 export const emptyCursor: Cursor = Object.freeze({ first: 0, denseFrom: 0, end: 0, floor: 0 })
 
-export function isCoherent({ first, denseFrom, end, floor }: Cursor): boolean {
+export function isValidCursor({ first, denseFrom, end, floor }: Cursor): boolean {
   return (
     [first, denseFrom, end, floor].every(Number.isSafeInteger) &&
     0 <= first &&
@@ -33,7 +30,7 @@ export function isCoherent({ first, denseFrom, end, floor }: Cursor): boolean {
   )
 }
 
-export function isSame(a: Cursor, b: Cursor): boolean {
+export function cursorsEqual(a: Cursor, b: Cursor): boolean {
   return a.first === b.first && a.denseFrom === b.denseFrom && a.end === b.end && a.floor === b.floor
 }
 
@@ -41,7 +38,7 @@ export function nextIndex(cursor: Cursor): number {
   return Math.max(cursor.end, cursor.floor)
 }
 
-/** An empty log's first index is where its next entry will be. */
+/** Returns the lowest readable index, or `nextIndex` if the log is empty. */
 export function firstIndex(cursor: Cursor): number {
   return cursor.first < cursor.end ? cursor.first : nextIndex(cursor)
 }
@@ -50,7 +47,7 @@ export function compactedIndex(cursor: Cursor): number {
   return cursor.floor
 }
 
-export function append(cursor: Cursor, count: number): Cursor {
+export function afterAppend(cursor: Cursor, count: number): Cursor {
   if (count === 0) return cursor
   const from = nextIndex(cursor)
   const jumps = from > cursor.end
@@ -63,26 +60,26 @@ export function append(cursor: Cursor, count: number): Cursor {
   }
 }
 
-/** @throws {InvalidArgumentError} the entries would run past the last index there is */
+/** @throws {InvalidArgumentError} If the end would exceed `Number.MAX_SAFE_INTEGER`. */
 function endAfter(from: number, count: number): number {
   const end = from + count
   if (end <= Number.MAX_SAFE_INTEGER) return end
   throw new InvalidArgumentError(
     'entries',
-    `Cannot write ${count} entries from index ${from}: ${Number.MAX_SAFE_INTEGER} is the last index there is`,
+    `Cannot write ${count} entries from index ${from}: nextIndex would exceed ${Number.MAX_SAFE_INTEGER}`,
   )
 }
 
-/** Removes every entry at or above `from`, then adds `count` there. */
-export function replaceSuffix(cursor: Cursor, from: number, count: number): Cursor {
+/** Removes every entry at or above `from`, then adds `count` entries there. */
+export function afterReplaceSuffix(cursor: Cursor, from: number, count: number): Cursor {
   const first = firstIndex(cursor)
   const next = nextIndex(cursor)
   if (from < first || from < cursor.floor) {
     throw new CompactedError({ index: from, firstIndex: first, compactedIndex: cursor.floor })
   }
   if (from > next && count > 0) throw new LogGapError({ index: from, nextIndex: next })
-  if (from >= next) return append(cursor, count)
-  // Here from < end: it is at or above the floor, so `next` is `end`.
+  if (from >= next) return afterAppend(cursor, count)
+  // Since floor <= from < max(end, floor), it follows that from < end.
   return {
     first: cursor.first,
     denseFrom: Math.min(cursor.denseFrom, from),
@@ -92,13 +89,13 @@ export function replaceSuffix(cursor: Cursor, from: number, count: number): Curs
 }
 
 /** Removes the entries below `upTo`. Never moves `nextIndex`. */
-export function trim(cursor: Cursor, upTo: number): Cursor {
+export function afterTrim(cursor: Cursor, upTo: number): Cursor {
   const first = Math.max(cursor.first, Math.min(upTo, cursor.end))
   return { ...cursor, first, denseFrom: Math.max(cursor.denseFrom, first) }
 }
 
-/** Sets the compaction floor, up or down. */
-export function compact(cursor: Cursor, index: number): Cursor {
-  // Never -0, which is an index like 0 and would be shown as one of its own.
+/** Raises or lowers the compaction floor. */
+export function afterCompact(cursor: Cursor, index: number): Cursor {
+  // Normalize -0, which passes validation but prints differently from 0.
   return { ...cursor, floor: Math.max(0, index) }
 }

@@ -1,44 +1,43 @@
 /**
- * A log as the storage of an engine uses it. Paxos and Raft storage translate their contracts into the log's operations; what
- * they do around each call is the same and is here: hit the failpoint site in front of it, report what is refused before the
- * log hears of it, and call what does not decode corrupt.
+ * The log wrapper shared by Raft and Paxos storage. It evaluates failpoints before each call, reports writes
+ * that fail before they reach the log, and converts decode errors to `CorruptionError`.
  */
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import type { EngineSites } from '../base/index.ts'
 import {
   CorruptionError,
   checkObject,
-  failIfAsked,
-  failpointsOr,
+  formatValue,
+  hitFailpoint,
   InjectedFailure,
   InvalidArgumentError,
   LogClosedError,
   messageOf,
   notify,
   reasonOf,
+  resolveFailpoints,
   type StoreObserver,
-  show,
   silentObserver,
   type WriteClass,
 } from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
 import type { DeferrableOp, LogOp, LogStore } from './index.ts'
 
-export interface EngineLogOptions {
+interface EngineLogOptions {
   readonly failpoints: FailpointRegistry | undefined
-  /** Told of the writes that fail before they reach the log; the log tells its own observer of the others. */
+  /** The observer for failures in this wrapper. The log reports its own failures to its own observer. */
   readonly observer: StoreObserver | undefined
   readonly sites: EngineSites
 }
 
-/** What a call means to the log. */
+/** The log operations that implement one storage call. */
 export interface EngineWrite {
   readonly class: WriteClass
   readonly ops: readonly LogOp[]
 }
 
-/** Where something that does not decode was found. */
-export interface EnginePlace {
+/** Error context for a value that cannot be decoded. */
+interface DecodeContext {
   readonly index?: number
   readonly actualBytes?: number
 }
@@ -50,70 +49,82 @@ export class EngineLog {
   readonly #sites: EngineSites
 
   constructor(log: LogStore, { failpoints, observer, sites }: EngineLogOptions) {
-    checkObject('log', log, 'a log store, such as `openLog` returns')
+    checkObject('log', log, 'a log store, such as the result of `openLog`')
     this.log = log
-    this.#failpoints = failpointsOr(failpoints)
+    this.#failpoints = resolveFailpoints(failpoints)
     this.#failpoints.declare(sites.all)
     this.#observer = observer ?? silentObserver
     this.#sites = sites
   }
 
   /**
-   * Writes what `translate` gives: durable when it returns, unless it is deferred. Everything is checked and encoded before the log
-   * hears of it, so a bad value leaves nothing behind. `undefined`: there is nothing to write. `assumed` is the class that is
-   * reported when it throws.
+   * Commits or defers the operations returned by `translate`. A commit is durable on return.
+   *
+   * @param failureClass The write class to report if `translate` or a failpoint throws.
+   * @param translate Validates and encodes the arguments, and returns `undefined` if there is nothing to
+   *   write. It runs first, so an invalid value leaves the log unchanged.
    */
-  write(operation: string, assumed: WriteClass, translate: () => EngineWrite | undefined): void {
-    const write = this.#refusing(operation, assumed, translate)
+  write(operation: string, failureClass: WriteClass, translate: () => EngineWrite | undefined): void {
+    const write = this.#prepareWrite(operation, failureClass, translate)
     if (write?.class === 'deferred') this.log.defer(write.ops as readonly DeferrableOp[], operation)
     else if (write !== undefined) this.log.commit(write.ops, operation)
   }
 
-  /** As {@link write}, but only visible when it returns. The promise resolves when it, and all that was written before, is durable. */
-  writeSoon(operation: string, translate: () => EngineWrite | undefined): Promise<void> {
-    const { ops } = this.#refusing(operation, 'commit', translate) ?? { ops: [] }
+  /** Makes the operations visible at once, and resolves when they and all earlier writes are durable. */
+  writeAsync(operation: string, translate: () => EngineWrite | undefined): Promise<void> {
+    const { ops } = this.#prepareWrite(operation, 'commit', translate) ?? { ops: [] }
     return this.log.write(ops, operation)
   }
 
-  /** The metadata stored under `key`, decoded. `decode` returns `undefined` for what is not what it should be. */
+  /**
+   * Reads and decodes the metadata under `key`. Returns `undefined` if the key is absent.
+   * @throws {CorruptionError} If `decode` throws or returns `undefined`.
+   */
   readMeta<V>(key: string, decode: (bytes: Uint8Array) => V | undefined): V | undefined {
     const bytes = this.log.getMeta(key)
     if (bytes === undefined) return undefined
-    const place = { actualBytes: bytes.length }
-    const what = (): string => `"${key}" of ${bytes.length} bytes`
-    const value = this.decoding(place, what, () => decode(bytes))
+    const context = { actualBytes: bytes.length }
+    const describe = (): string => `"${key}" of ${bytes.length} bytes`
+    const value = this.decodeOrThrow(context, describe, () => decode(bytes))
     if (value !== undefined) return value
-    throw this.corrupt(place, `${what()} is not what it should be`)
+    throw this.reportCorruption(context, `${describe()} is malformed`)
   }
 
-  /** What `decode` returns. @throws {CorruptionError} it throws */
-  decoding<V>(place: EnginePlace, what: () => string, decode: () => V): V {
+  /** Runs `decode`, and converts any error to a `CorruptionError` about the value that `describe` names. */
+  decodeOrThrow<V>(context: DecodeContext, describe: () => string, decode: () => V): V {
     try {
       return decode()
     } catch (cause) {
-      throw this.corrupt(place, `${what()} does not decode (${messageOf(cause)})`, cause)
+      throw this.reportCorruption(context, `${describe()} cannot be decoded (${messageOf(cause)})`, cause)
     }
   }
 
-  /** Hits the site in front of a read. @throws {CorruptionError} it is armed to fail */
+  /**
+   * Evaluates the read failpoint.
+   * @throws {CorruptionError} If it injects a failure.
+   */
   assertReadable(index?: number): void {
     const site = this.#sites.read
-    const asked = this.#failpoints.hit(site)
-    if (asked === undefined) return
-    const place = index === undefined ? {} : { index }
-    throw this.corrupt(place, `the failpoint ${site} says so`, new InjectedFailure(site, asked))
+    const injected = this.#failpoints.hit(site)
+    if (injected === undefined) return
+    const context = index === undefined ? {} : { index }
+    throw this.reportCorruption(
+      context,
+      `failure injected at failpoint ${site}`,
+      new InjectedFailure(site, injected),
+    )
   }
 
-  /** The error to throw, which the observer was told of. */
-  corrupt(place: EnginePlace, what: string, cause?: unknown): CorruptionError {
+  /** Reports a `CorruptionError` to the observer, and returns it for the caller to throw. */
+  reportCorruption(context: DecodeContext, detail: string, cause?: unknown): CorruptionError {
     const log = this.log.name
-    const error = new CorruptionError({ log, ...place }, what, { cause })
+    const error = new CorruptionError({ log, ...context }, detail, { cause })
     notify(() => this.#observer.onReadFailure?.({ log, error }))
     return error
   }
 
-  /** Reports what is refused here, as the log reports what it refuses. */
-  #refusing(
+  /** Runs `translate` and the write failpoints, and reports any failure to the observer. */
+  #prepareWrite(
     operation: string,
     writeClass: WriteClass,
     translate: () => EngineWrite | undefined,
@@ -121,12 +132,12 @@ export class EngineLog {
     const startedAt = performance.now()
     try {
       const write = translate()
-      const at = { log: this.log.name, operation }
-      failIfAsked(this.#failpoints, this.#sites.of(operation), at)
-      if (write?.class === 'deferred') failIfAsked(this.#failpoints, this.#sites.deferredWrite, at)
+      const context = { log: this.log.name, operation }
+      hitFailpoint(this.#failpoints, this.#sites.siteFor(operation), context)
+      if (write?.class === 'deferred') hitFailpoint(this.#failpoints, this.#sites.deferredWrite, context)
       return write
     } catch (error) {
-      if (error instanceof LogClosedError) throw error // nothing is told of a log after its end
+      if (error instanceof LogClosedError) throw error // A closed log emits no events.
       const event = {
         log: this.log.name,
         operation,
@@ -141,34 +152,34 @@ export class EngineLog {
   }
 }
 
-/** Metadata that an engine soon has, and no other. */
-const marks = {
+/** Metadata keys that identify an engine: each is written early, and by that engine only. */
+const identifyingKeys = {
   Raft: ['raft.head', 'raft.vote'],
   Paxos: ['paxos.promise', 'paxos.accepted_round'],
 } as const
 
-/** @throws {InvalidArgumentError} another engine has written to `log` */
-export function assertOwnLog(log: LogStore, engine: keyof typeof marks): void {
-  for (const [other, keys] of Object.entries(marks))
+/** @throws {InvalidArgumentError} If another engine has written to `log`. */
+export function assertOwnLog(log: LogStore, engine: keyof typeof identifyingKeys): void {
+  for (const [other, keys] of Object.entries(identifyingKeys))
     if (other !== engine && keys.some((key) => log.getMeta(key) !== undefined))
       throw new InvalidArgumentError(
         'log',
-        `Cannot use log "${log.name}" for ${engine}: it is of a ${other} node; give each engine a log of its own`,
+        `Cannot use log "${log.name}" for ${engine}: it belongs to a ${other} node. Use a separate log for each engine`,
       )
 }
 
 /**
- * What `codec` makes of `value`: valid until it encodes the next, as it may use its buffer again.
- * @throws {InvalidArgumentError} it does not encode `value`
+ * Encodes `value`. The result is valid only until the codec's next call, because it may reuse its buffer.
+ * @throws {InvalidArgumentError} If the codec throws.
  */
-export function encodeWith<V>(codec: Codec<V>, value: V, nameOf: () => string): Uint8Array {
+export function encodeWith<V>(codec: Codec<V>, value: V, argumentName: () => string): Uint8Array {
   try {
     return codec.encode(value)
   } catch (cause) {
-    const argument = nameOf()
+    const argument = argumentName()
     throw new InvalidArgumentError(
       argument,
-      `Cannot store ${argument}: its codec does not encode ${show(value)} (${messageOf(cause)}); nothing was written`,
+      `Cannot store ${argument}: the codec failed to encode ${formatValue(value)} (${messageOf(cause)}); nothing was written`,
       { cause },
     )
   }

@@ -1,5 +1,5 @@
 export { logSites } from '../base/index.ts'
-export { metaKeyBytesMax, valueBytesMax } from './check-arguments.ts'
+export { maxLogValueBytes, maxMetaKeyBytes } from './check-arguments.ts'
 export { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from './engine-log.ts'
 export { type LogView, type LogViewOptions, openLogView } from './journal/log-view.ts'
 export { type OpenLogOptions, openLog } from './journal/open-log.ts'

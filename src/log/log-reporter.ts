@@ -1,21 +1,21 @@
-/** What the observer of one log is told. */
+/** Reports a log's events to its observer. */
 import {
-  asCleanRefusal,
   CorruptionError,
   notify,
   type OpenEvent,
   reasonOf,
   type StoreObserver,
+  toRecoverableError,
   type WriteClass,
   type WriteEvent,
   WriteFailedError,
 } from '../base/index.ts'
 import type { PlanCounts } from './plan.ts'
 
-export interface StartedWrite {
+interface StartedWrite {
   readonly operation: string
   readonly class: WriteClass
-  /** By the process's clock. */
+  /** The start time, from `performance.now()`. */
   readonly startedAt: number
 }
 
@@ -23,13 +23,13 @@ export class LogReporter {
   readonly #log: string
   readonly #observer: StoreObserver
 
-  /** `log` is its name. */
+  /** @param log The log's name. */
   constructor(log: string, observer: StoreObserver) {
     this.#log = log
     this.#observer = observer
   }
 
-  /** `startedAt` is by the process's clock. */
+  /** @param startedAt The start time, from `performance.now()`. */
   opened(
     startedAt: number,
     found: Pick<OpenEvent, 'firstIndex' | 'nextIndex' | 'compactedIndex' | 'stats' | 'discardedTail'>,
@@ -43,12 +43,12 @@ export class LogReporter {
       notify(() => this.#observer.onCommitStart?.({ log: this.#log, operation }))
   }
 
-  /** `counts` are `undefined` when there was nothing to write: that is not told. */
+  /** Reports a completed write. Skips no-op writes, for which `counts` is `undefined`. */
   written(write: StartedWrite, counts: PlanCounts | undefined): void {
     if (counts === undefined || this.#observer.onWrite === undefined) return
-    const { log, operation, class: writeClass, durationMs } = this.#eventOf(write)
+    const { log, operation, class: writeClass, durationMs } = this.#baseEvent(write)
     const { appendedEntries, appendedBytes, truncatedEntries, trimmedEntries } = counts
-    // Not spread from the two: V8 would take longer for that than for all the rest of a small write.
+    // List the fields explicitly, because in V8 two spreads cost more than the rest of a small write.
     const event: WriteEvent = {
       log,
       operation,
@@ -64,20 +64,20 @@ export class LogReporter {
 
   writeFailed(write: StartedWrite, error: unknown): void {
     const reason = reasonOf(error)
-    notify(() => this.#observer.onWriteFailure?.({ ...this.#eventOf(write), reason, error }))
+    notify(() => this.#observer.onWriteFailure?.({ ...this.#baseEvent(write), reason, error }))
   }
 
-  #eventOf({ operation, class: writeClass, startedAt }: StartedWrite): Omit<WriteEvent, keyof PlanCounts> {
+  #baseEvent({ operation, class: writeClass, startedAt }: StartedWrite): Omit<WriteEvent, keyof PlanCounts> {
     return { log: this.#log, operation, class: writeClass, durationMs: performance.now() - startedAt }
   }
 
-  /** What `read` returns; corruption that it meets is told. */
+  /** Runs `read`, and reports corruption and I/O errors before rethrowing them. */
   read<T>(read: () => T): T {
     try {
       return read()
     } catch (cause) {
-      // Also what the system refuses: a disk that dies is often noticed here first.
-      const error = asCleanRefusal({ log: this.#log, operation: 'read' }, cause)
+      // Include system errors, because a failed read is often the first sign of a failing disk.
+      const error = toRecoverableError({ log: this.#log, operation: 'read' }, cause)
       if (error instanceof CorruptionError || error instanceof WriteFailedError)
         notify(() => this.#observer.onReadFailure?.({ log: this.#log, error }))
       throw error

@@ -1,26 +1,27 @@
 /**
- * The port: what a log is to everything above it. A store takes operations in order and makes them durable: now
- * ({@link LogStore.commit}), soon ({@link LogStore.write}), or with the next write ({@link LogStore.defer}); Paxos and Raft storage are translations into {@link LogOp}s.
+ * Interface for log stores. Raft and Paxos storage translate their calls into {@link LogOp}s, which a store
+ * applies in order. They become durable synchronously ({@link LogStore.commit}), asynchronously ({@link
+ * LogStore.write}) or with the next write ({@link LogStore.defer}).
  *
- * Indexes are absolute, as if nothing had ever been trimmed, and are safe integers >= 0. Ranges are half-open.
+ * Indexes are non-negative safe integers, and trimming never renumbers them. Ranges are half-open.
  */
 
 import type { DiscardedTail, LogStats } from '../base/index.ts'
 
 export type { LogStats } from '../base/index.ts'
 
-/** One change. A list of them given to `commit` or `defer` takes effect in order, all or nothing. */
+/** One change to a log. The operations of a single call are applied atomically and in order. */
 export type LogOp = AppendOp | ReplaceSuffixOp | DeferrableOp
 
-/** Adds `entries` at `nextIndex`. */
+/** Appends `entries`, of up to 256 MiB each, at `nextIndex`. */
 export interface AppendOp {
   readonly kind: 'append'
   readonly entries: readonly Uint8Array[]
 }
 
 /**
- * Removes every entry at or above `from`, then writes `entries` there. `from` is at least `firstIndex` and `compactedIndex`,
- * and at most `nextIndex`; beyond it, without entries, nothing changes.
+ * Removes every entry at or above `from`, then writes `entries` there. `from` must be at least `firstIndex`
+ * and `compactedIndex`. It may exceed `nextIndex` only if `entries` is empty, which is a no-op.
  */
 export interface ReplaceSuffixOp {
   readonly kind: 'replaceSuffix'
@@ -28,22 +29,22 @@ export interface ReplaceSuffixOp {
   readonly entries: readonly Uint8Array[]
 }
 
-/** What may also be deferred: a change whose loss costs time, never an acked entry. */
+/** An operation that may be deferred, because losing it in a crash never loses an acknowledged entry. */
 export type DeferrableOp = TrimOp | CompactOp | SetMetaOp | DeleteMetaOp
 
-/** Removes the entries below `upTo`, as far as there are any. Never moves `nextIndex`. */
+/** Removes all entries below `upTo`, which may lie beyond the end of the log. Never moves `nextIndex`. */
 export interface TrimOp {
   readonly kind: 'trim'
   readonly upTo: number
 }
 
-/** Sets the compaction floor, up or down. */
+/** Raises or lowers `compactedIndex`, without removing entries. `nextIndex` is never below it. */
 export interface CompactOp {
   readonly kind: 'compact'
   readonly index: number
 }
 
-/** Stores `value` under `key`: 1 to 255 bytes of UTF-8. */
+/** Stores `value` (up to 256 MiB) under `key` (1 to 255 bytes of UTF-8). */
 export interface SetMetaOp {
   readonly kind: 'setMeta'
   readonly key: string
@@ -60,13 +61,12 @@ export interface LogEntry {
   readonly value: Uint8Array
 }
 
-/** How much of a range to read. */
 export interface ReadLimit {
-  /** Stop before the sum of the values' sizes passes this many bytes; one entry is returned whatever its size. */
+  /** Maximum total size of the entries. The first is returned even if it is larger. Default: unlimited. */
   readonly maxBytes?: number | undefined
 }
 
-/** Something on disk that contradicts the cursor. No healthy store has any, at any moment. */
+/** An inconsistency found by {@link LogStore.audit}. A healthy store never has any. */
 export type AuditFinding =
   | { readonly kind: 'beyondTail'; readonly index: number }
   | { readonly kind: 'missing'; readonly index: number }
@@ -75,15 +75,16 @@ export type AuditFinding =
   | { readonly kind: 'cursor'; readonly detail: string }
 
 /**
- * A log of opaque values with named metadata beside it, and one owner. Calls are synchronous: when one returns, it has
- * happened.
+ * A single-owner log of opaque entries, with key-value metadata. All methods except `write` are synchronous.
  *
- * Every method but `close` and `abandon` throws `LogClosedError` once the log is closed, and all but these and `stats` throw
- * `PoisonedError` once it is not known what a failed write left on disk. A write throws `InvalidArgumentError` for an argument that cannot be stored, and
- * `WriteFailedError` when the disk refuses; in either case nothing of it is there.
+ * - After the log is closed, all methods except `close` and `simulateCrash` throw `LogClosedError`.
+ * - A write throws `InvalidArgumentError` for an invalid argument, and `WriteFailedError` for an I/O error.
+ *   The log is then unchanged, unless the error has `inDoubt` set.
+ * - A write in doubt poisons the log: all methods except `close`, `simulateCrash` and `stats` then throw
+ *   `PoisonedError`. Reopen the log to learn the outcome.
  */
 export interface LogStore {
-  /** The name that errors and metrics use. */
+  /** The log's name in errors and metrics. */
   readonly name: string
   /** The lowest index that may be read; `nextIndex` when the log holds no entries. */
   readonly firstIndex: number
@@ -91,23 +92,30 @@ export interface LogStore {
   readonly nextIndex: number
   /** The compaction floor: everything below it is covered by a snapshot. */
   readonly compactedIndex: number
-  /** Every entry below this index is on disk: what a leader may count itself for. At most `nextIndex`. */
+  /**
+   * The index below which all entries are durable, at most `nextIndex`. A leader may count itself toward the
+   * quorum for these entries.
+   */
   readonly durableIndex: number
   /** The torn write that recovery discarded when the log was opened, if any. */
   readonly discardedTail?: DiscardedTail | undefined
 
   /**
-   * Makes `ops`, and before them everything deferred, durable in one step. All or nothing, also across a crash. The bytes are
-   * copied. `operation` is what errors and metrics call it.
-   * @throws {CompactedError} replaceSuffix from an index that was trimmed or compacted
-   * @throws {LogGapError} replaceSuffix with entries beyond `nextIndex`
+   * Commits all deferred operations followed by `ops`. The commit is atomic, even across a crash, and is
+   * durable on return. The bytes are copied, so the caller may reuse its buffers.
+   *
+   * @param operation The label in errors and metrics. Default: `commit`.
+   * @throws {CompactedError} If a `replaceSuffix` starts at a trimmed or compacted index.
+   * @throws {LogGapError} If a `replaceSuffix` with entries starts beyond `nextIndex`.
    */
   commit(ops: readonly LogOp[], operation?: string): void
 
   /**
-   * Makes `ops`, and everything given before them, visible now and durable when the promise resolves. It never holds the event
-   * loop: all writes that wait share the next flush. All or nothing, and in order: a crash leaves a prefix of what was given. The
-   * bytes are copied. Rejects with what `commit` throws; when a flush fails, every write behind it fails too.
+   * Makes `ops` visible at once, and resolves when they and all earlier operations are durable. The flush
+   * runs off the event loop, and concurrent writes share it (group commit). Writes are atomic and ordered, so
+   * a crash preserves a prefix of them. The bytes are copied.
+   *
+   * Rejects with the same errors as {@link commit}. If a flush fails, all later writes fail too.
    */
   write(ops: readonly LogOp[], operation?: string): Promise<void>
 
@@ -118,42 +126,43 @@ export interface LogStore {
    */
   defer(ops: readonly DeferrableOp[], operation?: string): void
 
-  /** Makes everything deferred durable. */
+  /** Makes all deferred operations and pending writes durable. */
   flush(): void
 
   /**
-   * The entry at `index`, or `undefined` when there is none. A copy.
-   * @throws {CorruptionError} it is there, but is not what was written
+   * Returns a copy of the entry at `index`, or `undefined` if the log has no such entry.
+   * @throws {CorruptionError} If the entry is corrupt.
    */
   get(index: number): Uint8Array | undefined
 
   /**
-   * The entries of `[from, to)`, or none when any of them is missing. Never a partial prefix, except that
-   * {@link ReadLimit.maxBytes} may shorten the answer to one entry or more.
-   * @throws {CorruptionError} one of them is not what was written
+   * Returns copies of the entries in `[from, to)`, or an empty array if any of them is absent. Only {@link
+   * ReadLimit.maxBytes} can shorten the result to a prefix.
+   * @throws {CorruptionError} If an entry is corrupt.
    */
   read(from: number, to: number, limit?: ReadLimit): Uint8Array[]
 
   /**
-   * Walks the entries that are there in `[from, to)`, by default all of them. The walk sees later writes as it goes.
-   * @throws {CorruptionError} from the iterator, at the entry that is not what was written
+   * Iterates over the entries in `[from, to)`, by default the entire log, skipping holes. The iterator is
+   * live: it sees writes made during the iteration.
+   * @throws {CorruptionError} When the iterator reaches a corrupt entry.
    */
   entries(from?: number, to?: number): IterableIterator<LogEntry>
 
-  /** The metadata stored under `key`, or `undefined`. A copy. */
+  /** Returns a copy of the metadata under `key`, or `undefined` if the key is absent. */
   getMeta(key: string): Uint8Array | undefined
 
-  /** Works on a poisoned log too: that is when an operator asks. */
+  /** Returns current statistics. Also works on a poisoned log, so that operators can diagnose it. */
   stats(): LogStats
 
-  /** Compares what is physically stored with the cursor, reading every value: what the view cannot show. */
+  /** Reads every stored entry, and reports those that are corrupt, missing or beyond the end of the log. */
   audit(): readonly AuditFinding[]
 
-  /** Flushes, then closes. Twice is fine. A poisoned log is closed without a flush. The log is closed even when this throws. */
+  /** Flushes the log, unless it is poisoned, and closes it even if the flush throws. Idempotent. */
   close(): void
 
-  /** Leaves the log as SIGKILL would: what was deferred is dropped, the owner's lock is released, nothing is flushed. */
-  abandon(): void
+  /** Closes the log as SIGKILL would: drops deferred operations and releases the lock without flushing. */
+  simulateCrash(): void
 
   [Symbol.dispose](): void
 }

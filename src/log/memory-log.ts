@@ -1,4 +1,4 @@
-import { failpointsOr } from '../base/index.ts'
+import { resolveFailpoints } from '../base/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
 import { openJournalBackend } from './journal/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
@@ -16,7 +16,7 @@ export class MemoryLog extends StoredLog {
 
   /** @throws {LogLockedError} If the log on `disk` is open. */
   constructor({ disk = new SimulatedDisk(), name = 'log', ...options }: MemoryLogOptions = {}) {
-    const failpoints = failpointsOr(options.failpoints)
+    const failpoints = resolveFailpoints(options.failpoints)
     super(
       openJournalBackend('/log', { name, failpoints, fileSystem: disk, create: true, segmentBytes: 65_536 }),
       { ...options, failpoints },
@@ -29,7 +29,7 @@ export class MemoryLog extends StoredLog {
     const disk = this.disk.crash()
     // Pending writes must not be acknowledged after the power has failed.
     this.disk.onCall = () => ({ kind: 'error', code: 'EIO' })
-    this.abandon()
+    this.simulateCrash()
     return new MemoryLog({ name: this.name, ...options, disk })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Pure: what is pending plus new operations give a new pending state, with the entries to write. Nothing here touches a
- * backend; a refused operation leaves through an error, and the old state is as it was.
+ * Reduces a list of operations to their net effect. Planning is pure, so an invalid operation throws before
+ * any state has changed.
  */
 
 import type { EntryRun } from './backend.ts'
@@ -8,16 +8,16 @@ import type { Cursor } from './cursor.ts'
 import * as cursors from './cursor.ts'
 import type { LogOp } from './log-store.ts'
 
-/** What is visible and not yet durable. The deferred operations are kept by their effect: the cursor they led to, and metadata. */
-export interface Pending {
+/** The net effect of the deferred operations, which is visible but not yet durable. */
+export interface PendingChanges {
   readonly cursor: Cursor
-  /** `undefined` deletes. */
+  /** Metadata changes. `undefined` deletes a key. */
   readonly meta: ReadonlyMap<string, Uint8Array | undefined>
 }
 
-export interface Plan extends Pending {
+export interface Plan extends PendingChanges {
   readonly runs: readonly EntryRun[]
-  /** Every stored entry at or above this index must go. */
+  /** The index from which stored entries must be deleted. */
   readonly truncateFrom: number
   readonly counts: PlanCounts
 }
@@ -29,8 +29,12 @@ export interface PlanCounts {
   readonly trimmedEntries: number
 }
 
-/** Applies `ops` in order to `pending`. @throws {CompactedError} @throws {LogGapError} */
-export function planOps(pending: Pending, ops: readonly LogOp[]): Plan {
+/**
+ * Returns the result of applying `ops` to `pending`, in order.
+ * @throws {CompactedError} If a `replaceSuffix` starts at a trimmed or compacted index.
+ * @throws {LogGapError} If a `replaceSuffix` would leave a gap.
+ */
+export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
   let cursor = pending.cursor
   let runs: EntryRun[] = []
   let truncateFrom = Number.MAX_SAFE_INTEGER
@@ -39,8 +43,8 @@ export function planOps(pending: Pending, ops: readonly LogOp[]): Plan {
 
   const addRun = (from: number, entries: readonly Uint8Array[]): void => {
     if (entries.length === 0) return
-    // A list of our own: the caller may change theirs before it is written, from an observer.
-    const run = runOf(from, entries.slice())
+    // Copy the array, because an observer callback could modify it before it is written.
+    const run = createRun(from, entries.slice())
     runs.push(run)
     counts.appendedEntries += entries.length
     counts.appendedBytes += run.bytes
@@ -55,13 +59,13 @@ export function planOps(pending: Pending, ops: readonly LogOp[]): Plan {
     switch (op.kind) {
       case 'append': {
         const from = cursors.nextIndex(cursor)
-        cursor = cursors.append(cursor, op.entries.length)
+        cursor = cursors.afterAppend(cursor, op.entries.length)
         addRun(from, op.entries)
         break
       }
       case 'replaceSuffix': {
         const before = cursor
-        cursor = cursors.replaceSuffix(before, op.from, op.entries.length)
+        cursor = cursors.afterReplaceSuffix(before, op.from, op.entries.length)
         if (op.from < before.end) {
           truncateFrom = Math.min(truncateFrom, op.from)
           runs = cutRuns(runs, op.from)
@@ -72,12 +76,12 @@ export function planOps(pending: Pending, ops: readonly LogOp[]): Plan {
       }
       case 'trim': {
         const before = cursor
-        cursor = cursors.trim(before, op.upTo)
+        cursor = cursors.afterTrim(before, op.upTo)
         counts.trimmedEntries += cursor.first - before.first
         break
       }
       case 'compact':
-        cursor = cursors.compact(cursor, op.index)
+        cursor = cursors.afterCompact(cursor, op.index)
         break
       case 'setMeta':
         setMeta(op.key, op.value)
@@ -92,14 +96,14 @@ export function planOps(pending: Pending, ops: readonly LogOp[]): Plan {
   return { cursor, meta: changedMeta ?? pending.meta, runs, truncateFrom, counts }
 }
 
-/** What is left of `runs` below `end`. */
+/** Returns `runs` without the entries at or above `end`. */
 function cutRuns(runs: readonly EntryRun[], end: number): EntryRun[] {
   return runs
     .filter((run) => run.from < end)
-    .map((run) => runOf(run.from, run.entries.slice(0, end - run.from)))
+    .map((run) => createRun(run.from, run.entries.slice(0, end - run.from)))
 }
 
-function runOf(from: number, entries: readonly Uint8Array[]): EntryRun {
+function createRun(from: number, entries: readonly Uint8Array[]): EntryRun {
   let bytes = 0
   for (const entry of entries) bytes += entry.length
   return { from, entries, bytes }

@@ -1,12 +1,12 @@
 /**
- * How a log lies in a store of ordered keys: one byte of tag, then what it names. The tags are in this order so that the
- * entries are the highest keys, and an append always adds a new highest one.
+ * Key layout of a log in an ordered key-value store. Each key starts with a one-byte tag. Entries have the
+ * highest tag, so that an append always inserts at the end of the key space.
  *
  *     01                    the cursor: first, denseFrom, end, floor as four u64
  *     02 name (UTF-8)       metadata
  *     03 index (u64)        an entry
  *
- * Every value is framed (codec/frame.ts) with its whole key under the checksum.
+ * Every value is framed (codec/frame.ts) with a checksum that also covers its key.
  */
 import { readU64, writeU64 } from '../codec/index.ts'
 import type { Cursor } from './cursor.ts'
@@ -21,16 +21,16 @@ const entryKeyBytes = 9
 const cursorBytes = 32
 
 export const cursorKey: Uint8Array = Uint8Array.of(tags.cursor)
-/** Bounds of the ranges, as `[from, to)`. */
+/** Half-open key ranges. */
 export const metaKeyRange: Range = { from: Uint8Array.of(tags.meta), to: Uint8Array.of(tags.entry) }
 export const entryKeyRange: Range = { from: Uint8Array.of(tags.entry), to: Uint8Array.of(tags.entry + 1) }
 
 export function entryKey(index: number): Uint8Array {
-  return changeEntryKey(Buffer.allocUnsafe(entryKeyBytes), index)
+  return writeEntryKey(Buffer.allocUnsafe(entryKeyBytes), index)
 }
 
-/** Makes `key`, an entry's, that of `index`: a batch needs no memory anew for each. */
-export function changeEntryKey(key: Uint8Array, index: number): Uint8Array {
+/** Overwrites `key` with the key of entry `index`, so that a batch can reuse one buffer. */
+export function writeEntryKey(key: Uint8Array, index: number): Uint8Array {
   key[0] = tags.entry
   writeU64(key, 1, index)
   return key
@@ -40,7 +40,7 @@ export function metaKey(name: string): Uint8Array {
   return Buffer.concat([metaKeyRange.from, Buffer.from(name, 'utf8')])
 }
 
-/** The index in an entry's key, or `undefined` when the key is not one. */
+/** Returns the index in an entry key, or `undefined` if `key` is not a valid entry key. */
 export function indexOfKey(key: Uint8Array): number | undefined {
   if (key.length !== entryKeyBytes || key[0] !== tags.entry) return undefined
   const index = readU64(key, 1)
@@ -60,7 +60,7 @@ export function encodeCursor({ first, denseFrom, end, floor }: Cursor): Uint8Arr
   return bytes
 }
 
-/** `undefined` when the bytes have the wrong length; whether the numbers make sense is for the reader to check. */
+/** Returns `undefined` if `bytes` has the wrong length. The caller validates the bounds. */
 export function decodeCursor(bytes: Uint8Array): Cursor | undefined {
   if (bytes.length !== cursorBytes) return undefined
   return {

@@ -1,9 +1,11 @@
-/** What a log knows of itself when it is opened. */
 import { CorruptionError } from '../base/index.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
 
-/** The stored cursor, compared with the ends of what is stored. Takes the same time for a long log as for a short one. */
+/**
+ * Loads the cursor and checks it against the entries at both ends of the log, without scanning the rest.
+ * @throws {CorruptionError} If they disagree.
+ */
 export function recoverCursor(backend: LogBackend): Cursor {
   const cursor = backend.loadCursor()
   const { denseFrom, end } = cursor
@@ -11,7 +13,7 @@ export function recoverCursor(backend: LogBackend): Cursor {
   if (last !== undefined && last >= end) {
     throw new CorruptionError(
       { log: backend.name, index: last },
-      `an entry is stored at ${last}, and the log ends before ${end}`,
+      `found entry ${last}, but expected only indexes below ${end}`,
     )
   }
   for (const index of denseFrom < end ? [denseFrom, end - 1] : []) {

@@ -1,6 +1,6 @@
 /**
- * The log: one implementation for every backend. It keeps the port's contract at the edge: what is refused, what can be made to
- * fail, what an observer is told. What a write does in between is in {@link LogState}.
+ * The {@link LogStore} implementation shared by all backends. It validates arguments, evaluates failpoints
+ * and notifies the observer. {@link LogWriteBuffer} plans the writes and passes them to the backend.
  */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
@@ -8,23 +8,23 @@ import {
   CorruptionError,
   checkIndex,
   type DiscardedTail,
-  failIfAsked,
+  hitFailpoint,
   InjectedFailure,
   LogClosedError,
   type LogSite,
   logSites,
-  refusingCleanly,
   type StoreObserver,
   silentObserver,
   type WriteClass,
   WriteGuard,
+  withOpenErrors,
 } from '../base/index.ts'
 import { auditLog } from './audit.ts'
 import type { LogBackend } from './backend.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
 import * as cursors from './cursor.ts'
+import { copyOptionalBytes } from './defensive-copy.ts'
 import { LogReporter } from './log-reporter.ts'
-import { LogState } from './log-state.ts'
 import type {
   AuditFinding,
   DeferrableOp,
@@ -34,12 +34,14 @@ import type {
   LogStore,
   ReadLimit,
 } from './log-store.ts'
-import { copyOf } from './own-bytes.ts'
 import type { PlanCounts } from './plan.ts'
 import { VisibleEntries } from './visible-entries.ts'
+import { LogWriteBuffer } from './write-buffer.ts'
 
 export interface StoredLogOptions {
+  /** The registry for fault injection. Default: the process-wide registry. */
   readonly failpoints?: FailpointRegistry | undefined
+  /** The receiver of the log's events, such as the result of `createMetrics`. Default: none. */
   readonly observer?: StoreObserver | undefined
 }
 
@@ -47,28 +49,28 @@ export class StoredLog implements LogStore {
   readonly #backend: LogBackend
   readonly #failpoints: FailpointRegistry | undefined
   readonly #reporter: LogReporter
-  readonly #state: LogState
+  readonly #writeBuffer: LogWriteBuffer
   readonly #entries: VisibleEntries
   readonly #guard: WriteGuard
   #isClosed = false
 
-  /** Recovers the log from `backend`, which is given up when this throws. */
+  /** Recovers the log from `backend`. Closes the backend if recovery fails. */
   constructor(backend: LogBackend, options: StoredLogOptions = {}) {
     const startedAt = performance.now()
     this.#backend = backend
-    this.#guard = new WriteGuard({ where: `on log "${backend.name}"`, what: 'writes' })
+    this.#guard = new WriteGuard({ location: `on log "${backend.name}"`, activity: 'writes' })
     this.#failpoints = options.failpoints
     this.#reporter = new LogReporter(backend.name, options.observer ?? silentObserver)
     try {
-      this.#state = this.#recover()
+      this.#writeBuffer = this.#recover()
     } catch (error) {
-      backend.end('abandon')
+      backend.end('simulateCrash')
       throw error
     }
     this.#entries = new VisibleEntries(
       backend,
-      () => this.#state.pending.cursor,
-      (index, body) => this.#reading(index, body),
+      () => this.#writeBuffer.pending.cursor,
+      (index, body) => this.#runRead(index, body),
     )
     const { firstIndex, nextIndex, compactedIndex, discardedTail } = this
     this.#reporter.opened(startedAt, {
@@ -91,22 +93,22 @@ export class StoredLog implements LogStore {
 
   get firstIndex(): number {
     this.#assertUsable('read the first index')
-    return cursors.firstIndex(this.#state.pending.cursor)
+    return cursors.firstIndex(this.#writeBuffer.pending.cursor)
   }
 
   get nextIndex(): number {
     this.#assertUsable('read the next index')
-    return cursors.nextIndex(this.#state.pending.cursor)
+    return cursors.nextIndex(this.#writeBuffer.pending.cursor)
   }
 
   get compactedIndex(): number {
     this.#assertUsable('read the compacted index')
-    return cursors.compactedIndex(this.#state.pending.cursor)
+    return cursors.compactedIndex(this.#writeBuffer.pending.cursor)
   }
 
   get durableIndex(): number {
     this.#assertUsable('read the durable index')
-    return Math.min(cursors.nextIndex(this.#state.pending.cursor), this.#backend.undurableFrom)
+    return Math.min(cursors.nextIndex(this.#writeBuffer.pending.cursor), this.#backend.undurableFrom)
   }
 
   commit(ops: readonly LogOp[], operation = 'commit'): void {
@@ -118,7 +120,7 @@ export class StoredLog implements LogStore {
     this.#assertOpen(operation)
     const write = { operation, class: 'commit', startedAt: performance.now() } as const
     try {
-      const counts = this.#guarded(operation, () => this.#take(ops, operation))
+      const counts = this.#guarded(operation, () => this.#submit(ops, operation))
       await this.#backend.flush(operation)
       this.#reporter.written(write, counts)
     } catch (error) {
@@ -134,7 +136,7 @@ export class StoredLog implements LogStore {
       checkOps(ops)
       checkDeferrable(ops)
       return (
-        this.#state.defer(ops, () => this.#failIfAsked('log.defer', operation)) ??
+        this.#writeBuffer.defer(ops, () => this.#hitFailpoint('log.defer', operation)) ??
         this.#commit(ops, operation)
       )
     })
@@ -144,8 +146,8 @@ export class StoredLog implements LogStore {
     this.#assertOpen('flush')
     this.#report('flush', 'commit', () => {
       this.#backend.assertUsable('flush')
-      if (this.#state.deferredOps === 0 && this.#isOnDisk) return undefined
-      this.#failIfAsked('log.flush', 'flush')
+      if (this.#writeBuffer.deferredOps === 0 && this.#isDurable) return undefined
+      this.#hitFailpoint('log.flush', 'flush')
       return this.#commit([], 'flush')
     })
   }
@@ -166,17 +168,17 @@ export class StoredLog implements LogStore {
   }
 
   entries(from = 0, to: number = Number.MAX_SAFE_INTEGER): IterableIterator<LogEntry> {
-    this.#assertUsable('walk the entries')
+    this.#assertUsable('iterate over entries')
     checkIndex('from', from)
     checkIndex('to', to)
-    return this.#walk(from, to)
+    return this.#iterate(from, to)
   }
 
-  *#walk(from: number, to: number): IterableIterator<LogEntry> {
+  *#iterate(from: number, to: number): IterableIterator<LogEntry> {
     let at = from
     for (;;) {
-      this.#assertUsable('walk the entries')
-      // One entry at a time: the log may be written to between two of them, and no cursor of the backend stays open.
+      this.#assertUsable('iterate over entries')
+      // Look up each entry separately, because the caller may write to the log between iterations.
       const entry = this.#entries.next(at, to)
       if (entry === undefined) return
       at = entry.index + 1
@@ -187,11 +189,13 @@ export class StoredLog implements LogStore {
   getMeta(key: string): Uint8Array | undefined {
     this.#assertUsable('read metadata')
     checkMetaKey(key)
-    const { meta } = this.#state.pending
-    return this.#reading(undefined, () => (meta.has(key) ? copyOf(meta.get(key)) : this.#backend.meta(key)))
+    const { meta } = this.#writeBuffer.pending
+    return this.#runRead(undefined, () =>
+      meta.has(key) ? copyOptionalBytes(meta.get(key)) : this.#backend.meta(key),
+    )
   }
 
-  /** The keys of all committed metadata, sorted. What is only deferred is not among them. */
+  /** Returns all metadata keys, sorted, ignoring deferred changes. */
   metaKeys(): string[] {
     this.#assertUsable('list the metadata')
     return this.#backend.metaKeys()
@@ -199,7 +203,7 @@ export class StoredLog implements LogStore {
 
   stats(): LogStats {
     this.#assertOpen('read statistics')
-    const { pending, deferredOps, oldestDeferredMs } = this.#state
+    const { pending, deferredOps, oldestDeferredMs } = this.#writeBuffer
     const { cursor } = pending
     return {
       firstIndex: cursors.firstIndex(cursor),
@@ -216,7 +220,7 @@ export class StoredLog implements LogStore {
 
   audit(): readonly AuditFinding[] {
     this.#assertUsable('audit')
-    return auditLog(this.#backend, this.#state.written)
+    return auditLog(this.#backend, this.#writeBuffer.written)
   }
 
   close(): void {
@@ -229,63 +233,65 @@ export class StoredLog implements LogStore {
     }
   }
 
-  abandon(): void {
+  simulateCrash(): void {
     if (this.#isClosed) return
-    this.#guard.assertOutside('abandon')
-    this.#end('abandon')
+    this.#guard.assertOutside('simulateCrash')
+    this.#end('simulateCrash')
   }
 
   [Symbol.dispose](): void {
     this.close()
   }
 
-  #recover(): LogState {
+  #recover(): LogWriteBuffer {
     this.#failpoints?.declare(logSites)
-    this.#failIfAsked('log.open', 'open')
+    this.#hitFailpoint('log.open', 'open')
     const onWrite = (operation: string): void => this.#reporter.writeStarted(operation)
-    return refusingCleanly(this.name, () => new LogState(this.#backend, onWrite))
+    return withOpenErrors(this.name, () => new LogWriteBuffer(this.#backend, onWrite))
   }
 
   #closingFlush(): PlanCounts | undefined {
-    this.#failIfAsked('log.close', 'close')
+    this.#hitFailpoint('log.close', 'close')
     return this.#commit([], 'close')
   }
 
-  /** On disk when it returns, with everything that was given before. `undefined` when there was nothing new. */
+  /** Makes `ops` and all earlier operations durable. Returns `undefined` if nothing new was written. */
   #commit(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
-    const counts = this.#take(ops, operation)
-    if (!this.#isOnDisk) this.#backend.flushSync(operation)
-    assert(this.#isOnDisk, 'a commit is durable when it returns')
+    const counts = this.#submit(ops, operation)
+    if (!this.#isDurable) this.#backend.flushSync(operation)
+    assert(this.#isDurable, 'a commit is durable when it returns')
     return counts
   }
 
-  #take(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
+  #submit(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
     this.#backend.assertUsable(operation)
     checkOps(ops)
-    return this.#state.write(ops, operation)
+    return this.#writeBuffer.write(ops, operation)
   }
 
-  get #isOnDisk(): boolean {
+  get #isDurable(): boolean {
     return this.#backend.undurableFrom === Number.POSITIVE_INFINITY
   }
 
-  #end(how: 'close' | 'abandon'): void {
+  #end(mode: 'close' | 'simulateCrash'): void {
     this.#isClosed = true
-    this.#backend.end(how)
+    this.#backend.end(mode)
     this.#reporter.ended(this.#backend.isPoisoned)
   }
 
-  #reading<T>(index: number | undefined, body: () => T): T {
+  #runRead<T>(index: number | undefined, body: () => T): T {
     return this.#reporter.read(() => {
-      const asked = this.#failpoints?.hit('log.read')
-      if (asked === undefined) return body()
-      const cause = new InjectedFailure('log.read', asked)
-      throw new CorruptionError({ log: this.name, index }, `the failpoint log.read says so`, { cause })
+      const injected = this.#failpoints?.hit('log.read')
+      if (injected === undefined) return body()
+      const cause = new InjectedFailure('log.read', injected)
+      throw new CorruptionError({ log: this.name, index }, 'failure injected at failpoint log.read', {
+        cause,
+      })
     })
   }
 
-  #failIfAsked(site: LogSite, operation: string): void {
-    failIfAsked(this.#failpoints, site, { log: this.name, operation })
+  #hitFailpoint(site: LogSite, operation: string): void {
+    hitFailpoint(this.#failpoints, site, { log: this.name, operation })
   }
 
   #report(operation: string, writeClass: WriteClass, body: () => PlanCounts | undefined): void {
@@ -298,7 +304,7 @@ export class StoredLog implements LogStore {
     }
   }
 
-  /** Nothing is told before the guard has been left: an observer may write. */
+  /** Runs `write` under the reentrancy guard. Report its outcome afterwards, because observers may write. */
   #guarded<T>(operation: string, write: () => T): T {
     this.#guard.enter(operation)
     try {

@@ -1,44 +1,47 @@
-/** The entries of a backend, as far as the cursor shows them. */
+/** Reads a backend's entries within the bounds of the cursor, so that deferred trims take effect at once. */
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../base/index.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
 import type { LogEntry } from './log-store.ts'
 
-/** How many indexes a look for holes asks the backend for at a time. */
-const lookStep = 256
+/** Number of indexes fetched per backend call when scanning for holes. */
+const holeScanBatchSize = 256
 
-/** Runs `body`, which reads the entries from `index` on, with what surrounds every read. */
-export type Reading = <T>(index: number, body: () => T) => T
+/** Wraps a read that starts at `index` with the read failpoint and error reporting. */
+type ReadWrapper = <T>(index: number, body: () => T) => T
 
 export class VisibleEntries {
   readonly #backend: LogBackend
-  /** Moves with every write. */
+  /** Returns the current cursor. */
   readonly #cursor: () => Cursor
-  readonly #reading: Reading
+  readonly #runRead: ReadWrapper
 
-  constructor(backend: LogBackend, cursor: () => Cursor, reading: Reading) {
+  constructor(backend: LogBackend, cursor: () => Cursor, runRead: ReadWrapper) {
     this.#backend = backend
     this.#cursor = cursor
-    this.#reading = reading
+    this.#runRead = runRead
   }
 
-  /** @throws {CorruptionError} it is not what was written, or is missing where one must be */
+  /** @throws {CorruptionError} If the entry is corrupt, or is missing from the dense range. */
   get(index: number): Uint8Array | undefined {
     const { first, denseFrom, end } = this.#cursor()
     if (index < first || index >= end) return undefined
-    return this.#reading(index, () => this.#stored(index, denseFrom))
+    return this.#runRead(index, () => this.#readStored(index, denseFrom))
   }
 
-  /** The entries of `[from, to)`, up to `maxBytes` of them but one at least; none when any is missing. */
+  /**
+   * Returns the entries in `[from, to)`, or an empty array if any is absent. Stops at `maxBytes`, but always
+   * includes the first entry.
+   */
   read(from: number, to: number, maxBytes: number): Uint8Array[] {
     const { first, denseFrom, end } = this.#cursor()
     if (from >= to || from < first || to > end || this.#hasHole(from, to)) return []
-    return this.#reading(from, () => {
+    return this.#runRead(from, () => {
       const values: Uint8Array[] = []
       let bytes = 0
       for (let index = from; index < to; index++) {
-        const value = this.#stored(index, denseFrom)
+        const value = this.#readStored(index, denseFrom)
         assert(value !== undefined, 'an index without a hole has an entry')
         bytes += value.length
         if (bytes > maxBytes && values.length > 0) break
@@ -48,10 +51,10 @@ export class VisibleEntries {
     })
   }
 
-  /** The first entry there is in `[from, to)`. */
+  /** Returns the first entry in `[from, to)`, if any. */
   next(from: number, to: number): LogEntry | undefined {
     const { first, end } = this.#cursor()
-    const [index] = this.#present(Math.max(from, first), Math.min(to, end), 1)
+    const [index] = this.#presentIndexes(Math.max(from, first), Math.min(to, end), 1)
     if (index === undefined) return undefined
     const value = this.get(index)
     return value && { index, value }
@@ -64,15 +67,17 @@ export class VisibleEntries {
     return end - denseFrom + sparse.length
   }
 
-  #stored(index: number, denseFrom: number): Uint8Array | undefined {
+  #readStored(index: number, denseFrom: number): Uint8Array | undefined {
     const value = this.#backend.entry(index)
     if (value !== undefined || index < denseFrom) return value
-    const what = `entry ${index} is missing between ${denseFrom} and ${this.#cursor().end}`
-    throw new CorruptionError({ log: this.#backend.name, index }, what)
+    const detail = `entry ${index} is missing between ${denseFrom} and ${this.#cursor().end}`
+    throw new CorruptionError({ log: this.#backend.name, index }, detail)
   }
 
-  /** The first `limit` indexes of `[from, to)`, which lies inside the log, that hold an entry. */
-  #present(from: number, to: number, limit: number): number[] {
+  /**
+   * Returns the first `limit` indexes in `[from, to)` that have an entry. The range must lie within the log.
+   */
+  #presentIndexes(from: number, to: number, limit: number): number[] {
     if (from >= to) return []
     const { denseFrom } = this.#cursor()
     const indexes = from < denseFrom ? this.#backend.storedIndexes(from, Math.min(to, denseFrom), limit) : []
@@ -85,9 +90,9 @@ export class VisibleEntries {
     const sparseTo = Math.min(to, this.#cursor().denseFrom)
     let expected = from
     while (expected < sparseTo) {
-      const step = this.#present(expected, sparseTo, lookStep)
-      if (step.length === 0) return true
-      for (const index of step) if (index !== expected++) return true
+      const batch = this.#presentIndexes(expected, sparseTo, holeScanBatchSize)
+      if (batch.length === 0) return true
+      for (const index of batch) if (index !== expected++) return true
     }
     return false
   }

@@ -1,21 +1,21 @@
-/** The public entry: one call makes an observer whose numbers a prom-client registry exports. */
+/** Connects store events to a prom-client registry. */
 
 import { setImmediate } from 'node:timers/promises'
 import type { StoreObserver } from '../base/index.ts'
 import { InvalidArgumentError } from '../base/index.ts'
+import { createCountingObserver } from './counting-observer.ts'
 import { type MetricDefinition, metricDefinitions } from './definitions.ts'
-import { Durations } from './durations.ts'
-import { LogTally, type SharedTally } from './log-tally.ts'
-import { observerOf } from './observer-of.ts'
+import { DurationHistogram } from './duration-histogram.ts'
+import { LogCounters, type SharedHistograms } from './log-counters.ts'
 import { threadPoolProbe } from './thread-pool.ts'
 
-/** A `Registry` of prom-client, of any version from 14 on. */
+/** A prom-client `Registry`, version 14 or later. */
 export interface MetricsRegistry {
   registerMetric(metric: never): void
   getSingleMetric(name: string): unknown
 }
 
-/** What a registry asks of a metric. */
+/** The interface that a registry requires of a metric. */
 interface Metric {
   readonly name: string
   readonly get: () => Promise<unknown>
@@ -23,25 +23,28 @@ interface Metric {
 }
 
 export interface MetricsOptions {
-  /** Where the metrics are registered. prom-client's global registry is used only if it is given here. */
+  /** The registry that exports the metrics. prom-client's global registry is never used implicitly. */
   readonly registry: MetricsRegistry
-  /** In front of every name. Letters, digits, `_` and `:`, not beginning with a digit. Default `holdfast_`. */
+  /**
+   * The prefix of every metric name: letters, digits, `_` and `:`, not starting with a digit. Default:
+   * `holdfast_`.
+   */
   readonly prefix?: string | undefined
-  /** True: one set of series for each log. False: one for all of them, under `log="_all"`. Default true. */
+  /** Whether each log has its own series. If false, logs are aggregated as `log="_all"`. Default: true. */
   readonly perLog?: boolean | undefined
 }
 
-/** The label of what is told of all logs together. */
+/** The value of the `log` label when `perLog` is false. */
 const allLogs = '_all'
 
 /**
- * Registers Holdfast's metrics in `registry` and returns the observer that feeds them: give it to every store, and to the
- * storage above it. A second call with the same registry and prefix registers nothing and returns an observer of the same
- * metrics.
+ * Registers Holdfast's metrics and returns the observer that updates them. Pass the observer to every store
+ * and to the layers above it. Repeated calls with the same registry and prefix share one set of metrics.
  *
- * The series of a log are there from its opening until it is closed. If anything of it has failed they stay until the process ends.
- * @throws {InvalidArgumentError} `registry` is no registry, or has a metric of one of the names that is not ours, or `prefix`
- *   cannot begin a metric's name: nothing was registered
+ * A log's series are exported while it is open. After a failure, they remain until the process exits.
+ *
+ * @throws {InvalidArgumentError} If `registry` or `prefix` is invalid, or another metric already uses one of
+ *   the names. Nothing is registered.
  */
 export function createMetrics({
   registry,
@@ -58,59 +61,69 @@ export function createMetrics({
   return metrics.observer(perLog)
 }
 
-/** The metrics of one registry and one prefix. Other copies of this module call it too, so its shape must stay. */
+/**
+ * The metrics for one registry and prefix. Other copies of this module call `register` and `observer`, so
+ * their signatures must stay compatible.
+ */
 class LogMetrics {
   readonly #prefix: string
-  readonly #tallies = new Map<string, LogTally>()
-  readonly #shared: SharedTally = { commits: new Durations(), proposals: new Durations() }
-  #scraped: readonly LogTally[] | undefined
-  /** Resolves when every metric that was asked for so far has had its turn. */
-  #turns: Promise<void> = Promise.resolve()
-  /** By full name. */
+  readonly #counters = new Map<string, LogCounters>()
+  readonly #shared: SharedHistograms = {
+    commits: new DurationHistogram(),
+    proposals: new DurationHistogram(),
+  }
+  #scraped: readonly LogCounters[] | undefined
+  /** A promise chain that gives each requested metric its own event loop tick. */
+  #collectionQueue: Promise<void> = Promise.resolve()
+  /** Metrics keyed by prefixed name. */
   readonly #metrics: ReadonlyMap<string, Metric>
 
   constructor(prefix: string) {
     this.#prefix = prefix
     this.#metrics = new Map(
-      metricDefinitions.map((definition) => [prefix + definition.name, this.#metric(definition)]),
+      metricDefinitions.map((definition) => [prefix + definition.name, this.#createMetric(definition)]),
     )
   }
 
-  /** Registers what the registry does not have, all or none. */
+  /** Registers the metrics that `registry` lacks. Registers none if any name conflicts. */
   register(registry: MetricsRegistry): void {
     const missing = [...this.#metrics].filter(([name, metric]) => {
       const found = registry.getSingleMetric(name)
       if (found === undefined || found === metric) return found === undefined
       throw new InvalidArgumentError(
         'registry',
-        `Cannot register the metrics: the registry has a metric "${name}" already that is not Holdfast's; ` +
-          `give another registry, or a prefix other than "${this.#prefix}"`,
+        `Cannot register the metrics: the registry already has a different metric named "${name}". ` +
+          `Use another registry, or a prefix other than "${this.#prefix}"`,
       )
     })
-    // A scrape in the OpenMetrics format has cut `_total` from the name.
+    // Restore the name, because an OpenMetrics scrape strips its `_total` suffix.
     for (const [name, metric] of missing) registry.registerMetric(Object.assign(metric, { name }) as never)
   }
 
   observer(perLog: boolean): StoreObserver {
-    return observerOf(({ log }) => this.#tally(perLog ? log : allLogs))
+    return createCountingObserver(({ log }) => this.#countersFor(perLog ? log : allLogs))
   }
 
-  #tally(label: string): LogTally {
-    const tally = this.#tallies.get(label) ?? new LogTally(label, this.#shared)
-    this.#tallies.set(label, tally)
-    return tally
+  #countersFor(label: string): LogCounters {
+    const counters = this.#counters.get(label) ?? new LogCounters(label, this.#shared)
+    this.#counters.set(label, counters)
+    return counters
   }
 
-  /** Made of what was counted when it is scraped: prom-client's own counters would cost a look-up for each series. */
-  #metric({ name, type, help, aggregator, collect }: MetricDefinition): Metric {
+  /**
+   * Creates a metric that reads the counters at scrape time, because prom-client's own counters would cost a
+   * lookup per series.
+   */
+  #createMetric({ name, type, help, aggregator, collect }: MetricDefinition): Metric {
     const fullName = this.#prefix + name
     const metric: Metric = {
       ...{ name: fullName, type, help, aggregator },
       get: async () => {
-        const known = this.#known()
-        // One in each turn of the event loop: with a thousand logs, all of them together would hold it up.
-        this.#turns = this.#turns.then(() => setImmediate())
-        await this.#turns
+        const known = this.#exportedLogs()
+        // Collect one metric per tick. With a thousand logs, collecting all at once would block the event
+        // loop.
+        this.#collectionQueue = this.#collectionQueue.then(() => setImmediate())
+        await this.#collectionQueue
         return { name: metric.name, type, help, aggregator, values: collect(known, this.#shared, fullName) }
       },
       reset: () => undefined,
@@ -118,13 +131,16 @@ class LogMetrics {
     return metric
   }
 
-  /** Those that are exported. Others are forgotten, so that logs that come and go take no memory. */
-  #known(): readonly LogTally[] {
+  /**
+   * Returns the counters to export, refreshed once per scrape. Drops the others, so that short-lived logs do
+   * not leak memory.
+   */
+  #exportedLogs(): readonly LogCounters[] {
     if (this.#scraped === undefined) {
-      for (const [label, { isKnown }] of this.#tallies) if (!isKnown) this.#tallies.delete(label)
-      this.#scraped = [...this.#tallies.values()]
+      for (const [label, { isExported }] of this.#counters) if (!isExported) this.#counters.delete(label)
+      this.#scraped = [...this.#counters.values()]
       for (const { stores } of this.#scraped) for (const store of Object.values(stores)) store.read()
-      // prom-client asks for every metric of a scrape in one turn of the event loop.
+      // prom-client requests all metrics of a scrape synchronously, so the cache can expire right away.
       queueMicrotask(() => {
         this.#scraped = undefined
       })
@@ -135,7 +151,7 @@ class LogMetrics {
 
 type SharedMetrics = Map<string, Pick<LogMetrics, 'register' | 'observer'>>
 
-/** Shared by all copies of this module in the process, as after a hot reload. */
+/** A global symbol, so that all copies of this module share their metrics, for example after a hot reload. */
 const slot = Symbol.for('holdfast.metrics')
 
 function sharedMetrics(registry: MetricsRegistry & { [slot]?: SharedMetrics }): SharedMetrics {
@@ -150,7 +166,7 @@ function checkRegistry(registry: Partial<MetricsRegistry> | undefined): void {
   if (typeof registry?.registerMetric === 'function' && typeof registry.getSingleMetric === 'function') return
   throw new InvalidArgumentError(
     'registry',
-    'Cannot register the metrics: give a Registry of prom-client, for instance new Registry()',
+    'Invalid registry: expected a prom-client Registry, such as new Registry()',
   )
 }
 
@@ -158,6 +174,6 @@ function checkPrefix(prefix: unknown): void {
   if (typeof prefix === 'string' && /^(?:[a-zA-Z_:][\w:]*)?$/.test(prefix)) return
   throw new InvalidArgumentError(
     'prefix',
-    `Cannot begin the metrics' names with ${JSON.stringify(prefix)}: give letters, digits, _ and :, not beginning with a digit`,
+    `Invalid metric prefix ${JSON.stringify(prefix)}: expected letters, digits, _ and :, not starting with a digit`,
   )
 }

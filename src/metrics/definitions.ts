@@ -1,207 +1,206 @@
-/** Every metric, once: what is exported, documented and tested is read from this table. */
+/** The table of all metrics. Tests check the documentation, alerts and dashboard against it. */
 
 import { failpoints } from '../../failpoints/index.ts'
 import type { LogStats, MemberStats, ReplicaStats, StateStats } from '../base/index.ts'
-import type { Durations } from './durations.ts'
-import type { Failures, Labels, LogStores, LogTally, SharedTally } from './log-tally.ts'
-import type { StoreStates } from './store-states.ts'
+import type { DurationHistogram } from './duration-histogram.ts'
+import type { FailureCounter, Labels, LogCounters, LogStores, SharedHistograms } from './log-counters.ts'
+import type { StoreTracker } from './store-tracker.ts'
 import { threadPoolProbe } from './thread-pool.ts'
 import { packageVersion } from './version.ts'
 
-/** How values of several stores under one label, or of several workers of a cluster, become one. */
-export type MetricAggregator = 'sum' | 'max' | 'min'
+/** The function that combines the values of stores with the same label, or of `node:cluster` workers. */
+type MetricAggregator = 'sum' | 'max' | 'min'
 
-/** One value, as prom-client takes it. */
-export interface Sample {
+/** One sample in prom-client's format. */
+interface Sample {
   readonly labels: Labels
-  /** The same object. prom-client formats each one only once, which is most of what a scrape costs. */
+  /** The same object as `labels`. prom-client caches its formatting, which dominates the cost of a scrape. */
   readonly sharedLabels: Labels
   readonly value: number
-  /** Where it is not the metric's own: the parts of a histogram. */
+  /** The series name if it differs from the metric name, as for a histogram's buckets, sum and count. */
   readonly metricName: string | undefined
 }
 
-/** What is to be known of one metric. */
 export interface MetricDefinition {
-  /** Without the prefix. */
+  /** The name without the prefix. */
   readonly name: string
   readonly type: 'counter' | 'gauge' | 'histogram'
   readonly labels: readonly string[]
-  /** What it counts, in which unit. */
+  /** The description, including the unit. */
   readonly help: string
   readonly aggregator: MetricAggregator
-  /** `fullName` is the name with its prefix. */
-  readonly collect: (tallies: readonly LogTally[], shared: SharedTally, fullName: string) => Sample[]
+  /** Returns the current samples. `fullName` includes the prefix. */
+  readonly collect: (logs: readonly LogCounters[], shared: SharedHistograms, fullName: string) => Sample[]
 }
 
-/** Every metric, in the order of the documentation. Names carry no prefix: `holdfast_` unless another was given. */
+/** All metrics, in the order of `docs/metrics.md`. */
 export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...gauge('failed', 'max', ['log', 'store']),
-    help: '1 while a store refuses everything, could not be opened, or was closed after it failed; else 0. Opening it again sets it to 0.',
-    collect: (tallies) =>
-      tallies.flatMap(({ labelsWith, stores }) =>
+    help: '1 if the store has failed or could not be opened, otherwise 0. Stays 1 until the store is reopened.',
+    collect: (logs) =>
+      logs.flatMap(({ labelsWith, stores }) =>
         Object.entries(stores)
-          .filter(([, { isKnown }]) => isKnown)
+          .filter(([, { isExported }]) => isExported)
           .map(([store, { hasFailed }]) => sample(labelsWith('store', store), hasFailed ? 1 : 0)),
       ),
   },
   {
     ...counter('failures_total', ['log', 'op', 'reason']),
-    help: 'Failures by operation and reason (error.reason). A series begins with its first failure, and stays until the process ends.',
-    collect: ofFailures(({ count }) => count),
+    help: 'Failures by operation and error.reason. A series appears at its first failure and remains until the process exits.',
+    collect: collectFailures(({ count }) => count),
   },
   {
     ...gauge('last_failure_age_seconds', 'min', ['log', 'op', 'reason']),
-    help: 'Seconds since the last such failure. Absent once a snapshot, install or checkpoint has succeeded again.',
-    collect: ofFailures(({ lastAt }) => lastAt && (performance.now() - lastAt) / 1000),
+    help: 'Seconds since the last failure. For snapshot, install and checkpoint, absent once the operation succeeds again.',
+    collect: collectFailures(({ lastAtMs }) => lastAtMs && (performance.now() - lastAtMs) / 1000),
   },
   {
     name: 'commit_duration_seconds',
     type: 'histogram',
     labels: [],
     aggregator: 'sum',
-    help: 'Seconds from the call of a commit until it was on disk, of all logs. Failed commits are left out.',
-    collect: (tallies, { commits }, fullName) => (tallies.some(hasLog) ? histogramOf(commits, fullName) : []),
+    help: 'Latency of successful commits from call to durability, in seconds, across all logs.',
+    collect: (logs, { commits }, fullName) => (logs.some(hasLog) ? histogramSamples(commits, fullName) : []),
   },
   {
     ...gauge('longest_commit_seconds', 'max'),
-    help: 'Seconds that the longest commit of the last 5 to 10 minutes took, or has waited so far. Failed commits count too.',
-    collect: ofTally((tally) => (hasLog(tally) ? tally.longestCommitSeconds : undefined)),
+    help: 'Longest commit in the last 5 to 10 minutes, in seconds. Includes pending and failed commits.',
+    collect: collectPerLog((counters) => (hasLog(counters) ? counters.longestCommitSeconds : undefined)),
   },
   {
     ...counter('appended_entries_total'),
     help: 'Entries appended.',
-    collect: ofTally((tally) => (hasLog(tally) ? tally.appendedEntries : undefined)),
+    collect: collectPerLog((counters) => (hasLog(counters) ? counters.appendedEntries : undefined)),
   },
   {
     ...counter('appended_bytes_total'),
-    help: 'Bytes of the data of those entries.',
-    collect: ofTally((tally) => (hasLog(tally) ? tally.appendedBytes : undefined)),
+    help: 'Payload bytes appended.',
+    collect: collectPerLog((counters) => (hasLog(counters) ? counters.appendedBytes : undefined)),
   },
   {
     ...counter('snapshots_total'),
-    help: 'Snapshots written, own and received. Absent before the first.',
-    collect: ofTally(({ snapshots }) => (snapshots > 0 ? snapshots : undefined)),
+    help: 'Snapshots created or received. Absent until the first one.',
+    collect: collectPerLog(({ snapshots }) => (snapshots > 0 ? snapshots : undefined)),
   },
   {
     ...counter('discarded_tails_total'),
-    help: 'Recoveries that discarded a torn write at the end of a journal. Absent before the first.',
-    collect: ofTally(({ discardedTails }) => discardedTails || undefined),
+    help: 'Recoveries that discarded a torn write at the end of a journal. Absent until the first one.',
+    collect: collectPerLog(({ discardedTails }) => discardedTails || undefined),
   },
   {
     ...counter('discarded_tail_bytes_total'),
-    help: 'Bytes discarded by those recoveries, as a lower bound.',
-    collect: ofTally(({ discardedTailBytes }) => discardedTailBytes || undefined),
+    help: 'Lower bound on the bytes of torn writes discarded by recovery.',
+    collect: collectPerLog(({ discardedTailBytes }) => discardedTailBytes || undefined),
   },
-  ofLog({
+  logGauge({
     name: 'first_index',
     aggregator: 'max',
-    help: 'The lowest index that can be read.',
+    help: 'Lowest readable index.',
     read: ({ firstIndex }) => firstIndex,
   }),
-  ofLog({
+  logGauge({
     name: 'next_index',
     aggregator: 'max',
-    help: 'The index that the next append writes.',
+    help: 'Index of the next entry to be appended.',
     read: ({ nextIndex }) => nextIndex,
   }),
-  ofLog({
+  logGauge({
     name: 'oldest_deferred_age_seconds',
     aggregator: 'max',
-    help: 'Seconds that the oldest deferred operation has waited for a commit or a flush. Absent when none waits.',
+    help: 'Seconds that the oldest deferred operation has waited for a commit or flush. Absent if none is pending.',
     read: ({ oldestDeferredMs }) => (oldestDeferredMs > 0 ? oldestDeferredMs / 1000 : undefined),
   }),
-  ofLog({
+  logGauge({
     name: 'size_bytes',
     aggregator: 'max',
-    help: "Bytes of the log's files.",
+    help: 'Size of the log files in bytes.',
     read: ({ sizeBytes }) => sizeBytes,
   }),
-  ofLog({
+  logGauge({
     name: 'filesystem_avail_bytes',
     aggregator: 'min',
-    help: 'Bytes that this process may still write to the file system of the log.',
+    help: "Bytes available to this process on the log's file system.",
     read: ({ filesystemAvailBytes }) => filesystemAvailBytes,
   }),
-  ofLog({
+  logGauge({
     name: 'recovery_duration_seconds',
     aggregator: 'max',
-    help: 'Seconds that opening the log took.',
+    help: 'Time taken to open the log, in seconds.',
     read: (_stats, recoverySeconds) => recoverySeconds,
   }),
-  ofState({
+  stateGauge({
     name: 'state_applied_index',
     aggregator: 'max',
-    help: 'Index of the last entry applied.',
+    help: 'Index of the last applied entry.',
     read: ({ appliedIndex }) => appliedIndex,
   }),
-  ofState({
+  stateGauge({
     name: 'state_durable_index',
     aggregator: 'max',
-    help: 'Index of the last entry whose effect is on disk.',
+    help: 'Index of the last applied entry whose effect is durable.',
     read: ({ durableIndex }) => durableIndex,
   }),
-  ofState({
+  stateGauge({
     name: 'state_keys',
     aggregator: 'sum',
-    help: 'Keys in the state machine, without expired ones.',
+    help: 'Keys in the state machine, excluding expired keys.',
     read: ({ keys }) => keys,
   }),
-  ofState({
+  stateGauge({
     name: 'state_size_bytes',
     aggregator: 'max',
-    help: "Bytes of the state machine's files, without snapshots.",
+    help: 'Size of the state machine files in bytes, excluding snapshots.',
     read: ({ sizeBytes }) => sizeBytes,
   }),
-  ofState({
+  stateGauge({
     name: 'state_recovery_duration_seconds',
     aggregator: 'max',
-    help: 'Seconds that opening the state machine took.',
+    help: 'Time taken to open the state machine, in seconds.',
     read: (_stats, recoverySeconds) => recoverySeconds,
   }),
-  ofReplica({
+  replicaGauge({
     name: 'replica_lag_entries',
     aggregator: 'max',
-    help: 'Entries that are committed and not applied yet.',
+    help: 'Entries committed but not yet applied.',
     read: ({ committedIndex, appliedIndex }) => Math.max(0, committedIndex - appliedIndex),
   }),
   {
     ...gauge('member_role', 'sum', ['log', 'role']),
-    help: "1 for the member's role now: leader, follower, candidate or precandidate.",
-    collect: ofMemberBy('role', 'sum', ({ role }) => [[role, 1]]),
+    help: "1 for the member's current role: leader, follower, candidate or precandidate.",
+    collect: collectMembersBy('role', 'sum', ({ role }) => [[role, 1]]),
   },
-  ofMember({
+  memberGauge({
     name: 'member_leader',
     aggregator: 'min',
-    help: 'Id of the leader that the member knows; 0 while it knows none.',
+    help: 'ID of the current leader, or 0 if no leader is known.',
     read: ({ leader }) => leader ?? 0,
   }),
-  ofMember({
+  memberGauge({
     name: 'member_term',
     aggregator: 'max',
-    help: "The member's term.",
+    help: 'Current term of the member.',
     read: ({ term }) => term,
   }),
   {
-    ...ofMember({
+    ...memberGauge({
       name: 'leader_changes_total',
       aggregator: 'sum',
-      help: 'How often the member has heard of a new leader.',
+      help: 'Leader changes seen by the member.',
       read: ({ leaderChanges }) => leaderChanges,
     }),
     type: 'counter',
   },
   {
     ...gauge('follower_lag_entries', 'max', ['log', 'member']),
-    help: 'Entries of the log that another member lacks, by its id. Only the leader has it.',
-    collect: ofMemberBy('member', 'max', ({ followerLags }) => followerLags),
+    help: 'Entries by which each follower lags the leader. Exported only by the leader.',
+    collect: collectMembersBy('member', 'max', ({ followerLags }) => followerLags),
   },
   {
     ...counter('proposals_total', ['log', 'outcome']),
-    help: 'Proposals made at this member, by what became of them: applied, not_committed (surely not made) or unknown.',
-    collect: (tallies) =>
-      tallies
+    help: 'Proposals submitted on this member, by outcome: applied, not_committed (definitely not applied) or unknown.',
+    collect: (logs) =>
+      logs
         .filter(hasMember)
         .flatMap(({ labelsWith, outcomes }) =>
           [...outcomes].map(([outcome, count]) => sample(labelsWith('outcome', outcome), count)),
@@ -212,9 +211,9 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     type: 'histogram',
     labels: [],
     aggregator: 'sum',
-    help: 'Seconds from a proposal to its result, of all members in the process. Only applied ones count.',
-    collect: (tallies, { proposals }, fullName) =>
-      tallies.some(hasMember) ? histogramOf(proposals, fullName) : [],
+    help: 'Latency of applied proposals in seconds, across all members in the process.',
+    collect: (logs, { proposals }, fullName) =>
+      logs.some(hasMember) ? histogramSamples(proposals, fullName) : [],
   },
   {
     ...gauge('thread_pool_wait_seconds', 'max', []),
@@ -223,12 +222,12 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   },
   {
     ...gauge('failpoints_armed', 'sum', []),
-    help: 'Failpoints armed in this process; 0 outside of tests.',
+    help: 'Failpoints armed in this process. Should be 0 in production.',
     collect: () => [sample({}, failpoints.armedCount)],
   },
   {
     ...gauge('start_time_seconds', 'min', ['version']),
-    help: "When the process started, in seconds since 1970. The label is Holdfast's version.",
+    help: 'Process start time in seconds since the Unix epoch, labeled with the Holdfast version.',
     collect: () => [sample({ version: packageVersion }, startedAt)],
   },
 ]
@@ -247,62 +246,66 @@ function sample(labels: Labels, value: number, metricName?: string): Sample {
   return { labels, sharedLabels: labels, value, metricName }
 }
 
-function hasLog({ stores }: LogTally): boolean {
-  return stores.log.isKnown
+function hasLog({ stores }: LogCounters): boolean {
+  return stores.log.isExported
 }
 
-function hasMember({ stores }: LogTally): boolean {
-  return stores.member.isKnown
+function hasMember({ stores }: LogCounters): boolean {
+  return stores.member.isExported
 }
 
-/** One value of each label; `undefined` leaves it out. */
-function ofTally(read: (tally: LogTally) => number | undefined): MetricDefinition['collect'] {
-  return (tallies) =>
-    tallies.flatMap((tally) => {
-      const value = read(tally)
-      return value === undefined ? [] : [sample(tally.labels, value)]
+/** Collects one sample per log, omitting logs for which `read` returns `undefined`. */
+function collectPerLog(read: (counters: LogCounters) => number | undefined): MetricDefinition['collect'] {
+  return (logs) =>
+    logs.flatMap((counters) => {
+      const value = read(counters)
+      return value === undefined ? [] : [sample(counters.labels, value)]
     })
 }
 
-function ofFailures(read: (failures: Failures) => number | undefined): MetricDefinition['collect'] {
-  return (tallies) =>
-    tallies.flatMap(({ labels, failures }) =>
-      [...failures.values()].flatMap((one) => {
-        const value = read(one)
-        return value === undefined ? [] : [sample({ ...labels, op: one.op, reason: one.reason }, value)]
+function collectFailures(
+  read: (failures: FailureCounter) => number | undefined,
+): MetricDefinition['collect'] {
+  return (logs) =>
+    logs.flatMap(({ labels, failures }) =>
+      [...failures.values()].flatMap((failure) => {
+        const value = read(failure)
+        return value === undefined
+          ? []
+          : [sample({ ...labels, op: failure.op, reason: failure.reason }, value)]
       }),
     )
 }
 
-/** What the open stores of one kind say. */
+/** A gauge computed from the statistics of the open stores of one kind. */
 interface StoreGauge<Stats> extends Pick<MetricDefinition, 'name' | 'aggregator' | 'help'> {
   readonly read: (stats: Stats, recoverySeconds: number) => number | undefined
 }
 
-function ofLog(of: StoreGauge<LogStats>): MetricDefinition {
-  return ofStores(({ log }) => log, of)
+function logGauge(definition: StoreGauge<LogStats>): MetricDefinition {
+  return storeGauge(({ log }) => log, definition)
 }
 
-function ofState(of: StoreGauge<StateStats>): MetricDefinition {
-  return ofStores(({ state }) => state, of)
+function stateGauge(definition: StoreGauge<StateStats>): MetricDefinition {
+  return storeGauge(({ state }) => state, definition)
 }
 
-function ofReplica(of: StoreGauge<ReplicaStats>): MetricDefinition {
-  return ofStores(({ replica }) => replica, of)
+function replicaGauge(definition: StoreGauge<ReplicaStats>): MetricDefinition {
+  return storeGauge(({ replica }) => replica, definition)
 }
 
-function ofMember(of: StoreGauge<MemberStats>): MetricDefinition {
-  return ofStores(({ member }) => member, of)
+function memberGauge(definition: StoreGauge<MemberStats>): MetricDefinition {
+  return storeGauge(({ member }) => member, definition)
 }
 
-/** One series for each value of `label` that the members of a tally give. */
-function ofMemberBy(
+/** Collects one sample per log and value of `label`. `read` returns pairs of label value and sample value. */
+function collectMembersBy(
   label: string,
   aggregator: MetricAggregator,
   read: (stats: MemberStats) => Iterable<readonly [string | number, number]>,
 ): MetricDefinition['collect'] {
-  return (tallies) =>
-    tallies.flatMap(({ labelsWith, stores }) => {
+  return (logs) =>
+    logs.flatMap(({ labelsWith, stores }) => {
       const all = new Map<string, number>()
       for (const { stats } of stores.member.readings)
         for (const [key, value] of stats === undefined ? [] : read(stats))
@@ -311,11 +314,11 @@ function ofMemberBy(
     })
 }
 
-function ofStores<Stats>(
-  select: (stores: LogStores) => StoreStates<Stats>,
+function storeGauge<Stats>(
+  select: (stores: LogStores) => StoreTracker<Stats>,
   { name, aggregator, help, read }: StoreGauge<Stats>,
 ): MetricDefinition {
-  const collect = ofTally(({ stores }) => {
+  const collect = collectPerLog(({ stores }) => {
     const { readings } = select(stores)
     // Most logs have no state machine, replica or member.
     if (readings.length === 0) return undefined
@@ -333,8 +336,8 @@ const combine: Readonly<Record<MetricAggregator, (values: readonly number[]) => 
   min: (values) => Math.min(...values),
 }
 
-/** The series of a histogram in the text format: cumulative buckets, the sum and the count. */
-function histogramOf({ buckets, sumSeconds }: Durations, name: string): Sample[] {
+/** Returns the samples of a Prometheus histogram: cumulative buckets, sum and count. */
+function histogramSamples({ buckets, sumSeconds }: DurationHistogram, name: string): Sample[] {
   const count = buckets.at(-1)?.[1] ?? 0
   return [
     ...buckets.map(([le, upTo]) => sample({ le }, upTo, `${name}_bucket`)),

@@ -1,2 +1,2 @@
-/** Metrics for Prometheus, over prom-client, which the embedder installs. See `docs/metrics.md`. */
+/** Prometheus metrics through prom-client, which the application installs. See `docs/metrics.md`. */
 export { createMetrics, type MetricsOptions, type MetricsRegistry } from './create-metrics.ts'

@@ -1,5 +1,5 @@
 import { randomFill } from 'node:crypto'
-import { LongestTime } from './longest-time.ts'
+import { RecentMaximum } from './recent-maximum.ts'
 
 const intervalMs = 100
 
@@ -7,7 +7,7 @@ const intervalMs = 100
  * Measures queueing in libuv's thread pool with a job that does no I/O, to distinguish it from a slow disk.
  */
 class ThreadPoolProbe {
-  readonly #longest = new LongestTime()
+  readonly #longest = new RecentMaximum()
   #submittedAtMs: number | undefined
   #timer: NodeJS.Timeout | undefined
 
@@ -28,7 +28,7 @@ class ThreadPoolProbe {
     if (this.#submittedAtMs !== undefined) return
     this.#submittedAtMs = performance.now()
     randomFill(new Uint8Array(1), () => {
-      this.#longest.note(this.#currentWaitSeconds)
+      this.#longest.observe(this.#currentWaitSeconds)
       this.#submittedAtMs = undefined
     })
   }

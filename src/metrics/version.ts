@@ -1,2 +1,2 @@
-/** The version in `package.json`. A constant, because a bundler does not carry that file along; a test compares the two. */
+/** The version in `package.json`, duplicated because bundlers omit that file. A test compares the two. */
 export const packageVersion = '0.1.0'

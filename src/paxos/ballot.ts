@@ -1,8 +1,8 @@
-/** Ballots: what a promise and an accepted round are. */
-import { checkIndex, InvalidArgumentError, show } from '../base/index.ts'
+/** Encoding and ordering of ballots, which identify promised and accepted rounds. */
+import { checkIndex, formatValue, InvalidArgumentError } from '../base/index.ts'
 import { readU64, writeU64 } from '../codec/index.ts'
 
-/** A round of the protocol, as OmniPaxos numbers them. Each field is a safe integer >= 0. */
+/** An OmniPaxos round identifier. Each field is a safe integer >= 0. */
 export interface Ballot {
   readonly configId: number
   readonly n: number
@@ -13,12 +13,12 @@ export interface Ballot {
 const fields = ['configId', 'n', 'priority', 'pid'] as const
 const ballotBytes = fields.length * 8
 
-/** @throws {InvalidArgumentError} it is not a ballot */
+/** @throws {InvalidArgumentError} If `ballot` is invalid. */
 export function encodeBallot(ballot: Ballot): Uint8Array {
   if (typeof ballot !== 'object' || ballot === null) {
     throw new InvalidArgumentError(
       'ballot',
-      `Cannot store ${show(ballot)} as a ballot: give { ${fields.join(', ')} }`,
+      `Invalid ballot ${formatValue(ballot)}: expected { ${fields.join(', ')} }`,
     )
   }
   const bytes = new Uint8Array(ballotBytes)
@@ -29,7 +29,7 @@ export function encodeBallot(ballot: Ballot): Uint8Array {
   return bytes
 }
 
-/** `undefined` when the bytes are no ballot. */
+/** Returns `undefined` if `bytes` has the wrong length. */
 export function decodeBallot(bytes: Uint8Array): Ballot | undefined {
   if (bytes.length !== ballotBytes) return undefined
   const [configId = 0, n = 0, priority = 0, pid = 0] = fields.map((_, position) =>
@@ -38,12 +38,12 @@ export function decodeBallot(bytes: Uint8Array): Ballot | undefined {
   return { configId, n, priority, pid }
 }
 
-/** Below 0 when `left` comes before `right`, as OmniPaxos orders them. */
+/** Compares ballots by `configId`, `n`, `priority`, then `pid`. The result is negative if `left` is lower. */
 export function compareBallots(left: Ballot, right: Ballot): number {
   const field = fields.find((name) => left[name] !== right[name])
   return field === undefined ? 0 : left[field] - right[field]
 }
 
-export function showBallot(ballot: Ballot): string {
+export function formatBallot(ballot: Ballot): string {
   return fields.map((field) => `${field} ${ballot[field]}`).join(' ')
 }

@@ -1,11 +1,11 @@
-/** Refuses what an engine that keeps the rules of Paxos does not do, and could not start from. Pure. */
+/** Rejects operations that violate Paxos invariants and would leave the node unable to recover. */
 import { InvalidArgumentError } from '../base/index.ts'
-import { type Ballot, compareBallots, showBallot } from './ballot.ts'
+import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
 import type { PaxosOp } from './operations.ts'
 
-/** What is stored before the operations. Read only as far as they need it. */
+/** Stored state before the operations are applied. Metadata is read lazily. */
 export interface StoredPaxos {
-  /** The log's name, for errors. */
+  /** Log name used in errors. */
   readonly log: string
   /** The index of the next entry. */
   readonly nextIndex: number
@@ -15,7 +15,12 @@ export interface StoredPaxos {
   hasStopsign(): boolean
 }
 
-/** @throws {InvalidArgumentError} a promise would be broken, a decided entry replaced, or more decided than is accepted */
+/**
+ * Validates an atomic group of operations against the stored state.
+ *
+ * @throws {InvalidArgumentError} If it would break a promise, replace a decided entry, or decide an entry
+ *   that was not accepted.
+ */
 export function checkOperations(stored: StoredPaxos, ops: readonly PaxosOp<unknown, unknown>[]): void {
   let { nextIndex } = stored
   for (const op of ops) {
@@ -36,8 +41,8 @@ function checkNotDecided(stored: StoredPaxos, from: number): void {
   if (from >= decided) return
   throw new InvalidArgumentError(
     'from',
-    `Cannot replace the entries from index ${from} on in log "${stored.log}": everything before index ${decided} is decided, and ` +
-      'stays; either the decided index that was set was wrong, or these entries are not of this cluster’s leader',
+    `Cannot replace the entries at or above index ${from} in log "${stored.log}": every entry before index ${decided} is decided. ` +
+      'Either the stored decided index is wrong, or the entries are not from the leader of this cluster',
   )
 }
 
@@ -52,22 +57,22 @@ function checkRounds(stored: StoredPaxos, ops: readonly PaxosOp<unknown, unknown
   if (promised !== undefined && compareBallots(acceptedRound, promised) <= 0) return
   throw new InvalidArgumentError(
     'ballot',
-    `Cannot accept entries in round ${showBallot(acceptedRound)} on log "${stored.log}": the highest round promised is ` +
-      `${promised === undefined ? 'none' : showBallot(promised)}; a node promises a round before it accepts in it, so set the promise first`,
+    `Cannot accept entries in round ${formatBallot(acceptedRound)} on log "${stored.log}": the highest round promised is ` +
+      `${promised === undefined ? 'none' : formatBallot(promised)}. Call setPromise() for the round first`,
   )
 }
 
 function checkNotBefore(
   { log }: StoredPaxos,
-  what: string,
+  action: string,
   ballot: Ballot,
   before: Ballot | undefined,
 ): void {
   if (before === undefined || compareBallots(ballot, before) >= 0) return
   throw new InvalidArgumentError(
     'ballot',
-    `Cannot ${what} round ${showBallot(ballot)} on log "${log}" after round ${showBallot(before)}: a node that goes back may help two ` +
-      'leaders; read what is stored, and go on from there',
+    `Cannot ${action} round ${formatBallot(ballot)} on log "${log}" after round ${formatBallot(before)}: ` +
+      'returning to a lower round could give two leaders a quorum. Continue from the stored ballot',
   )
 }
 
@@ -84,7 +89,7 @@ function checkDecided(
   if (decided === nextIndex + 1 && hasStopsign) return
   throw new InvalidArgumentError(
     'index',
-    `Cannot have decided index ${decided} on log "${stored.log}", which has accepted everything before ${nextIndex}: a node decides ` +
-      'what it has itself, so take the lower of its own index and the leader’s, and keep a stop sign that is decided',
+    `Invalid decided index ${decided} for log "${stored.log}": the accepted index is ${nextIndex}. ` +
+      'Limit the decided index to the local accepted index, and do not clear a decided stop sign',
   )
 }

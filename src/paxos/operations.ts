@@ -1,11 +1,11 @@
-/** The operations of OmniPaxos's storage contract, and which of them must be durable before they return. */
+/** OmniPaxos storage operations, grouped by durability requirement. */
 import type { Ballot } from './ballot.ts'
 import type { StopSign } from './stop-sign.ts'
 
-/** One change, as given to {@link PaxosStorage.writeAtomically}. */
+/** An operation for {@link PaxosStorage.writeAtomically}. */
 export type PaxosOp<T, S> = PaxosCommitOp<T> | PaxosDeferredOp<S>
 
-/** What the engine answers for right afterwards: durable before it returns. */
+/** Operations that are durable on return, because the engine acknowledges them to its peers. */
 export type PaxosCommitOp<T> =
   | { readonly kind: 'appendEntry'; readonly entry: T }
   | { readonly kind: 'appendEntries'; readonly entries: readonly T[] }
@@ -14,7 +14,10 @@ export type PaxosCommitOp<T> =
   | { readonly kind: 'setAcceptedRound'; readonly ballot: Ballot }
   | { readonly kind: 'setStopsign'; readonly stopsign: StopSign | undefined }
 
-/** What can be learned again from the other nodes or from the log: durable with the next commit or flush. */
+/**
+ * Operations that become durable with the next commit or flush. If a crash loses them, the engine can
+ * reconstruct them from its peers or from the log.
+ */
 export type PaxosDeferredOp<S> =
   | { readonly kind: 'setDecidedIdx'; readonly index: number }
   | { readonly kind: 'setCompactedIdx'; readonly index: number }

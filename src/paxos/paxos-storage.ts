@@ -1,19 +1,19 @@
 /**
- * OmniPaxos's storage contract on a {@link LogStore}: each operation is translated into the log's ops, and each falls into
- * one of two classes. What the engine answers for right afterwards is committed; what it can learn again is deferred.
+ * Implements the OmniPaxos storage interface on a {@link LogStore}. Indexes are absolute, as in OmniPaxos
+ * 0.2.3 and later.
  *
- * @see OmniPaxos, `omnipaxos/src/storage/mod.rs`, trait `Storage`: indexes are absolute, as since 0.2.3
+ * @see OmniPaxos, `omnipaxos/src/storage/mod.rs`, trait `Storage`
  */
 import { randomBytes } from 'node:crypto'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import type { StoreObserver } from '../base/index.ts'
 import {
   checkIndex,
+  formatValue,
   InvalidArgumentError,
   paxosAtomicWriteName,
   paxosEngineSites,
   paxosOperationNames,
-  show,
   WriteFailedError,
 } from '../base/index.ts'
 import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
@@ -25,45 +25,49 @@ import { isDeferred, type PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
 export interface PaxosStorageOptions<T, S> {
-  /** How entries become bytes. Default: CBOR. */
+  /** Codec for entries. Default: CBOR. */
   readonly entryCodec?: Codec<T> | undefined
-  /** How snapshots become bytes. Default: CBOR. */
+  /** Codec for snapshots. Default: CBOR. */
   readonly snapshotCodec?: Codec<S> | undefined
   readonly failpoints?: FailpointRegistry | undefined
-  /** Told of the writes that fail before they reach the log; the log tells its own observer of the others. */
+  /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
   readonly observer?: StoreObserver | undefined
 }
 
-export const metaKeys = {
+export const paxosMetaKeys = {
   promise: 'paxos.promise',
   acceptedRound: 'paxos.accepted_round',
   decidedIdx: 'paxos.decided_idx',
   snapshot: 'paxos.snapshot',
   stopsign: 'paxos.stopsign',
-  /** Of the last write that was gathered: another each time. */
-  mark: 'paxos.mark',
+  /** Random token that identifies the latest write made inside `batch()`. */
+  writeToken: 'paxos.mark',
 } as const
 
 /**
- * What an OmniPaxos node stores: entries `T`, snapshots `S`, and its promises.
+ * The persistent state of an OmniPaxos node: entries of type `T`, a snapshot of type `S`, and ballots.
  *
- * A write that throws has changed nothing. `InvalidArgumentError` also says what an engine that keeps the rules of Paxos does not do: go
- * back behind a promise or an accepted round, accept in a round that it has not promised, replace a decided entry, or decide more than it
- * has. Every call throws what the log throws: `LogClosedError` after close,
- * `PoisonedError` when it is not known what a failed write left on disk, `WriteFailedError` when the disk refuses, `CorruptionError` when
- * what is read is not what was written, or does not decode.
+ * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
+ * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
+ * - `InvalidArgumentError` if a write violates Paxos: it lowers the promise or accepted round, accepts in a
+ *   round that was not promised, replaces a decided entry, or decides an entry that was not accepted.
+ * - `LogClosedError` after `close()`.
+ * - `WriteFailedError` if a disk write fails.
+ * - `PoisonedError` after a failed write left the on-disk state unknown.
+ * - `CorruptionError` if stored data fails verification or cannot be decoded.
  */
 export class PaxosStorage<T, S = unknown> {
   readonly #log: LogStore
   readonly #engineLog: EngineLog
   readonly #entryCodec: Codec<T>
   readonly #snapshotCodec: Codec<S>
-  /** While an engine's writes are gathered: all of them. */
-  #gathered: Promise<void>[] | undefined
+  /** Writes made by the running `batch()` callback, or `undefined` outside a batch. */
+  #batchWrites: Promise<void>[] | undefined
 
   /**
-   * Takes over `log`: closing the storage closes it.
-   * @throws {InvalidArgumentError} another engine has written to it
+   * Takes ownership of `log`: `close()` closes it.
+   *
+   * @throws {InvalidArgumentError} If `log` contains data written by another engine.
    */
   constructor(log: LogStore, options: PaxosStorageOptions<T, S> = {}) {
     this.#log = log
@@ -74,153 +78,168 @@ export class PaxosStorage<T, S = unknown> {
     assertOwnLog(log, 'Paxos')
   }
 
-  /** The log underneath. */
+  /** Underlying log store. */
   get log(): LogStore {
     return this.#log
   }
 
-  /** Appends `entry`. Durable when it returns. Returns the log's length afterwards. */
+  /** Appends `entry` and returns the new log length. Durable on return. */
   appendEntry(entry: T): number {
     return this.#writeOne({ kind: 'appendEntry', entry })
   }
 
-  /** Appends `entries`, all or none. Durable when it returns. Returns the log's length afterwards. */
+  /** Atomically appends `entries` and returns the new log length. Durable on return. */
   appendEntries(entries: readonly T[]): number {
     return this.#writeOne({ kind: 'appendEntries', entries })
   }
 
   /**
-   * Removes every entry at or above `from` and appends `entries` there, in one step. Durable when it returns. Beyond the end
-   * of the log, without entries, nothing changes. Returns the log's length afterwards.
-   * @throws {CompactedError} `from` was trimmed or compacted
-   * @throws {LogGapError} there are entries and `from` is beyond the end
+   * Atomically replaces all entries at or above `from` and returns the new log length. Durable on return.
+   * Does nothing if `entries` is empty and `from` is past the end of the log.
+   *
+   * @throws {CompactedError} If `from` was trimmed or compacted.
+   * @throws {LogGapError} If `entries` is not empty and `from` is past the end of the log.
    */
   appendOnPrefix(from: number, entries: readonly T[]): number {
     return this.#writeOne({ kind: 'appendOnPrefix', from, entries })
   }
 
-  /** Stores the highest round promised. Durable when it returns. */
+  /** Stores the highest promised round. Durable on return. */
   setPromise(ballot: Ballot): void {
     this.#writeOne({ kind: 'setPromise', ballot })
   }
 
-  /** The highest round promised, or `undefined` before the first promise. */
+  /** Returns the highest promised round, or `undefined` if none is stored. */
   getPromise(): Ballot | undefined {
-    return this.#readMeta(metaKeys.promise, decodeBallot)
+    return this.#readMeta(paxosMetaKeys.promise, decodeBallot)
   }
 
-  /** Stores the round in which entries were last accepted. Durable when it returns. */
+  /** Stores the round in which entries were last accepted. Durable on return. */
   setAcceptedRound(ballot: Ballot): void {
     this.#writeOne({ kind: 'setAcceptedRound', ballot })
   }
 
-  /** The round in which entries were last accepted, or `undefined` before the first. */
+  /** Returns the round in which entries were last accepted, or `undefined` if none is stored. */
   getAcceptedRound(): Ballot | undefined {
-    return this.#readMeta(metaKeys.acceptedRound, decodeBallot)
+    return this.#readMeta(paxosMetaKeys.acceptedRound, decodeBallot)
   }
 
-  /** Stores how far the log is decided: the index after the last decided entry. Deferred. */
+  /** Stores the index after the last decided entry. Deferred. */
   setDecidedIdx(index: number): void {
     this.#writeOne({ kind: 'setDecidedIdx', index })
   }
 
-  /** The index after the last decided entry. 0 before the first. */
+  /** Returns the index after the last decided entry, or 0 if nothing is decided. */
   getDecidedIdx(): number {
-    return this.#readMeta(metaKeys.decidedIdx, decodeIndex) ?? 0
+    return this.#readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0
   }
 
-  /** The entries of `[from, to)`, or none when any of them is missing. */
+  /** Returns the entries in `[from, to)`, or an empty array if any of them is missing. */
   getEntries(from: number, to: number): T[] {
     this.#engineLog.assertReadable(from)
     return this.#log.read(from, to).map((bytes, offset) => this.#decodeEntry(from + offset, bytes))
   }
 
-  /** The entries that are there at or above `from`. */
+  /** Returns all retained entries at or above `from`. */
   getSuffix(from: number): T[] {
     this.#engineLog.assertReadable(from)
     return Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
   }
 
   /**
-   * `nextIndex - compactedIndex`: how many entries the log holds above the compaction floor. The engine adds the floor to it
-   * to know how far it has accepted.
+   * Returns the log length, `nextIndex - compactedIndex`. The engine adds the compacted index to it to obtain
+   * its accepted index.
    */
   getLogLen(): number {
     return this.#log.nextIndex - this.#log.compactedIndex
   }
 
-  /** Removes the entries below `upTo`. Deferred. Move the compaction floor there in the same {@link writeAtomically}, or before. */
+  /**
+   * Removes the entries below `upTo`. Deferred. Set the compacted index to `upTo` first, or in the same
+   * {@link writeAtomically} call.
+   */
   trim(upTo: number): void {
     this.#writeOne({ kind: 'trim', upTo })
   }
 
-  /** Sets the compaction floor, up or down. Deferred. */
+  /** Sets the compacted index, which may move in either direction. Deferred. */
   setCompactedIdx(index: number): void {
     this.#writeOne({ kind: 'setCompactedIdx', index })
   }
 
-  /** The compaction floor. 0 before the first compaction. */
+  /** Returns the compacted index, or 0 before the first compaction. */
   getCompactedIdx(): number {
     return this.#log.compactedIndex
   }
 
-  /** Stores the snapshot of everything below the compaction floor; `undefined` clears it. Deferred. */
+  /** Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. */
   setSnapshot(snapshot: S | undefined): void {
     this.#writeOne({ kind: 'setSnapshot', snapshot })
   }
 
   getSnapshot(): S | undefined {
-    return this.#readMeta(metaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
+    return this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
   }
 
-  /** Stores the stop sign; `undefined` clears it. Durable when it returns: the engine counts it as an accepted entry. */
+  /**
+   * Stores the stop sign. `undefined` clears it. Durable on return, because the engine counts a stop sign as
+   * an accepted entry.
+   */
   setStopsign(stopsign: StopSign | undefined): void {
     this.#writeOne({ kind: 'setStopsign', stopsign })
   }
 
   getStopsign(): StopSign | undefined {
-    return this.#readMeta(metaKeys.stopsign, decodeStopSign)
+    return this.#readMeta(paxosMetaKeys.stopsign, decodeStopSign)
   }
 
   /**
-   * Does `ops` in order, all or nothing, also across a crash. Durable when it returns if any of them is of the committed
-   * class, else deferred.
+   * Applies `ops` in order as one crash-atomic write. Durable on return unless every operation is deferred.
    */
   writeAtomically(ops: readonly PaxosOp<T, S>[]): void {
     if (!Array.isArray(ops)) {
-      throw new InvalidArgumentError('ops', `Cannot write ${show(ops)}: give an array of operations`)
+      throw new InvalidArgumentError(
+        'ops',
+        `Invalid ops ${formatValue(ops)}: expected an array of operations`,
+      )
     }
-    // So that the holes of a sparse array are refused, and not passed over.
+    // Array.from turns holes into `undefined`, so that they are rejected instead of skipped.
     this.#write(paxosAtomicWriteName, Array.from(ops))
   }
 
   /**
-   * Runs `work`, in which an engine handles messages and proposals and calls this storage as often as it likes. All of that is visible at
-   * once, and durable, with one flush, when this resolves with what `work` returned: only then may the engine's messages leave.
-   * @param work  synchronous
-   * @throws what `work` throws, or the first write that was refused: drop the engine, and start another from this storage
+   * Runs `work` and makes all its writes durable with one flush (group commit). Each write is visible
+   * immediately. Hold the engine's outgoing messages until the promise resolves.
+   *
+   * @param work Synchronous callback in which the engine handles messages and proposals.
+   * @returns The result of `work`, once the writes are durable.
+   * @throws The error of the first failed write, or else the error thrown by `work`. Discard the engine
+   *   instance and start a new one from this store.
    */
-  async gather<R>(work: () => R): Promise<R> {
+  async batch<R>(work: () => R): Promise<R> {
     if (typeof work !== 'function') {
-      throw new InvalidArgumentError('work', `Cannot gather what ${show(work)} writes: give a function`)
+      throw new InvalidArgumentError(
+        'work',
+        `Invalid batch callback ${formatValue(work)}: expected a function`,
+      )
     }
-    const gathered: Promise<void>[] = []
-    this.#gathered = gathered
+    const writes: Promise<void>[] = []
+    this.#batchWrites = writes
     try {
       return work()
     } finally {
-      this.#gathered = undefined
-      // One that was refused says more than what it made of the engine.
-      await Promise.all(gathered)
+      this.#batchWrites = undefined
+      // Let a write error replace any error from `work`, because the failed write is the root cause.
+      await Promise.all(writes)
     }
   }
 
-  /** Makes everything deferred durable. */
+  /** Makes all deferred writes durable. */
   flush(): void {
     this.#log.flush()
   }
 
-  /** Flushes and closes the log. Twice is fine. */
+  /** Flushes and closes the log. Idempotent. */
   close(): void {
     this.#log.close()
   }
@@ -241,22 +260,25 @@ export class PaxosStorage<T, S = unknown> {
       checkOperations(this.#stored(), ops)
       return { class: writeClass, ops: translated }
     }
-    if (this.#gathered === undefined) this.#engineLog.write(operation, writeClass, translate)
-    else this.#gather(operation, translate, this.#gathered)
+    if (this.#batchWrites === undefined) this.#engineLog.write(operation, writeClass, translate)
+    else this.#writeInBatch(operation, translate, this.#batchWrites)
   }
 
-  /** What the log refuses is known when the promise rejects, and by then the engine would have written on behind it. */
-  #gather(operation: string, translate: () => EngineWrite, gathered: Promise<void>[]): void {
+  /**
+   * Adds a write to the current batch. The log reports a rejection asynchronously, too late to stop the
+   * engine's next write. To detect it now, each write stores a random token that is immediately read back.
+   */
+  #writeInBatch(operation: string, translate: () => EngineWrite, writes: Promise<void>[]): void {
     const value = randomBytes(8)
-    const mark: LogOp = { kind: 'setMeta', key: metaKeys.mark, value }
-    const written = this.#engineLog.writeSoon(operation, () => {
+    const writeToken: LogOp = { kind: 'setMeta', key: paxosMetaKeys.writeToken, value }
+    const written = this.#engineLog.writeAsync(operation, () => {
       const { class: writeClass, ops } = translate()
-      return { class: writeClass, ops: [...ops, mark] }
+      return { class: writeClass, ops: [...ops, writeToken] }
     })
     written.catch(() => undefined)
-    gathered.push(written)
-    if (value.equals(this.#log.getMeta(metaKeys.mark) ?? new Uint8Array())) return
-    const cause = new Error('the log has refused it')
+    writes.push(written)
+    if (value.equals(this.#log.getMeta(paxosMetaKeys.writeToken) ?? new Uint8Array())) return
+    const cause = new Error('the log rejected the write')
     throw new WriteFailedError({ log: this.#log.name, operation, reason: 'other', inDoubt: false, cause })
   }
 
@@ -265,10 +287,10 @@ export class PaxosStorage<T, S = unknown> {
     return {
       log: this.#log.name,
       nextIndex: this.#log.nextIndex,
-      promise: () => log.readMeta(metaKeys.promise, decodeBallot),
-      acceptedRound: () => log.readMeta(metaKeys.acceptedRound, decodeBallot),
-      decidedIdx: () => log.readMeta(metaKeys.decidedIdx, decodeIndex) ?? 0,
-      hasStopsign: () => this.#log.getMeta(metaKeys.stopsign) !== undefined,
+      promise: () => log.readMeta(paxosMetaKeys.promise, decodeBallot),
+      acceptedRound: () => log.readMeta(paxosMetaKeys.acceptedRound, decodeBallot),
+      decidedIdx: () => log.readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0,
+      hasStopsign: () => this.#log.getMeta(paxosMetaKeys.stopsign) !== undefined,
     }
   }
 
@@ -282,33 +304,36 @@ export class PaxosStorage<T, S = unknown> {
         checkIndex('from', op.from)
         return [{ kind: 'replaceSuffix', from: op.from, entries: this.#encodeEntries(op.entries) }]
       case 'setPromise':
-        return [setMeta(metaKeys.promise, encodeBallot(op.ballot))]
+        return [setMeta(paxosMetaKeys.promise, encodeBallot(op.ballot))]
       case 'setAcceptedRound':
-        return [setMeta(metaKeys.acceptedRound, encodeBallot(op.ballot))]
+        return [setMeta(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]
       case 'setStopsign':
         return [
-          setMeta(metaKeys.stopsign, op.stopsign === undefined ? undefined : encodeStopSign(op.stopsign)),
+          setMeta(
+            paxosMetaKeys.stopsign,
+            op.stopsign === undefined ? undefined : encodeStopSign(op.stopsign),
+          ),
         ]
       case 'setDecidedIdx':
-        return [setMeta(metaKeys.decidedIdx, encodeIndex(op.index))]
+        return [setMeta(paxosMetaKeys.decidedIdx, encodeIndex(op.index))]
       case 'setCompactedIdx':
         checkIndex('index', op.index)
         return [{ kind: 'compact', index: op.index }]
       case 'trim':
         return [{ kind: 'trim', upTo: op.upTo }]
       case 'setSnapshot':
-        return [setMeta(metaKeys.snapshot, this.#encodeSnapshot(op.snapshot))]
+        return [setMeta(paxosMetaKeys.snapshot, this.#encodeSnapshot(op.snapshot))]
       default:
         throw new InvalidArgumentError(
           'ops',
-          `Cannot do ${show((op as { kind?: unknown } | undefined)?.kind ?? op)}: an operation's kind is one of ${Object.keys(paxosOperationNames).join(', ')}`,
+          `Invalid operation kind ${formatValue((op as { kind?: unknown } | undefined)?.kind ?? op)}: expected one of ${Object.keys(paxosOperationNames).join(', ')}`,
         )
     }
   }
 
   #encodeEntries(entries: readonly T[]): Uint8Array[] {
     if (!Array.isArray(entries)) {
-      throw new InvalidArgumentError('entries', `Cannot append ${show(entries)}: give an array of entries`)
+      throw new InvalidArgumentError('entries', `Invalid entries ${formatValue(entries)}: expected an array`)
     }
     return Array.from(entries, (entry, position) => this.#encodeEntry(entry, position))
   }
@@ -323,8 +348,8 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   #decodeEntry(index: number, bytes: Uint8Array): T {
-    const what = (): string => `entry ${index} of ${bytes.length} bytes`
-    return this.#engineLog.decoding({ index }, what, () => this.#entryCodec.decode(bytes))
+    const describe = (): string => `entry ${index} (${bytes.length} bytes)`
+    return this.#engineLog.decodeOrThrow({ index }, describe, () => this.#entryCodec.decode(bytes))
   }
 
   #readMeta<V>(key: string, decode: (bytes: Uint8Array) => V | undefined): V | undefined {

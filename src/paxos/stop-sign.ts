@@ -1,5 +1,5 @@
-/** Stop signs: the last entry of a configuration. */
-import { InvalidArgumentError, show } from '../base/index.ts'
+/** Encoding of stop signs. A stop sign is the final entry of a cluster configuration. */
+import { formatValue, InvalidArgumentError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 
 export interface FlexibleQuorum {
@@ -7,7 +7,7 @@ export interface FlexibleQuorum {
   readonly writeQuorumSize: number
 }
 
-/** The cluster that goes on after the stop sign. */
+/** Configuration that takes effect after a stop sign. */
 export interface ClusterConfig {
   readonly configurationId: number
   readonly nodes: readonly number[]
@@ -16,17 +16,17 @@ export interface ClusterConfig {
 
 export interface StopSign {
   readonly nextConfig: ClusterConfig
-  /** The embedder's own, as bytes. */
+  /** Opaque application data. */
   readonly metadata?: Uint8Array
 }
 
 const codec = createCborCodec<unknown>()
 
-/** @throws {InvalidArgumentError} it is not a stop sign */
+/** @throws {InvalidArgumentError} If `stopSign` is invalid. */
 export function encodeStopSign(stopSign: StopSign): Uint8Array {
-  const defect = defectOf(stopSign)
-  if (defect !== undefined) {
-    throw new InvalidArgumentError('stopsign', `Cannot store ${show(stopSign)} as a stop sign: ${defect}`)
+  const problem = validateStopSign(stopSign)
+  if (problem !== undefined) {
+    throw new InvalidArgumentError('stopsign', `Invalid stop sign ${formatValue(stopSign)}: ${problem}`)
   }
   const { nextConfig, metadata } = stopSign
   const { configurationId, nodes, flexibleQuorum } = nextConfig
@@ -38,11 +38,11 @@ export function encodeStopSign(stopSign: StopSign): Uint8Array {
   ])
 }
 
-/** `undefined` when the bytes are no stop sign. Throws what the codec throws. */
+/** Returns `undefined` if the decoded value is not a stop sign. Throws if `bytes` is not valid CBOR. */
 export function decodeStopSign(bytes: Uint8Array): StopSign | undefined {
-  const parts = codec.decode(bytes)
-  if (!Array.isArray(parts) || parts.length !== 4) return undefined
-  const [configurationId, nodes, quorum, metadata] = parts
+  const fields = codec.decode(bytes)
+  if (!Array.isArray(fields) || fields.length !== 4) return undefined
+  const [configurationId, nodes, quorum, metadata] = fields
   const stopSign: StopSign = {
     nextConfig: {
       configurationId,
@@ -53,22 +53,22 @@ export function decodeStopSign(bytes: Uint8Array): StopSign | undefined {
     },
     ...(metadata !== undefined && { metadata }),
   }
-  return defectOf(stopSign) === undefined ? stopSign : undefined
+  return validateStopSign(stopSign) === undefined ? stopSign : undefined
 }
 
-function defectOf(stopSign: StopSign): string | undefined {
+function validateStopSign(stopSign: StopSign): string | undefined {
   const config = stopSign?.nextConfig
-  if (typeof config !== 'object' || config === null) return 'it needs a nextConfig'
-  if (!isCount(config.configurationId)) return 'nextConfig.configurationId is an integer >= 0'
-  // Not the array's own every(), which skips its holes.
+  if (typeof config !== 'object' || config === null) return 'nextConfig must be an object'
+  if (!isCount(config.configurationId)) return 'nextConfig.configurationId must be an integer >= 0'
+  // Copy with Array.from, because every() skips holes in sparse arrays.
   if (!Array.isArray(config.nodes) || !Array.from(config.nodes).every(isCount))
-    return 'nextConfig.nodes is an array of integers >= 0'
+    return 'nextConfig.nodes must be an array of integers >= 0'
   const quorum = config.flexibleQuorum
   if (quorum !== undefined && !(isCount(quorum?.readQuorumSize) && isCount(quorum?.writeQuorumSize))) {
-    return 'flexibleQuorum has a readQuorumSize and a writeQuorumSize, integers >= 0'
+    return 'flexibleQuorum.readQuorumSize and writeQuorumSize must be integers >= 0'
   }
   if (stopSign.metadata !== undefined && !(stopSign.metadata instanceof Uint8Array))
-    return 'metadata is a Uint8Array'
+    return 'metadata must be a Uint8Array'
   return undefined
 }
 

@@ -1,4 +1,4 @@
-/** Raft storage with the methods of d-engine's `LogStore` and `MetaStore`, whose calls differ from ours in their ranges. */
+/** Adapts Raft storage to d-engine's `LogStore` and `MetaStore` interfaces, which use inclusive ranges. */
 
 import type { LogId } from '../base/index.ts'
 import { checkIndex } from '../base/index.ts'
@@ -7,32 +7,38 @@ import type { RaftLog } from './raft-log.ts'
 import type { RaftStorage } from './raft-storage.ts'
 import type { HardState } from './records.ts'
 
-/** Every call throws what {@link RaftLog} and {@link HardStateStore} throw. What it returns from is durable, but a purge. */
+/**
+ * Storage interface of d-engine. Errors and durability are the same as for the corresponding methods of
+ * {@link RaftLog} and {@link HardStateStore}.
+ */
 export interface DEngineStorage<T> {
-  /** As `RaftLog.append`: a batch may overwrite a suffix whose terms differ, and leaves no hole. */
+  /** Appends entries like `RaftLog.append`: replaces a conflicting suffix and rejects gaps. */
   persistEntries(entries: readonly RaftEntry<T>[]): void
-  /** `undefined` when it was purged, or is not there yet. */
+  /** Returns the entry at `index`, or `undefined` if it was purged or has not been appended yet. */
   entry(index: number): RaftEntry<T> | undefined
-  /** The entries from `from` through `through`, both included, as far as they are there. */
+  /** Returns the available entries in the inclusive range `[from, through]`. */
   getEntries(from: number, through: number): RaftEntry<T>[]
-  /** Deferred. */
+  /** Removes entries up to and including `upTo`. Durable after the next durable write or flush. */
   purge(upTo: LogId): void
   truncate(from: number): void
-  /** Everything at or above `from` is removed, and `entries` take its place, in one commit. */
+  /** Atomically replaces all entries at or above `from` with `entries`. */
   replaceRange(from: number, entries: readonly RaftEntry<T>[]): void
-  /** `undefined` before the first purge. */
+  /** Returns the ID of the last purged entry, or `undefined` before the first purge. */
   loadPurgeBoundary(): LogId | undefined
-  /** 0 on a fresh log. After everything was purged it is the boundary's index, and not 0: the next entry follows it. */
+  /** Returns the last index: 0 for a new log, or the purge boundary if every entry was purged. */
   lastIndex(): number
   flush(): void
-  /** Drops the log, and keeps the hard state. Refused when any of it is committed: have the leader send a snapshot instead. */
+  /**
+   * Removes all entries but keeps the hard state. Throws if any entry is committed; install a snapshot from
+   * the leader instead.
+   */
   reset(): void
   isWriteDurable(): boolean
   saveHardState(state: HardState): void
   loadHardState(): HardState | undefined
 }
 
-/** Shows `storage` with d-engine's methods. */
+/** Wraps `storage` in d-engine's storage interface. */
 export function asDEngineStorage<T>(storage: Pick<RaftStorage<T>, 'log' | 'hardState'>): DEngineStorage<T> {
   const { log, hardState } = storage
   return {

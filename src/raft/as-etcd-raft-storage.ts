@@ -1,4 +1,4 @@
-/** Raft storage as etcd's raft library asks its host to read it: the interface `Storage` of its `storage.go`. */
+/** Adapts Raft storage to the `Storage` interface of etcd's raft library (`storage.go`). */
 import { CompactedError, UnavailableError } from '../base/index.ts'
 import type { SnapshotReader } from '../snapshots/index.ts'
 import type { RaftEntry } from './entry.ts'
@@ -6,10 +6,10 @@ import type { RaftLog } from './raft-log.ts'
 import type { RaftRecovery, RaftStorage } from './raft-storage.ts'
 import type { ServerId } from './records.ts'
 
-/** As the library has it: what was never saved is 0. */
+/** Hard state in etcd's representation. Fields that were never saved are 0. */
 export interface EtcdHardState {
   readonly term: number
-  /** 0 for no vote: do not use 0 as a server's id. */
+  /** Candidate voted for in `term`. 0 means no vote, so do not use 0 as a server ID. */
   readonly vote: ServerId
   readonly commit: number
 }
@@ -21,48 +21,60 @@ export interface EtcdInitialState<C> {
 
 export interface EtcdSnapshot<C> {
   readonly metadata: { readonly index: number; readonly term: number; readonly confState: C }
-  /** Opens the snapshot's data; there are none when `metadata.index` is 0. */
+  /** Opens the snapshot data. `undefined` if no snapshot exists. */
   readonly open: (() => SnapshotReader) | undefined
 }
 
 /**
- * The library's errors are `CompactedError` for its `ErrCompacted`, `UnavailableError` for its `ErrUnavailable`, and of `snapshot` for its
- * `ErrSnapshotTemporarilyUnavailable`. Where it panics on a range beyond the end, this throws `UnavailableError` too.
+ * Read interface of etcd's raft library.
+ *
+ * `CompactedError` corresponds to `ErrCompacted`. `UnavailableError` corresponds to `ErrUnavailable`, or to
+ * `ErrSnapshotTemporarilyUnavailable` when thrown by `snapshot()`. A range past the end of the log also
+ * throws `UnavailableError`, whereas etcd panics.
  */
 export interface EtcdRaftStorage<T, C> {
-  /** The saved hard state, and the membership at the applied index that the node begins with: give the library that index as `Applied`. */
+  /**
+   * Returns the saved hard state and the membership at the recovered applied index. Pass that index to the
+   * library as `Config.Applied`.
+   */
   initialState(): EtcdInitialState<C>
-  /** The entries of `[low, high)`, of at most `maxSize` bytes together, but at least one. */
+  /** Returns the entries in `[low, high)`, limited to `maxSize` bytes but at least one entry. */
   entries(low: number, high: number, maxSize?: number): RaftEntry<T>[]
-  /** The term at `index`, from `firstIndex() - 1` to `lastIndex()`. */
+  /** Returns the term at `index`, which must be in `[firstIndex() - 1, lastIndex()]`. */
   term(index: number): number
   firstIndex(): number
   lastIndex(): number
   /**
-   * The newest snapshot; of index 0 when there is none.
-   * @throws {UnavailableError} it is older than `membershipIndex`: take another, the library asks again
+   * Returns the newest snapshot, or an empty snapshot with index 0 if none exists.
+   *
+   * @throws {UnavailableError} If it is older than `membershipIndex`. Take a new snapshot; the library
+   *   retries.
    */
   snapshot(): EtcdSnapshot<C>
 }
 
 export interface EtcdRaftStorageOptions<C> {
-  /** What a membership's bytes stand for; `undefined` when there is none. Default: the bytes, or none. */
+  /**
+   * Decodes a stored membership. Receives `undefined` if none is stored. Default: returns the raw bytes, or
+   * an empty array.
+   */
   readonly confState?: ((membership: Uint8Array | undefined) => C) | undefined
   /**
-   * Where the membership was changed last. A member that was added there refuses a snapshot that does not name it, and the leader
-   * would send it for ever. Default: 0, every snapshot will do.
+   * Returns the index of the latest membership change. Older snapshots are withheld, because a new member
+   * rejects a snapshot that does not list it and the leader would resend it forever. Default: 0.
    */
   readonly membershipIndex?: (() => number) | undefined
 }
 
 /**
- * Shows `storage` as the library reads it, after `recover` has said what the node begins with. The library's writes are those of
- * {@link RaftStorage} itself.
+ * Wraps `storage` in etcd's read interface. Write through {@link RaftStorage} directly.
+ *
+ * @param recovery The result of `storage.recover()`.
  */
 export function asEtcdRaftStorage<T, C = Uint8Array>(
   storage: RaftStorage<T>,
   recovery: Pick<RaftRecovery, 'membership'>,
-  { confState = bytesOrNone, membershipIndex = () => 0 }: EtcdRaftStorageOptions<C> = {},
+  { confState = bytesOrEmpty, membershipIndex = () => 0 }: EtcdRaftStorageOptions<C> = {},
 ): EtcdRaftStorage<T, C> {
   const { log, hardState, snapshots } = storage
   return {
@@ -74,7 +86,7 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
       }
     },
     entries(low, high, maxSize) {
-      // The library counts index 0 among what was compacted.
+      // etcd treats index 0 as compacted.
       if (low === 0) throw compactedAtZero(log)
       return log.entries(low, high, { maxBytes: maxSize })
     },
@@ -84,7 +96,7 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
     snapshot() {
       const [newest] = snapshots.list()
       const { index = 0, term = 0, membership } = newest ?? {}
-      if (index < membershipIndex()) throw notYet(index, membershipIndex())
+      if (index < membershipIndex()) throw staleSnapshotError(index, membershipIndex())
       const metadata = { index, term, confState: confState(membership) }
       return { metadata, open: newest && (() => snapshots.open(newest.id)) }
     },
@@ -92,20 +104,20 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
 }
 
 function compactedAtZero<T>({ firstIndex, name }: RaftLog<T>): CompactedError {
-  const at = { index: 0, firstIndex, compactedIndex: firstIndex }
+  const details = { index: 0, firstIndex, compactedIndex: firstIndex }
   return new CompactedError(
-    at,
+    details,
     `Cannot read entries from index 0 of log "${name}": its first index is ${firstIndex}`,
   )
 }
 
-function notYet(lastIndex: number, index: number): UnavailableError {
+function staleSnapshotError(lastIndex: number, index: number): UnavailableError {
   const message =
-    `Cannot send a snapshot yet: the newest ends at index ${lastIndex}, and the membership was changed at ${index}; take another, ` +
-    'which names the new member'
+    `Cannot send a snapshot yet: the newest is at index ${lastIndex}, but the membership changed at index ${index}. ` +
+    'Take a new snapshot that includes the change'
   return new UnavailableError({ index, lastIndex }, message)
 }
 
-function bytesOrNone<C>(membership: Uint8Array | undefined): C {
+function bytesOrEmpty<C>(membership: Uint8Array | undefined): C {
   return (membership ?? new Uint8Array()) as C
 }

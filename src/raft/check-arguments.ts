@@ -1,33 +1,29 @@
-/** The public edge of Raft storage: batches, places and hard states are checked here before anything is planned. */
+/** Validates the entries, log IDs and hard states passed to Raft storage. */
 import {
   checkIndex,
   checkObject,
+  formatValue,
   HardStateRegressionError,
   InvalidArgumentError,
-  isWellFormed,
   type LogId,
-  show,
 } from '../base/index.ts'
 import { entryKinds, type RaftEntry } from './entry.ts'
 import type { HardState, ServerId, Vote } from './records.ts'
 
-const serverIdBytesMax = 255
+const maxServerIdBytes = 255
 
-/** @throws {InvalidArgumentError} `index` is not a safe integer >= 1 */
+/** @throws {InvalidArgumentError} If `index` is not a safe integer >= 1. */
 export function checkRaftIndex(argument: string, index: unknown): asserts index is number {
   checkIndex(argument, index)
   if (index > 0) return
-  throw new InvalidArgumentError(
-    argument,
-    `Cannot use 0 as ${argument}: the indexes of a Raft log begin at 1; index 0 has term 0 and no entry`,
-  )
+  throw new InvalidArgumentError(argument, `Invalid ${argument} 0: Raft log indexes start at 1`)
 }
 
-export function checkTerm(argument: string, term: unknown): asserts term is number {
+function checkTerm(argument: string, term: unknown): asserts term is number {
   if (Number.isSafeInteger(term) && (term as number) >= 0) return
   throw new InvalidArgumentError(
     argument,
-    `Cannot use ${show(term)} as ${argument}: a term is an integer from 0 to ${Number.MAX_SAFE_INTEGER}`,
+    `Invalid ${argument} ${formatValue(term)}: expected an integer from 0 to ${Number.MAX_SAFE_INTEGER}`,
   )
 }
 
@@ -39,27 +35,31 @@ export function checkLogId(argument: string, id: unknown): asserts id is LogId {
   if (index > 0 || term === 0) return
   throw new InvalidArgumentError(
     `${argument}.term`,
-    `Cannot use term ${term} at index 0: nothing comes before the first entry, and its term is 0`,
+    `Invalid term ${term} at index 0: expected term 0, because index 0 precedes the first entry`,
   )
 }
 
-/** Everything about a batch that does not depend on the log. @throws {InvalidArgumentError} */
+/**
+ * Validates a batch in isolation, without comparing it with the log.
+ *
+ * @throws {InvalidArgumentError} If an entry is malformed, indexes are not consecutive, or terms decrease.
+ */
 export function checkEntries(entries: readonly RaftEntry<unknown>[]): void {
   if (!Array.isArray(entries)) {
-    throw new InvalidArgumentError('entries', `Cannot append ${show(entries)}: give an array of entries`)
+    throw new InvalidArgumentError('entries', `Invalid entries ${formatValue(entries)}: expected an array`)
   }
   let previous: LogId | undefined
-  // Not forEach, which skips the holes of a sparse array.
+  // Avoid forEach, which skips holes in sparse arrays.
   for (let position = 0; position < entries.length; position++) {
     const entry = entries[position] as RaftEntry<unknown>
-    // The names of what is right are not needed, and making them would cost more than the check.
-    if (!isSurelyNext(entry, previous)) checkEntry(`entries[${position}]`, entry, previous)
+    // Try the fast path first, because building argument names costs more than the check itself.
+    if (!passesFastCheck(entry, previous)) checkEntry(`entries[${position}]`, entry, previous)
     previous = entry
   }
 }
 
-/** What is not may be right as well, and is looked at more closely. */
-function isSurelyNext(entry: RaftEntry<unknown> | null | undefined, previous: LogId | undefined): boolean {
+/** Recognizes the common case: a valid, untagged successor of `previous`. Others need the full check. */
+function passesFastCheck(entry: RaftEntry<unknown> | null | undefined, previous: LogId | undefined): boolean {
   if (typeof entry !== 'object' || entry === null) return false
   const { index, term, kind, tag } = entry
   return (
@@ -81,14 +81,14 @@ function checkEntry(name: string, entry: RaftEntry<unknown> | undefined, previou
   if (!entryKinds.includes(entry.kind)) {
     throw new InvalidArgumentError(
       `${name}.kind`,
-      `Cannot append an entry of kind ${show(entry.kind)}: give one of ${entryKinds.join(', ')}`,
+      `Invalid entry kind ${formatValue(entry.kind)}: expected one of ${entryKinds.join(', ')}`,
     )
   }
   if (previous === undefined) return
   if (entry.index !== previous.index + 1) {
     throw new InvalidArgumentError(
       `${name}.index`,
-      `Cannot append index ${entry.index} after index ${previous.index}: a batch has no gap and no index twice`,
+      `Cannot append index ${entry.index} after index ${previous.index}: indexes in a batch must be consecutive`,
     )
   }
   checkTermOrder(`${name}.term`, previous, entry)
@@ -98,17 +98,17 @@ function checkTag(argument: string, tag: number | undefined): void {
   if (tag === undefined || (Number.isInteger(tag) && tag >= 0 && tag <= 255)) return
   throw new InvalidArgumentError(
     argument,
-    `Cannot use ${show(tag)} as ${argument}: it is one byte, an integer from 0 to 255`,
+    `Invalid ${argument} ${formatValue(tag)}: expected an integer from 0 to 255`,
   )
 }
 
-/** @throws {InvalidArgumentError} the term goes down from `previous` to `next` */
+/** @throws {InvalidArgumentError} If `next` has a lower term than `previous`. */
 export function checkTermOrder(argument: string, previous: LogId, next: LogId): void {
   if (next.term >= previous.term) return
   throw new InvalidArgumentError(
     argument,
-    `Cannot put term ${next.term} at index ${next.index} after term ${previous.term} at index ${previous.index}: ` +
-      'terms never go down along a log',
+    `Cannot store term ${next.term} at index ${next.index} after term ${previous.term} at index ${previous.index}: ` +
+      'terms must not decrease',
   )
 }
 
@@ -125,25 +125,25 @@ function checkServerId(argument: string, id: unknown): asserts id is ServerId {
   if (
     typeof id === 'string' &&
     id.length > 0 &&
-    Buffer.byteLength(id) <= serverIdBytesMax &&
-    isWellFormed(id)
+    Buffer.byteLength(id) <= maxServerIdBytes &&
+    id.isWellFormed()
   )
     return
   throw new InvalidArgumentError(
     argument,
-    `Cannot use ${show(id)} as ${argument}: a server's id is an integer from 0 to ${Number.MAX_SAFE_INTEGER}, ` +
-      `or a text of 1 to ${serverIdBytesMax} bytes of UTF-8`,
+    `Invalid ${argument} ${formatValue(id)}: expected an integer from 0 to ${Number.MAX_SAFE_INTEGER}, ` +
+      `or a well-formed string of 1 to ${maxServerIdBytes} UTF-8 bytes`,
   )
 }
 
-/** @throws {HardStateRegressionError} `given` is behind `stored` */
-export function checkNoRegression(log: string, stored: Vote, given: Vote): void {
-  if (given.currentTerm > stored.currentTerm) return
-  const isSameTerm = given.currentTerm === stored.currentTerm
-  if (isSameTerm && (stored.votedFor === undefined || stored.votedFor === given.votedFor)) return
+/** @throws {HardStateRegressionError} If `next` lowers the term, or changes a vote cast in the same term. */
+export function checkNoRegression(log: string, stored: Vote, next: Vote): void {
+  if (next.currentTerm > stored.currentTerm) return
+  const isSameTerm = next.currentTerm === stored.currentTerm
+  if (isSameTerm && (stored.votedFor === undefined || stored.votedFor === next.votedFor)) return
   throw new HardStateRegressionError(
     log,
     { currentTerm: stored.currentTerm, votedFor: stored.votedFor },
-    { currentTerm: given.currentTerm, votedFor: given.votedFor },
+    { currentTerm: next.currentTerm, votedFor: next.votedFor },
   )
 }

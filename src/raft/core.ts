@@ -1,4 +1,4 @@
-/** What the log and the hard state of one node share: what is stored, and the one path by which that is changed. */
+/** Cached state and write path shared by a node's `RaftLog`, `HardStateStore` and `RaftStorage`. */
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import type { RaftOperation, StoreObserver } from '../base/index.ts'
 import {
@@ -13,32 +13,32 @@ import { bytesCodec, type Codec } from '../codec/index.ts'
 import type { LogOp, LogStore } from '../log/index.ts'
 import { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from '../log/index.ts'
 import {
-  dataOf,
-  decodeHeader,
+  decodeEntryHeader,
   type EntryHeader,
   encodeEntry,
+  entryData,
   entryFormatVersion,
   type RaftEntry,
 } from './entry.ts'
-import { type Change, type RaftState, termAt } from './raft-state.ts'
+import { type RaftChange, type RaftState, termAt } from './raft-state.ts'
 import {
-  decodeHead,
   decodeNumber,
+  decodeRaftLogMetadata,
   decodeVote,
-  encodeHead,
   encodeNumber,
+  encodeRaftLogMetadata,
   encodeVote,
   type HardState,
-  type Head,
-  metaKeys,
   noLogId,
+  type RaftLogMetadata,
+  raftMetaKeys,
 } from './records.ts'
 
 export interface RaftLogOptions<T> {
-  /** How the data of entries becomes bytes. Default: it is bytes already. */
+  /** Codec for entry data. Default: the data is a `Uint8Array` and is stored unchanged. */
   readonly codec?: Codec<T> | undefined
   readonly failpoints?: FailpointRegistry | undefined
-  /** Told of the writes that fail before they reach the log; the log tells its own observer of the others. */
+  /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
   readonly observer?: StoreObserver | undefined
 }
 
@@ -46,68 +46,82 @@ export class RaftCore<T> {
   readonly log: LogStore
   readonly #engineLog: EngineLog
   readonly #codec: Codec<T>
-  /** How far something durable beside a log of this state has what is in it. Default: whoever purges knows. */
-  coveredIndex: (state: RaftState) => number = () => Number.POSITIVE_INFINITY
-  /** As the log has it; `undefined` until somebody asks, and after a write that the log may have refused. */
+  readonly #coveredIndex: (state: RaftState) => number
+  /** Cached state, loaded on demand. Cleared on each write, because the log store may reject the write. */
   #state: RaftState | undefined
-  /** How many writes are visible, and may not be durable. */
-  #waiting = 0
+  /** Number of writes that are visible but not yet known to be durable. */
+  #pendingWrites = 0
 
-  /** @throws {InvalidArgumentError} no Raft log @throws {CorruptionError} the log does not begin where it should */
-  constructor(log: LogStore, { codec, failpoints, observer }: RaftLogOptions<T>) {
+  /**
+   * @param coveredIndex Returns the highest index that may be purged. Default: no limit.
+   * @throws {InvalidArgumentError} If `log` is not a Raft log.
+   * @throws {CorruptionError} If the first index of `log` disagrees with the stored purge boundary.
+   */
+  constructor(
+    log: LogStore,
+    { codec, failpoints, observer }: RaftLogOptions<T>,
+    coveredIndex: (state: RaftState) => number = () => Number.POSITIVE_INFINITY,
+  ) {
     this.log = log
+    this.#coveredIndex = coveredIndex
     this.#engineLog = new EngineLog(log, { failpoints, observer, sites: raftEngineSites })
     this.#codec = codec ?? (bytesCodec as Codec<unknown> as Codec<T>)
     this.#assertRaftLog()
-    this.#rememberTerms()
+    this.#migrateTermIndex()
   }
 
-  /** @throws {LogClosedError} @throws {PoisonedError} */
+  /** Current state. Throws `LogClosedError` or `PoisonedError` if the log store is closed or poisoned. */
   get state(): RaftState {
-    // What is remembered must not outlive the log: reading its end refuses one that is closed or poisoned.
+    // Read `nextIndex` even on a cache hit, because it throws if the log store is closed or poisoned.
     const lastIndex = Math.max(0, this.log.nextIndex - 1)
-    this.#state ??= { log: this.log.name, lastIndex, hardState: this.#hardState(), ...this.#head() }
+    this.#state ??= {
+      log: this.log.name,
+      lastIndex,
+      hardState: this.#readHardState(),
+      ...this.#readLogMetadata(),
+    }
     return this.#state
   }
 
-  /** Durable when it returns, unless nothing but a commit index or a purge has changed. */
-  write(operation: RaftOperation, change: (state: RaftState) => Change<T>): void {
-    const plan = this.#planOf(operation, change)
-    this.#engineLog.write(operation, 'commit', plan.make)
-    // An observer may have written since.
+  /** Applies `change`. Durable on return, except for purges and commit-only hard state updates. */
+  write(operation: RaftOperation, change: (state: RaftState) => RaftChange<T>): void {
+    const plan = this.#planWrite(operation, change)
+    this.#engineLog.write(operation, 'commit', plan.build)
+    // Keep the cached state if an observer has set it through a nested write.
     this.#state ??= plan.after
   }
 
-  /** Visible when it returns; durable when the promise resolves. */
-  async writeSoon(operation: RaftOperation, change: (state: RaftState) => Change<T>): Promise<void> {
-    this.#waiting += 1
+  /** Applies `change`. Visible on return, and durable when the promise resolves. */
+  async writeAsync(operation: RaftOperation, change: (state: RaftState) => RaftChange<T>): Promise<void> {
+    this.#pendingWrites += 1
     try {
-      const plan = this.#planOf(operation, change)
+      const plan = this.#planWrite(operation, change)
       const end = this.log.nextIndex
-      const written = this.#engineLog.writeSoon(operation, plan.make)
+      const written = this.#engineLog.writeAsync(operation, plan.build)
       try {
-        // That the log has refused it is known later, but it has surely taken what has moved its end.
+        // A rejection is reported asynchronously, but a changed `nextIndex` proves that the write was
+        // accepted.
         if (this.log.nextIndex !== end) this.#state ??= plan.after
       } catch {
-        // The write has poisoned the log, and says so below.
+        // The write poisoned the log. Awaiting it below throws the original error.
       }
       await written
     } finally {
-      this.#waiting -= 1
+      this.#pendingWrites -= 1
     }
   }
 
-  /** Hits the failpoint in front of a read. */
+  /** Hits the read failpoint. */
   assertReadable(index?: number): void {
     this.#engineLog.assertReadable(index)
   }
 
-  /** The entries of `[low, high)`, all of which are there, or the first of them. */
+  /** Reads the entries in `[low, high)`, up to `maxBytes`. The caller must check that the range exists. */
   entries(low: number, high: number, maxBytes: number): RaftEntry<T>[] {
     const { state } = this
     return this.log.read(low, high, { maxBytes }).map((bytes, offset) => {
       const index = low + offset
-      const { term, kind, tag } = this.#header(state, index, bytes)
+      const { term, kind, tag } = this.#verifyHeader(state, index, bytes)
       const data = this.#decode(index, bytes)
       return tag === undefined ? { index, term, kind, data } : { index, term, kind, tag, data }
     })
@@ -115,32 +129,32 @@ export class RaftCore<T> {
 
   #decode(index: number, bytes: Uint8Array): T {
     try {
-      return this.#codec.decode(dataOf(bytes))
+      return this.#codec.decode(entryData(bytes))
     } catch (cause) {
-      const what = `entry ${index} of ${bytes.length} bytes does not decode (${messageOf(cause)})`
-      throw this.#engineLog.corrupt({ index }, what, cause)
+      const detail = `entry ${index} (${bytes.length} bytes) cannot be decoded: ${messageOf(cause)}`
+      throw this.#engineLog.reportCorruption({ index }, detail, cause)
     }
   }
 
-  #header(state: RaftState, index: number, bytes: Uint8Array): EntryHeader {
+  #verifyHeader(state: RaftState, index: number, bytes: Uint8Array): EntryHeader {
     const version = bytes[0] ?? 0
     if (version > entryFormatVersion)
       throw new FormatVersionError(this.log.name, version, entryFormatVersion, `entry ${index}`)
-    const header = decodeHeader(bytes)
+    const header = decodeEntryHeader(bytes)
     const term = termAt(state, index)
     if (header?.term === term) return header
-    const what =
+    const detail =
       header === undefined
-        ? `entry ${index} of ${bytes.length} bytes is no Raft entry`
-        : `entry ${index} has term ${header.term}, where term ${term} was written`
-    throw this.#engineLog.corrupt({ index, actualBytes: bytes.length }, what)
+        ? `entry ${index} (${bytes.length} bytes) is not a valid Raft entry`
+        : `entry ${index} has term ${header.term}, expected ${term}`
+    throw this.#engineLog.reportCorruption({ index, actualBytes: bytes.length }, detail)
   }
 
-  /** `after` is what `change` makes of the state, once `make` was called. */
-  #planOf(operation: RaftOperation, change: (state: RaftState) => Change<T>) {
+  /** Prepares a write. Calling `build` runs `change` and records the resulting state in `after`. */
+  #planWrite(operation: RaftOperation, change: (state: RaftState) => RaftChange<T>) {
     const plan = {
       after: undefined as RaftState | undefined,
-      make: () => {
+      build: () => {
         const changed = change(this.state)
         plan.after = changed.state
         return this.#translate(operation, changed)
@@ -149,10 +163,10 @@ export class RaftCore<T> {
     return plan
   }
 
-  /** `undefined`: there is nothing to write. */
-  #translate(operation: RaftOperation, { state, suffix }: Change<T>): EngineWrite | undefined {
+  /** Converts a state change to log operations. Returns `undefined` if there is nothing to write. */
+  #translate(operation: RaftOperation, { state, suffix }: RaftChange<T>): EngineWrite | undefined {
     const before = this.state
-    // Whoever is told of the write may write, too.
+    // Invalidate the cache, because an observer of this write may start a nested write.
     this.#state = undefined
     const { hardState, boundary, terms } = state
     if (boundary.index > before.boundary.index) this.#assertCovered(state)
@@ -161,29 +175,31 @@ export class RaftCore<T> {
       hardState?.currentTerm === before.hardState?.currentTerm &&
       hardState?.votedFor === before.hardState?.votedFor
     if (hardState && !isVoteSame)
-      ops.push({ kind: 'setMeta', key: metaKeys.vote, value: encodeVote(hardState) })
+      ops.push({ kind: 'setMeta', key: raftMetaKeys.vote, value: encodeVote(hardState) })
     if (hardState?.commit !== undefined && hardState.commit !== before.hardState?.commit)
-      ops.push({ kind: 'setMeta', key: metaKeys.commit, value: encodeNumber(hardState.commit) })
+      ops.push({ kind: 'setMeta', key: raftMetaKeys.commit, value: encodeNumber(hardState.commit) })
     if (boundary !== before.boundary || terms !== before.terms)
-      ops.push({ kind: 'setMeta', key: metaKeys.head, value: encodeHead(state) })
+      ops.push({ kind: 'setMeta', key: raftMetaKeys.logMetadata, value: encodeRaftLogMetadata(state) })
     const begin = boundary.index + 1
-    // A fresh log begins at 0, and a Raft log at 1: its first write says so.
+    // A new log store starts at index 0 but a Raft log starts at 1, so the first write also trims.
     if (this.log.compactedIndex !== begin && (ops.length > 0 || suffix !== undefined))
       ops.push({ kind: 'trim', upTo: begin }, { kind: 'compact', index: begin })
     if (suffix !== undefined) {
       const entries = suffix.entries.map((entry, position) => this.#encode(entry, position))
       ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })
     }
-    // What is there already may not be durable yet, and whoever asks for it again is about to answer for it. Nobody answers for a purge.
-    const isSettled = operation === 'purge' || (this.#waiting === 0 && operation !== 'install_snapshot')
-    if (ops.length === 0 && isSettled) return undefined
-    const mayWait = isVoteSame && suffix === undefined && deferredOperations.includes(operation)
-    return { class: isSettled && mayWait ? 'deferred' : 'commit', ops }
+    // A repeated write must still flush if the original may not be durable, because the caller is about to
+    // acknowledge it. Purges are exempt because they are never acknowledged.
+    const canSkipFlush =
+      operation === 'purge' || (this.#pendingWrites === 0 && operation !== 'install_snapshot')
+    if (ops.length === 0 && canSkipFlush) return undefined
+    const isDeferrable = isVoteSame && suffix === undefined && deferredOperations.includes(operation)
+    return { class: canSkipFlush && isDeferrable ? 'deferred' : 'commit', ops }
   }
 
   #assertCovered(state: RaftState): void {
     const { index } = state.boundary
-    const covered = this.coveredIndex(state)
+    const covered = this.#coveredIndex(state)
     if (index > covered) throw new PurgeRefusedError(this.log.name, index, covered)
   }
 
@@ -194,45 +210,57 @@ export class RaftCore<T> {
     )
   }
 
-  #hardState(): HardState | undefined {
-    const vote = this.#engineLog.readMeta(metaKeys.vote, decodeVote)
-    const commit = this.#engineLog.readMeta(metaKeys.commit, decodeNumber)
+  #readHardState(): HardState | undefined {
+    const vote = this.#engineLog.readMeta(raftMetaKeys.vote, decodeVote)
+    const commit = this.#engineLog.readMeta(raftMetaKeys.commit, decodeNumber)
     if (commit === undefined) return vote
     return { ...(vote ?? { currentTerm: 0, votedFor: undefined }), commit }
   }
 
-  #head(): Head {
-    return this.#engineLog.readMeta(metaKeys.head, decodeHead) ?? { boundary: noLogId, terms: [] }
+  #readLogMetadata(): RaftLogMetadata {
+    return (
+      this.#engineLog.readMeta(raftMetaKeys.logMetadata, decodeRaftLogMetadata) ?? {
+        boundary: noLogId,
+        terms: [],
+      }
+    )
   }
 
   #assertRaftLog(): void {
     assertOwnLog(this.log, 'Raft')
     const { name, firstIndex, nextIndex, compactedIndex } = this.log
-    const { boundary } = this.#head()
+    const { boundary } = this.#readLogMetadata()
     const begin = boundary.index + 1
     if (compactedIndex === begin && firstIndex === begin) return
     if (boundary.index === 0 && nextIndex === 0) return
-    const found = `it begins at ${firstIndex} and is compacted below ${compactedIndex}`
-    if (boundary.index > 0) throw this.#engineLog.corrupt({}, `${found}, and should begin at ${begin}`)
+    const found = `its first index is ${firstIndex} and its compacted index is ${compactedIndex}`
+    if (boundary.index > 0) throw this.#engineLog.reportCorruption({}, `${found}, expected ${begin} for both`)
     throw new InvalidArgumentError(
       'log',
-      `Cannot use log "${name}" as a Raft log: ${found}, as no Raft log does; give each engine a log of its own`,
+      `Cannot use log "${name}" as a Raft log: ${found}, expected 1 for both. Use a separate log for each engine`,
     )
   }
 
-  /** A log of version 0.1 has its terms in its entries alone: these are read once. */
-  #rememberTerms(): void {
-    const { boundary, terms } = this.#head()
+  /** Builds the term index of a log written by version 0.1, which stored terms only in the entries. */
+  #migrateTermIndex(): void {
+    const { boundary, terms } = this.#readLogMetadata()
     if (terms.length > 0 || this.log.nextIndex <= boundary.index + 1) return
     const found: LogId[] = []
     for (const { index, value } of this.log.entries()) {
-      const term = decodeHeader(value)?.term
-      if (term === undefined) throw this.#engineLog.corrupt({ index }, `entry ${index} is no Raft entry`)
+      const term = decodeEntryHeader(value)?.term
+      if (term === undefined)
+        throw this.#engineLog.reportCorruption({ index }, `entry ${index} is not a valid Raft entry`)
       if (found.at(-1)?.term !== term) found.push({ index, term })
     }
-    this.log.defer([{ kind: 'setMeta', key: metaKeys.head, value: encodeHead({ boundary, terms: found }) }])
+    this.log.defer([
+      {
+        kind: 'setMeta',
+        key: raftMetaKeys.logMetadata,
+        value: encodeRaftLogMetadata({ boundary, terms: found }),
+      },
+    ])
   }
 }
 
-/** Durable with whatever is written next, where they leave term and vote as they are. */
+/** Operations whose flush may be deferred if they leave the term, vote and suffix unchanged. */
 const deferredOperations: readonly RaftOperation[] = ['purge', 'save_hard_state']

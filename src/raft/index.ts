@@ -1,14 +1,15 @@
-/** Raft's storage contract on a log: entries with terms, hard state, and snapshots. See `docs/raft.md`. */
+/** Raft storage: log entries, hard state and snapshots. See `docs/raft.md`. */
 
 export { type LogId, type RaftOperation, raftOperations, raftSites } from '../base/index.ts'
 export {
   type CreateSnapshotOptions,
   type LatestSnapshot,
   MemorySnapshotStore,
-  membershipBytesMax,
+  maxMembershipBytes,
   type ReadSnapshotOptions,
   type SnapshotFile,
   type SnapshotInfo,
+  type SnapshotLog,
   type SnapshotMeta,
   type SnapshotReader,
   type SnapshotSite,
@@ -29,15 +30,15 @@ export {
 } from './as-etcd-raft-storage.ts'
 export type { RaftLogOptions } from './core.ts'
 export { type EntryKind, entryKinds, entryOverheadBytes, type RaftEntry } from './entry.ts'
-export { HardStateStore } from './hard-state-store.ts'
-export { type EntriesLimit, type LogMatch, RaftLog } from './raft-log.ts'
+export type { HardStateStore } from './hard-state-store.ts'
+export { type LogMatch, RaftLog, type ReadEntriesOptions } from './raft-log.ts'
 export {
   type DurableState,
   type RaftRecovery,
   RaftStorage,
+  type RaftStorageDeps,
   type RaftStorageOptions,
-  type RaftStorageParts,
 } from './raft-storage.ts'
 export type { HardState, ServerId } from './records.ts'
-export { assertFits, type ComparedLog, isUntold } from './recovery.ts'
+export { assertConsistent, isInstallPending, type LogTermView } from './recovery.ts'
 export type { RaftSave } from './save.ts'

@@ -1,8 +1,7 @@
 /**
- * Raft's log on a {@link LogStore}: entries with terms, from index 1 on, and the place before the first of them, which a purge
- * leaves behind.
+ * The Raft log, built on a {@link LogStore}.
  *
- * @see Ongaro, "Consensus: Bridging Theory and Practice", 2014, 3.5 and 5.1
+ * @see Ongaro, "Consensus: Bridging Theory and Practice", 2014, sections 3.5 and 5.1
  */
 
 import type { LogId } from '../base/index.ts'
@@ -11,131 +10,148 @@ import type { LogStore } from '../log/index.ts'
 import { checkEntries, checkLogId, checkRaftIndex } from './check-arguments.ts'
 import { RaftCore, type RaftLogOptions } from './core.ts'
 import type { RaftEntry } from './entry.ts'
-import { append, compacted, firstOfTerm, install, purge, replaceSuffix, termAt } from './raft-state.ts'
+import { HardStateStore } from './hard-state-store.ts'
+import {
+  firstOfTerm,
+  planAppend,
+  planInstall,
+  planPurge,
+  planReplaceSuffix,
+  purgedIndexError,
+  termAt,
+} from './raft-state.ts'
 
-/** How much of a range to read. */
-export interface EntriesLimit {
+/** Options for {@link RaftLog.entries}. */
+export interface ReadEntriesOptions {
   /**
-   * Stop before the sum of the entries' sizes passes this many bytes; one entry is returned whatever its size. An entry's size is
-   * that of its encoded data and {@link entryOverheadBytes}. Default: no limit.
+   * Maximum total size of the returned entries, each counted as its encoded data plus {@link
+   * entryOverheadBytes}. The first entry is returned even if it is larger. Default: no limit.
    */
   readonly maxBytes?: number | undefined
 }
 
-/** Whether a log has an entry: with that index and term, another there, none yet, or none any more. */
+/**
+ * Result of {@link RaftLog.match}. The terms agree (`same`) or differ (`conflict`), or the index is past the
+ * end of the log (`beyond`) or below the purge boundary (`purged`).
+ */
 export type LogMatch =
   | { readonly kind: 'same' | 'beyond' | 'purged' }
-  /** `first`: where the term that the log has there begins. All of that term may differ, so the leader can go on from there. */
+  /** `first` is the first retained entry of the conflicting term, so the leader can skip that entire term. */
   | { readonly kind: 'conflict'; readonly first: LogId }
 
-/** What the hard state shares with the log of the same node. Not for embedders. */
-export let coreOf: <T>(log: RaftLog<T>) => RaftCore<T>
-
 /**
- * The log of one Raft node. Its indexes are safe integers from 1 on, and its terms never go down along it.
+ * The log of one Raft node. Indexes are safe integers starting at 1, and terms never decrease.
  *
- * A write that throws has changed nothing. Every call throws what the log underneath throws: `LogClosedError` after close,
- * `PoisonedError` when it is not known what a failed write left on disk, `WriteFailedError` when the disk refuses, `CorruptionError` when
- * what is read is not what was written, or does not decode.
+ * A failed write changes nothing, unless its error is marked `inDoubt`. Any method may throw:
+ * - `LogClosedError` after `close()`.
+ * - `WriteFailedError` if a disk write fails.
+ * - `PoisonedError` after a failed write left the on-disk state unknown.
+ * - `CorruptionError` if stored data fails verification or cannot be decoded.
  */
 export class RaftLog<T = Uint8Array> {
+  /** Term, vote and commit index, kept in the same log store. */
+  readonly hardState: HardStateStore<T>
   readonly #core: RaftCore<T>
 
-  static {
-    coreOf = (log) => log.#core
-  }
-
   /**
-   * Takes over `log`: closing this closes it. Opening a fresh one writes nothing.
-   * @throws {InvalidArgumentError} `log` holds entries that Raft storage did not write
-   * @throws {CorruptionError} where it begins contradicts what was purged
+   * Takes ownership of a log store: `close()` closes it. Opening an empty store writes nothing.
+   *
+   * @param source The log store. `RaftStorage` passes its already configured core instead.
+   * @throws {InvalidArgumentError} If the store contains data written by another engine.
+   * @throws {CorruptionError} If its first index disagrees with the stored purge boundary.
    */
-  constructor(log: LogStore, options: RaftLogOptions<T> = {}) {
-    this.#core = new RaftCore(log, options)
+  constructor(source: LogStore | RaftCore<T>, options: RaftLogOptions<T> = {}) {
+    this.#core = source instanceof RaftCore ? source : new RaftCore(source, options)
+    this.hardState = new HardStateStore(this.#core)
   }
 
-  /** In errors and metrics. */
+  /** Log name used in errors and metrics. */
   get name(): string {
-    return this.log.name
+    return this.logStore.name
   }
 
-  /** The log underneath. Its indexes are these. */
-  get log(): LogStore {
+  /** Underlying log store. It uses the same indexes as this log. */
+  get logStore(): LogStore {
     return this.#core.log
   }
 
-  /** The lowest index that has an entry, or will have one: one more than that of the purge boundary. */
+  /** Index of the first retained entry, or of the next entry if the log is empty: the purge boundary + 1. */
   get firstIndex(): number {
     return this.#core.state.boundary.index + 1
   }
 
-  /** The index of the last entry, or that of the purge boundary when there are no entries; 0 on a fresh log. */
+  /** Index of the last entry, or of the purge boundary if the log is empty. 0 for a new log. */
   get lastIndex(): number {
     return this.#core.state.lastIndex
   }
 
-  /** Index and term of the last entry, or the purge boundary when there are no entries; `{ index: 0, term: 0 }` on a fresh log. */
+  /** Index and term at {@link lastIndex}. `{ index: 0, term: 0 }` for a new log. */
   get lastLogId(): LogId {
     return this.#idAt(this.lastIndex)
   }
 
-  /** Index and term of the last entry that was purged, or is covered by an installed snapshot; `{ index: 0, term: 0 }` before. */
+  /**
+   * Index and term of the last entry that was purged or covered by an installed snapshot. Initially `{ index:
+   * 0, term: 0 }`.
+   */
   get purgeBoundary(): LogId {
     return this.#idAt(this.#core.state.boundary.index)
   }
 
-  /** As {@link lastLogId}, of what is on disk: a leader may count itself for everything up to here. */
+  /** Index and term of the last durable entry. A leader may count itself toward a quorum up to this entry. */
   get durable(): LogId {
     const { boundary, lastIndex } = this.#core.state
-    return this.#idAt(Math.min(Math.max(this.log.durableIndex - 1, boundary.index), lastIndex))
+    return this.#idAt(Math.min(Math.max(this.logStore.durableIndex - 1, boundary.index), lastIndex))
   }
 
   /**
-   * Appends `entries`, each at the index that it names. Those that are there already with the same term are left alone; at the
-   * first one whose term differs, the log's own suffix is removed and the rest takes its place, in the same commit. Durable when
-   * it returns. The bytes are copied.
-   * @throws {InvalidArgumentError} a batch with gaps, or out of order, or in which the term goes down, also from the entry before;
-   *   a term that is ahead of the saved one: save the hard state first, or both by `RaftStorage.save`; or a committed entry would be
-   *   replaced
-   * @throws {LogGapError} the first entry is beyond `lastIndex + 1`
-   * @throws {CompactedError} the first entry is at or below the purge boundary
+   * Appends entries at their own indexes in one atomic commit, which is durable on return. The data is
+   * copied.
+   *
+   * Entries already present with the same term are skipped, so the call is idempotent. At the first term
+   * conflict, the rest of the log is replaced with the rest of the batch.
+   *
+   * @throws {InvalidArgumentError} If indexes are not consecutive, terms decrease, a committed entry would be
+   *   replaced, or a term exceeds the saved term. Save the hard state first, or use `RaftStorage.save`.
+   * @throws {LogGapError} If the first entry is past `lastIndex + 1`.
+   * @throws {CompactedError} If the first entry is at or below the purge boundary.
    */
   append(entries: readonly RaftEntry<T>[]): void {
     this.#core.write('append', (state) => {
       checkEntries(entries)
-      return append(state, entries)
+      return planAppend(state, entries)
     })
   }
 
   /**
-   * Removes every entry at or above `from`, and writes `entries` there, in one commit: what {@link append} does, but also when the
-   * entries there have the same terms. Durable when it returns. Without entries, it is {@link truncate}.
-   * @throws {InvalidArgumentError} as {@link append}, or the first entry is not at `from`
-   * @throws {LogGapError} @throws {CompactedError} as {@link append}
+   * Atomically replaces all entries at or above `from`. Unlike {@link append}, it also replaces entries whose
+   * terms match. Durable on return.
+   *
+   * @param entries Must start at `from`. An empty array is equivalent to {@link truncate}.
+   * @throws The same errors as {@link append}.
    */
   replaceSuffix(from: number, entries: readonly RaftEntry<T>[]): void {
     this.#core.write('replace_suffix', (state) => {
       checkRaftIndex('from', from)
       checkEntries(entries)
-      return replaceSuffix(state, { from, entries })
+      return planReplaceSuffix(state, { from, entries })
     })
   }
 
   /**
-   * Removes every entry at or above `from`. Durable when it returns. Beyond the end, nothing changes.
-   * @throws {InvalidArgumentError} a committed entry would be removed
-   * @throws {CompactedError} `from` is at or below the purge boundary
+   * Removes all entries at or above `from`, if any. Durable on return.
+   *
+   * @throws {InvalidArgumentError} If a committed entry would be removed.
+   * @throws {CompactedError} If `from` is at or below the purge boundary.
    */
   truncate(from: number): void {
     this.#core.write('truncate', (state) => {
       checkRaftIndex('from', from)
-      return replaceSuffix(state, { from, entries: [] })
+      return planReplaceSuffix(state, { from, entries: [] })
     })
   }
 
-  /**
-   * Whether the log has the entry at `index` with `term`: what a follower checks before it appends what comes after.
-   */
+  /** Checks whether the log contains entry `id`. This is a follower's AppendEntries consistency check. */
   match(id: LogId): LogMatch {
     checkLogId('id', id)
     const { index, term } = id
@@ -148,9 +164,10 @@ export class RaftLog<T = Uint8Array> {
   }
 
   /**
-   * The entry at `index`. A copy.
-   * @throws {CompactedError} `index` is at or below the purge boundary: send a snapshot instead
-   * @throws {UnavailableError} `index` is beyond the end
+   * Returns a copy of the entry at `index`.
+   *
+   * @throws {CompactedError} If `index` is at or below the purge boundary. Send a snapshot instead.
+   * @throws {UnavailableError} If `index` is past the end of the log.
    */
   entry(index: number): RaftEntry<T> {
     this.#core.assertReadable(index)
@@ -160,15 +177,16 @@ export class RaftLog<T = Uint8Array> {
   }
 
   /**
-   * The entries of `[low, high)`. {@link EntriesLimit.maxBytes} may shorten the answer to one entry or more. Copies.
-   * @throws {CompactedError} `low` is at or below the purge boundary: send a snapshot instead
-   * @throws {UnavailableError} `high` is beyond `lastIndex + 1`
-   * @throws {InvalidArgumentError} `low` is above `high`
+   * Returns copies of the entries in `[low, high)`, limited by {@link ReadEntriesOptions.maxBytes}.
+   *
+   * @throws {CompactedError} If `low` is at or below the purge boundary. Send a snapshot instead.
+   * @throws {UnavailableError} If `high` is greater than `lastIndex + 1`.
+   * @throws {InvalidArgumentError} If `low` is greater than `high`.
    */
   entries(
     low: number,
     high: number,
-    { maxBytes = Number.POSITIVE_INFINITY }: EntriesLimit = {},
+    { maxBytes = Number.POSITIVE_INFINITY }: ReadEntriesOptions = {},
   ): RaftEntry<T>[] {
     this.#core.assertReadable(low)
     checkRaftIndex('low', low)
@@ -176,18 +194,20 @@ export class RaftLog<T = Uint8Array> {
     if (low > high) {
       throw new InvalidArgumentError(
         'low',
-        `Cannot read the entries from ${low} to ${high}: the first is not above the second`,
+        `Invalid range [${low}, ${high}): low must not be greater than high`,
       )
     }
-    if (low < this.firstIndex) throw compacted(this.#core.state, 'read entries', low)
+    if (low < this.firstIndex) throw purgedIndexError(this.#core.state, 'read entries', low)
     this.#assertWithin('entries', high - 1, 0)
     return this.#core.entries(low, high, maxBytes)
   }
 
   /**
-   * The term at `index`, also at the purge boundary, whose entry is gone. Index 0 of a fresh log has term 0. No entry is read.
-   * @throws {CompactedError} `index` is below the purge boundary
-   * @throws {UnavailableError} `index` is beyond the end
+   * Returns the term at `index` without reading the entry. The term at the purge boundary remains available,
+   * and index 0 of a new log has term 0.
+   *
+   * @throws {CompactedError} If `index` is below the purge boundary.
+   * @throws {UnavailableError} If `index` is past the end of the log.
    */
   term(index: number): number {
     this.#core.assertReadable(index)
@@ -197,42 +217,44 @@ export class RaftLog<T = Uint8Array> {
   }
 
   /**
-   * Removes the entries up to and including `upTo`, and remembers it as the purge boundary. Durable with the next write. At or below
-   * the boundary nothing changes: it never moves back.
-   * @throws {PurgeRefusedError} in `RaftStorage`: neither a snapshot nor the state that was given to `recover` has what would go
-   * @throws {UnavailableError} `upTo` is beyond the end: only {@link installSnapshot} may go there
-   * @throws {InvalidArgumentError} the log has another term at that index
+   * Removes entries up to and including `upTo`, which becomes the purge boundary. The boundary never moves
+   * backward. Durable after the next durable write or flush.
+   *
+   * @throws {PurgeRefusedError} If the log belongs to a `RaftStorage` and neither a snapshot nor the attached
+   *   state machine covers `upTo`.
+   * @throws {UnavailableError} If `upTo` is past the end of the log. Use {@link installSnapshot} instead.
+   * @throws {InvalidArgumentError} If the log has a different term at that index.
    */
   purge(upTo: LogId): void {
     this.#core.write('purge', (state) => {
       checkLogId('upTo', upTo)
-      return { state: purge(state, upTo) }
+      return { state: planPurge(state, upTo) }
     })
   }
 
   /**
-   * Makes the log begin just after `id`, the last place that an installed snapshot covers. Entries after it are kept if the log
-   * has the snapshot's term at that index, and removed if not, in the same commit. Durable when it returns. At the boundary
-   * nothing changes.
-   * @throws {CompactedError} `id` is below the purge boundary: the snapshot is older than what the log was purged for
-   * @throws {InvalidArgumentError} its term is ahead of the saved one, or contradicts what is committed
-   * @throws {PurgeRefusedError} as {@link purge}
+   * Moves the purge boundary to `id`, the last entry covered by a leader's snapshot. Later entries are kept
+   * if the log contains `id`; otherwise they are removed in the same commit. Durable on return. Idempotent.
+   *
+   * @throws {CompactedError} If `id` is below the purge boundary.
+   * @throws {InvalidArgumentError} If its term exceeds the saved term or conflicts with a committed entry.
+   * @throws {PurgeRefusedError} See {@link purge}.
    */
   installSnapshot(id: LogId): void {
     this.#core.write('install_snapshot', (state) => {
       checkLogId('id', id)
-      return install(state, id)
+      return planInstall(state, id)
     })
   }
 
-  /** Makes everything durable. */
+  /** Makes all previous writes durable. */
   flush(): void {
-    this.log.flush()
+    this.logStore.flush()
   }
 
-  /** Flushes and closes the log. Twice is fine. */
+  /** Flushes and closes the log. Idempotent. */
   close(): void {
-    this.log.close()
+    this.logStore.close()
   }
 
   [Symbol.dispose](): void {
@@ -243,15 +265,15 @@ export class RaftLog<T = Uint8Array> {
     return { index, term: termAt(this.#core.state, index) }
   }
 
-  #assertWithin(what: string, index: number, low: number): void {
+  #assertWithin(subject: string, index: number, low: number): void {
     const { state } = this.#core
     const { log, lastIndex } = state
-    if (index < low) throw compacted(state, `read ${what}`, index)
+    if (index < low) throw purgedIndexError(state, `read ${subject}`, index)
     if (index <= lastIndex) return
     throw new UnavailableError(
       { index, lastIndex },
-      `Cannot read ${what} from log "${log}": index ${index} is beyond its last index ${lastIndex}; ` +
-        'wait until that entry was appended',
+      `Cannot read ${subject} from log "${log}": index ${index} is beyond its last index ${lastIndex}; ` +
+        'wait until the entry has been appended',
     )
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What a Raft node has stored, but for the data of its entries, and what each write makes of it. Pure: a write is planned here, and
- * refused if a node could not start from what it leaves.
+ * Pure transitions on a Raft node's persistent state, excluding entry data. Every write is planned here, and
+ * rejected if the node could not recover from the resulting state.
  */
 
 import type { LogId } from '../base/index.ts'
@@ -10,46 +10,46 @@ import type { RaftEntry } from './entry.ts'
 import type { HardState } from './records.ts'
 
 export interface RaftState {
-  /** The log's name, for errors. */
+  /** Log name used in errors. */
   readonly log: string
-  /** `undefined` before the first was saved. */
+  /** Last saved hard state, or `undefined` if none was ever saved. */
   readonly hardState: HardState | undefined
-  /** The place just before the first entry: the last one purged, or covered by an installed snapshot. */
+  /** Purge boundary: the last entry that was purged or covered by an installed snapshot. */
   readonly boundary: LogId
-  /** The first entry of each term. Terms never go down along a log, so these tell the term of every entry. */
+  /** First retained entry of each term. Terms never decrease, so this determines every entry's term. */
   readonly terms: readonly LogId[]
   readonly lastIndex: number
 }
 
-/** Entries that take the place of everything at or above the first of them. */
-export interface Suffix<T> {
+/** Replacement for all entries at or above `from`. */
+interface Suffix<T> {
   readonly from: number
   readonly entries: readonly RaftEntry<T>[]
 }
 
-export interface Change<T> {
+export interface RaftChange<T> {
   readonly state: RaftState
-  /** `undefined`: the entries stay as they are, but for those that the boundary takes away. */
+  /** Entries to replace. If `undefined`, the entries above the purge boundary are unchanged. */
   readonly suffix?: Suffix<T> | undefined
 }
 
-/** The term at `index`, which lies between the boundary and the end. */
+/** Returns the term at `index`, which must be in `[boundary.index, lastIndex]`. */
 export function termAt(state: RaftState, index: number): number {
   return firstOfTerm(state, index).term
 }
 
-/** Where the term at `index` begins, as far as the log still has it. */
+/** Returns the first retained entry with the same term as `index`, or the boundary for its own index. */
 export function firstOfTerm({ boundary, terms }: RaftState, index: number): LogId {
-  return index === boundary.index ? boundary : runAt(terms, index)
+  return index === boundary.index ? boundary : findTermStart(terms, index)
 }
 
-/** Everything up to here is known to be committed. */
+/** Returns the highest index known to be committed. Purged entries count as committed. */
 export function committedIndex({ hardState, boundary }: RaftState): number {
   return Math.max(hardState?.commit ?? 0, boundary.index)
 }
 
-/** Term and vote of `given`; its commit index is for {@link commit}. */
-export function vote(state: RaftState, { currentTerm, votedFor }: HardState): RaftState {
+/** Updates the term and vote. Use {@link withCommitIndex} to update the commit index. */
+export function withVote(state: RaftState, { currentTerm, votedFor }: HardState): RaftState {
   const { hardState, log } = state
   if (hardState !== undefined) checkNoRegression(log, hardState, { currentTerm, votedFor })
   if (hardState?.currentTerm === currentTerm && hardState.votedFor === votedFor) return state
@@ -57,16 +57,17 @@ export function vote(state: RaftState, { currentTerm, votedFor }: HardState): Ra
 }
 
 /**
- * Everything through `index` is committed. What was said before counts when it was more: an engine may begin at 0 after a restart.
- * @throws {InvalidArgumentError} the log does not reach so far
+ * Advances the commit index. A lower value is ignored, because an engine may report 0 after a restart.
+ *
+ * @throws {InvalidArgumentError} If `index` is past the end of the log.
  */
-export function commit(state: RaftState, index: number): RaftState {
+export function withCommitIndex(state: RaftState, index: number): RaftState {
   const { lastIndex, log, hardState = { currentTerm: 0, votedFor: undefined } } = state
   if (index > lastIndex) {
     throw new InvalidArgumentError(
       'state.commit',
-      `Cannot save commit index ${index} on log "${log}", which ends at ${lastIndex}: a follower commits what the leader has ` +
-        'committed and it has itself, the lower of the two indexes',
+      `Cannot save commit index ${index} on log "${log}", which ends at ${lastIndex}. ` +
+        'Use the minimum of the leader commit index and the local last index',
     )
   }
   if (index <= (hardState.commit ?? -1)) return state
@@ -75,61 +76,63 @@ export function commit(state: RaftState, index: number): RaftState {
   return { log, hardState: { currentTerm, votedFor, commit: index }, boundary, terms, lastIndex }
 }
 
-/** The part of `entries` that the log does not have yet, written where it differs first. */
-export function append<T>(state: RaftState, entries: readonly RaftEntry<T>[]): Change<T> {
+/** Skips the entries that the log already contains, and replaces the log's suffix with the rest. */
+export function planAppend<T>(state: RaftState, entries: readonly RaftEntry<T>[]): RaftChange<T> {
   const [first] = entries
   if (first === undefined) return { state }
   assertContinues(state, first)
-  const at = entries.findIndex(({ index, term }) => index > state.lastIndex || termAt(state, index) !== term)
-  const from = entries[at]?.index
-  return from === undefined ? { state } : replaceSuffix(state, { from, entries: entries.slice(at) })
+  const position = entries.findIndex(
+    ({ index, term }) => index > state.lastIndex || termAt(state, index) !== term,
+  )
+  const from = entries[position]?.index
+  return from === undefined ? { state } : planReplaceSuffix(state, { from, entries: entries.slice(position) })
 }
 
-/** `entries` in the place of everything at or above `from`. */
-export function replaceSuffix<T>(state: RaftState, suffix: Suffix<T>): Change<T> {
+/** Replaces all entries at or above `suffix.from`. */
+export function planReplaceSuffix<T>(state: RaftState, suffix: Suffix<T>): RaftChange<T> {
   const { from, entries } = suffix
   const [first] = entries
-  if (from <= state.boundary.index) throw compacted(state, 'replace entries', from)
+  if (from <= state.boundary.index) throw purgedIndexError(state, 'replace entries', from)
   if (first === undefined && from > state.lastIndex) return { state }
   if (first !== undefined) assertContinues(state, first)
   assertNotCommitted(state, from, first)
   assertTermIsSaved(state, entries.at(-1))
   const { log, hardState, boundary } = state
-  const terms = termsWith(state.terms, suffix)
+  const terms = updateTermIndex(state.terms, suffix)
   return { state: { log, hardState, boundary, terms, lastIndex: from - 1 + entries.length }, suffix }
 }
 
-/** Without the entries through `upTo`. */
-export function purge(state: RaftState, upTo: LogId): RaftState {
+/** Removes entries up to and including `upTo`. */
+export function planPurge(state: RaftState, upTo: LogId): RaftState {
   const { boundary, lastIndex, log } = state
   if (upTo.index < boundary.index) return state
   if (upTo.index > lastIndex) {
     throw new UnavailableError(
       { index: upTo.index, lastIndex },
-      `Cannot purge log "${log}" through index ${upTo.index}: its last index is ${lastIndex}; only an installed snapshot may ` +
-        'go beyond the end',
+      `Cannot purge log "${log}" through index ${upTo.index}: its last index is ${lastIndex}. ` +
+        'Install a snapshot to move past the end of the log',
     )
   }
   assertSameTerm(state, upTo)
-  return upTo.index === boundary.index ? state : beginAfter(state, upTo)
+  return upTo.index === boundary.index ? state : withBoundary(state, upTo)
 }
 
-/** The log begins just after `id`. Entries after it stay if the log has its term there. */
-export function install(state: RaftState, id: LogId): Change<never> {
+/** Moves the purge boundary to `id`. Later entries are kept only if the log contains `id`. */
+export function planInstall(state: RaftState, id: LogId): RaftChange<never> {
   const { boundary, lastIndex, log, hardState } = state
-  if (id.index < boundary.index) throw compacted(state, 'install a snapshot', id.index)
+  if (id.index < boundary.index) throw purgedIndexError(state, 'install a snapshot', id.index)
   const { currentTerm = 0 } = hardState ?? {}
   if (id.term > currentTerm) {
     throw new InvalidArgumentError(
       'snapshot.term',
-      `Cannot install a snapshot of term ${id.term} at index ${id.index} on log "${log}": the saved term is ${currentTerm}; a node ` +
-        'takes on a term before it takes what is of it, so save the hard state with the leader’s term first, or with the snapshot',
+      `Cannot install a snapshot of term ${id.term} at index ${id.index} on log "${log}": the saved term is ${currentTerm}. ` +
+        'Save the hard state for the new term first, or together with the snapshot',
     )
   }
   if (id.index <= committedIndex(state)) assertSameTerm(state, id)
   if (id.index === boundary.index) return { state }
   checkTermOrder('snapshot.term', boundary, id)
-  if (id.index <= lastIndex && termAt(state, id.index) === id.term) return { state: beginAfter(state, id) }
+  if (id.index <= lastIndex && termAt(state, id.index) === id.term) return { state: withBoundary(state, id) }
   const { index, term } = id
   return {
     state: { ...state, boundary: { index, term }, terms: [], lastIndex: index },
@@ -137,33 +140,37 @@ export function install(state: RaftState, id: LogId): Change<never> {
   }
 }
 
-export function compacted({ log, boundary }: RaftState, what: string, index: number): CompactedError {
+export function purgedIndexError(
+  { log, boundary }: RaftState,
+  action: string,
+  index: number,
+): CompactedError {
   const firstIndex = boundary.index + 1
   return new CompactedError(
     { index, firstIndex, compactedIndex: firstIndex },
-    `Cannot ${what} at index ${index} of log "${log}": everything below ${firstIndex} was purged; a snapshot stands for it`,
+    `Cannot ${action} at index ${index} of log "${log}": entries below ${firstIndex} were purged. Use a snapshot instead`,
   )
 }
 
-function runAt(terms: readonly LogId[], index: number): LogId {
-  // Each entry that is read asks.
-  let at = terms.length - 1
-  while ((terms[at] as LogId).index > index) at--
-  return terms[at] as LogId
+function findTermStart(terms: readonly LogId[], index: number): LogId {
+  // Use a plain loop, because this runs for every entry read.
+  let position = terms.length - 1
+  while ((terms[position] as LogId).index > index) position--
+  return terms[position] as LogId
 }
 
-/** The same list when it says the same, so that it is not stored again with each append. */
-function termsWith<T>(terms: readonly LogId[], { from, entries }: Suffix<T>): readonly LogId[] {
-  let all = (terms.at(-1)?.index ?? 0) < from ? terms : terms.filter(({ index }) => index < from)
-  let last = all.at(-1)?.term
+/** Updates the term index. Appends within a term return the same array, so that it is not rewritten. */
+function updateTermIndex<T>(terms: readonly LogId[], { from, entries }: Suffix<T>): readonly LogId[] {
+  let updated = (terms.at(-1)?.index ?? 0) < from ? terms : terms.filter(({ index }) => index < from)
+  let last = updated.at(-1)?.term
   for (const { index, term } of entries) {
-    if (term !== last) all = [...all, { index, term }]
+    if (term !== last) updated = [...updated, { index, term }]
     last = term
   }
-  return all
+  return updated
 }
 
-function beginAfter(state: RaftState, { index, term }: LogId): RaftState {
+function withBoundary(state: RaftState, { index, term }: LogId): RaftState {
   const first = index + 1
   const rest = state.terms.filter((run) => run.index > first)
   const terms = first > state.lastIndex ? [] : [{ index: first, term: termAt(state, first) }, ...rest]
@@ -172,7 +179,7 @@ function beginAfter(state: RaftState, { index, term }: LogId): RaftState {
 
 function assertContinues<T>(state: RaftState, first: RaftEntry<T>): void {
   const { boundary, lastIndex } = state
-  if (first.index <= boundary.index) throw compacted(state, 'append entries', first.index)
+  if (first.index <= boundary.index) throw purgedIndexError(state, 'append entries', first.index)
   if (first.index > lastIndex + 1) throw new LogGapError({ index: first.index, nextIndex: lastIndex + 1 })
   const index = first.index - 1
   checkTermOrder('entries[0].term', { index, term: termAt(state, index) }, first)
@@ -183,8 +190,8 @@ function assertSameTerm(state: RaftState, { index, term }: LogId): void {
   if (stored === term) return
   throw new InvalidArgumentError(
     'term',
-    `Cannot take term ${term} for index ${index} of log "${state.log}", which has term ${stored} there, and everything through ` +
-      `${Math.max(committedIndex(state), index)} is committed: take index and term from the same entry`,
+    `Invalid term ${term} for index ${index} of log "${state.log}": the log has term ${stored} there and is committed through index ` +
+      `${Math.max(committedIndex(state), index)}. Use the index and term of the same entry`,
   )
 }
 
@@ -193,22 +200,22 @@ function assertTermIsSaved({ log, hardState }: RaftState, last: LogId | undefine
   if (last === undefined || last.term <= currentTerm) return
   throw new InvalidArgumentError(
     'entries',
-    `Cannot append entries of term ${last.term} on log "${log}", whose saved term is ${currentTerm}: a node takes on a term before ` +
-      'it takes entries of it; save the hard state of that term first, or with the entries',
+    `Cannot append entries of term ${last.term} to log "${log}": the saved term is ${currentTerm}. ` +
+      'Save the hard state for the new term first, or together with the entries',
   )
 }
 
-/** Raft never takes back what it has committed: whoever asks for it has a wrong commit index, or hears two leaders. */
+/** Rejects changes to committed entries, which indicate a wrong commit index or a split brain. */
 function assertNotCommitted(state: RaftState, from: number, first: LogId | undefined): void {
   const committed = committedIndex(state)
   if (from > committed) return
-  const what =
+  const action =
     first === undefined
-      ? `remove the entries from index ${from} on`
-      : `replace entry ${from} of term ${termAt(state, from)} by one of term ${first.term}`
+      ? `remove the entries at or above index ${from}`
+      : `replace entry ${from} of term ${termAt(state, from)} with an entry of term ${first.term}`
   throw new InvalidArgumentError(
     first === undefined ? 'from' : 'entries',
-    `Cannot ${what} on log "${state.log}": everything through index ${committed} is committed, and stays; either the commit ` +
-      'index that was saved was wrong, or these entries are not of this cluster’s leader',
+    `Cannot ${action} in log "${state.log}": every entry through index ${committed} is committed. ` +
+      'Either the saved commit index is wrong, or the request is not from the leader of this cluster',
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Everything that one Raft node must not lose, in one directory: the log with its hard state, and below it the snapshots, in
- * `snapshots`. The log's owner owns both.
+ * The persistent state of one Raft node. One directory holds the log and hard state, and its `snapshots`
+ * subdirectory holds the snapshots. The log's lock protects both.
  */
 
 import { join } from 'node:path'
@@ -9,9 +9,9 @@ import {
   checkDirectory,
   checkObject,
   type DiscardedTail,
+  formatValue,
+  reportOpenFailure,
   SnapshotError,
-  show,
-  toldOpenFailure,
 } from '../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import { type LogStore, openLog } from '../log/index.ts'
@@ -24,48 +24,50 @@ import {
   type UnusableSnapshot,
 } from '../snapshots/index.ts'
 import { checkMeta } from '../snapshots/snapshot-info.ts'
-import { setFitting } from '../snapshots/snapshot-store.ts'
-import type { RaftCore, RaftLogOptions } from './core.ts'
-import { HardStateStore } from './hard-state-store.ts'
-import { coreOf, RaftLog } from './raft-log.ts'
-import { commit, committedIndex, install } from './raft-state.ts'
+import { RaftCore, type RaftLogOptions } from './core.ts'
+import type { HardStateStore } from './hard-state-store.ts'
+import { RaftLog } from './raft-log.ts'
+import { committedIndex, planInstall, type RaftState, withCommitIndex } from './raft-state.ts'
 import { type HardState, noLogId } from './records.ts'
-import { assertFits, assertWhole, fitOf, isUntold } from './recovery.ts'
-import { checkSave, type RaftSave, save } from './save.ts'
+import { assertConsistent, assertRaftStateIntact, classifySnapshot, isInstallPending } from './recovery.ts'
+import { checkSave, planSave, type RaftSave } from './save.ts'
 
 export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
-  /** The log's name, in errors and metrics. Default `log`. */
+  /** Log name used in errors and metrics. Default: `log`. */
   readonly name?: string | undefined
 }
 
-export interface RaftStorageParts {
+export interface RaftStorageDeps {
   readonly log: LogStore
   readonly snapshots: SnapshotStore
 }
 
-/** A state machine that is durable by itself. */
+/** Interface for a state machine that persists its own state. */
 export interface DurableState {
-  /** The last entry of which it has what became of it, also after a loss of power. */
+  /** Returns the last applied entry whose effects would survive a power failure. */
   durableApplied(): LogId
-  /** The last entry that it has now: an engine starts from there. Default: {@link durableApplied}. */
+  /** Returns the last applied entry, after which the engine resumes. Default: {@link durableApplied}. */
   applied?(): LogId
-  /** Who was a member at that entry, as far as it keeps that. */
+  /** Returns the membership at the last applied entry, if the state machine stores it. */
   membership?(): { readonly bytes: Uint8Array } | undefined
 }
 
-/** What an engine needs to start. */
+/** Recovered state from which an engine starts. */
 export interface RaftRecovery {
-  /** `undefined` when none was ever saved. Its commit index is the highest that anything here proves. */
+  /**
+   * Saved hard state, or `undefined` if there is none. The commit index is raised to at least the purge
+   * boundary and {@link applied}.
+   */
   readonly hardState: HardState | undefined
   readonly lastLogId: LogId
   readonly purgeBoundary: LogId
-  /** The last entry that the state has: apply the committed entries after it. */
+  /** Last entry reflected in the snapshot or state machine. Apply the committed entries after it. */
   readonly applied: LogId
-  /** Who was a member at {@link applied}, if anybody has said so. */
+  /** Membership at {@link applied}, if the snapshot or state machine recorded one. */
   readonly membership: Uint8Array | undefined
-  /** What the state begins with: load it first. Every byte of it was read. `undefined`: the state has what the log has not. */
+  /** Fully verified snapshot to load before applying entries, or `undefined` if none is needed. */
   readonly snapshot: SnapshotInfo | undefined
-  /** Newer ones that cannot be used. They are kept for the operator to decide. */
+  /** Newer snapshots that were skipped as unusable. They remain on disk for the operator to inspect. */
   readonly unusable: readonly UnusableSnapshot[]
   /** The torn write that was discarded when the log was opened, if any. */
   readonly discardedTail: DiscardedTail | undefined
@@ -75,41 +77,37 @@ export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
   readonly hardState: HardStateStore<T>
   readonly snapshots: SnapshotStore
-  /**
-   * The state machine, if it is durable by itself: to recover, and to purge the log, what it has need not be in a snapshot. Set it before
-   * {@link recover}. Default: the state is in memory, and begins with a snapshot.
-   */
-  state: DurableState | undefined
   readonly #core: RaftCore<T>
+  #stateMachine: DurableState | undefined
 
   /**
-   * Storage of parts that are open, such as a `MemoryLog` and a {@link MemorySnapshotStore}: closing it closes them.
-   * @throws whatever {@link RaftLog} throws
+   * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
+   * `MemorySnapshotStore`. `close()` closes both.
+   *
+   * @throws The same errors as the {@link RaftLog} constructor.
    */
-  constructor(parts: RaftStorageParts, options: RaftLogOptions<T> = {}) {
-    checkObject('parts', parts, '{ log, snapshots }, or use `RaftStorage.open` with a directory')
-    checkObject('parts.snapshots', parts.snapshots, 'a `SnapshotStore`')
-    this.log = new RaftLog(parts.log, options)
-    this.hardState = new HardStateStore(this.log)
-    this.snapshots = parts.snapshots
-    this.#core = coreOf(this.log)
-    setFitting(this.snapshots, (snapshot) => fitOf(this.#core.state, snapshot) !== 'foreign')
-    this.#core.coveredIndex = (state) => {
-      // A snapshot that is not installed yet may still turn out to conflict with the log.
-      const newest = this.snapshots.list().find((snapshot) => fitOf(state, snapshot) === 'known')
-      return Math.max(newest?.index ?? 0, this.state?.durableApplied().index ?? 0)
-    }
+  constructor(deps: RaftStorageDeps, options: RaftLogOptions<T> = {}) {
+    checkObject('deps', deps, '{ log, snapshots } (use `RaftStorage.open` to open a directory)')
+    checkObject('deps.snapshots', deps.snapshots, 'a `SnapshotStore`')
+    this.#core = new RaftCore(deps.log, options, (state) => this.#coveredIndex(state))
+    this.log = new RaftLog(this.#core)
+    this.hardState = this.log.hardState
+    this.snapshots = deps.snapshots
+    this.snapshots.attachLog({
+      isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
+    })
   }
 
   /**
-   * Opens the storage in `directory` and becomes its owner until it is closed.
-   * @throws whatever `openLog`, {@link RaftLog} and {@link SnapshotStore.open} throw; then nothing stays open
+   * Opens the store in `directory` and holds its lock until `close()`.
+   *
+   * @throws Any error from `openLog`, {@link RaftLog} or {@link SnapshotStore.open}. Nothing is left open.
    */
   static open<T = Uint8Array>(directory: string, options: RaftStorageOptions<T> = {}): RaftStorage<T> {
     checkDirectory(directory)
     const { name = 'log', failpoints, observer, fileSystem } = options
     const shared = { name, failpoints, observer, fileSystem }
-    // The log comes first: its lock is what keeps another owner from the snapshots too.
+    // Open the log first, because its lock also protects the snapshots.
     const log = openLog(directory, options)
     try {
       return new RaftStorage(
@@ -117,78 +115,105 @@ export class RaftStorage<T = Uint8Array> {
         options,
       )
     } catch (error) {
-      log.abandon()
-      throw toldOpenFailure(observer, { log: name, store: 'log' }, error)
+      log.simulateCrash()
+      throw reportOpenFailure(observer, { log: name, store: 'log' }, error)
     }
   }
 
-  /** The last entry that is on disk: a leader may count itself for everything up to here. */
+  /** Index and term of the last durable entry. A leader may count itself toward a quorum up to this entry. */
   get durable(): LogId {
     return this.log.durable
   }
 
+  /** Log name used in errors and metrics. */
+  get name(): string {
+    return this.log.name
+  }
+
+  /** Underlying log store. Do not modify its entries or its `raft.*` metadata directly. */
+  get logStore(): LogStore {
+    return this.#core.log
+  }
+
   /**
-   * Stores what an engine hands over together, in one commit: the hard state, a leader's snapshot, and the entries behind it. Visible
-   * at once; durable when it resolves, and only then may the messages leave that answer for it. Does not hold up the event loop, and
-   * shares a flush with whatever else is being saved.
-   * @throws as `hardState.save`, `log.installSnapshot` and `log.append`; nothing was changed
+   * Registers a state machine that persists its own state, replacing any previous one. Entries that it has
+   * durably applied can then be purged without a snapshot. Call this before {@link recover}, which otherwise
+   * assumes an in-memory state machine that is restored from a snapshot.
+   */
+  attachStateMachine(stateMachine: DurableState): void {
+    this.#stateMachine = stateMachine
+  }
+
+  /**
+   * Saves the hard state, the position of a leader's snapshot, and entries in one atomic commit.
+   *
+   * The changes are visible immediately and durable when the promise resolves. Do not send messages that
+   * acknowledge them before then. The flush runs off the event loop and is shared with concurrent saves
+   * (group commit).
+   *
+   * @throws The same errors as `hardState.save`, `log.installSnapshot` and `log.append`.
    */
   async save(changes: RaftSave<T>): Promise<void> {
-    await this.#core.writeSoon('save', (state) => {
+    await this.#core.writeAsync('save', (state) => {
       checkSave(changes)
-      return save(state, changes)
+      return planSave(state, changes)
     })
   }
 
-  /** As {@link save}, and durable when it returns. */
+  /** Saves like {@link save}, but blocks until the changes are durable. */
   saveSync(changes: RaftSave<T>): void {
     this.#core.write('save', (state) => {
       checkSave(changes)
-      return save(state, changes)
+      return planSave(state, changes)
     })
   }
 
   /**
-   * What the node knew when it stopped, after checking that it fits together, and doing what a crash left to be done: the log is told
-   * of a leader's snapshot that it was not told of. Reads no more than the state needs: without {@link state}, the newest snapshot that
-   * can be used; else one only if the state ends before the log begins.
-   * @throws {ReplicaMismatchError} state, log and snapshots do not reach each other, or contradict each other; nothing was changed
-   * @throws {CorruptionError} the log store has lost a vote or committed entries: rebuild this node
+   * Checks that the log, snapshots and state machine are consistent, completes any snapshot installation
+   * interrupted by a crash, and returns the state to start from.
+   *
+   * Reads the newest usable snapshot, unless an attached state machine has reached the purge boundary.
+   *
+   * @throws {ReplicaMismatchError} If they conflict or leave a gap. Nothing is modified.
+   * @throws {CorruptionError} If the log store has lost a vote or committed entries. Rebuild the node.
    */
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
-    assertWhole(this.#core.state)
+    assertRaftStateIntact(this.#core.state)
     const { snapshot, unusable } = await this.#findSnapshot(options)
-    const applied = snapshot ?? this.state?.applied?.() ?? this.state?.durableApplied() ?? noLogId
-    const isNew =
+    const applied =
+      snapshot ?? this.#stateMachine?.applied?.() ?? this.#stateMachine?.durableApplied() ?? noLogId
+    const needsInstall =
       snapshot === undefined
-        ? isUntold(this.log.lastIndex, applied, this.snapshots.list())
-        : fitOf(this.#core.state, snapshot) === 'new'
-    if (!isNew) assertFits(this.log, applied, unusable)
+        ? isInstallPending(this.log.lastIndex, applied, this.snapshots.list())
+        : classifySnapshot(this.#core.state, snapshot) === 'pending'
+    if (!needsInstall) assertConsistent(this.log, applied, unusable)
     this.#core.write('save_hard_state', (state) => {
-      const { state: told, suffix } = isNew ? install(state, applied) : { state }
-      const committed = Math.max(committedIndex(told), applied.index)
-      return { state: committed === 0 ? told : commit(told, committed), suffix }
+      const { state: installed, suffix } = needsInstall ? planInstall(state, applied) : { state }
+      const committed = Math.max(committedIndex(installed), applied.index)
+      return { state: committed === 0 ? installed : withCommitIndex(installed, committed), suffix }
     })
     return {
       hardState: this.hardState.load(),
       lastLogId: this.log.lastLogId,
       purgeBoundary: this.log.purgeBoundary,
       applied: { index: applied.index, term: applied.term },
-      membership: snapshot === undefined ? this.state?.membership?.()?.bytes : snapshot.membership,
+      membership: snapshot === undefined ? this.#stateMachine?.membership?.()?.bytes : snapshot.membership,
       snapshot,
       unusable,
-      discardedTail: this.#core.log.discardedTail,
+      discardedTail: this.logStore.discardedTail,
     }
   }
 
   /**
-   * Begins a snapshot of this node's own state: `meta.index` is the last index that was applied. For a leader's snapshot, use
-   * `snapshots.create`, and {@link save} its info with the entries behind it.
-   * @throws {InvalidArgumentError} `meta` is not one
-   * @throws {SnapshotError} `mismatch`: the log has another term at that index
-   * @throws {CompactedError} the log was purged beyond that index
-   * @throws {UnavailableError} the log does not reach that index
-   * @throws whatever `SnapshotStore.create` throws
+   * Starts a snapshot of the local state machine. To receive a leader's snapshot, use `snapshots.create`
+   * instead and pass the finished snapshot to {@link save}.
+   *
+   * @param meta Index and term of the last applied entry, and optionally the membership.
+   * @throws {InvalidArgumentError} If `meta` is invalid.
+   * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index.
+   * @throws {CompactedError} If the index is below the purge boundary.
+   * @throws {UnavailableError} If the index is past the end of the log.
+   * @throws {WriteFailedError} If the snapshot files cannot be created.
    */
   createSnapshot(meta: SnapshotMeta): SnapshotWriter {
     checkMeta(meta)
@@ -196,17 +221,17 @@ export class RaftStorage<T = Uint8Array> {
     if (stored === meta.term) return this.snapshots.create(meta)
     throw new SnapshotError(
       { snapshot: undefined, kind: 'mismatch' },
-      `Cannot create a snapshot of term ${show(meta.term)} at index ${meta.index}: log "${this.log.log.name}" has term ` +
-        `${stored} there; take both from the last entry that was applied`,
+      `Cannot create a snapshot of term ${formatValue(meta.term)} at index ${meta.index}: log "${this.name}" has term ` +
+        `${stored} there. Use the index and term of the last applied entry`,
     )
   }
 
-  /** Makes everything deferred durable. */
+  /** Makes all deferred writes durable. */
   flush(): void {
     this.log.flush()
   }
 
-  /** Flushes and closes everything. Twice is fine. */
+  /** Flushes the log and closes both stores. Idempotent. */
   close(): void {
     try {
       this.snapshots.close()
@@ -215,12 +240,12 @@ export class RaftStorage<T = Uint8Array> {
     }
   }
 
-  /** Leaves everything as SIGKILL would: what was deferred is dropped. */
-  abandon(): void {
+  /** Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. */
+  simulateCrash(): void {
     try {
       this.snapshots.close()
     } finally {
-      this.log.log.abandon()
+      this.logStore.simulateCrash()
     }
   }
 
@@ -228,10 +253,17 @@ export class RaftStorage<T = Uint8Array> {
     this.close()
   }
 
-  /** The newest one that can be used, if the state needs one. */
+  /** Returns the highest index that a snapshot or the state machine durably covers, which limits purging. */
+  #coveredIndex(state: RaftState): number {
+    // Ignore snapshots that are not installed yet, because they may still conflict with the log.
+    const newest = this.snapshots.list().find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
+    return Math.max(newest?.index ?? 0, this.#stateMachine?.durableApplied().index ?? 0)
+  }
+
+  /** Finds the newest usable snapshot, unless the state machine can catch up from the log alone. */
   async #findSnapshot(options: ReadSnapshotOptions): Promise<Pick<RaftRecovery, 'snapshot' | 'unusable'>> {
     const { state } = this.#core
-    if (this.state !== undefined && this.state.durableApplied().index >= state.boundary.index)
+    if (this.#stateMachine !== undefined && this.#stateMachine.durableApplied().index >= state.boundary.index)
       return { snapshot: undefined, unusable: [] }
     const { info, unusable } = await this.snapshots.latestUsable(options)
     return { snapshot: info, unusable }

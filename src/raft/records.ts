@@ -1,59 +1,61 @@
-/** The metadata of Raft storage: its names, and its bytes. All numbers are u64, big-endian. */
+/** Keys and encodings of the Raft metadata records. All numbers are big-endian u64. */
 
 import type { LogId } from '../base/index.ts'
 import { readU64, writeU64 } from '../codec/index.ts'
 
-export const metaKeys = {
-  head: 'raft.head',
+export const raftMetaKeys = {
+  logMetadata: 'raft.head',
   vote: 'raft.vote',
   commit: 'raft.commit',
 } as const
 
-/** What a log is, beside its entries. */
-export interface Head {
-  /** The place just before the first entry: the last one purged, or covered by an installed snapshot. */
+/** Purge boundary and term index of a Raft log. */
+export interface RaftLogMetadata {
+  /** Last entry that was purged or covered by an installed snapshot. */
   readonly boundary: LogId
-  /** The first entry of each term. */
+  /** First retained entry of each term. */
   readonly terms: readonly LogId[]
 }
 
-/** The place before the first entry of a fresh log. */
+/** Position before the first entry of a new log. */
 export const noLogId: LogId = Object.freeze({ index: 0, term: 0 })
 
-/** Index and term of the boundary, then those of each term's first entry. */
-export function encodeHead({ boundary, terms }: Head): Uint8Array {
+/** Encodes (index, term) pairs: the boundary, followed by the first entry of each term. */
+export function encodeRaftLogMetadata({ boundary, terms }: RaftLogMetadata): Uint8Array {
   return encodeNumbers(...[boundary, ...terms].flatMap(({ index, term }) => [index, term]))
 }
 
-/** `undefined` when the bytes are no head. Of a log that was written before terms were in it, there are none. */
-export function decodeHead(bytes: Uint8Array): Head | undefined {
+/** Returns `undefined` if the record is malformed. `terms` is empty in records written by version 0.1. */
+export function decodeRaftLogMetadata(bytes: Uint8Array): RaftLogMetadata | undefined {
   const [index, term, ...rest] = decodeNumbers(bytes)
   if (index === undefined || term === undefined) return undefined
   const boundary = { index, term }
   if (rest.length === 1 && rest[0] === 0) return { boundary, terms: [] }
-  const terms = rest.flatMap((from, at) => (at % 2 === 0 ? [{ index: from, term: rest[at + 1] ?? 0 }] : []))
+  const terms = rest.flatMap((from, position) =>
+    position % 2 === 0 ? [{ index: from, term: rest[position + 1] ?? 0 }] : [],
+  )
   return rest.length % 2 === 0 ? { boundary, terms } : undefined
 }
 
-/** A server's id: a safe integer >= 0, or a text of 1 to 255 bytes of UTF-8. */
+/** Server ID: a safe integer >= 0, or a string of 1 to 255 UTF-8 bytes. */
 export type ServerId = number | string
 
 export interface Vote {
   /** The latest term that the node has seen. A safe integer >= 0. */
   readonly currentTerm: number
-  /** Whom it voted for in that term, or `undefined`. */
+  /** Candidate that received this node's vote in `currentTerm`, if any. */
   readonly votedFor: ServerId | undefined
 }
 
 export interface HardState extends Vote {
-  /** The highest index that it knows to be committed, if the engine keeps that. A safe integer >= 0. */
+  /** Highest index known to be committed, if the engine persists it. A safe integer >= 0. */
   readonly commit?: number | undefined
 }
 
 const idTags = { none: 0, number: 1, text: 2 } as const
 const idOffset = 9
 
-/** u64 term, u8 what kind of id follows, then the id: nothing, a u64, or UTF-8. */
+/** Encodes a u64 term, a u8 ID type, and the ID (absent, u64 or UTF-8). */
 export function encodeVote({ currentTerm, votedFor }: Vote): Uint8Array {
   const id =
     votedFor === undefined
@@ -68,7 +70,7 @@ export function encodeVote({ currentTerm, votedFor }: Vote): Uint8Array {
   return bytes
 }
 
-/** `undefined` when the bytes are no vote. Throws what the text decoder throws. */
+/** Returns `undefined` if the record is malformed. Throws if a string ID is not valid UTF-8. */
 export function decodeVote(bytes: Uint8Array): Vote | undefined {
   if (bytes.length < idOffset) return undefined
   const currentTerm = readU64(bytes, 0)
@@ -94,7 +96,7 @@ export function encodeNumber(value: number): Uint8Array {
   return encodeNumbers(value)
 }
 
-/** `undefined` when the bytes are no number. */
+/** Returns `undefined` unless `bytes` encodes exactly one safe integer. */
 export function decodeNumber(bytes: Uint8Array): number | undefined {
   return bytes.length === 8 ? decodeNumbers(bytes)[0] : undefined
 }
@@ -105,7 +107,7 @@ function encodeNumbers(...values: readonly number[]): Uint8Array {
   return bytes
 }
 
-/** None when the bytes are not safe integers alone. */
+/** Returns an empty array unless `bytes` consists entirely of safe integers. */
 function decodeNumbers(bytes: Uint8Array): number[] {
   const values = Array.from({ length: bytes.length >>> 3 }, (_, position) => readU64(bytes, position * 8))
   return bytes.length % 8 === 0 && values.every(Number.isSafeInteger) ? values : []

@@ -1,32 +1,39 @@
-/** What an engine hands over to be stored before its messages leave, as one change. Pure. */
+/** Validates and plans the changes that an engine must persist before sending messages. Performs no I/O. */
 
 import type { LogId } from '../base/index.ts'
 import { checkObject, InvalidArgumentError } from '../base/index.ts'
 import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
 import type { RaftEntry } from './entry.ts'
-import { append, type Change, commit, install, type RaftState, vote } from './raft-state.ts'
+import {
+  planAppend,
+  planInstall,
+  type RaftChange,
+  type RaftState,
+  withCommitIndex,
+  withVote,
+} from './raft-state.ts'
 import type { HardState } from './records.ts'
 
-/** All of it is stored, or nothing. What is left out stays as it is. */
+/** Changes to save atomically. Omitted fields leave the stored values unchanged. */
 export interface RaftSave<T> {
   readonly hardState?: HardState | undefined
-  /** The place of a leader's snapshot that is published: the log begins after it, as `RaftLog.installSnapshot` has it. */
+  /** Index and term of a leader's snapshot, which must be published first. See `RaftLog.installSnapshot`. */
   readonly snapshot?: LogId | undefined
-  /** As `RaftLog.append` takes them. */
+  /** Entries to append. See `RaftLog.append`. */
   readonly entries?: readonly RaftEntry<T>[] | undefined
 }
 
-const parts: readonly (keyof RaftSave<unknown>)[] = ['hardState', 'snapshot', 'entries']
+const fields: readonly (keyof RaftSave<unknown>)[] = ['hardState', 'snapshot', 'entries']
 
 export function checkSave(changes: unknown): asserts changes is RaftSave<unknown> {
-  checkObject('changes', changes, `{ ${parts.join('?, ')}? }`)
+  checkObject('changes', changes, `{ ${fields.join('?, ')}? }`)
   const { hardState, snapshot, entries } = changes as RaftSave<unknown>
-  const given = Object.keys(changes)
-  // A hard state or an entry in the place of all changes would be lost without a word.
-  if (given.length > 0 && !parts.some((name) => name in changes)) {
+  const keys = Object.keys(changes)
+  // Reject a bare hard state or entry, which would otherwise be silently ignored.
+  if (keys.length > 0 && !fields.some((name) => name in changes)) {
     throw new InvalidArgumentError(
       'changes',
-      `Cannot save { ${given.join(', ')} }: what is saved is in ${parts.join(', ')}`,
+      `Invalid changes { ${keys.join(', ')} }: expected at least one of ${fields.join(', ')}`,
     )
   }
   if (hardState !== undefined) checkHardState(hardState)
@@ -34,10 +41,13 @@ export function checkSave(changes: unknown): asserts changes is RaftSave<unknown
   if (entries !== undefined) checkEntries(entries)
 }
 
-/** What is given was checked. */
-export function save<T>(before: RaftState, { hardState, snapshot, entries = [] }: RaftSave<T>): Change<T> {
-  const voted = hardState === undefined ? before : vote(before, hardState)
-  const installed: Change<T> = snapshot === undefined ? { state: voted } : install(voted, snapshot)
-  const { state, suffix = installed.suffix } = append(installed.state, entries)
-  return { state: hardState?.commit === undefined ? state : commit(state, hardState.commit), suffix }
+/** Applies the vote, snapshot, entries and commit index, in that order. Arguments must be validated first. */
+export function planSave<T>(
+  before: RaftState,
+  { hardState, snapshot, entries = [] }: RaftSave<T>,
+): RaftChange<T> {
+  const voted = hardState === undefined ? before : withVote(before, hardState)
+  const installed: RaftChange<T> = snapshot === undefined ? { state: voted } : planInstall(voted, snapshot)
+  const { state, suffix = installed.suffix } = planAppend(installed.state, entries)
+  return { state: hardState?.commit === undefined ? state : withCommitIndex(state, hardState.commit), suffix }
 }

@@ -1,92 +1,99 @@
 /**
- * What the members of a simulated cluster have applied, and what its clients have seen. All members apply one sequence of commands, so
- * every answer has a place in it, and it is enough to compare places: a history is linearizable if no answer lies before one that was
- * there when it was asked for.
+ * Checks the commands that members apply against the responses that clients receive.
+ *
+ * All members apply the same sequence of commands, so each operation has a position in that sequence. The
+ * history is linearizable if no operation is positioned before one that had completed when it started.
  */
 import { inspect } from 'node:util'
 
 interface Applied {
   readonly number: number
-  readonly by: number
+  readonly member: number
   readonly result: string
 }
 
 export class History {
   readonly #applied: Applied[] = []
-  readonly #places = new Map<number, number>()
-  readonly #refused = new Set<number>()
-  /** What is wrong: the first that was found. */
+  readonly #positions = new Map<number, number>()
+  readonly #rejected = new Set<number>()
+  /** Description of the first violation found. */
   failure: string | undefined
-  /** So many commands have surely been applied before whatever begins now. */
-  settled = 0
+  /** Length of the prefix that clients have observed. New operations must be ordered after it. */
+  observed = 0
 
-  /** How many different commands were applied. */
+  /** Number of distinct commands applied. */
   get length(): number {
     return this.#applied.length
   }
 
-  fail(what: string): void {
-    this.failure ??= what
+  fail(message: string): void {
+    this.failure ??= message
   }
 
-  /** Member `by` has applied command `number` after `place` others. */
-  applied(place: number, { number, by, result }: { number: number; by: number; result: unknown }): void {
-    const text = inspect(result, everything)
-    const known = this.#applied[place]
-    if (known === undefined) this.#append(place, { number, by, result: text })
-    else if (known.number !== number)
+  /** Records that a member applied command `number` at the zero-based `position`. */
+  recordApplied(
+    position: number,
+    { number, member, result }: { number: number; member: number; result: unknown },
+  ): void {
+    const text = inspect(result, inspectOptions)
+    const existing = this.#applied[position]
+    if (existing === undefined) this.#append(position, { number, member, result: text })
+    else if (existing.number !== number)
       this.fail(
-        `as number ${place + 1}, member ${by} has applied command ${number}, and member ${known.by} command ${known.number}`,
+        `member ${member} applied command ${number} at position ${position + 1}, but member ${existing.member} applied command ${existing.number} there`,
       )
-    else if (known.result !== text)
+    else if (existing.result !== text)
       this.fail(
-        `command ${number} returned ${text} on member ${by}, and ${known.result} on member ${known.by}: does \`apply\` depend on more than ` +
-          'the command and the state, or does `load` not restore all that `save` has seen?',
+        `command ${number} returned ${text} on member ${member} but ${existing.result} on member ${existing.member}. ` +
+          'Check that `apply` is deterministic and that `load` restores the entire state',
       )
   }
 
-  #append(place: number, applied: Applied): void {
-    const { number, by } = applied
-    if (this.#places.has(number)) this.fail(`member ${by} has applied command ${number} twice`)
-    if (this.#refused.has(number))
+  #append(position: number, applied: Applied): void {
+    const { number, member } = applied
+    if (this.#positions.has(number)) this.fail(`member ${member} applied command ${number} twice`)
+    if (this.#rejected.has(number))
+      this.fail(`member ${member} applied command ${number} after it was rejected with NotCommittedError`)
+    this.#positions.set(number, position)
+    this.#applied[position] = applied
+  }
+
+  /** Records that a proposal was rejected with `NotCommittedError`. */
+  recordRejected(number: number): void {
+    this.#rejected.add(number)
+    if (this.#positions.has(number))
+      this.fail(`command ${number} was rejected with NotCommittedError after it was applied`)
+  }
+
+  /** Records an acknowledgement. `observedAtStart` is the value of {@link observed} at the first attempt. */
+  recordAcknowledged(number: number, observedAtStart: number): void {
+    const position = this.#positions.get(number)
+    if (position === undefined) this.fail(`command ${number} was acknowledged, but no member applied it`)
+    else if (position < observedAtStart)
       this.fail(
-        `member ${by} has applied command ${number}, of which its client was told that it never will be`,
+        `command ${number} was ordered before a command that had already completed when it was proposed`,
       )
-    this.#places.set(number, place)
-    this.#applied[place] = applied
+    else this.#observe(position + 1)
   }
 
-  /** A client was told that its command will never be applied. */
-  refused(number: number): void {
-    this.#refused.add(number)
-    if (this.#places.has(number))
-      this.fail(`command ${number} was applied, and its client was told that it never will be`)
-  }
-
-  /** A client was told that its command was applied. So much was settled when it first asked. */
-  answered(number: number, settled: number): void {
-    const place = this.#places.get(number)
-    if (place === undefined) this.fail(`command ${number} was acknowledged, and no member has applied it`)
-    else if (place < settled)
-      this.fail(`command ${number} was applied before one that was acknowledged when it was proposed`)
-    else this.#settle(place + 1)
-  }
-
-  /** A read at member `by` has seen `count` commands applied. So much was settled when it began. */
-  saw(count: number, { by, settled }: { by: number; settled: number }): void {
-    if (count < settled)
+  /**
+   * Records a read that saw `count` commands. `observedAtStart` is the value of {@link observed} when the
+   * read started.
+   */
+  recordRead(count: number, { member, observedAtStart }: { member: number; observedAtStart: number }): void {
+    if (count < observedAtStart)
       this.fail(
-        `a read at member ${by} saw ${count} commands, and ${settled} were known to be applied when it began`,
+        `member ${member} served a stale read: expected at least ${observedAtStart} applied commands, got ${count}`,
       )
-    this.#settle(count)
+    this.#observe(count)
   }
 
-  #settle(count: number): void {
-    this.settled = Math.max(this.settled, count)
+  #observe(count: number): void {
+    this.observed = Math.max(this.observed, count)
   }
 }
 
-const everything = {
+const inspectOptions = {
   depth: Number.POSITIVE_INFINITY,
   maxArrayLength: Number.POSITIVE_INFINITY,
   maxStringLength: Number.POSITIVE_INFINITY,

@@ -1,23 +1,22 @@
-/** The network of a simulated cluster: whatever is sent waits here until it is delivered, lost, late or doubled. */
+/** Simulated network that can drop, delay and duplicate messages. */
 import { setImmediate } from 'node:timers/promises'
 import type { Transport, TransportReceiver } from '../transport/index.ts'
 
-/** What goes wrong between members, as long as it is among the network's faults. */
+/** A fault on the links between members. Active while it is listed in {@link Network.faults}. */
 export interface LinkFault {
-  /** `undefined`: from, or to, every member. */
+  /** Sender and recipient. `undefined` matches any member. */
   readonly from: number | undefined
   readonly to: number | undefined
-  /** Of `doubled`, the copy is late. */
-  readonly kind: 'lost' | 'doubled' | 'late'
-  /** One message in so many is hit. */
+  /** Effect on a message. `duplicate` delivers the original on time and delays the copy. */
+  readonly kind: 'drop' | 'duplicate' | 'delay'
+  /** Frequency: the fault affects every nth message. */
   readonly every: number
-  /** How late, in turns. */
-  readonly turns: number
-  /** The turn in which it ends. */
+  readonly delaySteps: number
+  /** Step at which the fault ends. */
   readonly until: number
 }
 
-interface Letter {
+interface Packet {
   readonly from: number
   readonly to: number
   readonly message: Uint8Array
@@ -28,55 +27,55 @@ export class Network {
   readonly #receivers = new Map<number, TransportReceiver>()
   readonly #sent = new Map<LinkFault, number>()
   faults: LinkFault[] = []
-  /** How often {@link deliver} was called. */
+  /** Current step: the number of {@link deliver} calls so far. */
   now = 0
-  #letters: Letter[] = []
+  #packets: Packet[] = []
 
-  /** The transport of one member's life. */
+  /** Creates a transport for one run of a member. */
   connect(): Transport {
-    let own = 0
+    let localId = 0
     let receiver: TransportReceiver | undefined
     return {
       start: async ({ id }, started) => {
-        own = id
+        localId = id
         receiver = started
         this.#receivers.set(id, started)
       },
       setMembers: () => undefined,
-      send: (to, message) => this.#send(own, to, message),
+      send: (to, message) => this.#send(localId, to, message),
       sendSnapshot: async (to, message, bytes, read) => {
-        const incoming = await this.#receiver(own, to).snapshot(own, message, bytes)
-        for await (const part of read(incoming.have)) {
+        const incoming = await this.#receiver(localId, to).snapshot(localId, message, bytes)
+        for await (const chunk of read(incoming.offset)) {
           await setImmediate()
-          this.#receiver(own, to)
-          await incoming.write(part)
+          this.#receiver(localId, to)
+          await incoming.write(chunk)
         }
         await incoming.done()
       },
       close: async () => {
-        // After a crash, another life may have begun.
-        if (this.#receivers.get(own) === receiver) this.disconnect(own)
+        // The member may have crashed and restarted with a new transport, which must stay connected.
+        if (this.#receivers.get(localId) === receiver) this.disconnect(localId)
       },
     }
   }
 
-  /** A crashed member is heard no more. What it has sent is still on its way. */
+  /** Stops delivery to a member. Messages that it has already sent remain in flight. */
   disconnect(id: number): void {
     this.#receivers.delete(id)
   }
 
-  /** Nobody hears member `id`, and it hears nobody, until {@link faults} change. */
-  cutOff(id: number): void {
-    const always = { kind: 'lost', every: 1, turns: 0, until: Number.POSITIVE_INFINITY } as const
+  /** Partitions a member from all others until {@link faults} is reset. */
+  isolate(id: number): void {
+    const always = { kind: 'drop', every: 1, delaySteps: 0, until: Number.POSITIVE_INFINITY } as const
     this.faults.push({ ...always, from: id, to: undefined }, { ...always, from: undefined, to: id })
   }
 
-  /** Delivers what is due. Returns how much that was. */
+  /** Advances one step, delivers the messages that are due, and returns their count. */
   deliver(): number {
     this.now += 1
     this.faults = this.faults.filter(({ until }) => until > this.now)
-    const due = this.#letters.filter(({ dueAt }) => dueAt <= this.now)
-    this.#letters = this.#letters.filter(({ dueAt }) => dueAt > this.now)
+    const due = this.#packets.filter(({ dueAt }) => dueAt <= this.now)
+    this.#packets = this.#packets.filter(({ dueAt }) => dueAt > this.now)
     for (const { from, to, message } of due) this.#receivers.get(to)?.message(from, message)
     return due.length
   }
@@ -87,17 +86,20 @@ export class Network {
       const sent = (this.#sent.get(fault) ?? 0) + 1
       this.#sent.set(fault, sent)
       if (sent % fault.every !== 0) continue
-      if (fault.kind === 'lost') return
-      if (fault.kind === 'doubled') this.#letters.push({ from, to, message, dueAt: dueAt + fault.turns })
-      else dueAt += fault.turns
+      if (fault.kind === 'drop') return
+      if (fault.kind === 'duplicate')
+        this.#packets.push({ from, to, message, dueAt: dueAt + fault.delaySteps })
+      else dueAt += fault.delaySteps
     }
-    this.#letters.push({ from, to, message, dueAt })
+    this.#packets.push({ from, to, message, dueAt })
   }
 
   #receiver(from: number, to: number): TransportReceiver {
     const receiver = this.#receivers.get(to)
-    const isCut = this.#faultsBetween(from, to).some(({ kind, every }) => kind === 'lost' && every === 1)
-    if (receiver === undefined || isCut) throw new Error(`Member ${to} cannot be reached`)
+    const isPartitioned = this.#faultsBetween(from, to).some(
+      ({ kind, every }) => kind === 'drop' && every === 1,
+    )
+    if (receiver === undefined || isPartitioned) throw new Error(`Member ${to} is unreachable`)
     return receiver
   }
 

@@ -1,9 +1,9 @@
-/** One simulated member: its disk outlives it. */
+/** A simulated member with an in-memory store that survives crashes. */
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import type { Machine } from '../cluster/index.ts'
 import type { RunningMember } from '../cluster/running-member.ts'
 import { type MemberSettings, startMember } from '../cluster/start-member.ts'
-import { EtcdRaftStarter } from '../engines/index.ts'
+import { EtcdRaftFactory } from '../engines/index.ts'
 import { MemoryLog } from '../log/index.ts'
 import { MemorySnapshotStore, RaftStorage } from '../raft/index.ts'
 import type { Network } from './network.ts'
@@ -13,12 +13,12 @@ export interface NodeOptions<C, R, M extends Machine<C, R>> {
   readonly members: ReadonlyMap<number, string>
   readonly network: Network
   readonly machine: () => M
-  /** From 0 to below 1. */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly snapshotAfterBytes: number
-  /** Those of an earlier node, which has ended, start faster. */
-  readonly engines?: EtcdRaftStarter | undefined
-  /** It has stopped by itself. Default: it is in {@link SimulatedNode.failure}, and nothing else. */
+  /** Engine factory. Reusing the factory of a stopped node speeds up startup. */
+  readonly engines?: EtcdRaftFactory | undefined
+  /** Called on a fatal error, which is also stored in {@link SimulatedNode.failure}. */
   readonly onFailed?: (error: unknown) => void
 }
 
@@ -26,31 +26,31 @@ const timeoutTicks = 100
 
 export class SimulatedNode<C, R, M extends Machine<C, R> = Machine<C, R>> {
   readonly id: number
-  /** Of its disk. */
+  /** Failpoints of the log and the snapshot store. */
   readonly failpoints: FailpointRegistry = new FailpointRegistry({ seed: 0 })
   readonly #options: NodeOptions<C, R, M>
-  readonly #engines: EtcdRaftStarter
+  readonly #engines: EtcdRaftFactory
   #log = new MemoryLog({ failpoints: this.failpoints })
   #snapshots = new MemorySnapshotStore({ failpoints: this.failpoints })
   storage: RaftStorage = new RaftStorage({ log: this.#log, snapshots: this.#snapshots })
   machine: M
-  /** While it runs. */
+  /** The running member, or `undefined` while the node is down. */
   member: RunningMember<C, R> | undefined
-  /** Why it has stopped by itself. */
+  /** The last fatal error, if any. */
   failure: unknown
 
   constructor(options: NodeOptions<C, R, M>) {
     this.id = options.id
     this.#options = options
-    this.#engines = options.engines ?? new EtcdRaftStarter()
+    this.#engines = options.engines ?? new EtcdRaftFactory()
     this.machine = options.machine()
   }
 
-  async start(changed: Partial<MemberSettings<C, R>> = {}): Promise<RunningMember<C, R>> {
+  async start(overrides: Partial<MemberSettings<C, R>> = {}): Promise<RunningMember<C, R>> {
     const { id, members, network, machine, random, snapshotAfterBytes, onFailed } = this.#options
     this.storage = new RaftStorage({ log: this.#log, snapshots: this.#snapshots })
     this.machine = machine()
-    // Some disks are fast, others take ten milliseconds for each write.
+    // Simulate both fast and slow disks, to cover the synchronous and asynchronous write paths.
     const writeMs = random() < 0.5 ? 0 : 10
     let now = 0
     this.member = await startMember({
@@ -64,23 +64,24 @@ export class SimulatedNode<C, R, M extends Machine<C, R> = Machine<C, R>> {
       address: `${id}`,
       machine: this.machine,
       transport: network.connect(),
-      random: () => Math.floor(random() * 2 ** 48),
+      // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
+      random: () => Math.floor(random() * 2 ** 32),
       now: () => (now += writeMs),
       onFailed: (error) => {
         this.failure = error
         onFailed?.(error)
       },
-      ...changed,
+      ...overrides,
     })
     return this.member
   }
 
-  /** What was not flushed is lost. */
+  /** Crashes the node and discards unflushed writes. */
   crash(): void {
     this.#options.network.disconnect(this.id)
-    this.member?.abandon()
+    this.member?.simulateCrash()
     this.member = undefined
-    this.storage.abandon()
+    this.storage.simulateCrash()
     this.failpoints.disarmAll()
     this.#log = this.#log.crash({ failpoints: this.failpoints })
     this.#snapshots = this.#snapshots.crash()

@@ -1,15 +1,18 @@
-/** Finds the shortest part of a list that is still enough for something, by leaving out ever smaller pieces (Zeller 1999). */
-export async function shrink<T>(
+/**
+ * Shrinks a failing input by removing progressively smaller chunks, keeping each removal after which the
+ * input still fails (delta debugging, Zeller 1999).
+ */
+export async function shrinkEvents<T>(
   items: readonly T[],
-  isEnough: (items: readonly T[]) => Promise<boolean>,
+  stillFails: (items: readonly T[]) => Promise<boolean>,
 ): Promise<readonly T[]> {
-  let rest = items
-  for (let size = Math.ceil(rest.length / 2); size > 0; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let from = 0; from < rest.length; ) {
-      const fewer = [...rest.slice(0, from), ...rest.slice(from + size)]
-      if (await isEnough(fewer)) rest = fewer
+  let smallest = items
+  for (let size = Math.ceil(smallest.length / 2); size > 0; size = size === 1 ? 0 : Math.ceil(size / 2)) {
+    for (let from = 0; from < smallest.length; ) {
+      const candidate = [...smallest.slice(0, from), ...smallest.slice(from + size)]
+      if (await stillFails(candidate)) smallest = candidate
       else from += size
     }
   }
-  return rest
+  return smallest
 }

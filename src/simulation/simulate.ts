@@ -1,79 +1,81 @@
-/** A cluster of simulated members under a storm, with the user's own state machine: see `docs/cluster.md`. */
+/** Public API of `holdfast/simulation`. See `docs/cluster.md`. */
 import { randomInt } from 'node:crypto'
 import { HoldfastError } from '../base/index.ts'
 import type { Machine } from '../cluster/index.ts'
-import { EtcdRaftStarter } from '../engines/index.ts'
-import { type PlayParts, play } from './play.ts'
-import { shrink } from './shrink.ts'
-import { describe, type Story, tellStory } from './story.ts'
+import { EtcdRaftFactory } from '../engines/index.ts'
+import { type FaultSchedule, formatSchedule, generateSchedule } from './fault-schedule.ts'
+import { shrinkEvents } from './shrink.ts'
+import { runSchedule, type SimulationDeps } from './simulator.ts'
 
 export interface SimulateOptions<C, R> {
-  /** Makes a state machine without any commands: one for each start of each member. */
+  /** Creates a state machine in its initial state. Called every time a member starts. */
   readonly machine: () => Machine<C, R>
-  /** Makes a command. `random` returns numbers from 0 to below 1, and is the only chance that it may use. */
+  /** Generates a command. `random` returns a number in [0, 1) and must be the only source of randomness. */
   readonly commands: (random: () => number) => C
-  /** How many. Default 3. */
+  /** Cluster size. Default: 3. */
   readonly members?: number | undefined
-  /** How many storms there are, each with a seed of its own. Default 100. */
+  /** Number of runs, each with its own seed. Default: 100. */
   readonly seeds?: number | undefined
-  /** Of the first storm; each one after it has the next. Default: a random one. */
+  /** Seed of the first run. Later runs use consecutive seeds. Default: random. */
   readonly seed?: number | undefined
 }
 
 export interface SimulationReport {
-  /** Messages that arrived, ticks of clocks, commands, reads and faults. */
+  /** Total number of delivered messages, clock ticks, proposals, reads and faults. */
   readonly events: number
   readonly crashes: number
 }
 
-/** Something went wrong in the storm of {@link seed}. The message tells the shortest story in which it does. */
+/** A simulation found a violation. The message includes a minimized trace, and {@link seed} reproduces it. */
 export class SimulationError extends HoldfastError {
   readonly code = 'HOLDFAST_SIMULATION'
   readonly reason = 'other'
   readonly seed: number
 
-  constructor(seed: number, what: string, story: string) {
+  constructor(seed: number, violation: string, trace: string) {
     super(
-      `In the simulation of seed ${seed}, ${what}.\nThe shortest story in which it happens:\n${story}\nTo see it again, give simulate() \`seed: ${seed}\``,
+      `Simulation failed with seed ${seed}: ${violation}.\nMinimized trace:\n${trace}\nTo reproduce, pass \`seed: ${seed}\` to simulate()`,
     )
     this.seed = seed
   }
 }
 
 /**
- * Runs clusters in this process, with your state machine, on a network that loses, delays and doubles messages, with members that crash,
- * stand still and run out of disk. Afterwards all members must agree, and have applied every acknowledged command once.
- * @throws {SimulationError} they do not
+ * Runs a state machine in simulated in-process clusters. The network drops, delays and duplicates messages,
+ * and members crash, pause and run out of disk space.
+ *
+ * @throws {SimulationError} If members diverge or stop unexpectedly, a read is stale, or an acknowledged
+ *   command is not applied exactly once.
  */
 export async function simulate<C, R>(options: SimulateOptions<C, R>): Promise<SimulationReport> {
   const { machine, commands, members = 3, seeds = 100, seed: first = randomInt(2 ** 32) } = options
-  const parts = { machine, engines: Array.from({ length: members }, () => new EtcdRaftStarter()) }
+  const deps = { machine, engines: Array.from({ length: members }, () => new EtcdRaftFactory()) }
   let [events, crashes] = [0, 0]
   for (let seed = first; seed < first + seeds; seed++) {
-    const story = tellStory(seed, { members, commands })
-    const played = await play(story, parts)
-    if (played.failure !== undefined) throw await explain(story, parts, played.failure.turn)
-    events += played.events
-    crashes += played.crashes
+    const schedule = generateSchedule(seed, { members, commands })
+    const result = await runSchedule(schedule, deps)
+    if (result.failure !== undefined) throw await minimizeFailure(schedule, deps, result.failure.step)
+    events += result.events
+    crashes += result.crashes
   }
   return { events, crashes }
 }
 
-async function explain<C, R>(
-  story: Story<C>,
-  parts: PlayParts<C, R>,
-  turn: number,
+async function minimizeFailure<C, R>(
+  schedule: FaultSchedule<C>,
+  deps: SimulationDeps<C, R>,
+  step: number,
 ): Promise<SimulationError> {
-  const lasts = Math.min(story.lasts, turn)
-  let what = ''
-  const fails = async (happenings: Story<C>['happenings']): Promise<boolean> => {
-    const { failure } = await play({ ...story, lasts, happenings }, parts)
-    what = failure?.what ?? what
+  const durationSteps = Math.min(schedule.durationSteps, step)
+  let violation = ''
+  const fails = async (events: FaultSchedule<C>['events']): Promise<boolean> => {
+    const { failure } = await runSchedule({ ...schedule, durationSteps, events }, deps)
+    violation = failure?.message ?? violation
     return failure !== undefined
   }
-  const happenings = await shrink(
-    story.happenings.filter(({ at }) => at <= turn),
+  const events = await shrinkEvents(
+    schedule.events.filter(({ at }) => at <= step),
     fails,
   )
-  return new SimulationError(story.seed, what, describe({ ...story, happenings }))
+  return new SimulationError(schedule.seed, violation, formatSchedule({ ...schedule, events }))
 }

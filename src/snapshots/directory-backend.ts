@@ -1,4 +1,4 @@
-/** Snapshots in the files of a directory. */
+/** File system operations on a snapshot store's directory. */
 import {
   type FileStats,
   flushDirectory,
@@ -12,21 +12,21 @@ import {
 import {
   dataName,
   discard,
-  idOf,
-  listOurNames,
+  listSnapshotDirectories,
   metadataName,
-  ours,
   removedSuffix,
+  snapshotFileNames,
+  stripStateSuffix,
 } from './directory-names.ts'
-import { isAbsent, isLoss, snapshotDefect, snapshotNotFound } from './snapshot-defects.ts'
+import { isAbsent, isDataLoss, snapshotNotFound, unusableSnapshotError } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
-import type { SnapshotHead, SnapshotInfo } from './snapshot-info.ts'
-import { decodeSnapshotMetadata, metadataBytesMax } from './snapshot-metadata.ts'
+import type { SnapshotInfo, StagedSnapshotInfo } from './snapshot-info.ts'
+import { decodeSnapshotMetadata, maxSnapshotMetadataBytes } from './snapshot-metadata.ts'
 import { StagedDirectory } from './staged-directory.ts'
 
 export class DirectoryBackend {
   readonly #directory: Path
-  /** Of the store, for errors. */
+  /** Store name used in errors. */
   readonly #name: string
 
   constructor(directory: Path, name: string) {
@@ -34,58 +34,66 @@ export class DirectoryBackend {
     this.#name = name
   }
 
-  /** Makes the directory if it is not there, and clears away what a crash left of writing and removing. */
+  /** Creates the directory if needed, and cleans up writes and removals interrupted by a crash. */
   prepare(): this {
     const directory = this.#directory
     makeDirectoryDurable(directory)
-    // A snapshot that was published right before a crash may not be durable yet; and the files of one that was being removed may go only
-    // when its name is gone for good.
+    // Flush first, because a rename made just before a crash may not be durable. It must be durable before a
+    // published snapshot is listed or a removed snapshot's files are deleted.
     flushDirectorySync(directory)
-    for (const left of listOurNames(directory)) if (idOf(left) !== left) discard(directory.join(left))
+    for (const name of listSnapshotDirectories(directory))
+      if (stripStateSuffix(name) !== name) discard(directory.join(name))
     return this
   }
 
   ids(): string[] {
-    return listOurNames(this.#directory)
-      .filter((name) => idOf(name) === name)
+    return listSnapshotDirectories(this.#directory)
+      .filter((name) => stripStateSuffix(name) === name)
       .sort()
       .reverse()
   }
 
-  lastStamp(): number {
-    const stamps = listOurNames(this.#directory).map((name) => parseSnapshotId(idOf(name))?.stamp ?? 0)
-    return stamps.reduce((left, right) => Math.max(left, right), 0)
+  lastTimestamp(): number {
+    const timestamps = listSnapshotDirectories(this.#directory).map(
+      (name) => parseSnapshotId(stripStateSuffix(name))?.timestamp ?? 0,
+    )
+    return timestamps.reduce((left, right) => Math.max(left, right), 0)
   }
 
   inspect(id: string, operation: string): SnapshotInfo {
-    const path = this.#pathOf(id, operation)
-    const foreign = path.entries().find(({ name }) => !ours.includes(name))
-    if (foreign !== undefined) {
-      const what = `its directory has ${JSON.stringify(foreign.name)}, which is not of it`
-      throw snapshotDefect(id, 'corrupt', what)
+    const path = this.#resolve(id, operation)
+    const unexpected = path.entries().find(({ name }) => !snapshotFileNames.includes(name))
+    if (unexpected !== undefined) {
+      const detail = `its directory contains the unexpected entry ${JSON.stringify(unexpected.name)}`
+      throw unusableSnapshotError(id, 'corrupt', detail)
     }
     const info = decodeSnapshotMetadata(this.#name, id, readMetadata(path, id))
-    const { size } = fileIn(path, id, dataName)
+    const { size } = statRegularFile(path, id, dataName)
     if (size < info.bytes)
-      throw snapshotDefect(id, 'incomplete', `its data have ${size} bytes of ${info.bytes}`)
+      throw unusableSnapshotError(
+        id,
+        'incomplete',
+        `its data file has only ${size} bytes, expected ${info.bytes}`,
+      )
     if (size > info.bytes)
-      throw snapshotDefect(id, 'corrupt', `its data have ${size} bytes where ${info.bytes} belong`)
+      throw unusableSnapshotError(id, 'corrupt', `its data file has ${size} bytes, expected ${info.bytes}`)
     return info
   }
 
-  stage(head: SnapshotHead): StagedDirectory {
-    return new StagedDirectory(this.#directory, head)
+  stage(metadata: StagedSnapshotInfo): StagedDirectory {
+    return new StagedDirectory(this.#directory, metadata)
   }
 
   /**
-   * The names go first, and durably: else a loss of power could leave a snapshot without its data. When that fails the files stay, and
-   * the next open of the store clears them away.
+   * Removes snapshots. Their directories are durably renamed before any file is deleted, so that a power
+   * failure cannot leave a published snapshot without data. After an error, the next open deletes the renamed
+   * directories.
    */
   async remove(ids: readonly string[], beforeEach: () => void): Promise<void> {
     if (ids.length === 0) return
     const removed = ids.map((id) => {
       beforeEach()
-      const path = this.#pathOf(id, 'remove')
+      const path = this.#resolve(id, 'remove')
       const renamed = this.#directory.join(id + removedSuffix)
       path.renameTo(renamed)
       return renamed
@@ -100,33 +108,38 @@ export class DirectoryBackend {
       return openPinned(this.#directory.join(id, dataName))
     } catch (error) {
       if (isAbsent(error)) throw snapshotNotFound(id, 'open')
-      throw isLoss(error) ? snapshotDefect(id, 'corrupt', 'its data cannot be read', error) : error
+      throw isDataLoss(error) ? unusableSnapshotError(id, 'corrupt', 'its data cannot be read', error) : error
     }
   }
 
-  #pathOf(id: string, operation: string): Path {
+  #resolve(id: string, operation: string): Path {
     if (this.ids().includes(id)) return this.#directory.join(id)
     throw snapshotNotFound(id, operation)
   }
 }
 
 function readMetadata(path: Path, id: string): Uint8Array {
-  const { size } = fileIn(path, id, metadataName)
-  if (size > metadataBytesMax) throw snapshotDefect(id, 'corrupt', `its metadata have ${size} bytes`)
+  const { size } = statRegularFile(path, id, metadataName)
+  if (size > maxSnapshotMetadataBytes)
+    throw unusableSnapshotError(
+      id,
+      'corrupt',
+      `its metadata file has ${size} bytes, expected at most ${maxSnapshotMetadataBytes}`,
+    )
   try {
     return readFileSync(path.join(metadataName))
   } catch (error) {
-    if (!isLoss(error)) throw error
-    throw snapshotDefect(id, 'corrupt', 'its metadata cannot be read', error)
+    if (!isDataLoss(error)) throw error
+    throw unusableSnapshotError(id, 'corrupt', 'its metadata cannot be read', error)
   }
 }
 
-/** Looked at before it is opened: opening a pipe would wait for its other end. */
-function fileIn(path: Path, id: string, name: string): FileStats {
+/** Stats a snapshot file and rejects non-regular files, because opening a FIFO would block. */
+function statRegularFile(path: Path, id: string, name: string): FileStats {
   const entry = path.entries().find((found) => found.name === name)
   if (entry !== undefined && entry.kind !== 'file')
-    throw snapshotDefect(id, 'corrupt', `its ${name} is not a file`)
+    throw unusableSnapshotError(id, 'corrupt', `its ${name} file is not a regular file`)
   const stats = path.join(name).stat()
-  if (stats === undefined) throw snapshotDefect(id, 'incomplete', `its ${name} file is missing`)
+  if (stats === undefined) throw unusableSnapshotError(id, 'incomplete', `its ${name} file is missing`)
   return stats
 }

@@ -1,47 +1,50 @@
 /**
- * The directory of a store: one directory for each snapshot, called by its id, with two files in it. What is being written has
- * `.staging` after its name and what is being removed `.removed`: both mean nothing, and are cleared when they are found. Nothing else in
- * it is ours, and nothing else is touched.
+ * Directory layout of a snapshot store. Each snapshot is a subdirectory named after its ID, with the files
+ * `data` and `metadata`. The name ends in `.staging` during writing and in `.removed` during removal; such
+ * directories are deleted on open. Unrelated files are never modified.
  */
 import { hasCode, type Path, unlinkFile } from '../files/index.ts'
-import { isAbsent } from './snapshot-defects.ts'
+import { isAbsent } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
 
 export const dataName = 'data'
 export const metadataName = 'metadata'
-export const ours: readonly string[] = [dataName, metadataName]
+export const snapshotFileNames: readonly string[] = [dataName, metadataName]
 export const stagingSuffix = '.staging'
 export const removedSuffix = '.removed'
 
-/** The names that are ours: published or not. */
-export function listOurNames(directory: Path): string[] {
+/** Lists the names of all published, staging and removed snapshot directories. */
+export function listSnapshotDirectories(directory: Path): string[] {
   return directory
     .entries()
-    .filter((entry) => entry.kind === 'directory' && parseSnapshotId(idOf(entry.name)) !== undefined)
+    .filter(
+      (entry) => entry.kind === 'directory' && parseSnapshotId(stripStateSuffix(entry.name)) !== undefined,
+    )
     .map(({ name }) => name)
 }
 
-/** The id in the name of a published snapshot, or of what is left of one. */
-export function idOf(name: string): string {
+/** Returns `name` without its `.staging` or `.removed` suffix. */
+export function stripStateSuffix(name: string): string {
   const suffix = [stagingSuffix, removedSuffix].find((candidate) => name.endsWith(candidate)) ?? ''
   return name.slice(0, name.length - suffix.length)
 }
 
-/** Removes our files in the directory at `path`, and the directory if that was all: a file of another's stays. */
+/** Deletes the snapshot files in `path`, then the directory itself unless it contains unrelated files. */
 export function discard(path: Path): void {
-  const giveBack: ((() => void) | undefined)[] = []
+  const releases: ((() => void) | undefined)[] = []
   try {
-    for (const name of ours) giveBack.push(unlessAbsent(() => unlinkFile(path.join(name))))
-    unlessAbsent(() => path.rmdir())
+    for (const name of snapshotFileNames) releases.push(ignoreMissing(() => unlinkFile(path.join(name))))
+    ignoreMissing(() => path.rmdir())
   } catch (error) {
     if (!hasCode(error, 'ENOTEMPTY', 'EEXIST')) throw error
   } finally {
-    // Last, and by other threads: until gigabytes are given back, the removal of their directory would have to wait.
-    for (const give of giveBack) give?.()
+    // Free the disk blocks last, on the thread pool, because rmdir would wait while gigabytes are being
+    // freed.
+    for (const release of releases) release?.()
   }
 }
 
-function unlessAbsent<T>(remove: () => T): T | undefined {
+function ignoreMissing<T>(remove: () => T): T | undefined {
   try {
     return remove()
   } catch (error) {

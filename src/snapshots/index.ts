@@ -1,8 +1,8 @@
-/** Snapshots: written beside the others, published whole, and checked when they are read. See `docs/snapshots.md`. */
+/** Snapshot storage with atomic publication and checksummed reads. See `docs/snapshots.md`. */
 export { type SnapshotSite, snapshotSites } from '../base/index.ts'
 export type { SnapshotFile } from './snapshot-file.ts'
 export {
-  membershipBytesMax,
+  maxMembershipBytes,
   type SnapshotInfo,
   type SnapshotMeta,
   type UnusableSnapshot,
@@ -13,6 +13,7 @@ export {
   type LatestSnapshot,
   MemorySnapshotStore,
   type ReadSnapshotOptions,
+  type SnapshotLog,
   SnapshotStore,
   type SnapshotStoreOptions,
 } from './snapshot-store.ts'

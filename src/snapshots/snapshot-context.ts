@@ -1,27 +1,27 @@
-/** What the parts of one store share: its name, what can be made to fail, and who is told. */
+/** The name, failpoints and observer shared by a snapshot store and its streams. */
 import { FailpointError, type FailpointRegistry } from '../../failpoints/index.ts'
 import type { SnapshotSite } from '../base/index.ts'
 import {
-  asCleanRefusal,
-  failIfAsked,
+  hitFailpoint,
   InjectedFailure,
   notify,
   reasonOf,
   type SnapshotOperation,
   type StoreObserver,
+  toRecoverableError,
 } from '../base/index.ts'
-import { saysUnusable, snapshotDefect } from './snapshot-defects.ts'
+import { isUnusableSnapshotError, unusableSnapshotError } from './snapshot-errors.ts'
 
-/** An operation on one snapshot; it began at `startedAt`, by the process's clock. */
+/** A snapshot operation to report to the observer. `startedAt` is a `performance.now()` timestamp. */
 export interface ReportedOperation {
   readonly operation: SnapshotOperation
-  /** `undefined` when it did not come to an id. */
+  /** Snapshot ID, or `undefined` if the operation failed before the snapshot was created. */
   readonly snapshot: string | undefined
   readonly startedAt: number
 }
 
 export class SnapshotContext {
-  /** In errors and events. */
+  /** Store name used in errors and events. */
   readonly name: string
   readonly #failpoints: FailpointRegistry | undefined
   readonly #observer: StoreObserver
@@ -32,43 +32,45 @@ export class SnapshotContext {
     this.#observer = observer
   }
 
-  /** @throws {WriteFailedError} the site is armed to fail */
-  failIfAsked(site: SnapshotSite, operation: string): void {
-    failIfAsked(this.#failpoints, site, { log: this.name, operation })
+  /** @throws {WriteFailedError} If the failpoint triggers. */
+  hitFailpoint(site: SnapshotSite, operation: string): void {
+    hitFailpoint(this.#failpoints, site, { log: this.name, operation })
   }
 
-  /** @throws {SnapshotError} the site is armed to fail */
-  damageIfAsked(site: SnapshotSite, id: string): void {
+  /** @throws {SnapshotError} With kind `corrupt` if the failpoint triggers. */
+  hitReadFailpoint(site: SnapshotSite, id: string): void {
     let cause: unknown
     try {
-      const asked = this.#failpoints?.hit(site)
-      if (asked === undefined) return
-      cause = new InjectedFailure(site, asked)
+      const injected = this.#failpoints?.hit(site)
+      if (injected === undefined) return
+      cause = new InjectedFailure(site, injected)
     } catch (error) {
       if (!(error instanceof FailpointError)) throw error
       cause = error
     }
-    throw snapshotDefect(id, 'corrupt', `a fault was injected at ${site}`, cause)
+    throw unusableSnapshotError(id, 'corrupt', `a fault was injected at ${site}`, cause)
   }
 
   /**
-   * `error`, thrown while writing, as what the caller is to see. It is never in doubt, whatever failed: what is not published is not
-   * there for anyone, and what could not be kept published was taken back.
+   * Converts a write error to the error reported to the caller. It is never in doubt, because a staged
+   * snapshot is invisible and a failed publication is rolled back.
    */
   asWriteFailure(operation: string, error: unknown): unknown {
-    return asCleanRefusal({ log: this.name, operation }, error)
+    return toRecoverableError({ log: this.name, operation }, error)
   }
 
-  /** It succeeded, on data of `bytes`. */
+  /** Reports a successful operation on a snapshot with `bytes` bytes of data. */
   reportDone({ operation, snapshot = '', startedAt }: ReportedOperation, bytes: number): void {
     const event = { log: this.name, operation, snapshot, bytes, durationMs: performance.now() - startedAt }
     notify(() => this.#observer.onSnapshot?.(event))
   }
 
-  /** It failed; and the disk has lost something, if that is what `error` says. */
+  /**
+   * Reports a failed operation. Also reports a read failure if `error` shows that the snapshot is unusable.
+   */
   reportFailure({ operation, snapshot, startedAt }: ReportedOperation, error: unknown): void {
     const { name: log } = this
-    if (saysUnusable(error)) notify(() => this.#observer.onReadFailure?.({ log, error }))
+    if (isUnusableSnapshotError(error)) notify(() => this.#observer.onReadFailure?.({ log, error }))
     const durationMs = performance.now() - startedAt
     const event = { log, operation, snapshot, reason: reasonOf(error), durationMs, error }
     notify(() => this.#observer.onSnapshotFailure?.(event))

@@ -1,56 +1,59 @@
-/** The data of one snapshot, read in any order. */
 import { type OpenFile, readFully } from '../files/index.ts'
-import { isLoss, snapshotDefect, snapshotsClosed } from './snapshot-defects.ts'
+import { isDataLoss, snapshotsClosed, unusableSnapshotError } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
 
 /**
- * Pieces of a snapshot's data, for who knows by other means whether a piece is right: the snapshot's own checksum is of all of it,
- * and is not looked at here. Removing the snapshot meanwhile does not disturb it.
+ * Random-access reader for snapshot data. The caller must verify each chunk, because the snapshot's SHA-256
+ * covers the entire file and is not checked here. The file stays readable if the snapshot is removed.
  */
 export class SnapshotFile {
   readonly info: SnapshotInfo
   readonly #data: OpenFile
-  readonly #onDamage: () => void
+  readonly #onCorruption: () => void
   readonly #reads = new Set<Promise<unknown>>()
   #isClosed = false
 
-  /** `SnapshotStore.openFile` is the way to one. */
-  constructor(info: SnapshotInfo, data: OpenFile, onDamage: () => void) {
+  /** Internal. Use `SnapshotStore.openFile`. */
+  constructor(info: SnapshotInfo, data: OpenFile, onCorruption: () => void) {
     this.info = info
     this.#data = data
-    this.#onDamage = onDamage
+    this.#onCorruption = onCorruption
   }
 
   /**
-   * Reads `bytes` bytes from `position` on, into memory of its own, or into the beginning of `memory`.
-   * @throws {SnapshotError} `incomplete`: there are not so many; `corrupt`: the disk lost them; `closed`
+   * Reads exactly `bytes` bytes at `position` into the start of `buffer` (by default, a new buffer).
+   *
+   * @throws {SnapshotError} With kind `incomplete` if the file is too short, `corrupt` on EIO, or `closed`.
    */
   async read(
     position: number,
     bytes: number,
-    memory: Uint8Array = Buffer.allocUnsafeSlow(bytes),
+    buffer: Uint8Array = Buffer.allocUnsafeSlow(bytes),
   ): Promise<Uint8Array> {
     if (this.#isClosed) throw snapshotsClosed(this.info.id, 'read')
-    const reading = readFully(this.#data, memory.subarray(0, bytes), position)
+    const reading = readFully(this.#data, buffer.subarray(0, bytes), position)
     this.#reads.add(reading)
     try {
-      const piece = await reading
-      if (piece.length === bytes) return piece
-      throw this.damaged('incomplete', `its data end at ${position + piece.length} bytes`)
+      const chunk = await reading
+      if (chunk.length === bytes) return chunk
+      throw this.markCorrupt(
+        'incomplete',
+        `its data file ends at byte ${position + chunk.length}, expected at least ${position + bytes} bytes`,
+      )
     } catch (error) {
-      throw isLoss(error) ? this.damaged('corrupt', 'its data cannot be read', error) : error
+      throw isDataLoss(error) ? this.markCorrupt('corrupt', 'its data cannot be read', error) : error
     } finally {
       this.#reads.delete(reading)
     }
   }
 
-  /** The error to throw for what turned out to be damaged. The store then no longer counts the snapshot as usable. */
-  damaged(kind: 'corrupt' | 'incomplete', what: string, cause?: unknown): Error {
-    this.#onDamage()
-    return snapshotDefect(this.info.id, kind, what, cause)
+  /** Marks the snapshot as corrupt, so that `retain()` does not count it, and returns the error to throw. */
+  markCorrupt(kind: 'corrupt' | 'incomplete', detail: string, cause?: unknown): Error {
+    this.#onCorruption()
+    return unusableSnapshotError(this.info.id, kind, detail, cause)
   }
 
-  /** Twice is fine. */
+  /** Waits for pending reads and closes the file. Idempotent. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true

@@ -1,35 +1,34 @@
 /**
- * The names of snapshots: index, term, moment and chance, in digits of a fixed number, so that names sort as snapshots are
- * ordered.
+ * Snapshot IDs consist of an index, a term, a timestamp and a random suffix. The fields have a fixed width,
+ * so IDs sort lexicographically from oldest to newest.
  *
- * The index comes first, because it says how much a node gets back, and because it is what the log's purge boundary and a state
- * machine's applied index are compared with. Among snapshots of committed entries the order by term and then index is the
- * same, for terms never go down along a log.
+ * The index comes first because it measures how much state a snapshot restores, and recovery compares it with
+ * the purge boundary and the applied index. Sorting by term first would give the same order for committed
+ * entries, because terms never decrease.
  */
 import { randomBytes } from 'node:crypto'
 
 const digits = 16
 const pattern = /^(\d{16})-(\d{16})-(\d{16})-[0-9a-f]{8}$/
 
-/** What a name says. */
-export interface SnapshotIdParts {
+interface SnapshotIdFields {
   readonly index: number
   readonly term: number
-  /** Milliseconds since 1970, or more where the clock did not advance: it only ever grows within a directory. */
-  readonly stamp: number
+  /** Unix time in milliseconds, raised if necessary to be strictly increasing within a directory. */
+  readonly timestamp: number
 }
 
-/** A name that no other snapshot has, also when two have the same parts. */
-export function createSnapshotId({ index, term, stamp }: SnapshotIdParts): string {
-  const numbers = [index, term, stamp].map((number) => String(number).padStart(digits, '0'))
+/** Creates a unique ID. The random suffix distinguishes snapshots with identical fields. */
+export function createSnapshotId({ index, term, timestamp }: SnapshotIdFields): string {
+  const numbers = [index, term, timestamp].map((number) => String(number).padStart(digits, '0'))
   return `${numbers.join('-')}-${randomBytes(4).toString('hex')}`
 }
 
-/** `undefined` when `name` is not a snapshot's. */
-export function parseSnapshotId(name: string): SnapshotIdParts | undefined {
+/** Returns `undefined` if `name` is not a valid snapshot ID. */
+export function parseSnapshotId(name: string): SnapshotIdFields | undefined {
   const found = pattern.exec(name)
   if (found === null) return undefined
-  const [index = 0, term = 0, stamp = 0] = found.slice(1).map(Number)
-  const isOurs = [index, term, stamp].every(Number.isSafeInteger)
-  return isOurs ? { index, term, stamp } : undefined
+  const [index = 0, term = 0, timestamp = 0] = found.slice(1).map(Number)
+  const isValid = [index, term, timestamp].every(Number.isSafeInteger)
+  return isValid ? { index, term, timestamp } : undefined
 }

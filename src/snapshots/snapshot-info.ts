@@ -1,62 +1,62 @@
-/** What is known of a snapshot, before it is written and after. */
+/** Snapshot metadata types and validation. */
 import {
   checkIndex,
   type FormatVersionError,
+  formatValue,
   InvalidArgumentError,
   type SnapshotError,
-  show,
 } from '../base/index.ts'
 
-export const membershipBytesMax: number = 1024 * 1024
+export const maxMembershipBytes: number = 1024 * 1024
 
-/** What a snapshot is of: the caller's part. */
+/** Metadata that the caller supplies when creating a snapshot. */
 export interface SnapshotMeta {
   /** Index of the last entry that the snapshot covers. A safe integer >= 0. */
   readonly index: number
   /** Term of that entry. A safe integer >= 0. */
   readonly term: number
-  /** Who was a member at that entry, in the engine's own encoding: at most 1 MiB. Default: none. */
+  /** Cluster membership at that entry, in the engine's encoding. At most 1 MiB. Default: none. */
   readonly membership?: Uint8Array | undefined
 }
 
-/** A snapshot that is published: whole, and durable. */
+/** Metadata of a published snapshot, which is complete and durable. */
 export interface SnapshotInfo extends SnapshotMeta {
-  /** Unique; sorts, as a string, as snapshots are ordered. */
+  /** Unique ID. IDs sort lexicographically from oldest to newest. */
   readonly id: string
   /** Length of the data. */
   readonly bytes: number
-  /** Of the data, as 64 lower-case hexadecimal digits. */
+  /** SHA-256 of the data, as 64 lowercase hexadecimal digits. */
   readonly sha256: string
-  /** When its writing began, by this machine's clock: milliseconds since 1970. */
+  /** Unix time in milliseconds at which writing started, according to the local clock. */
   readonly createdAt: number
 }
 
-/** What is known of a snapshot before its data. */
-export type SnapshotHead = Omit<SnapshotInfo, 'bytes' | 'sha256'>
+/** Metadata available before the data is written. */
+export type StagedSnapshotInfo = Omit<SnapshotInfo, 'bytes' | 'sha256'>
 
-/** A snapshot that is there and cannot be used. It is kept: what is to become of it is for the operator to decide. */
+/** A snapshot that is corrupt, incomplete or in a newer format. It is kept for the operator to inspect. */
 export interface UnusableSnapshot {
   readonly id: string
   readonly error: SnapshotError | FormatVersionError
 }
 
-/** @throws {InvalidArgumentError} `meta` is not what a snapshot can be of */
+/** @throws {InvalidArgumentError} If the index, term or membership is invalid. */
 export function checkMeta(meta: SnapshotMeta): void {
-  const given: unknown = meta
-  if (typeof given !== 'object' || given === null) {
+  const value: unknown = meta
+  if (typeof value !== 'object' || value === null) {
     throw new InvalidArgumentError(
       'meta',
-      `Cannot create a snapshot of ${show(given)}: give its index and its term`,
+      `Invalid snapshot metadata ${formatValue(value)}: expected { index, term, membership? }`,
     )
   }
   checkIndex('index', meta.index)
   checkIndex('term', meta.term)
   const { membership } = meta
   if (membership === undefined) return
-  if (membership instanceof Uint8Array && membership.length <= membershipBytesMax) return
-  const said = membership instanceof Uint8Array ? `${membership.length} bytes` : show(membership)
+  if (membership instanceof Uint8Array && membership.length <= maxMembershipBytes) return
+  const actual = membership instanceof Uint8Array ? `${membership.length} bytes` : formatValue(membership)
   throw new InvalidArgumentError(
     'membership',
-    `Cannot use ${said} as membership: it is a Uint8Array of at most ${membershipBytesMax} bytes`,
+    `Invalid membership: expected a Uint8Array of at most ${maxMembershipBytes} bytes, got ${actual}`,
   )
 }

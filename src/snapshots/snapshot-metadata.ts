@@ -1,25 +1,25 @@
 /**
- * The bytes of a metadata file: a frame whose key is the snapshot's id, so that metadata under another name is told apart from
- * its own, around a version, five numbers of fixed place, and the membership.
+ * Encoding of the metadata file: a checksummed frame containing a version, fixed-size fields and the
+ * membership. The checksum also covers the snapshot ID, so a file copied from another snapshot is rejected.
  */
 import { strict as assert } from 'node:assert'
 import { FormatVersionError, type SnapshotError } from '../base/index.ts'
 import {
   decodeFrame,
-  describeDefect,
   encodeFrame,
+  formatFrameError,
   frameOverheadBytes,
   frameVersion,
   readU64,
   writeU64,
 } from '../codec/index.ts'
-import { snapshotDefect } from './snapshot-defects.ts'
+import { unusableSnapshotError } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
-import { membershipBytesMax, type SnapshotInfo } from './snapshot-info.ts'
+import { maxMembershipBytes, type SnapshotInfo } from './snapshot-info.ts'
 
-/** Of the payload; the frame has its own. */
+/** Payload format version. The enclosing frame is versioned separately. */
 const metadataVersion = 1
-const at = {
+const offsets = {
   index: 1,
   term: 9,
   bytes: 17,
@@ -29,61 +29,66 @@ const at = {
   membership: 66,
 } as const
 
-/** No metadata file that we wrote is longer: a longer one need not be read. */
-export const metadataBytesMax: number = frameOverheadBytes + at.membership + membershipBytesMax
+/** Maximum size of a valid metadata file. Larger files are rejected without being read. */
+export const maxSnapshotMetadataBytes: number = frameOverheadBytes + offsets.membership + maxMembershipBytes
 
 export function encodeSnapshotMetadata(info: SnapshotInfo): Uint8Array {
   const { membership = new Uint8Array() } = info
-  const payload = new Uint8Array(at.membership + membership.length)
+  const payload = new Uint8Array(offsets.membership + membership.length)
   payload[0] = metadataVersion
-  writeU64(payload, at.index, info.index)
-  writeU64(payload, at.term, info.term)
-  writeU64(payload, at.bytes, info.bytes)
-  writeU64(payload, at.createdAt, info.createdAt)
-  payload.set(Buffer.from(info.sha256, 'hex'), at.sha256)
-  payload[at.hasMembership] = info.membership === undefined ? 0 : 1
-  payload.set(membership, at.membership)
-  return encodeFrame(keyOf(info.id), payload)
+  writeU64(payload, offsets.index, info.index)
+  writeU64(payload, offsets.term, info.term)
+  writeU64(payload, offsets.bytes, info.bytes)
+  writeU64(payload, offsets.createdAt, info.createdAt)
+  payload.set(Buffer.from(info.sha256, 'hex'), offsets.sha256)
+  payload[offsets.hasMembership] = info.membership === undefined ? 0 : 1
+  payload.set(membership, offsets.membership)
+  return encodeFrame(frameKey(info.id), payload)
 }
 
 /**
- * @param name  of the store, for errors
- * @throws {SnapshotError} the bytes are not what was written for snapshot `id`
- * @throws {FormatVersionError} a later version of Holdfast wrote them
+ * Verifies and decodes the metadata file of snapshot `id`.
+ *
+ * @param name Store name used in errors.
+ * @throws {SnapshotError} If the metadata is corrupt or belongs to another snapshot.
+ * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
  */
 export function decodeSnapshotMetadata(name: string, id: string, frame: Uint8Array): SnapshotInfo {
-  const { payload, defect } = decodeFrame(keyOf(id), frame)
-  if (defect?.kind === 'version') throw newerFormat(name, id, defect.found, frameVersion)
-  if (defect !== undefined) throw corrupt(id, `has ${describeDefect(defect)}`)
+  const { payload, error } = decodeFrame(frameKey(id), frame)
+  if (error?.kind === 'version') throw newerFormat(name, id, error.found, frameVersion)
+  if (error !== undefined) throw corrupt(id, `has ${formatFrameError(error)}`)
   const version = payload[0] ?? 0
   if (version > metadataVersion) throw newerFormat(name, id, version, metadataVersion)
-  if (version === 0 || payload.length < at.membership)
-    throw corrupt(id, `has ${payload.length} bytes of version ${version}`)
+  if (version === 0 || payload.length < offsets.membership)
+    throw corrupt(id, `has an invalid payload (version ${version}, ${payload.length} bytes)`)
   return decodePayload(id, payload)
 }
 
 function decodePayload(id: string, payload: Uint8Array): SnapshotInfo {
   const info = {
     id,
-    index: readU64(payload, at.index),
-    term: readU64(payload, at.term),
-    bytes: readU64(payload, at.bytes),
-    createdAt: readU64(payload, at.createdAt),
-    sha256: Buffer.from(payload.subarray(at.sha256, at.hasMembership)).toString('hex'),
+    index: readU64(payload, offsets.index),
+    term: readU64(payload, offsets.term),
+    bytes: readU64(payload, offsets.bytes),
+    createdAt: readU64(payload, offsets.createdAt),
+    sha256: Buffer.from(payload.subarray(offsets.sha256, offsets.hasMembership)).toString('hex'),
   }
-  const named = parseSnapshotId(id)
-  // The checksum was right, so this is a defect of ours.
-  assert(named?.index === info.index && named.term === info.term, `metadata of ${id} is of another snapshot`)
-  if (payload[at.hasMembership] === 0) return info
-  return { ...info, membership: new Uint8Array(payload.subarray(at.membership)) }
+  const idFields = parseSnapshotId(id)
+  // The checksum covers the ID, so a mismatch here is a bug, not corruption.
+  assert(
+    idFields?.index === info.index && idFields.term === info.term,
+    `metadata of ${id} does not match its ID`,
+  )
+  if (payload[offsets.hasMembership] === 0) return info
+  return { ...info, membership: new Uint8Array(payload.subarray(offsets.membership)) }
 }
 
-function keyOf(id: string): Uint8Array {
+function frameKey(id: string): Uint8Array {
   return Buffer.from(`snapshot ${id}`)
 }
 
-function corrupt(id: string, what: string): SnapshotError {
-  return snapshotDefect(id, 'corrupt', `its metadata ${what}`)
+function corrupt(id: string, detail: string): SnapshotError {
+  return unusableSnapshotError(id, 'corrupt', `its metadata ${detail}`)
 }
 
 function newerFormat(name: string, id: string, found: number, supported: number): FormatVersionError {

@@ -1,98 +1,104 @@
-/** The stream that a snapshot is read from. */
+/** Streaming snapshot reads with checksum verification. */
 
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { type OpenFile, readFully } from '../files/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
-import { isLoss, saysUnusable, snapshotDefect } from './snapshot-defects.ts'
+import { isDataLoss, isUnusableSnapshotError, unusableSnapshotError } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
 
 const chunkBytes = 256 * 1024
-const waitingBytesMax = 512 * 1024
+const maxBufferedBytes = 512 * 1024
 
-/** What a reader needs of its store. */
-export interface SnapshotReading {
+interface SnapshotReaderDeps {
   readonly context: SnapshotContext
   readonly info: SnapshotInfo
   readonly data: OpenFile
-  /** Aborting it destroys the stream with an `AbortError`. */
+  /** Signal that destroys the stream with an `AbortError`. */
   readonly signal: AbortSignal | undefined
-  /** Told whether every byte of it was right. */
-  readonly onRead: (isRight: boolean) => void
+  /** Called with the result of verification. */
+  readonly onVerified: (isIntact: boolean) => void
 }
 
 /**
- * A stream of one snapshot's data. Its last chunk is handed over only after the checksum of all of them was found right, so who has read
- * to the end has read what was written, and who has not must not use any of it. A snapshot that is damaged fails with a
- * {@link SnapshotError} instead. It holds a few chunks in memory, whatever the size of the snapshot, and goes on when the snapshot is
- * removed meanwhile.
+ * A readable stream of snapshot data.
+ *
+ * The final chunk is withheld until the SHA-256 of all the data has been verified, so do not trust any data
+ * before the stream ends. A corrupt snapshot fails the stream with a {@link SnapshotError}.
+ *
+ * The stream buffers only a few chunks, and stays readable if the snapshot is removed.
  */
 export interface SnapshotReader extends Readable {
   readonly info: SnapshotInfo
 }
 
-/** `SnapshotStore.open` is the way to one. */
-export function createReader(reading: SnapshotReading): SnapshotReader {
-  const { info, signal } = reading
-  const options = { objectMode: false, highWaterMark: waitingBytesMax, ...(signal && { signal }) }
+/** Creates the stream returned by `SnapshotStore.open`. */
+export function createReader(deps: SnapshotReaderDeps): SnapshotReader {
+  const { info, signal } = deps
+  const options = { objectMode: false, highWaterMark: maxBufferedBytes, ...(signal && { signal }) }
   const reader: Readable = Readable.from(
-    verified(reading, () => reader.destroyed),
+    readVerified(deps, () => reader.destroyed),
     options,
   )
   return Object.assign(reader, { info })
 }
 
-/** @param isLeft  whether nobody reads any more: then nothing that is found says anything */
-async function* verified(
-  reading: SnapshotReading,
-  isLeft: () => boolean,
+/** Yields the data and verifies it. Errors after the stream is destroyed are not reported as corruption. */
+async function* readVerified(
+  deps: SnapshotReaderDeps,
+  isDestroyed: () => boolean,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const { context, info, data, onRead } = reading
+  const { context, info, data, onVerified } = deps
   const reported = { operation: 'open', snapshot: info.id, startedAt: performance.now() } as const
-  let ahead: Promise<Uint8Array> | undefined
+  let nextChunk: Promise<Uint8Array> | undefined
   try {
     const hash = createHash('sha256')
     for (let position = 0, isAtEnd = false; !isAtEnd; ) {
-      context.damageIfAsked('snapshot.read', info.id)
-      const chunk = await (ahead ?? readChunk(reading, position))
+      context.hitReadFailpoint('snapshot.read', info.id)
+      const chunk = await (nextChunk ?? readChunk(deps, position))
       position += chunk.length
       isAtEnd = position === info.bytes
-      // Another thread reads it while this one hashes the chunk before.
-      ahead = isAtEnd ? undefined : readChunk(reading, position)
+      // Read the next chunk on the thread pool while hashing the current one.
+      nextChunk = isAtEnd ? undefined : readChunk(deps, position)
       hash.update(chunk)
       if (isAtEnd) checkEnd(info, data.statSync().size, hash.digest('hex'))
-      if (isAtEnd) onRead(true)
+      if (isAtEnd) onVerified(true)
       if (chunk.length > 0) yield chunk
     }
     context.reportDone(reported, info.bytes)
   } catch (error) {
-    if (isLeft()) throw error
-    const failure = isLoss(error)
-      ? snapshotDefect(info.id, 'corrupt', 'its data cannot be read', error)
+    if (isDestroyed()) throw error
+    const failure = isDataLoss(error)
+      ? unusableSnapshotError(info.id, 'corrupt', 'its data cannot be read', error)
       : error
-    if (saysUnusable(failure)) onRead(false)
+    if (isUnusableSnapshotError(failure)) onVerified(false)
     context.reportFailure(reported, failure)
     throw failure
   } finally {
-    await ahead?.catch(() => undefined)
+    await nextChunk?.catch(() => undefined)
     await data.close()
   }
 }
 
-function readChunk({ info, data }: SnapshotReading, position: number): Promise<Uint8Array> {
-  const memory = Buffer.allocUnsafeSlow(Math.min(chunkBytes, info.bytes - position))
-  const reading = readFully(data, memory, position).then((chunk) => {
-    if (chunk.length === memory.length) return chunk
+function readChunk({ info, data }: SnapshotReaderDeps, position: number): Promise<Uint8Array> {
+  const buffer = Buffer.allocUnsafeSlow(Math.min(chunkBytes, info.bytes - position))
+  const reading = readFully(data, buffer, position).then((chunk) => {
+    if (chunk.length === buffer.length) return chunk
     const bytes = position + chunk.length
-    throw snapshotDefect(info.id, 'incomplete', `its data have ${bytes} bytes of ${info.bytes}`)
+    throw unusableSnapshotError(
+      info.id,
+      'incomplete',
+      `its data file has only ${bytes} bytes, expected ${info.bytes}`,
+    )
   })
-  // Who awaits it is told that it failed; perhaps nobody does yet.
+  // Prevent an unhandled rejection, because a read-ahead may fail before it is awaited.
   reading.catch(() => undefined)
   return reading
 }
 
 function checkEnd({ id, bytes, sha256 }: SnapshotInfo, size: number, computed: string): void {
-  if (size !== bytes) throw snapshotDefect(id, 'corrupt', `its data have ${size} bytes where ${bytes} belong`)
+  if (size !== bytes)
+    throw unusableSnapshotError(id, 'corrupt', `its data file has ${size} bytes, expected ${bytes}`)
   if (computed !== sha256)
-    throw snapshotDefect(id, 'corrupt', `its data have SHA-256 ${computed} where ${sha256} belongs`)
+    throw unusableSnapshotError(id, 'corrupt', `its data has SHA-256 ${computed}, expected ${sha256}`)
 }

@@ -1,17 +1,18 @@
 /**
- * The snapshots of one node. A snapshot is there whole and unchanged, or it is not there: it is written beside the others under a name that
- * means nothing, and gets its own name by one rename after everything in it was synced.
+ * Snapshots are immutable and published atomically: each is written to a staging directory, flushed, and then
+ * renamed.
  *
- * Assumes that a directory has one store at a time, in all processes: who opens the log beside it holds the lock for both.
- * Assumes of the disk what `src/files` does, and does not believe it of what is read back: see {@link SnapshotReader}.
+ * The store takes no lock. Only one store may write to a directory at a time, which the lock on the node's
+ * log normally ensures. Durability relies on the guarantees of `src/files`. Reads are verified by {@link
+ * SnapshotReader}.
  */
 
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   checkDirectory,
   checkIndex,
-  failpointsOr,
   InvalidArgumentError,
+  resolveFailpoints,
   SnapshotError,
   type SnapshotOperation,
   type StoreObserver,
@@ -22,7 +23,7 @@ import { SimulatedDisk } from '../disk/index.ts'
 import { type FileSystemOptions, Path } from '../files/index.ts'
 import { DirectoryBackend } from './directory-backend.ts'
 import { SnapshotContext } from './snapshot-context.ts'
-import { saysUnusable, snapshotNotFound, snapshotsClosed } from './snapshot-defects.ts'
+import { isUnusableSnapshotError, snapshotNotFound, snapshotsClosed } from './snapshot-errors.ts'
 import { SnapshotFile } from './snapshot-file.ts'
 import { createSnapshotId } from './snapshot-id.ts'
 import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot } from './snapshot-info.ts'
@@ -30,75 +31,73 @@ import { createReader, type SnapshotReader } from './snapshot-reader.ts'
 import { SnapshotWriter } from './snapshot-writer.ts'
 
 export interface SnapshotStoreOptions extends FileSystemOptions {
-  /** In errors, events and metrics: the name of the log that the snapshots are of. Default `log`. */
+  /** Name of the associated log, used in errors, events and metrics. Default: `log`. */
   readonly name?: string | undefined
   readonly observer?: StoreObserver | undefined
   readonly failpoints?: FailpointRegistry | undefined
 }
 
 export interface CreateSnapshotOptions {
-  /** Whose state it is, for the observer: this node's own (`create`) or a leader's (`install`). Default `create`. */
+  /** Operation reported to the observer: `create` (default) for local state, `install` for a leader's. */
   readonly operation?: Extract<SnapshotOperation, 'create' | 'install'> | undefined
 }
 
 export interface ReadSnapshotOptions {
-  /** Aborting it ends the reading with an `AbortError`. Default: none. */
+  /** Signal that cancels the read with an `AbortError`. Default: none. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** What `SnapshotStore.latestUsable` found. */
+/** Result of `SnapshotStore.latestUsable`. */
 export interface LatestSnapshot {
-  /** The newest snapshot whose every byte was read and is right; `undefined` when there is none. */
+  /** Newest snapshot that passed full verification, or `undefined` if there is none. */
   readonly info: SnapshotInfo | undefined
-  /** Those that are newer and cannot be used, newest first. */
+  /** Newer snapshots that failed verification, newest first. */
   readonly unusable: readonly UnusableSnapshot[]
 }
 
-/** Tells a store which of its snapshots fit the log beside it. Not for embedders. */
-export let setFitting: (store: SnapshotStore, isFitting: (info: SnapshotInfo) => boolean) => void
+/** Interface for the log to which a store's snapshots belong. See {@link SnapshotStore.attachLog}. */
+export interface SnapshotLog {
+  /** Returns whether the node could recover from `snapshot` together with the current log. */
+  isCompatible(snapshot: SnapshotInfo): boolean
+}
 
-/** The snapshots of one node. Every method throws {@link SnapshotError} of kind `closed` after `close`. */
+/** The snapshots of one node. After `close()`, operations throw a {@link SnapshotError} of kind `closed`. */
 export class SnapshotStore {
   readonly #backend: DirectoryBackend
   readonly #context: SnapshotContext
-  /** Writers and readers that are not at their end. */
+  /** Open writers and readers. */
   readonly #streams = new Set<SnapshotWriter | SnapshotReader>()
-  readonly #hidden = new Set<string>()
-  /** Ids of which it was found out that they cannot be used. */
-  readonly #damaged = new Set<string>()
-  /** Greater than the moment in every id that was seen, so that ids grow also while the clock goes back. */
-  #nextStamp: number
-  /** A leader's snapshot may be there before the log can begin with it, and until then an older one must not go. */
-  #isFitting: (info: SnapshotInfo) => boolean = () => true
+  /** IDs of snapshots whose publication is not known to be durable. */
+  readonly #hiddenIds = new Set<string>()
+  /** IDs of snapshots that a read found to be unusable. */
+  readonly #corruptIds = new Set<string>()
+  /** Minimum timestamp of the next ID, so that timestamps increase even if the clock moves backward. */
+  #nextTimestamp: number
+  #log: SnapshotLog = { isCompatible: () => true }
   #isClosed = false
 
-  static {
-    setFitting = (store, isFitting) => {
-      store.#isFitting = isFitting
-    }
-  }
-
-  /** `open`, or a {@link MemorySnapshotStore}, is the way to one. */
+  /** Internal. Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
   protected constructor(
     openBackend: (name: string) => DirectoryBackend,
     { name = 'log', observer = silentObserver, ...options }: SnapshotStoreOptions,
   ) {
-    const failpoints = failpointsOr(options.failpoints)
+    const failpoints = resolveFailpoints(options.failpoints)
     failpoints.declare(snapshotSites)
     this.#context = new SnapshotContext(name, failpoints, observer)
     try {
       this.#backend = openBackend(name)
-      this.#nextStamp = this.#backend.lastStamp() + 1
+      this.#nextTimestamp = this.#backend.lastTimestamp() + 1
     } catch (error) {
       throw this.#context.asWriteFailure('open snapshots', error)
     }
   }
 
   /**
-   * Opens the snapshots in `directory`, which is made if it is not there, and clears away what writings and removals left that
-   * a crash cut short. What has any other name than ours is never touched. What is listed afterwards is durable.
-   * @throws {WriteFailedError} the directory cannot be made, synced or cleared
-   * @throws {InvalidArgumentError} `directory` is a file
+   * Opens the store, creating `directory` if needed, and cleans up writes and removals interrupted by a
+   * crash. Unrelated files are left untouched. Every snapshot listed afterward is durable.
+   *
+   * @throws {WriteFailedError} If the directory cannot be created, flushed or cleaned up.
+   * @throws {InvalidArgumentError} If `directory` is a file.
    */
   static open(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     checkDirectory(directory)
@@ -108,7 +107,10 @@ export class SnapshotStore {
     )
   }
 
-  /** Looks at the snapshots in `directory`, also beside their owner: nothing is made, cleared or synced. Only to read from. */
+  /**
+   * Opens `directory` for inspection without creating, deleting or flushing anything. Safe while another
+   * process owns the store. The caller must not write through the returned store.
+   */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     return new SnapshotStore(
       (name) => new DirectoryBackend(new Path(directory, options.fileSystem), name),
@@ -117,9 +119,20 @@ export class SnapshotStore {
   }
 
   /**
-   * Begins a snapshot: write its data into what is returned, and then `finish` it. Several may be written at once.
-   * @throws {InvalidArgumentError} `meta` is not one
-   * @throws {WriteFailedError} the disk refused; nothing was begun
+   * Makes {@link latestUsable} and {@link retain} consider only snapshots that are compatible with `log`. A
+   * leader's snapshot may be published before the log can accept it, and must not displace an older snapshot
+   * until then. `RaftStorage` attaches its log automatically.
+   */
+  attachLog(log: SnapshotLog): void {
+    this.#log = log
+  }
+
+  /**
+   * Starts a snapshot. Write the data to the returned stream, then call its `finish()` method. Multiple
+   * snapshots may be written concurrently.
+   *
+   * @throws {InvalidArgumentError} If `meta` is invalid.
+   * @throws {WriteFailedError} If the staging files cannot be created.
    */
   create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
     this.#assertOpen('create a snapshot')
@@ -128,14 +141,14 @@ export class SnapshotStore {
     const startedAt = performance.now()
     const { index, term, membership } = meta
     const createdAt = Date.now()
-    const stamp = Math.min(Math.max(createdAt, this.#nextStamp), Number.MAX_SAFE_INTEGER)
-    this.#nextStamp = stamp + 1
-    const id = createSnapshotId({ index, term, stamp })
+    const timestamp = Math.min(Math.max(createdAt, this.#nextTimestamp), Number.MAX_SAFE_INTEGER)
+    this.#nextTimestamp = timestamp + 1
+    const id = createSnapshotId({ index, term, timestamp })
     const members = membership && { membership: new Uint8Array(membership) }
     const stage = () => this.#backend.stage({ id, index, term, createdAt, ...members })
     try {
-      const writing = { context: this.#context, id, operation, stage, hidden: this.#hidden }
-      return this.#track(new SnapshotWriter(writing))
+      const deps = { context: this.#context, id, operation, stage, hiddenIds: this.#hiddenIds }
+      return this.#track(new SnapshotWriter(deps))
     } catch (error) {
       const failure = this.#context.asWriteFailure(`${operation} a snapshot`, error)
       this.#context.reportFailure({ operation, snapshot: undefined, startedAt }, failure)
@@ -143,20 +156,25 @@ export class SnapshotStore {
     }
   }
 
-  /** The snapshots that seem usable, newest first: by index, then term, then when they were begun. Their data are not read. */
+  /**
+   * Lists the snapshots with valid metadata and file sizes, without reading their data. The order is newest
+   * first: by index, then term, then creation time.
+   */
   list(): readonly SnapshotInfo[] {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [] : [found]))
   }
 
-  /** The snapshots that cannot be used, as far as that is to be seen without reading their data, newest first. */
+  /** Lists the snapshots whose metadata or files are invalid, newest first, without reading their data. */
   unusable(): readonly UnusableSnapshot[] {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
   }
 
   /**
-   * Opens the data of snapshot `id` for reading. Removing the snapshot later does not disturb it.
-   * @throws {SnapshotError} `notFound`; `incomplete` or `corrupt`, where that is to be seen already
-   * @throws {FormatVersionError} a later version of Holdfast wrote it
+   * Opens snapshot `id` as a verifying stream, which stays readable if the snapshot is removed.
+   *
+   * @throws {SnapshotError} With kind `notFound`, `incomplete` or `corrupt`. A data checksum mismatch is
+   *   reported later, by the stream.
+   * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
    */
   open(id: string, { signal }: ReadSnapshotOptions = {}): SnapshotReader {
     this.#assertOpen('open a snapshot')
@@ -165,14 +183,16 @@ export class SnapshotStore {
     const startedAt = performance.now()
     try {
       const info = this.#inspectToRead(id)
-      const onRead = (isRight: boolean): void => {
-        if (isRight) this.#damaged.delete(id)
-        else this.#damaged.add(id)
+      const onVerified = (isIntact: boolean): void => {
+        if (isIntact) this.#corruptIds.delete(id)
+        else this.#corruptIds.add(id)
       }
-      return this.#track(createReader({ context, info, data: this.#backend.openData(id), signal, onRead }))
+      return this.#track(
+        createReader({ context, info, data: this.#backend.openData(id), signal, onVerified }),
+      )
     } catch (error) {
-      if (saysUnusable(error)) {
-        this.#damaged.add(id)
+      if (isUnusableSnapshotError(error)) {
+        this.#corruptIds.add(id)
         context.reportFailure({ operation: 'open', snapshot: id, startedAt }, error)
       }
       throw error
@@ -180,21 +200,23 @@ export class SnapshotStore {
   }
 
   /**
-   * Opens the data of snapshot `id` for reading pieces of it in any order. Close it when done. Removing the snapshot later does
-   * not disturb it, and neither does closing the store.
-   * @throws {SnapshotError} `notFound`; `incomplete` or `corrupt`, where that is to be seen already
-   * @throws {FormatVersionError} a later version of Holdfast wrote it
+   * Opens snapshot `id` for random access. The caller must close the file, which stays readable if the
+   * snapshot is removed or the store is closed.
+   *
+   * @throws {SnapshotError} With kind `notFound`, `incomplete` or `corrupt`. The data is not verified.
+   * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
    */
   openFile(id: string): SnapshotFile {
     this.#assertOpen('open a snapshot')
     const info = this.#inspectToRead(id)
-    return new SnapshotFile(info, this.#backend.openData(id), () => this.#damaged.add(id))
+    return new SnapshotFile(info, this.#backend.openData(id), () => this.#corruptIds.add(id))
   }
 
   /**
-   * Reads snapshot `id` to its end. Returns what is known of it if it is what was written.
-   * @throws {SnapshotError} it is not there, or not what was written
-   * @throws {FormatVersionError} a later version of Holdfast wrote it
+   * Reads snapshot `id` in full, verifies its checksum, and returns its metadata.
+   *
+   * @throws {SnapshotError} If the snapshot is missing, incomplete or corrupt.
+   * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
    */
   async verify(id: string, options: ReadSnapshotOptions = {}): Promise<SnapshotInfo> {
     const reader = this.open(id, options)
@@ -203,18 +225,20 @@ export class SnapshotStore {
   }
 
   /**
-   * Verifies snapshots, newest first, until one is what was written. It reads that one, and those before it, to the end. In
-   * `RaftStorage`, those that its log cannot begin with are passed over. What says nothing of a snapshot, as too many open files do, is thrown and does not make it unusable.
+   * Verifies snapshots from newest to oldest and returns the first intact one. Skips snapshots that are
+   * incompatible with the attached log.
+   *
+   * @throws Errors that do not indicate a bad snapshot, such as EMFILE. The snapshot is not marked unusable.
    */
   async latestUsable(options: ReadSnapshotOptions = {}): Promise<LatestSnapshot> {
     this.#assertOpen('look for a usable snapshot')
     const unusable: UnusableSnapshot[] = []
     for (const id of this.#ids()) {
       try {
-        if (this.#isFitting(this.#backend.inspect(id, 'open')))
+        if (this.#log.isCompatible(this.#backend.inspect(id, 'open')))
           return { info: await this.verify(id, options), unusable }
       } catch (error) {
-        if (saysUnusable(error)) unusable.push({ id, error })
+        if (isUnusableSnapshotError(error)) unusable.push({ id, error })
         else if (!(error instanceof SnapshotError && error.kind === 'notFound')) throw error
       }
     }
@@ -222,25 +246,27 @@ export class SnapshotStore {
   }
 
   /**
-   * Keeps the newest `count` snapshots and removes all that are older. One that is known to be unusable, because its metadata
-   * are or because somebody has read it, or that the log cannot begin with yet, does not count: it must not push out the last good one.
-   * They are gone at once, and durably when it resolves; streams that read are not disturbed.
-   * @param count  1 or more
-   * @returns how many were removed
-   * @throws {WriteFailedError} the disk refused; some may be gone
+   * Keeps the newest `count` usable snapshots and removes all older ones. Snapshots known to be unusable or
+   * incompatible with the attached log are not counted, so that they cannot displace the last good one.
+   *
+   * Removal is visible immediately and durable when the promise resolves. Open readers are unaffected.
+   *
+   * @param count At least 1.
+   * @returns The number of snapshots removed.
+   * @throws {WriteFailedError} If removal fails. Some snapshots may already have been removed.
    */
   async retain(count: number): Promise<number> {
     checkIndex('count', count)
     if (count === 0) {
       throw new InvalidArgumentError(
         'count',
-        'Cannot retain 0 snapshots: a node without one cannot go back to anything; keep at least 1, or remove them by id',
+        'Cannot retain 0 snapshots: count must be at least 1 so that the node can recover. Use remove() to delete the last snapshot',
       )
     }
     let kept = 0
     const older = this.#inspectAll().filter((found) => {
       if (kept === count) return true
-      if (!('error' in found) && !this.#damaged.has(found.id) && this.#isFitting(found)) kept += 1
+      if (!('error' in found) && !this.#corruptIds.has(found.id) && this.#log.isCompatible(found)) kept += 1
       return false
     })
     await this.#remove(older.map(({ id }) => id))
@@ -248,24 +274,27 @@ export class SnapshotStore {
   }
 
   /**
-   * Removes snapshot `id`, usable or not: at once, and durably when it resolves. A stream that reads it is not disturbed. A log that was
-   * purged behind it can only be recovered with it, or with a newer one.
-   * @throws {SnapshotError} `notFound`
-   * @throws {WriteFailedError} the disk refused
+   * Removes snapshot `id`, even if it is unusable. Removal is visible immediately and durable when the
+   * promise resolves. Open readers are unaffected.
+   *
+   * If the log was purged up to this snapshot, make sure that a newer one exists for recovery.
+   *
+   * @throws {SnapshotError} With kind `notFound` if the snapshot does not exist.
+   * @throws {WriteFailedError} If removal fails.
    */
   async remove(id: string): Promise<void> {
     this.#assertOpen('remove a snapshot')
     await this.#remove([id])
   }
 
-  /** Closes the store: what is being written is aborted, what is being read fails. Twice is fine. */
+  /** Closes the store, aborting open writers and failing open readers. Idempotent. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
     for (const stream of this.#streams) {
-      // An error that nobody listens to would end the process: whoever left the stream alone does not wait for it.
-      const isWatched = stream.listenerCount('error') > 0
-      stream.destroy(isWatched ? snapshotsClosed(this.#context.name, 'go on') : undefined)
+      // Emit an error only if the stream has a listener, because an unhandled error would crash the process.
+      const hasListener = stream.listenerCount('error') > 0
+      stream.destroy(hasListener ? snapshotsClosed(this.#context.name, 'continue streaming') : undefined)
     }
   }
 
@@ -283,29 +312,29 @@ export class SnapshotStore {
     return stream
   }
 
-  /** Newest first. */
+  /** Returns the visible snapshot IDs, newest first. */
   #ids(): string[] {
-    return this.#backend.ids().filter((id) => !this.#hidden.has(id))
+    return this.#backend.ids().filter((id) => !this.#hiddenIds.has(id))
   }
 
   #inspectAll(): (SnapshotInfo | UnusableSnapshot)[] {
-    this.#assertOpen('list')
+    this.#assertOpen('list snapshots')
     return this.#ids().flatMap((id): (SnapshotInfo | UnusableSnapshot)[] => {
       try {
         return [this.#backend.inspect(id, 'list')]
       } catch (error) {
-        // A tool looks while the owner may remove it.
+        // When opened with `view()`, the owning process may have removed the snapshot concurrently.
         if (!this.#backend.ids().includes(id)) return []
-        if (!saysUnusable(error)) throw error
+        if (!isUnusableSnapshotError(error)) throw error
         return [{ id, error }]
       }
     })
   }
 
   #inspectToRead(id: string): SnapshotInfo {
-    if (this.#hidden.has(id)) throw snapshotNotFound(id, 'open')
+    if (this.#hiddenIds.has(id)) throw snapshotNotFound(id, 'open')
     const info = this.#backend.inspect(id, 'open')
-    this.#context.damageIfAsked('snapshot.open', id)
+    this.#context.hitReadFailpoint('snapshot.open', id)
     return info
   }
 
@@ -314,24 +343,26 @@ export class SnapshotStore {
     const startedAt = performance.now()
     const sizes = ids.map((id) => this.#sizeOf(id))
     try {
-      await this.#backend.remove(ids, () => this.#context.failIfAsked('snapshot.remove', 'remove a snapshot'))
+      await this.#backend.remove(ids, () =>
+        this.#context.hitFailpoint('snapshot.remove', 'remove a snapshot'),
+      )
     } catch (error) {
       const failure = this.#context.asWriteFailure('remove a snapshot', error)
       this.#context.reportFailure({ operation, snapshot: ids[0], startedAt }, failure)
       throw failure
     }
-    ids.forEach((snapshot, at) => {
-      this.#context.reportDone({ operation, snapshot, startedAt }, sizes[at] ?? 0)
+    ids.forEach((snapshot, position) => {
+      this.#context.reportDone({ operation, snapshot, startedAt }, sizes[position] ?? 0)
     })
   }
 
-  /** Throws when there is no such snapshot; of one that is unusable it is not known. */
+  /** Returns the data size in bytes, or 0 for an unusable snapshot. Throws if the snapshot does not exist. */
   #sizeOf(id: string): number {
-    if (this.#hidden.has(id)) throw snapshotNotFound(id, 'remove')
+    if (this.#hiddenIds.has(id)) throw snapshotNotFound(id, 'remove')
     try {
       return this.#backend.inspect(id, 'remove').bytes
     } catch (error) {
-      if (!saysUnusable(error)) throw error
+      if (!isUnusableSnapshotError(error)) throw error
       return 0
     }
   }

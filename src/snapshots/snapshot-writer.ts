@@ -1,54 +1,54 @@
-/** The stream that a snapshot is written into. */
+/** Streaming snapshot writes with atomic publication. */
 import { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { SnapshotOperation, SnapshotSite } from '../base/index.ts'
 import { HoldfastError } from '../base/index.ts'
 import type { ReportedOperation, SnapshotContext } from './snapshot-context.ts'
-import { writingEnded } from './snapshot-defects.ts'
+import { snapshotAborted } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
 import type { StagedDirectory } from './staged-directory.ts'
 
-/** Bytes that wait for the disk before a writer is told to wait itself. */
-const waitingBytesMax = 1024 * 1024
+/** Buffered bytes at which the stream applies backpressure. */
+const maxBufferedBytes = 1024 * 1024
 
-/** What a writer needs of its store. */
-export interface SnapshotWriting {
+interface SnapshotWriterDeps {
   readonly context: SnapshotContext
   readonly id: string
   readonly operation: SnapshotOperation & ('create' | 'install')
   readonly stage: () => StagedDirectory
-  /** Ids that are not to be shown: not durable yet, or not known to be. */
-  readonly hidden: Set<string>
+  /** IDs that the store must hide because their publication is not known to be durable. */
+  readonly hiddenIds: Set<string>
 }
 
 /**
- * A `Writable` that takes the bytes of one snapshot; write into it, or pipe into it, and then call {@link finish}. Until that
- * resolves there is no snapshot, and if the process ends before, there is none either.
+ * A writable stream for snapshot data. Write or pipe the data into it, then call {@link finish} to publish
+ * the snapshot. A crash never leaves a partial snapshot visible.
  *
- * Bytes given to `write` must stay as they are until its callback, as with every stream. When the disk refuses, the stream fails with a
- * {@link WriteFailedError}, nothing of the snapshot is left, and the store stays usable. Its `error` event need not be listened to,
- * because `finish` rejects with the same error.
+ * Do not modify a chunk until its `write` callback has run. If a disk write fails, the stream fails with a
+ * {@link WriteFailedError} and the snapshot is discarded; the store remains usable. An `error` listener is
+ * optional, because `finish` rejects with the same error.
  */
 export class SnapshotWriter extends Writable {
-  /** The id that the snapshot will have. */
+  /** ID under which the snapshot will be published. */
   readonly id: string
-  readonly #writing: SnapshotWriting
+  readonly #deps: SnapshotWriterDeps
   readonly #staged: StagedDirectory
   readonly #startedAt = performance.now()
-  /** Resolves with what went wrong when the rest was cleared away, if something did. */
+  /** Promise that resolves after cleanup, with the cleanup error if there was one. */
   readonly #ended: Promise<Error | undefined>
   #end: (problem: Error | undefined) => void = () => undefined
   #cause: Error | null = null
   #finishing: Promise<SnapshotInfo> | undefined
 
-  /** `SnapshotStore.create` is the way to one. */
-  constructor(writing: SnapshotWriting) {
-    // After the last byte it stays alive for `finish`, and after an error it is destroyed here.
-    super({ autoDestroy: false, highWaterMark: waitingBytesMax })
-    this.id = writing.id
-    this.#writing = writing
-    this.#failIfAsked('snapshot.create')
-    this.#staged = writing.stage()
+  /** Internal. Use `SnapshotStore.create`. */
+  constructor(deps: SnapshotWriterDeps) {
+    // Disable autoDestroy, because `finish` needs the staged files after the stream ends. On an error,
+    // `#fail` destroys the stream.
+    super({ autoDestroy: false, highWaterMark: maxBufferedBytes })
+    this.id = deps.id
+    this.#deps = deps
+    this.#hitFailpoint('snapshot.create')
+    this.#staged = deps.stage()
     this.#ended = new Promise((resolve) => {
       this.#end = resolve
     })
@@ -56,13 +56,15 @@ export class SnapshotWriter extends Writable {
   }
 
   /**
-   * Ends the stream if it has not ended, makes everything durable, and publishes the snapshot. Durable and listed when it resolves. A
-   * second call gets the same answer.
+   * Ends the stream if necessary and publishes the snapshot, which is durable and listed when the promise
+   * resolves. Idempotent.
    *
-   * When it rejects the snapshot is not there. If only the last step failed, the sync of the store's directory, the name was given and is
-   * taken back: a loss of power may still bring it back, and then whole.
-   * @throws {WriteFailedError} the disk refused: make room or replace it, then create another snapshot
-   * @throws {SnapshotError} `closed`: the snapshot was aborted, or its store closed
+   * On failure the snapshot is not listed. If only the final directory flush failed, the rename is rolled
+   * back. The snapshot may then reappear after a power failure, but it will be complete.
+   *
+   * @throws {WriteFailedError} If a write or flush fails. Free space or replace the disk, then create a new
+   *   snapshot.
+   * @throws {SnapshotError} With kind `closed` if the snapshot was aborted or the store was closed.
    */
   finish(): Promise<SnapshotInfo> {
     this.#finishing ??= this.#finish()
@@ -70,9 +72,10 @@ export class SnapshotWriter extends Writable {
   }
 
   /**
-   * Gives up the snapshot: nothing of it is left when it resolves. After `finish` has published it this does nothing: what
-   * `finish` says counts, and `remove` removes it.
-   * @throws {WriteFailedError} the staging directory could not be removed; the next open of the store tries again
+   * Discards the snapshot and deletes its files. Has no effect once `finish` has published it; use
+   * `SnapshotStore.remove` instead.
+   *
+   * @throws {WriteFailedError} If the staging directory cannot be removed. The next open retries.
    */
   async abort(): Promise<void> {
     this.destroy()
@@ -99,7 +102,7 @@ export class SnapshotWriter extends Writable {
   override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
     this.#cause = error
     const problem = this.#discard()
-    void this.#staged.closed().then(() => {
+    void this.#staged.close().then(() => {
       this.#end(problem)
       done(error ?? problem)
     })
@@ -107,7 +110,7 @@ export class SnapshotWriter extends Writable {
 
   async #append(chunks: readonly Uint8Array[], done: (error?: Error) => void): Promise<void> {
     try {
-      this.#failIfAsked('snapshot.write')
+      this.#hitFailpoint('snapshot.write')
       await this.#staged.append(chunks)
       done()
     } catch (error) {
@@ -115,17 +118,17 @@ export class SnapshotWriter extends Writable {
     }
   }
 
-  /** Gives up for `error`. Returns what the caller is to see. */
+  /** Reports the failure, destroys the stream, and returns the error for the caller. */
   #fail(error: unknown): Error {
     const failure = this.#asFailure(error)
-    if (!this.destroyed) this.#writing.context.reportFailure(this.#operation, failure)
+    if (!this.destroyed) this.#deps.context.reportFailure(this.#operation, failure)
     this.destroy(failure)
     return failure
   }
 
   async #finish(): Promise<SnapshotInfo> {
     try {
-      if (this.destroyed) throw writingEnded(this.id)
+      if (this.destroyed) throw snapshotAborted(this.id)
       if (!this.writableEnded) this.end()
       await finished(this, { readable: false })
       const info = await this.#publish()
@@ -139,41 +142,43 @@ export class SnapshotWriter extends Writable {
   }
 
   async #publish(): Promise<SnapshotInfo> {
-    const { context, hidden } = this.#writing
-    this.#failIfAsked('snapshot.finish.before_sync')
+    const { context, hiddenIds } = this.#deps
+    this.#hitFailpoint('snapshot.finish.before_sync')
     const info = await this.#staged.seal()
-    this.#failIfAsked('snapshot.finish.before_publish')
-    // Nothing may come between this and the rename: once destroyed, the directory may have another owner.
-    if (this.destroyed) throw writingEnded(this.id)
-    hidden.add(this.id)
+    this.#hitFailpoint('snapshot.finish.before_publish')
+    // Do not await between this check and the rename: once the store closes, the directory may have a new
+    // owner.
+    if (this.destroyed) throw snapshotAborted(this.id)
+    hiddenIds.add(this.id)
     this.#staged.publish()
     try {
-      this.#failIfAsked('snapshot.finish.after_publish')
-      await this.#staged.settle()
+      this.#hitFailpoint('snapshot.finish.after_publish')
+      await this.#staged.flushParent()
     } catch (error) {
-      this.#takeBack()
+      this.#unpublish()
       throw error
     }
-    hidden.delete(this.id)
+    hiddenIds.delete(this.id)
     context.reportDone(this.#operation, info.bytes)
     return info
   }
 
-  #takeBack(): void {
+  #unpublish(): void {
     if (this.destroyed) return
     try {
-      this.#staged.takeBack()
+      this.#staged.unpublish()
     } catch {
-      // The first error is what counts. The snapshot stays hidden, and the next open has it whole or clears it away.
+      // Preserve the original error. The snapshot stays hidden, and the next open either lists it intact or
+      // deletes it.
     }
   }
 
-  /** Why there will be no snapshot. */
+  /** Chooses the error to report, preferring the one that destroyed the stream. */
   #asFailure(error: unknown): Error {
     const cause = this.#cause
     if (cause instanceof HoldfastError) return cause
-    if (this.destroyed) return writingEnded(this.id, cause)
-    return this.#writing.context.asWriteFailure(this.#what, error) as Error
+    if (this.destroyed) return snapshotAborted(this.id, cause)
+    return this.#deps.context.asWriteFailure(this.#action, error) as Error
   }
 
   #discard(): Error | undefined {
@@ -181,19 +186,19 @@ export class SnapshotWriter extends Writable {
       this.#staged.discard()
       return undefined
     } catch (error) {
-      return this.#writing.context.asWriteFailure('clear a snapshot away', error) as Error
+      return this.#deps.context.asWriteFailure('discard a snapshot', error) as Error
     }
   }
 
-  #failIfAsked(site: SnapshotSite): void {
-    this.#writing.context.failIfAsked(site, this.#what)
+  #hitFailpoint(site: SnapshotSite): void {
+    this.#deps.context.hitFailpoint(site, this.#action)
   }
 
-  get #what(): string {
-    return `${this.#writing.operation} a snapshot`
+  get #action(): string {
+    return `${this.#deps.operation} a snapshot`
   }
 
   get #operation(): ReportedOperation {
-    return { operation: this.#writing.operation, snapshot: this.id, startedAt: this.#startedAt }
+    return { operation: this.#deps.operation, snapshot: this.id, startedAt: this.#startedAt }
   }
 }

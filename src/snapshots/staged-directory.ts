@@ -1,6 +1,6 @@
 /**
- * A snapshot on its way in files: a staging directory that becomes the snapshot by one rename. By then its files and its own entries are
- * synced, so that whoever finds it under its name, also after a loss of power, finds it whole.
+ * The staging directory of a snapshot being written. Its files and directory entries are flushed before a
+ * single rename publishes it, so a published snapshot is complete even after a power failure.
  */
 
 import { createHash } from 'node:crypto'
@@ -13,23 +13,23 @@ import {
   writeFully,
 } from '../files/index.ts'
 import { dataName, discard, metadataName, removedSuffix, stagingSuffix } from './directory-names.ts'
-import { isAbsent } from './snapshot-defects.ts'
-import type { SnapshotHead, SnapshotInfo } from './snapshot-info.ts'
+import { isAbsent } from './snapshot-errors.ts'
+import type { SnapshotInfo, StagedSnapshotInfo } from './snapshot-info.ts'
 import { encodeSnapshotMetadata } from './snapshot-metadata.ts'
 
 export class StagedDirectory {
   readonly #directory: Path
-  readonly #head: SnapshotHead
+  readonly #metadata: StagedSnapshotInfo
   readonly #path: Path
   readonly #data: GrowingFile
   readonly #hash = createHash('sha256')
   #closing: Promise<void> | undefined
 
-  /** Makes the staging directory, and its parents if somebody removed them. */
-  constructor(directory: Path, head: SnapshotHead) {
+  /** Creates the staging directory, and recreates its parents if they were deleted. */
+  constructor(directory: Path, metadata: StagedSnapshotInfo) {
     this.#directory = directory
-    this.#head = head
-    this.#path = directory.join(head.id + stagingSuffix)
+    this.#metadata = metadata
+    this.#path = directory.join(metadata.id + stagingSuffix)
     makeStagingDirectory(directory, this.#path)
     try {
       this.#data = new GrowingFile(this.#path.join(dataName))
@@ -41,15 +41,15 @@ export class StagedDirectory {
 
   async append(chunks: readonly Uint8Array[]): Promise<void> {
     const written = this.#data.append(chunks)
-    // While other threads write them.
+    // Hash the chunks while the thread pool writes them.
     for (const chunk of chunks) this.#hash.update(chunk)
     await written
   }
 
   async seal(): Promise<SnapshotInfo> {
     await this.#data.seal()
-    const info = { ...this.#head, bytes: this.#data.bytes, sha256: this.#hash.digest('hex') }
-    await this.closed()
+    const info = { ...this.#metadata, bytes: this.#data.bytes, sha256: this.#hash.digest('hex') }
+    await this.close()
     const file = this.#path.join(metadataName).open('create-new')
     try {
       await writeFully(file, [encodeSnapshotMetadata(info)], 0)
@@ -61,22 +61,23 @@ export class StagedDirectory {
     return info
   }
 
-  /** Renames the snapshot to its id. The name is durable after {@link settle}. */
+  /** Renames the directory to the snapshot ID. The rename is durable after {@link flushParent}. */
   publish(): void {
-    this.#path.renameTo(this.#directory.join(this.#head.id))
+    this.#path.renameTo(this.#directory.join(this.#metadata.id))
   }
 
-  settle(): Promise<void> {
+  flushParent(): Promise<void> {
     return flushDirectory(this.#directory)
   }
 
   /**
-   * The files go only when it is durable that the name is gone: if the name came back after a loss of power, they would have to be there.
-   * This sync is not the one that failed: the rename has changed the directory anew.
+   * Rolls back {@link publish}. The rename is flushed before the files are deleted, because a power failure
+   * could otherwise resurrect the snapshot without them. This is not an unsafe fsync retry, because the
+   * rename dirties the directory again.
    */
-  takeBack(): void {
-    const removed = this.#directory.join(this.#head.id + removedSuffix)
-    this.#directory.join(this.#head.id).renameTo(removed)
+  unpublish(): void {
+    const removed = this.#directory.join(this.#metadata.id + removedSuffix)
+    this.#directory.join(this.#metadata.id).renameTo(removed)
     flushDirectorySync(this.#directory)
     discard(removed)
   }
@@ -86,7 +87,7 @@ export class StagedDirectory {
     discard(this.#path)
   }
 
-  closed(): Promise<void> {
+  close(): Promise<void> {
     this.#closing ??= this.#data.close()
     return this.#closing
   }

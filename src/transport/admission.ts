@@ -1,43 +1,53 @@
-/** Decides who may connect to a member. */
+/** Authorization of inbound connections. */
 import type { Socket } from 'node:net'
-import { show } from '../base/index.ts'
+import { formatValue } from '../base/index.ts'
 import type { Hello } from './handshake.ts'
-import { certificateDefect } from './tls-identity.ts'
+import { checkPeerCertificate } from './tls-identity.ts'
 import type { TransportMember } from './transport.ts'
 
-/** What a member knows of itself, and of the one that connects. */
-export interface Known {
-  readonly own: TransportMember
-  /** Index of the entry that made the members that it knows. */
-  readonly membersIndex: number
-  /** Address of the member that connects, and the process that answers there; `undefined` as far as it is not known. */
+/** Local state against which a handshake is checked. */
+export interface AdmissionContext {
+  readonly self: TransportMember
+  /** Log index of the latest membership known locally. */
+  readonly membershipIndex: number
+  /**
+   * The connecting peer's address in that membership, and the id of the process listening there, if known.
+   */
   readonly address: string | undefined
-  readonly process: string | undefined
+  readonly processId: string | undefined
 }
 
 /**
- * Returns the address of the member that said `hello` over `socket`.
- * @throws why it may not connect, in words that also the other side can use
+ * Validates the handshake received on `socket` and returns the peer's address.
+ *
+ * @throws {Error} If the peer is rejected. The message is also sent to the peer.
  */
-export function admit(hello: Hello, socket: Socket, { own, membersIndex, address, process }: Known): string {
+export function admit(
+  hello: Hello,
+  socket: Socket,
+  { self, membershipIndex, address, processId }: AdmissionContext,
+): string {
   const { cluster, from, to, snapshotBytes } = hello
-  if (cluster !== own.cluster)
-    throw new Error(`this is a member of cluster ${show(own.cluster)}, not of ${show(cluster)}`)
-  if (to !== own.id)
-    throw new Error(`this is member ${own.id}, not ${to}: check the addresses of the members`)
-  // A member that was away does not know the new ones.
-  const isNew = address === undefined && from !== own.id && hello.membersIndex > membersIndex
-  const known = isNew ? hello.address : address
-  if (known === undefined)
-    throw new Error(`${from} is no member, or no longer: add it to the cluster by an id that was never used`)
-  const defect = certificateDefect(socket, known)
-  if (defect !== undefined)
-    throw new Error(`member ${from} is at ${known}, and its certificate does not show it: ${defect}`)
-  // Snapshots are only taken from whom we hear, messages are only sent to it.
-  const isOther = process === undefined ? snapshotBytes !== undefined : process !== hello.process
-  if (isOther)
+  if (cluster !== self.cluster)
     throw new Error(
-      `another process answers at ${known}, the address of member ${from}: are there two with this id?`,
+      `cluster name mismatch: expected ${formatValue(self.cluster)}, got ${formatValue(cluster)}`,
     )
-  return known
+  if (to !== self.id)
+    throw new Error(`a connection for member ${to} reached member ${self.id}. Check the member addresses`)
+  // Accept an unknown peer that has a newer membership: it may have joined while this member was offline.
+  const isNew = address === undefined && from !== self.id && hello.membershipIndex > membershipIndex
+  const peerAddress = isNew ? hello.address : address
+  if (peerAddress === undefined)
+    throw new Error(`member ${from} is unknown or was removed. Add it to the cluster with an unused id`)
+  const reason = checkPeerCertificate(socket, peerAddress)
+  if (reason !== undefined)
+    throw new Error(`invalid certificate for member ${from} at ${peerAddress}: ${reason}`)
+  // The peer must be the process that listens at its address. Until that process is known, the peer may
+  // receive messages but may not send snapshots.
+  const isWrongProcess = processId === undefined ? snapshotBytes !== undefined : processId !== hello.processId
+  if (isWrongProcess)
+    throw new Error(
+      `another process is listening at ${peerAddress}, the address of member ${from}. Check for a duplicate member id`,
+    )
+  return peerAddress
 }

@@ -1,40 +1,44 @@
-/** Connects to another member. */
+/** Outbound connections to peers. */
 import { once } from 'node:events'
 import { connect, type OnReadOpts, type Socket } from 'node:net'
 import { addAbortSignal } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { parseAddress } from './address.ts'
-import { FrameParser, messageBytesMax, readFrames } from './frames.ts'
-import { type Answer, readAnswer } from './handshake.ts'
+import { FrameParser, maxMessageBytes, readFrames } from './frames.ts'
+import { type HandshakeReply, readReply } from './handshake.ts'
 import type { TlsIdentity } from './tls-identity.ts'
 
-/** A member says something every second. One that is silent for so long is taken for gone. */
-const silenceMsMax = 5000
-/** As many as come from the system at once. */
+/** Idle time after which a connection is considered dead. Peers send a keepalive every second. */
+const idleTimeoutMs = 5000
+/** Size of the read buffer, equal to Node's default for sockets. */
 const readBytes = 64 * 1024
 
 export interface Connection {
   readonly socket: Socket
   readonly frames: AsyncGenerator<Uint8Array, undefined>
-  /** What the other side said first. */
-  readonly answer: Answer
+  /** The peer's handshake reply. */
+  readonly reply: HandshakeReply
 }
 
-export interface Dialing {
+export interface DialOptions {
   readonly address: string
   readonly tls: TlsIdentity | undefined
-  /** The first frames: a hello, and what belongs to it. */
-  readonly say: readonly Uint8Array[]
-  /** Closes the connection, whenever it is aborted. */
+  /** Frames to send on connecting: the hello and, for a snapshot, its message. */
+  readonly initialFrames: readonly Uint8Array[]
+  /** Signal that closes the connection, during or after the handshake. */
   readonly signal: AbortSignal
 }
 
-/** @throws why there is no connection: the system's or the certificate's error, or the refusal of the other side */
-export async function dial(to: Dialing): Promise<Connection> {
-  const socket = connectTo(to)
-  const frames = readFrames(socket, { payloadBytesMax: messageBytesMax })
+/**
+ * Connects to a peer and completes the handshake.
+ *
+ * @throws {Error} On a socket or certificate error, or if the peer rejects the handshake.
+ */
+export async function dial(options: DialOptions): Promise<Connection> {
+  const socket = connectTo(options)
+  const frames = readFrames(socket, { maxPayloadBytes: maxMessageBytes })
   try {
-    return { socket, frames, answer: await readAnswer(frames) }
+    return { socket, frames, reply: await readReply(frames) }
   } catch (error) {
     socket.destroy()
     throw error
@@ -42,32 +46,42 @@ export async function dial(to: Dialing): Promise<Connection> {
 }
 
 /**
- * Hands each frame that comes to `hear`, until the connection ends. Not by way of a stream: small writes to the cluster would take some
- * percent longer. @throws why it ended, if that was an error: the system's, the certificate's, or one that `hear` has thrown
+ * Connects to a peer and calls `onFrame` for each frame until the connection closes. Uses `onread` because a
+ * stream would add a few percent to the latency of small proposals.
+ *
+ * @throws {Error} On a socket, certificate or framing error, or if `onFrame` throws.
  */
-export async function listenTo(to: Dialing, hear: (frame: Uint8Array) => void): Promise<void> {
-  const parser = new FrameParser({ payloadBytesMax: messageBytesMax })
+export async function subscribeToPeer(
+  options: DialOptions,
+  onFrame: (frame: Uint8Array) => void,
+): Promise<void> {
+  const parser = new FrameParser({ maxPayloadBytes: maxMessageBytes })
   const buffer = Buffer.allocUnsafe(readBytes)
-  const take = (bytes: number): boolean => {
+  const onRead = (bytes: number): boolean => {
     try {
-      // The next bytes come to the same memory.
+      // Copy the bytes, because the next read reuses the buffer.
       parser.add(Buffer.from(buffer.subarray(0, bytes)))
-      for (let frame = parser.next(); frame !== undefined; frame = parser.next()) hear(frame)
+      for (let frame = parser.next(); frame !== undefined; frame = parser.next()) onFrame(frame)
     } catch (error) {
       socket.destroy(error as Error)
     }
     return true
   }
-  const socket = connectTo(to, { buffer, callback: take })
+  const socket = connectTo(options, { buffer, callback: onRead })
   await once(socket, 'close')
 }
 
-function connectTo({ address, tls, say, signal }: Dialing, onread?: OnReadOpts): Socket {
-  const to = { ...parseAddress(address), noDelay: true, ...(onread && { onread }) }
-  const socket = tls === undefined ? connect(to) : connectTls({ ...to, ...tls, minVersion: 'TLSv1.3' })
+function connectTo({ address, tls, initialFrames, signal }: DialOptions, onread?: OnReadOpts): Socket {
+  const options = { ...parseAddress(address), noDelay: true, ...(onread && { onread }) }
+  const socket =
+    tls === undefined ? connect(options) : connectTls({ ...options, ...tls, minVersion: 'TLSv1.3' })
   addAbortSignal(signal, socket)
-  socket.setTimeout(silenceMsMax, () => socket.destroy(new Error(`it said nothing for ${silenceMsMax} ms`)))
-  // Not before the other side's certificate was checked.
-  socket.once(tls === undefined ? 'connect' : 'secureConnect', () => socket.write(Buffer.concat(say)))
+  socket.setTimeout(idleTimeoutMs, () =>
+    socket.destroy(new Error(`connection was idle for ${idleTimeoutMs} ms`)),
+  )
+  // With TLS, send nothing until the peer's certificate has been verified.
+  socket.once(tls === undefined ? 'connect' : 'secureConnect', () =>
+    socket.write(Buffer.concat(initialFrames)),
+  )
   return socket
 }

@@ -1,10 +1,10 @@
-/** Frames on a socket: four bytes of length (big-endian), then the frame of `codec`, with its version and checksum. */
+/** Wire framing: a 4-byte big-endian length, followed by a versioned, checksummed frame from `codec`. */
 import type { Readable } from 'node:stream'
 import {
-  describeDefect,
-  encodeFrameAround,
+  decodeFrameInPlace,
+  encodeFrameInPlace,
+  formatFrameError,
   frameOverheadBytes,
-  openFrame,
   readU32,
   writeU32,
 } from '../codec/index.ts'
@@ -12,57 +12,61 @@ import {
 const lengthBytes = 4
 const noKey = new Uint8Array()
 
-/** Longest message between members. */
-export const messageBytesMax: number = 64 * 1024 * 1024
+/** Maximum size of a message between members. */
+export const maxMessageBytes: number = 64 * 1024 * 1024
 
-/** An empty frame says that the sender is alive. It is not handed on. */
-export const emptyFrame: Uint8Array = toFrame(noKey)
+/** An empty frame, which shows that the sender is alive. The parser skips it. */
+export const keepaliveFrame: Uint8Array = toFrame(noKey)
 
 /** Frames `payload` for a socket. The bytes are copied. */
 export function toFrame(payload: Uint8Array): Uint8Array {
   const frame = Buffer.allocUnsafe(lengthBytes + frameOverheadBytes + payload.length)
   frame.set(payload, lengthBytes + frameOverheadBytes)
   writeU32(frame, 0, frame.length - lengthBytes)
-  encodeFrameAround(noKey, frame, lengthBytes, frame.length)
+  encodeFrameInPlace(noKey, frame, lengthBytes, frame.length)
   return frame
 }
 
 /**
- * Finds the payloads in what comes in. They are views of what was added. No more is kept than one frame of `limit.payloadBytesMax`, which may
- * be changed on the way.
+ * Splits a byte stream into payloads, which may be views of the input chunks. Oversized frames are rejected
+ * before they are buffered. The caller may change `limit.maxPayloadBytes` between frames.
  */
 export class FrameParser {
-  readonly #limit: { readonly payloadBytesMax: number }
-  /** What {@link next} has not returned yet. */
-  #parts: Uint8Array[] = []
+  readonly #limit: { readonly maxPayloadBytes: number }
+  /** Input that {@link next} has not consumed yet. */
+  #chunks: Uint8Array[] = []
   #bytes = 0
   #wantedBytes = lengthBytes
 
-  constructor(limit: { readonly payloadBytesMax: number }) {
+  constructor(limit: { readonly maxPayloadBytes: number }) {
     this.#limit = limit
   }
 
-  /** Whether what was added ends within a frame. */
-  get isWithinFrame(): boolean {
+  /** Whether unconsumed input remains. Once {@link next} returns `undefined`, that is an incomplete frame. */
+  get hasPartialFrame(): boolean {
     return this.#bytes > 0
   }
 
-  add(part: Uint8Array): void {
-    this.#parts.push(part)
-    this.#bytes += part.length
+  add(chunk: Uint8Array): void {
+    this.#chunks.push(chunk)
+    this.#bytes += chunk.length
   }
 
-  /** The next payload; `undefined` until more comes. Empty ones are passed over. @throws what came is no frame, or is too long */
+  /**
+   * Returns the next non-empty payload, or `undefined` if more input is needed.
+   *
+   * @throws {Error} If the frame is corrupt or too large.
+   */
   next(): Uint8Array | undefined {
     while (this.#bytes >= this.#wantedBytes) {
-      const bytes = this.#parts.length === 1 ? (this.#parts[0] as Uint8Array) : Buffer.concat(this.#parts)
-      this.#parts = [bytes]
-      const end = lengthBytes + checkLength(readU32(bytes, 0), this.#limit.payloadBytesMax)
+      const bytes = this.#chunks.length === 1 ? (this.#chunks[0] as Uint8Array) : Buffer.concat(this.#chunks)
+      this.#chunks = [bytes]
+      const end = lengthBytes + checkLength(readU32(bytes, 0), this.#limit.maxPayloadBytes)
       this.#wantedBytes = end
       if (bytes.length < end) break
-      const { payload, defect } = openFrame(noKey, bytes.subarray(lengthBytes, end))
-      if (defect !== undefined) throw new Error(`what came is no frame: ${describeDefect(defect)}`)
-      this.#parts = end < bytes.length ? [bytes.subarray(end)] : []
+      const { payload, error } = decodeFrameInPlace(noKey, bytes.subarray(lengthBytes, end))
+      if (error !== undefined) throw new Error(`invalid frame: ${formatFrameError(error)}`)
+      this.#chunks = end < bytes.length ? [bytes.subarray(end)] : []
       this.#bytes -= end
       this.#wantedBytes = lengthBytes
       if (payload.length > 0) return payload
@@ -72,33 +76,34 @@ export class FrameParser {
 }
 
 /**
- * The payloads that come in, until the other side ends: see {@link FrameParser}.
- * @throws as it does, and when what came ends in the middle of a frame; or the socket's own error
+ * Yields the payloads received on `socket` until the peer closes it. See {@link FrameParser}.
+ *
+ * @throws {Error} On a socket error, or if a frame is corrupt, too large or truncated.
  */
 export async function* readFrames(
   socket: Readable,
-  limit: { payloadBytesMax: number },
+  limit: { maxPayloadBytes: number },
 ): AsyncGenerator<Uint8Array, undefined> {
-  // Reading ends in it. It may also come later, when nobody reads.
+  // The loop below rethrows socket errors. This listener prevents an uncaught exception after the loop ends.
   socket.on('error', () => {})
   const parser = new FrameParser(limit)
-  for await (const part of socket as AsyncIterable<Uint8Array>) {
-    parser.add(part)
+  for await (const chunk of socket as AsyncIterable<Uint8Array>) {
+    parser.add(chunk)
     for (let payload = parser.next(); payload !== undefined; payload = parser.next()) yield payload
   }
-  if (parser.isWithinFrame) throw new Error('the connection ended within a frame')
+  if (parser.hasPartialFrame) throw new Error('connection closed in the middle of a frame')
 }
 
-/** @throws there is none: the other side has ended */
+/** Returns the next payload. Throws if the peer has closed the connection. */
 export async function nextFrame(frames: AsyncIterator<Uint8Array>): Promise<Uint8Array> {
   const { value: frame } = await frames.next()
-  if (frame === undefined) throw new Error('it closed the connection')
+  if (frame === undefined) throw new Error('connection closed by peer')
   return frame
 }
 
-function checkLength(bytes: number, payloadBytesMax: number): number {
-  if (bytes >= frameOverheadBytes && bytes <= frameOverheadBytes + payloadBytesMax) return bytes
+function checkLength(bytes: number, maxPayloadBytes: number): number {
+  if (bytes >= frameOverheadBytes && bytes <= frameOverheadBytes + maxPayloadBytes) return bytes
   throw new Error(
-    `what came is no frame: its length is ${bytes} bytes, of at most ${payloadBytesMax + frameOverheadBytes}`,
+    `invalid frame length: expected ${frameOverheadBytes} to ${maxPayloadBytes + frameOverheadBytes} bytes, got ${bytes}`,
   )
 }

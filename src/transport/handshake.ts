@@ -1,45 +1,48 @@
-/** What two members say to each other before anything else, in frames of JSON. */
+/** Connection handshake: a hello and a reply, each encoded as one frame of JSON. */
 import { nextFrame, toFrame } from './frames.ts'
 
-/** Raise it when members with another number would not understand each other. */
-const protocol = 1
+/** Wire protocol version. Increment it for every incompatible change. */
+const protocol = 2
 
-/** Longest frame that a stranger may send. */
-export const greetingBytesMax = 4096
+/** Maximum payload size on an unauthenticated connection. */
+export const maxHandshakeBytes = 4096
 
-/** The first words of the member that connects. */
+/** First message on a connection, sent by the member that opened it. */
 export interface Hello {
   readonly cluster: string
   readonly from: number
   readonly to: number
-  /** Where `from` listens. */
+  /** Listen address of the sender. */
   readonly address: string | undefined
-  /** Tells apart the processes that are this member, one after the other or by mistake at once. */
-  readonly process: string
+  /** Random id of the sending process. Distinguishes restarts, and processes that share a member id. */
+  readonly processId: string
   readonly storageId: number
-  /** Index of the log entry that made the members that `from` knows. */
-  readonly membersIndex: number
-  /** `undefined`: "send me your messages". Otherwise: "I have a snapshot of so many bytes for you", and its message follows. */
+  /** Log index of the latest membership known to the sender. */
+  readonly membershipIndex: number
+  /**
+   * Size of the snapshot that the sender offers, whose message follows in the next frame. If `undefined`, the
+   * sender subscribes to the recipient's messages instead.
+   */
   readonly snapshotBytes: number | undefined
 }
 
-/** The answer of the other. For a snapshot a second one says that all of it is durable. */
-export interface Answer {
-  readonly process: string
+/** Reply to a {@link Hello}. In a snapshot transfer, a second reply confirms that the snapshot is durable. */
+export interface HandshakeReply {
+  readonly processId: string
   readonly storageId: number
-  /** Why not, for an operator. */
-  readonly refusal: string | undefined
-  /** How many bytes of the snapshot are here. */
-  readonly have: number
+  /** Human-readable reason, if the connection is rejected. */
+  readonly rejection: string | undefined
+  /** Number of snapshot bytes received so far. */
+  readonly received: number
 }
 
-export function toGreeting(said: Hello | Answer): Uint8Array {
-  return toFrame(Buffer.from(JSON.stringify({ protocol, ...said })))
+export function encodeHandshake(message: Hello | HandshakeReply): Uint8Array {
+  return toFrame(Buffer.from(JSON.stringify({ protocol, ...message })))
 }
 
-/** @throws no hello of this protocol came */
+/** Reads a hello. Throws if it is missing, malformed or from another protocol version. */
 export async function readHello(frames: AsyncIterator<Uint8Array>): Promise<Hello> {
-  const { cluster, from, to, address, process, storageId, membersIndex, snapshotBytes } = parseGreeting(
+  const { cluster, from, to, address, processId, storageId, membershipIndex, snapshotBytes } = parseHandshake(
     await nextFrame(frames),
   )
   if (
@@ -47,34 +50,35 @@ export async function readHello(frames: AsyncIterator<Uint8Array>): Promise<Hell
     isCount(from) &&
     isCount(to) &&
     (address === undefined || typeof address === 'string') &&
-    typeof process === 'string' &&
+    typeof processId === 'string' &&
     isCount(storageId) &&
-    isCount(membersIndex) &&
+    isCount(membershipIndex) &&
     (snapshotBytes === undefined || isCount(snapshotBytes))
   )
-    return { cluster, from, to, address, process, storageId, membersIndex, snapshotBytes }
-  throw new Error('it does not greet as a member does')
+    return { cluster, from, to, address, processId, storageId, membershipIndex, snapshotBytes }
+  throw new Error('invalid handshake: missing or malformed fields')
 }
 
-/** @throws no answer of this protocol came, or it is a refusal */
-export async function readAnswer(frames: AsyncIterator<Uint8Array>): Promise<Answer> {
-  return parseAnswer(await nextFrame(frames))
+/** Reads a reply. Throws if the connection closes first, or if {@link parseReply} throws. */
+export async function readReply(frames: AsyncIterator<Uint8Array>): Promise<HandshakeReply> {
+  return parseReply(await nextFrame(frames))
 }
 
-/** @throws it is no answer of this protocol, or a refusal */
-export function parseAnswer(frame: Uint8Array): Answer {
-  const { process, storageId, refusal, have } = parseGreeting(frame)
-  if (typeof refusal === 'string') throw new Error(`it refused: ${refusal.replace(/\p{Cc}/gu, ' ')}`)
-  if (typeof process === 'string' && isCount(storageId) && isCount(have))
-    return { process, storageId, refusal: undefined, have }
-  throw new Error('it does not answer as a member does')
+/** Parses a reply. Throws if it is a rejection, malformed or from another protocol version. */
+export function parseReply(frame: Uint8Array): HandshakeReply {
+  const { processId, storageId, rejection, received } = parseHandshake(frame)
+  if (typeof rejection === 'string')
+    throw new Error(`rejected by peer: ${rejection.replace(/\p{Cc}/gu, ' ')}`)
+  if (typeof processId === 'string' && isCount(storageId) && isCount(received))
+    return { processId, storageId, rejection: undefined, received }
+  throw new Error('invalid handshake reply: missing or malformed fields')
 }
 
-function parseGreeting(frame: Uint8Array): Record<string, unknown> {
-  const said = parse(frame)
-  if (said['protocol'] === protocol) return said
+function parseHandshake(frame: Uint8Array): Record<string, unknown> {
+  const message = parse(frame)
+  if (message['protocol'] === protocol) return message
   throw new Error(
-    `it speaks another protocol than ours, which is ${protocol}: run the same version of Holdfast on all members`,
+    `protocol version mismatch: expected ${protocol}, got ${isCount(message['protocol']) ? message['protocol'] : 'no valid version'}. Run the same Holdfast version on all members`,
   )
 }
 
@@ -82,7 +86,7 @@ function parse(frame: Uint8Array): Record<string, unknown> {
   try {
     return Object(JSON.parse(Buffer.from(frame).toString()))
   } catch {
-    throw new Error('it does not speak as a member does')
+    throw new Error('invalid handshake: expected JSON')
   }
 }
 

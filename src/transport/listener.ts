@@ -1,40 +1,55 @@
-/** Accepts connections. Whoever does not show in time to be a member is cut off. */
+/** Accepts inbound connections, and closes those that do not complete the handshake in time. */
 import { once } from 'node:events'
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import type { Address } from './address.ts'
 import type { TlsIdentity } from './tls-identity.ts'
 
-const strangersMax = 100
-const strangerMsMax = 5000
+const maxUnauthenticated = 100
+const handshakeTimeoutMs = 5000
 
 export class Listener {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
-  /** Those of nobody yet, the oldest first, and what cuts them off. */
-  readonly #strangers = new Map<Socket, NodeJS.Timeout>()
+  /** Unauthenticated connections and their handshake timers, oldest first. */
+  readonly #unauthenticated = new Map<Socket, NodeJS.Timeout>()
 
-  /** `serve` gets each connection, with TLS when that is done; `fail` is told why it was not. */
-  constructor(tls: TlsIdentity | undefined, serve: (socket: Socket) => void, fail: (error: Error) => void) {
-    // Without a good certificate the handshake succeeds, too, so that the other side can be told what is wrong.
-    const asked = { ...tls, requestCert: true, rejectUnauthorized: false, minVersion: 'TLSv1.3' } as const
+  /**
+   * Calls `serve` for each connection, after the TLS handshake if there is one, and `onTlsError` if that
+   * handshake fails.
+   */
+  constructor(
+    tls: TlsIdentity | undefined,
+    serve: (socket: Socket) => void,
+    onTlsError: (error: Error) => void,
+  ) {
+    // Accept invalid certificates here and reject them during admission, so that the peer learns the reason.
+    const tlsOptions = {
+      ...tls,
+      requestCert: true,
+      rejectUnauthorized: false,
+      minVersion: 'TLSv1.3',
+    } as const
     const noDelay = true
     this.#server =
-      tls === undefined ? createServer({ noDelay }, serve) : createTlsServer({ ...asked, noDelay }, serve)
-    this.#server.on('tlsClientError', fail)
-    this.#server.on('connection', (socket: Socket) => this.#watch(socket))
+      tls === undefined
+        ? createServer({ noDelay }, serve)
+        : createTlsServer({ ...tlsOptions, noDelay }, serve)
+    this.#server.on('tlsClientError', onTlsError)
+    this.#server.on('connection', (socket: Socket) => this.#track(socket))
   }
 
-  /** @throws the system's error: the address is in use, or not this machine's */
+  /** Starts listening. Throws the system error if the address is in use or is not local. */
   async listen({ host, port }: Address): Promise<void> {
     await once(this.#server.listen(port, host), 'listening')
   }
 
-  /** The connection is a member's, and may stay. */
+  /** Marks a connection as authenticated and cancels its handshake timer. */
   admit({ remoteAddress, remotePort }: Socket): void {
-    // With TLS, it is another socket than the one that was accepted.
-    for (const socket of this.#strangers.keys())
-      if (socket.remotePort === remotePort && socket.remoteAddress === remoteAddress) this.#forget(socket)
+    // Match by remote endpoint, because a TLS socket is a different object from the accepted TCP socket.
+    for (const socket of this.#unauthenticated.keys())
+      if (socket.remotePort === remotePort && socket.remoteAddress === remoteAddress)
+        this.#cancelTimeout(socket)
   }
 
   async close(): Promise<void> {
@@ -42,28 +57,28 @@ export class Listener {
     if (this.#server.listening) await once(this.#server.close(), 'close')
   }
 
-  #watch(socket: Socket): void {
-    // A member needs but a moment, so the oldest goes.
-    const [oldest] = this.#strangers.keys()
-    if (oldest !== undefined && this.#strangers.size === strangersMax) this.#cutOff(oldest)
+  #track(socket: Socket): void {
+    // At the limit, evict the oldest connection, because real members complete the handshake quickly.
+    const [oldest] = this.#unauthenticated.keys()
+    if (oldest !== undefined && this.#unauthenticated.size === maxUnauthenticated) this.#evict(oldest)
     this.#sockets.add(socket)
-    this.#strangers.set(
+    this.#unauthenticated.set(
       socket,
-      setTimeout(() => this.#cutOff(socket), strangerMsMax),
+      setTimeout(() => this.#evict(socket), handshakeTimeoutMs),
     )
     socket.on('close', () => {
-      this.#forget(socket)
+      this.#cancelTimeout(socket)
       this.#sockets.delete(socket)
     })
   }
 
-  #cutOff(stranger: Socket): void {
-    stranger.destroy()
-    this.#forget(stranger)
+  #evict(socket: Socket): void {
+    socket.destroy()
+    this.#cancelTimeout(socket)
   }
 
-  #forget(stranger: Socket): void {
-    clearTimeout(this.#strangers.get(stranger))
-    this.#strangers.delete(stranger)
+  #cancelTimeout(socket: Socket): void {
+    clearTimeout(this.#unauthenticated.get(socket))
+    this.#unauthenticated.delete(socket)
   }
 }

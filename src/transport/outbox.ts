@@ -1,33 +1,35 @@
-/** Messages on their way to one member: a bounded queue before its socket. */
+/** Bounded queue of outgoing messages for one peer. Drops the oldest messages when full. */
 import type { Socket } from 'node:net'
-import { emptyFrame, toFrame } from './frames.ts'
+import { keepaliveFrame, toFrame } from './frames.ts'
 
-const framesMax = 4096
-const bytesMax = 64 * 1024 * 1024
-/** How often the other side hears that we are alive. */
-const aliveEveryMs = 1000
+const maxFrames = 4096
+const maxBytes = 64 * 1024 * 1024
+const keepaliveIntervalMs = 1000
 
 export class Outbox {
   #socket: Socket | undefined
   #frames: Uint8Array[] = []
   #bytes = 0
-  #isFlushDue = false
+  #isFlushScheduled = false
 
-  /** Sends over `socket` from now on, until it closes. The one before is closed. */
+  /** Switches to `socket`. Closes the previous socket and discards its queued messages. */
   connect(socket: Socket): void {
     this.close()
     this.#socket = socket
-    const alive = setInterval(() => this.#add(emptyFrame), aliveEveryMs)
+    const keepalive = setInterval(() => this.#enqueue(keepaliveFrame), keepaliveIntervalMs)
     socket.on('drain', () => this.#flush())
     socket.on('close', () => {
-      clearInterval(alive)
+      clearInterval(keepalive)
       if (this.#socket === socket) this.close()
     })
   }
 
-  /** Sends `message` at the end of this turn of the event loop or, when the socket is full, later. Without a socket it is dropped. */
+  /**
+   * Queues `message` to be written on `process.nextTick`, or once the socket drains. Drops it if there is no
+   * connection.
+   */
   send(message: Uint8Array): void {
-    if (this.#socket !== undefined) this.#add(toFrame(message))
+    if (this.#socket !== undefined) this.#enqueue(toFrame(message))
   }
 
   close(): void {
@@ -37,20 +39,20 @@ export class Outbox {
     this.#bytes = 0
   }
 
-  #add(frame: Uint8Array): void {
+  #enqueue(frame: Uint8Array): void {
     this.#frames.push(frame)
     this.#bytes += frame.length
-    while (this.#frames.length > framesMax || (this.#bytes > bytesMax && this.#frames.length > 1))
-      this.#take()
-    if (this.#isFlushDue) return
-    this.#isFlushDue = true
+    while (this.#frames.length > maxFrames || (this.#bytes > maxBytes && this.#frames.length > 1))
+      this.#dequeue()
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
     process.nextTick(() => {
-      this.#isFlushDue = false
+      this.#isFlushScheduled = false
       this.#flush()
     })
   }
 
-  #take(): Uint8Array | undefined {
+  #dequeue(): Uint8Array | undefined {
     const frame = this.#frames.shift()
     this.#bytes -= frame?.length ?? 0
     return frame
@@ -60,7 +62,7 @@ export class Outbox {
     const socket = this.#socket
     socket?.cork()
     while (socket?.writableNeedDrain === false && this.#frames.length > 0)
-      socket.write(this.#take() ?? emptyFrame)
+      socket.write(this.#dequeue() ?? keepaliveFrame)
     socket?.uncork()
   }
 }

@@ -1,20 +1,22 @@
-/** Another member, as long as it is one: what it sends, and what is sent to it. */
+/** Manages the connections to one remote member, and reconnects with exponential backoff. */
 import type { Socket } from 'node:net'
 import { Outbox } from './outbox.ts'
 
-const pauseMsMin = 50
-const pauseMsMax = 2000
-/** Members that start together, or one that starts again, are nothing to report. */
+const minBackoffMs = 50
+const maxBackoffMs = 2000
+/** Consecutive failures tolerated without a warning. A few are normal while a peer starts or restarts. */
 const unreportedFailures = 3
 
 export interface PeerOptions {
   readonly address: string
   /**
-   * Receives the member's messages, until the connection ends or `signal` is aborted. `onAnswer` is told which process it is that answers.
-   * @throws why there is no connection, or none any more
+   * Receives the peer's messages until the connection closes or `signal` aborts. Calls `onReply` with the
+   * peer's process id after the handshake.
+   *
+   * @throws {Error} If the connection cannot be established or fails.
    */
-  readonly listen: (signal: AbortSignal, onAnswer: (process: string) => void) => Promise<void>
-  /** Is told why there still is no connection. */
+  readonly listen: (signal: AbortSignal, onReply: (processId: string) => void) => Promise<void>
+  /** Called with the latest error when connecting fails repeatedly. */
   readonly report: (error: unknown) => void
 }
 
@@ -23,32 +25,32 @@ export class Peer {
   readonly outbox: Outbox = new Outbox()
   readonly #options: PeerOptions
   readonly #closing = new AbortController()
-  #process: string | undefined
-  #endPause = () => {}
+  #processId: string | undefined
+  #cancelBackoff = () => {}
   #incoming: { socket: Socket; ended: Promise<void> } | undefined
 
   constructor(options: PeerOptions) {
     this.address = options.address
     this.#options = options
-    void this.#receiveAlways()
+    void this.#receiveLoop()
   }
 
-  /** The process that answers at the member's address; `undefined` while there is no connection to it. */
-  get process(): string | undefined {
-    return this.#process
+  /** Id of the process listening at the peer's address, or `undefined` while disconnected. */
+  get processId(): string | undefined {
+    return this.#processId
   }
 
-  /** Is aborted when it is no member any more. */
+  /** Signal that aborts when the peer is removed or the transport closes. */
   get signal(): AbortSignal {
     return this.#closing.signal
   }
 
-  /** The member is there: the next try need not wait. */
+  /** Ends the current backoff early. Called when the peer is known to be up. */
   wake(): void {
-    this.#endPause()
+    this.#cancelBackoff()
   }
 
-  /** Receives a snapshot over `socket` by `receive`, after an earlier transfer has ended. */
+  /** Aborts any earlier snapshot transfer from this peer, waits for it to end, then calls `receive`. */
   async receiveSnapshot(socket: Socket, receive: () => Promise<void>): Promise<void> {
     const earlier = this.#incoming
     earlier?.socket.destroy()
@@ -59,41 +61,41 @@ export class Peer {
 
   close(): void {
     this.#closing.abort()
-    this.#endPause()
+    this.#cancelBackoff()
     this.outbox.close()
     this.#incoming?.socket.destroy()
   }
 
-  async #receiveAlways(): Promise<void> {
+  async #receiveLoop(): Promise<void> {
     let failures = 0
     while (!this.signal.aborted) {
-      const from = performance.now()
+      const startedAt = performance.now()
       try {
         await this.#receive()
       } catch (error) {
         if (failures >= unreportedFailures && !this.signal.aborted) this.#options.report(error)
       }
-      failures = performance.now() - from > pauseMsMax ? 0 : failures + 1
-      if (!this.signal.aborted) await this.#pause(Math.min(pauseMsMax, pauseMsMin * 2 ** failures))
+      failures = performance.now() - startedAt > maxBackoffMs ? 0 : failures + 1
+      if (!this.signal.aborted) await this.#backOff(Math.min(maxBackoffMs, minBackoffMs * 2 ** failures))
     }
   }
 
   async #receive(): Promise<void> {
     try {
-      await this.#options.listen(this.signal, (process) => {
-        this.#process = process
+      await this.#options.listen(this.signal, (processId) => {
+        this.#processId = processId
       })
     } finally {
-      this.#process = undefined
+      this.#processId = undefined
     }
-    throw new Error('it closed the connection')
+    throw new Error('connection closed by peer')
   }
 
-  /** Waits for `ms` or up to a half less: members that lost each other at one moment do not come back at one moment. */
-  #pause(ms: number): Promise<void> {
+  /** Waits between `ms / 2` and `ms`. The jitter keeps members from reconnecting simultaneously. */
+  #backOff(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, ms * (1 - Math.random() / 2))
-      this.#endPause = () => {
+      this.#cancelBackoff = () => {
         clearTimeout(timer)
         resolve()
       }

@@ -1,61 +1,66 @@
-/** A snapshot on its way, over a connection of its own: messages do not wait behind it. */
+/** Resumable snapshot transfer. Each transfer has its own connection, so that it does not block messages. */
 import type { Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import type { Connection } from './dial.ts'
-import { emptyFrame, nextFrame, toFrame } from './frames.ts'
-import { readAnswer } from './handshake.ts'
+import { keepaliveFrame, nextFrame, toFrame } from './frames.ts'
+import { readReply } from './handshake.ts'
 import type { IncomingSnapshot } from './transport.ts'
 
-/** A connection over which a snapshot comes. */
-export interface Incoming {
+/** The receiving end of a snapshot connection. */
+export interface IncomingConnection {
   readonly socket: Socket
   readonly frames: AsyncIterator<Uint8Array>
 }
 
-/** Sends what the other side does not have. Resolves when all of it is durable there. */
+/** Sends the snapshot from the offset that the peer requested. Resolves when it is durable on the peer. */
 export async function sendData(
-  { socket, frames, answer }: Connection,
+  { socket, frames, reply }: Connection,
   bytes: number,
   read: (from: number) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const parts = toFrames(read(answer.have), bytes - answer.have)
-  // The answer ends in an error of either side.
-  pipeline(parts, socket, { end: false }).catch((error) => socket.destroy(error))
-  const { have } = await readAnswer(frames)
-  if (have !== bytes) throw new Error(`it has ${have} bytes of a snapshot of ${bytes}`)
+  const chunks = toFrames(read(reply.received), bytes - reply.received)
+  // Destroying the socket makes the read below throw, so it reports both local and remote errors.
+  pipeline(chunks, socket, { end: false }).catch((error) => socket.destroy(error))
+  const { received } = await readReply(frames)
+  if (received !== bytes)
+    throw new Error(`incomplete snapshot transfer: expected ${bytes} bytes, peer acknowledged ${received}`)
 }
 
-async function* toFrames(parts: AsyncIterable<Uint8Array>, bytes: number): AsyncGenerator<Uint8Array> {
+async function* toFrames(chunks: AsyncIterable<Uint8Array>, bytes: number): AsyncGenerator<Uint8Array> {
   let sent = 0
-  for await (const part of parts) {
-    sent += part.length
-    yield toFrame(part)
+  for await (const chunk of chunks) {
+    sent += chunk.length
+    yield toFrame(chunk)
   }
-  if (sent !== bytes) throw new Error(`${sent} bytes of the snapshot were read where ${bytes} belong`)
+  if (sent !== bytes) throw new Error(`snapshot size mismatch: expected ${bytes} bytes, read ${sent}`)
 }
 
-/** Receives the data of a snapshot. `tell` says how many bytes are here: when it begins, and when all of it is durable. */
+/**
+ * Receives a snapshot. Calls `acknowledge` twice: first with the offset to resume from, then with the total
+ * size once the snapshot is durable.
+ */
 export async function receiveData(
-  { socket, frames }: Incoming,
+  { socket, frames }: IncomingConnection,
   bytes: number,
-  begin: (message: Uint8Array) => Promise<IncomingSnapshot>,
-  tell: (have: number) => void,
+  start: (message: Uint8Array) => Promise<IncomingSnapshot>,
+  acknowledge: (received: number) => void,
 ): Promise<void> {
-  // A slow disk is no reason to hang up.
-  const alive = setInterval(() => socket.write(emptyFrame), 1000)
+  // Send keepalives so that a slow disk does not trigger the sender's idle timeout.
+  const keepalive = setInterval(() => socket.write(keepaliveFrame), 1000)
   try {
-    const snapshot = await begin(await nextFrame(frames))
-    let { have } = snapshot
-    tell(have)
-    while (have < bytes) {
-      const part = await nextFrame(frames)
-      have += part.length
-      if (have > bytes) throw new Error(`more than the ${bytes} bytes of the snapshot came`)
-      await snapshot.write(part)
+    const snapshot = await start(await nextFrame(frames))
+    let { offset: received } = snapshot
+    acknowledge(received)
+    while (received < bytes) {
+      const chunk = await nextFrame(frames)
+      received += chunk.length
+      if (received > bytes)
+        throw new Error(`snapshot size mismatch: expected ${bytes} bytes, received ${received}`)
+      await snapshot.write(chunk)
     }
     await snapshot.done()
-    tell(bytes)
+    acknowledge(bytes)
   } finally {
-    clearInterval(alive)
+    clearInterval(keepalive)
   }
 }

@@ -1,46 +1,47 @@
 /**
- * Members that talk over TCP, with TLS or, in a network where everybody is trusted, without.
+ * TCP transport with optional mutual TLS.
  *
- * A member receives over connections that it made itself, to the address that the cluster knows of the other. So a process that takes
- * itself for another member by mistake is heard by nobody, and casts no vote. Snapshots come over connections of their own.
+ * A member receives messages only on connections that it opened itself, to the addresses in the membership. A
+ * process misconfigured with another member's id therefore cannot send messages or vote. Snapshots use
+ * separate connections.
  *
- * Everything that comes in is checked and limited. A connection that does not show in five seconds and 4 KiB that it is a member's is
- * closed.
+ * All input is validated and limited in size. An inbound connection is closed unless it sends a valid
+ * handshake of at most 4 KiB within five seconds.
  */
 import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { InvalidArgumentError, messageOf } from '../base/index.ts'
 import { parseAddress } from './address.ts'
 import { admit } from './admission.ts'
-import { dial, listenTo } from './dial.ts'
-import { messageBytesMax, readFrames, toFrame } from './frames.ts'
-import { greetingBytesMax, type Hello, parseAnswer, readHello, toGreeting } from './handshake.ts'
+import { dial, subscribeToPeer } from './dial.ts'
+import { maxMessageBytes, readFrames, toFrame } from './frames.ts'
+import { encodeHandshake, type Hello, maxHandshakeBytes, parseReply, readHello } from './handshake.ts'
 import { Listener } from './listener.ts'
 import { Peer } from './peer.ts'
-import { type Incoming, receiveData, sendData } from './snapshot-transfer.ts'
+import { type IncomingConnection, receiveData, sendData } from './snapshot-transfer.ts'
 import type { TlsIdentity } from './tls-identity.ts'
 import type { Transport, TransportMember, TransportReceiver } from './transport.ts'
 import { Warnings } from './warnings.ts'
 
 export interface TcpTransportOptions {
-  /** Without it, whoever reaches the port can pose as a member. */
+  /** Credentials for mutual TLS. Without them, anyone with access to the port can impersonate a member. */
   readonly tls?: TlsIdentity
 }
 
-/** Carries messages over TCP. What an operator should know are process warnings named `HoldfastTransportWarning`. */
+/** Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`. */
 export function tcpTransport(options: TcpTransportOptions = {}): Transport {
   return new TcpTransport(options.tls)
 }
 
 class TcpTransport implements Transport {
   readonly #tls: TlsIdentity | undefined
-  readonly #process = randomUUID()
+  readonly #processId = randomUUID()
   readonly #listener: Listener
   readonly #peers = new Map<number, Peer>()
   readonly #warnings = new Warnings()
-  #membersIndex = 0
-  /** Both are set by {@link start}, which comes first. */
-  #own!: TransportMember
+  #membershipIndex = 0
+  /** Both fields are assigned by {@link start}, which must be called first. */
+  #self!: TransportMember
   #receiver!: TransportReceiver
 
   constructor(tls: TlsIdentity | undefined) {
@@ -49,34 +50,36 @@ class TcpTransport implements Transport {
       tls,
       (socket) => void this.#serve(socket),
       ({ message }) =>
-        this.#warnings.warn(`A TLS handshake failed: ${message}; does the other side trust our certificate?`),
+        this.#warnings.warn(
+          `TLS handshake failed: ${message}. Check that the peer trusts this member's certificate`,
+        ),
     )
   }
 
-  async start(own: TransportMember, receiver: TransportReceiver): Promise<void> {
-    this.#own = own
+  async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
+    this.#self = self
     this.#receiver = receiver
-    if (own.address === undefined) return
-    const address = parseAddress(own.address)
+    if (self.address === undefined) return
+    const address = parseAddress(self.address)
     try {
       await this.#listener.listen(address)
     } catch (cause) {
-      const next = `give member ${own.id} an address of this machine that is free`
-      const message = `Cannot listen at ${own.address}: ${messageOf(cause)}; ${next}`
+      const advice = `Assign member ${self.id} a local address that is not in use`
+      const message = `Cannot listen on ${self.address}: ${messageOf(cause)}. ${advice}`
       throw new InvalidArgumentError('address', message, { cause })
     }
   }
 
   setMembers(members: ReadonlyMap<number, string>, index: number): void {
-    this.#membersIndex = index
+    this.#membershipIndex = index
     for (const [id, peer] of this.#peers) if (members.get(id) !== peer.address) this.#remove(id, peer)
     for (const [id, address] of members)
-      if (id !== this.#own.id && !this.#peers.has(id)) this.#add(id, address)
+      if (id !== this.#self.id && !this.#peers.has(id)) this.#add(id, address)
   }
 
   send(to: number, message: Uint8Array): void {
-    if (message.length <= messageBytesMax) this.#peers.get(to)?.outbox.send(message)
-    else this.#warnings.warn(`Dropped a message to member ${to}: it has more than ${messageBytesMax} bytes`)
+    if (message.length <= maxMessageBytes) this.#peers.get(to)?.outbox.send(message)
+    else this.#warnings.warn(`Dropped a message to member ${to}: it exceeds ${maxMessageBytes} bytes`)
   }
 
   async sendSnapshot(
@@ -86,10 +89,15 @@ class TcpTransport implements Transport {
     read: (from: number) => AsyncIterable<Uint8Array>,
   ): Promise<void> {
     const peer = this.#peers.get(to)
-    if (peer === undefined) throw new Error(`Cannot send a snapshot to ${to}: it is no member`)
+    if (peer === undefined) throw new Error(`Cannot send a snapshot to unknown member ${to}`)
     const hello = this.#hello(to, bytes)
-    const say = [hello, toFrame(message)]
-    const connection = await dial({ address: peer.address, tls: this.#tls, signal: peer.signal, say })
+    const initialFrames = [hello, toFrame(message)]
+    const connection = await dial({
+      address: peer.address,
+      tls: this.#tls,
+      signal: peer.signal,
+      initialFrames,
+    })
     try {
       await sendData(connection, bytes, read)
     } finally {
@@ -105,9 +113,9 @@ class TcpTransport implements Transport {
   #add(id: number, address: string): Peer {
     const peer = new Peer({
       address,
-      listen: (signal, onAnswer) => this.#listenTo(id, address, signal, onAnswer),
+      listen: (signal, onReply) => this.#subscribe(id, address, signal, onReply),
       report: (error) =>
-        this.#warnings.warn(`No connection to member ${id} at ${address}: ${messageOf(error)}; trying again`),
+        this.#warnings.warn(`No connection to member ${id} at ${address}: ${messageOf(error)}. Retrying`),
     })
     this.#peers.set(id, peer)
     return peer
@@ -118,95 +126,107 @@ class TcpTransport implements Transport {
     this.#peers.delete(id)
   }
 
-  #listenTo(
+  #subscribe(
     id: number,
     address: string,
     signal: AbortSignal,
-    onAnswer: (process: string) => void,
+    onReply: (processId: string) => void,
   ): Promise<void> {
-    let hasAnswered = false
-    return listenTo({ address, tls: this.#tls, signal, say: [this.#hello(id, undefined)] }, (frame) => {
-      if (hasAnswered) {
-        this.#receiver.message(id, frame)
-        return
-      }
-      const answer = parseAnswer(frame)
-      this.#assertUnchanged(id, answer)
-      onAnswer(answer.process)
-      hasAnswered = true
-    })
+    let isHandshakeDone = false
+    return subscribeToPeer(
+      { address, tls: this.#tls, signal, initialFrames: [this.#hello(id, undefined)] },
+      (frame) => {
+        if (isHandshakeDone) {
+          this.#receiver.message(id, frame)
+          return
+        }
+        const reply = parseReply(frame)
+        this.#assertStorageId(id, reply)
+        onReply(reply.processId)
+        isHandshakeDone = true
+      },
+    )
   }
 
-  #assertUnchanged(id: number, { storageId }: Pick<Hello, 'storageId'>): void {
-    if (this.#receiver.isUnchanged(id, storageId)) return
+  #assertStorageId(id: number, { storageId }: Pick<Hello, 'storageId'>): void {
+    if (this.#receiver.verifyPeerStorageId(id, storageId)) return
     throw new Error(
-      `member ${id} has another storage than before, and does not know how it has voted: remove it, and add a new member with a new id`,
+      `the storage id of member ${id} has changed, so it has lost its votes. Remove it and add a member with a new id`,
     )
   }
 
   #hello(to: number, snapshotBytes: number | undefined): Uint8Array {
-    const { cluster, id: from, address } = this.#own
-    return toGreeting({
+    const { cluster, id: from, address } = this.#self
+    return encodeHandshake({
       cluster,
       from,
       to,
       address,
-      process: this.#process,
-      storageId: this.#own.storageId,
-      membersIndex: this.#membersIndex,
+      processId: this.#processId,
+      storageId: this.#self.storageId,
+      membershipIndex: this.#membershipIndex,
       snapshotBytes,
     })
   }
 
-  #answer(have: number, refusal?: string): Uint8Array {
-    return toGreeting({ process: this.#process, storageId: this.#own.storageId, have, refusal })
+  #reply(received: number, rejection?: string): Uint8Array {
+    return encodeHandshake({
+      processId: this.#processId,
+      storageId: this.#self.storageId,
+      received,
+      rejection,
+    })
   }
 
   async #serve(socket: Socket): Promise<void> {
     const { remoteAddress } = socket
-    const limit = { payloadBytesMax: greetingBytesMax }
+    const limit = { maxPayloadBytes: maxHandshakeBytes }
     const frames = readFrames(socket, limit)
     try {
       const hello = await readHello(frames)
       const peer = this.#admit(hello, socket)
-      limit.payloadBytesMax = messageBytesMax
-      if (hello.snapshotBytes === undefined) this.#sendTo(peer, socket)
+      limit.maxPayloadBytes = maxMessageBytes
+      if (hello.snapshotBytes === undefined) this.#attachOutbox(peer, socket)
       else await this.#receiveSnapshot(peer, hello, { socket, frames })
     } catch (error) {
-      this.#warnOfClosed(remoteAddress, error)
-      socket.end(this.#answer(0, messageOf(error)))
+      this.#warnClosed(remoteAddress, error)
+      socket.end(this.#reply(0, messageOf(error)))
     }
-    // The other side hangs up. Until then it is read: closed with something unread, the connection would lose the answer.
+    // Drain until the peer closes. Closing with unread data resets the connection, which can lose the reply.
     await readToEnd(frames)
   }
 
-  #warnOfClosed(address: string | undefined, error: unknown): void {
+  #warnClosed(address: string | undefined, error: unknown): void {
     this.#warnings.warn(`Closed a connection from ${address}: ${messageOf(error)}`)
   }
 
   #admit(hello: Hello, socket: Socket): Peer {
     const peer = this.#peers.get(hello.from)
-    const { address, process } = peer ?? {}
-    const known = { own: this.#own, membersIndex: this.#membersIndex, address, process }
-    const admitted = admit(hello, socket, known)
-    this.#assertUnchanged(hello.from, hello)
+    const { address, processId } = peer ?? {}
+    const context = { self: this.#self, membershipIndex: this.#membershipIndex, address, processId }
+    const admitted = admit(hello, socket, context)
+    this.#assertStorageId(hello.from, hello)
     this.#listener.admit(socket)
     return peer ?? this.#add(hello.from, admitted)
   }
 
-  #sendTo(peer: Peer, socket: Socket): void {
-    socket.write(this.#answer(0))
+  #attachOutbox(peer: Peer, socket: Socket): void {
+    socket.write(this.#reply(0))
     peer.outbox.connect(socket)
     peer.wake()
   }
 
-  #receiveSnapshot(peer: Peer, { from, snapshotBytes = 0 }: Hello, incoming: Incoming): Promise<void> {
+  #receiveSnapshot(
+    peer: Peer,
+    { from, snapshotBytes = 0 }: Hello,
+    incoming: IncomingConnection,
+  ): Promise<void> {
     return peer.receiveSnapshot(incoming.socket, () =>
       receiveData(
         incoming,
         snapshotBytes,
         (message) => this.#receiver.snapshot(from, message, snapshotBytes),
-        (have) => incoming.socket.write(this.#answer(have)),
+        (received) => incoming.socket.write(this.#reply(received)),
       ),
     )
   }
@@ -216,6 +236,6 @@ async function readToEnd(frames: AsyncIterator<Uint8Array>): Promise<void> {
   try {
     while ((await frames.next()).done !== true);
   } catch {
-    // It has ended.
+    // The connection is no longer needed, so errors are harmless.
   }
 }

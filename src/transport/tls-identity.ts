@@ -1,20 +1,23 @@
-/** How members know each other. */
+/** Mutual TLS authentication between members. */
 import type { Socket } from 'node:net'
 import { checkServerIdentity, TLSSocket } from 'node:tls'
 import { parseAddress } from './address.ts'
 
-/** What this member shows to the others, and knows them by. PEM. */
+/** TLS credentials of a member, in PEM format. */
 export interface TlsIdentity {
   readonly key: string | Buffer
-  /** Good for servers and for clients. It names the host of this member's address. */
+  /** Certificate for the host in this member's address, valid for both server and client authentication. */
   readonly cert: string | Buffer
-  /** The authority that signs the certificates of the members, and nothing else. */
+  /** Certificate of the cluster's CA. The CA should sign member certificates only. */
   readonly ca: string | Buffer
 }
 
-/** Why who connected over `socket` is not the member at `address`; `undefined` if it is, and always without TLS. */
-export function certificateDefect(socket: Socket, address: string): string | undefined {
+/**
+ * Checks the peer's certificate against the CA and the host in `address`. Returns the reason for rejecting
+ * it, or `undefined` if it is valid or the socket does not use TLS.
+ */
+export function checkPeerCertificate(socket: Socket, address: string): string | undefined {
   if (!(socket instanceof TLSSocket)) return undefined
-  if (!socket.authorized) return `no certificate of the cluster's authority (${socket.authorizationError})`
+  if (!socket.authorized) return `not trusted by the cluster's CA (${socket.authorizationError})`
   return checkServerIdentity(parseAddress(address).host, socket.getPeerCertificate())?.message
 }

@@ -1,20 +1,25 @@
-/** The port: what carries messages between the members of a cluster. */
+/** Interface for message and snapshot delivery between cluster members. */
 
-/** May lose, double or delay messages, and change their order: the engine copes with all of it. */
+/** Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages. */
 export interface Transport {
-  /** Begins to receive. Called once. `own.address` is `undefined` for a member that nobody connects to. */
-  start(own: TransportMember, receiver: TransportReceiver): Promise<void>
+  /** Starts receiving. Called once. If `self.address` is `undefined`, the member accepts no connections. */
+  start(self: TransportMember, receiver: TransportReceiver): Promise<void>
   /**
-   * The members that may be talked to, and may talk to us, from now on: id to address. May name this member, too. `index` is that of the
-   * log entry that made them the members, 0 for those of the first start: a member that we do not know is let in if it knows newer
-   * members than we do, for then we are behind.
+   * Replaces the set of peers.
+   *
+   * @param members Addresses by member id. May include this member.
+   * @param index Log index of this membership, or 0 if it comes from the initial configuration. An unknown
+   *   peer with a higher index must be accepted, because the local membership is then out of date.
    */
   setMembers(members: ReadonlyMap<number, string>, index: number): void
-  /** Sends soon, or drops the message. Never waits and never throws. */
+  /** Queues or drops a message. Never blocks or throws. */
   send(to: number, message: Uint8Array): void
   /**
-   * Sends a snapshot: `message` is the engine's, `read(from)` gives the data from a byte on, so that a broken transfer goes on where it
-   * ended. Resolves when the receiver has all of it, and rejects when it is given up.
+   * Transfers a snapshot. Resolves when the receiver has all of it, and rejects if the transfer fails.
+   *
+   * @param message Opaque message to pass to {@link TransportReceiver.snapshot}.
+   * @param bytes Total size of the snapshot.
+   * @param read Streams the snapshot from a byte offset, so that an interrupted transfer can resume.
    */
   sendSnapshot(
     to: number,
@@ -22,35 +27,35 @@ export interface Transport {
     bytes: number,
     read: (from: number) => AsyncIterable<Uint8Array>,
   ): Promise<void>
-  /** Sends and receives no more. Twice is fine. */
+  /** Stops sending and receiving. Idempotent. */
   close(): Promise<void>
 }
 
 export interface TransportMember {
-  /** The cluster's name: members of another one are refused. */
+  /** Cluster name. Connections from other clusters are rejected. */
   readonly cluster: string
   readonly id: number
   readonly address: string | undefined
-  /** Of its disk. */
+  /** Random id of the member's store. See {@link TransportReceiver.verifyPeerStorageId}. */
   readonly storageId: number
 }
 
-/** What a transport hands over to its member. The bytes are the member's from then on. */
+/** Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. */
 export interface TransportReceiver {
   /**
-   * Whether member `id` has the storage that it had when this one first met it. Else it has lost its disk, and with it its votes: do not
-   * talk to it.
+   * Returns whether member `id` has the same storage id as on first contact. If not, that member has lost its
+   * disk and its votes, and the transport must reject its connections.
    */
-  isUnchanged(id: number, storageId: number): boolean
+  verifyPeerStorageId(id: number, storageId: number): boolean
   message(from: number, message: Uint8Array): void
-  /** A snapshot of `bytes` bytes begins to arrive, or goes on after its transfer broke. */
+  /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>
 }
 
 export interface IncomingSnapshot {
-  /** How many bytes are here already: send those after them. */
-  readonly have: number
-  write(part: Uint8Array): Promise<void>
-  /** All bytes were written. Resolves when they are durable. */
+  /** Number of bytes already received. The transfer resumes at this offset. */
+  readonly offset: number
+  write(chunk: Uint8Array): Promise<void>
+  /** Completes the transfer after the last write. Resolves when the snapshot is durable. */
   done(): Promise<void>
 }

@@ -1,19 +1,19 @@
-/** What the transport has to say to an operator: process warnings, each text once in ten minutes, and no flood of them. */
+/** Rate-limited process warnings. Emits at most 50 distinct messages per ten minutes, each only once. */
 
 const periodMs = 10 * 60 * 1000
-const textsMax = 50
+const maxMessages = 50
 
 export class Warnings {
-  readonly #texts = new Set<string>()
-  #since = 0
+  readonly #emitted = new Set<string>()
+  #periodStart = 0
 
-  warn(text: string): void {
-    if (performance.now() - this.#since > periodMs) {
-      this.#since = performance.now()
-      this.#texts.clear()
+  warn(message: string): void {
+    if (performance.now() - this.#periodStart > periodMs) {
+      this.#periodStart = performance.now()
+      this.#emitted.clear()
     }
-    if (this.#texts.has(text) || this.#texts.size === textsMax) return
-    this.#texts.add(text)
-    process.emitWarning(text, 'HoldfastTransportWarning')
+    if (this.#emitted.has(message) || this.#emitted.size === maxMessages) return
+    this.#emitted.add(message)
+    process.emitWarning(message, 'HoldfastTransportWarning')
   }
 }

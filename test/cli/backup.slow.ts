@@ -11,16 +11,16 @@ import { LmdbStateMachine } from '../../src/kv/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, openLmdbLogView } from '../../src/log/lmdb/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
-import { commands, publish } from '../raft/node-directory.ts'
+import { commands, publish } from '../raft/fixtures.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'
 import { main, run, start } from './command.ts'
-import { damage, startNode, stoppedNode } from './nodes.ts'
+import { corruptText, startNode, stoppedNode } from './nodes.ts'
 
-const whole = { code: 0, stderr: '' }
+const success = { code: 0, stderr: '' }
 const newPath = (): string => join(temporaryDirectory(), 'copy')
 
-test('backup of a node that writes is a prefix of it; no node opens it, and a new cluster begins with it', async () => {
+test('backup of a running node is a prefix of its log, cannot be opened, and restores to a new cluster', async () => {
   const { directory, storage, replica, add } = await startNode()
   await add(100)
   const [to, restored] = [newPath(), newPath()]
@@ -35,72 +35,72 @@ test('backup of a node that writes is a prefix of it; no node opens it, and a ne
     await setImmediate()
   }
   const last = storage.log.lastIndex
-  expect(await copying).toMatchObject(whole)
+  expect(await copying).toMatchObject(success)
   await replica.close()
 
   expect(errorOf(() => RaftStorage.open(to))).toBeInstanceOf(InvalidArgumentError)
-  expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(whole)
+  expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(success)
   const node = await startNode({ directory: restored, hardState: { currentTerm: 3, votedFor: 'node-9' } })
   const copied = node.storage.log.lastIndex
   expect(copied).toBeGreaterThanOrEqual(100)
   expect(copied).toBeLessThanOrEqual(last)
-  // Its engine commits the rest, since there is nobody with another log. Every entry but one is a key.
+  // As the only member, the node would commit the remaining entries. All but one entry add a key.
   node.replica.committed(copied)
   await node.replica.settled()
   expect(node.replica.stateMachine.size().keys).toBe(copied - 1)
   await node.replica.close()
 })
 
-test('restore without --new-cluster says why a copy must not vote, and makes nothing', async () => {
+test('restore without --new-cluster explains the risk and creates nothing', async () => {
   const to = newPath()
   const { code, stderr } = await run(['restore', await stoppedNode(), to])
   expect({ code, stderr }).toMatchObject({ code: 2, stderr: expect.stringContaining('two leaders') })
   expect(existsSync(to)).toBe(false)
 })
 
-test('backup of a damaged node is refused, and leaves nothing', async () => {
+test('backup rejects a corrupt node and leaves no files', async () => {
   const [directory, to] = [await stoppedNode(), newPath()]
-  damage(join(directory, 'state'), 'value 25.')
+  corruptText(join(directory, 'state'), 'value 25.')
   expect(await run(['backup', directory, to])).toMatchObject({ code: 1, stdout: '' })
   expect(readdirSync(dirname(to))).toEqual([])
 })
 
-test('backup and salvage to a full disk end with 3, and leave nothing', async () => {
+test('backup and salvage exit with 3 on a full disk and leave no files', async () => {
   const [directory, to] = [await stoppedNode(), newPath()]
   for (const command of ['backup', 'salvage']) {
-    // A file may have 1 MiB, less than a segment has.
+    // Limit files to 1 MiB, which is less than one segment.
     const script = 'ulimit -f 1024; exec "$0" "$@"'
-    const words = ['-c', script, process.execPath, main, command, directory, to]
-    const { status, stderr } = spawnSync('bash', words, { encoding: 'utf8' })
+    const args = ['-c', script, process.execPath, main, command, directory, to]
+    const { status, stderr } = spawnSync('bash', args, { encoding: 'utf8' })
     expect({ status, stderr }).toMatchObject({ status: 3, stderr: expect.stringContaining('no_space') })
     expect(readdirSync(dirname(to))).toEqual([])
   }
 })
 
-test('a backup that is killed leaves nothing under its name', async () => {
+test('a killed backup leaves nothing at the target path', async () => {
   const [directory, to] = [await stoppedNode(), newPath()]
-  const begun = watch(dirname(to))
+  const watcher = watch(dirname(to))
   const child = start(['backup', directory, to])
-  await once(begun, 'change')
+  await once(watcher, 'change')
   child.kill('SIGKILL')
   await once(child, 'exit')
-  begun.close()
+  watcher.close()
   expect(existsSync(to)).toBe(false)
   expect(readdirSync(dirname(to))).toEqual([expect.stringMatching(/^copy\.unfinished-/)])
 })
 
 test.each([undefined, LmdbStateMachine])(
-  'salvage copies what can be read, says what is lost, and a new cluster begins with it (%o)',
+  'salvage copies readable data, lists the losses, and its result can be restored (%o)',
   async (Machine) => {
     const [directory, to, restored] = [await stoppedNode({ Machine }), newPath(), newPath()]
-    damage(directory, 'value 25.')
+    corruptText(directory, 'value 25.')
     const { code, stdout } = await run(['salvage', directory, to])
     expect({ code, stdout }).toMatchObject({
       code: 1,
-      stdout: expect.stringMatching(/Lost.*\n.*is damaged at/),
+      stdout: expect.stringMatching(/Lost.*\n.*is corrupt at/),
     })
-    expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(whole)
-    // What the log has lost, the state still has.
+    expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(success)
+    // The state machine covers the entries that the log lost.
     using storage = RaftStorage.open(restored)
     expect(storage.log.lastLogId).toEqual({ index: 30, term: 2 })
     expect(storage.hardState.load()).toEqual({
@@ -111,18 +111,20 @@ test.each([undefined, LmdbStateMachine])(
   },
 )
 
-test('truncate ends a damaged log before the damage once somebody agrees, and it can be opened again', async () => {
+test('truncate cuts a log before the corruption after confirmation, and the log reopens', async () => {
   const directory = await stoppedNode()
   for (const name of ['state', 'snapshots']) rmSync(join(directory, name), { recursive: true })
-  damage(directory, 'value 25.')
+  corruptText(directory, 'value 25.')
   expect(await run(['truncate', directory, '--yes'])).toMatchObject({ code: 3 })
   expect(await run(['truncate', directory, '--external-state'])).toMatchObject({
     code: 2,
     stderr: expect.stringContaining('--yes'),
   })
   expect(errorOf(() => RaftStorage.open(directory))).toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
-  expect(await run(['truncate', directory, '--yes', '--external-state'])).toMatchObject(whole)
-  expect(await run(['truncate', directory, '--from', '19', '--yes', '--external-state'])).toMatchObject(whole)
+  expect(await run(['truncate', directory, '--yes', '--external-state'])).toMatchObject(success)
+  expect(await run(['truncate', directory, '--from', '19', '--yes', '--external-state'])).toMatchObject(
+    success,
+  )
   using storage = RaftStorage.open(directory)
   expect(storage.log.lastLogId).toEqual({ index: 18, term: 2 })
   // Every saved commit index is in or after the corrupt commit, so only the purged entries are known
@@ -132,15 +134,15 @@ test('truncate ends a damaged log before the damage once somebody agrees, and it
 
 test('truncate --from lowers the commit index, and refuses to remove applied entries', async () => {
   const directory = await stoppedNode()
-  const words = ['truncate', directory, '--from', '25', '--yes']
-  expect(await run(words)).toMatchObject({ code: 2, stderr: expect.stringContaining('applied') })
+  const args = ['truncate', directory, '--from', '25', '--yes']
+  expect(await run(args)).toMatchObject({ code: 2, stderr: expect.stringContaining('applied') })
   rmSync(join(directory, 'state'), { recursive: true })
-  expect(await run(words)).toMatchObject(whole)
+  expect(await run(args)).toMatchObject(success)
   using storage = RaftStorage.open(directory)
   expect(storage.hardState.load()?.commit).toBe(24)
 })
 
-test('copy takes a log over from LMDB and back, with its bounds and metadata', async () => {
+test('copy migrates a log from LMDB and back, preserving its bounds and metadata', async () => {
   const home = temporaryDirectory()
   const source = openLmdbLog(join(home, 'lmdb'), { create: true })
   source.commit([
@@ -150,8 +152,8 @@ test('copy takes a log over from LMDB and back, with its bounds and metadata', a
     { kind: 'compact', index: 1 },
   ])
   source.close()
-  expect(await run(['copy', join(home, 'lmdb'), join(home, 'files')])).toMatchObject(whole)
-  expect(await run(['copy', join(home, 'files'), join(home, 'back'), '--lmdb'])).toMatchObject(whole)
+  expect(await run(['copy', join(home, 'lmdb'), join(home, 'files')])).toMatchObject(success)
+  expect(await run(['copy', join(home, 'files'), join(home, 'back'), '--lmdb'])).toMatchObject(success)
   for (const log of [openLog(join(home, 'files')), openLmdbLog(join(home, 'back'))]) {
     expect([log.firstIndex, log.nextIndex, log.compactedIndex]).toEqual([2, 6, 1])
     expect(Buffer.from(log.getMeta('color') ?? []).toString()).toBe('blue')
@@ -167,13 +169,13 @@ test('backup follows symbolic links, lists other files, and requires the state o
     code: 3,
     stderr: expect.stringContaining('--external-state'),
   })
-  expect(await run(['backup', directory, newPath(), '--external-state'])).toMatchObject(whole)
+  expect(await run(['backup', directory, newPath(), '--external-state'])).toMatchObject(success)
 
   symlinkSync(elsewhere, join(directory, 'snapshots'))
   symlinkSync(directory, join(directory, 'loop'))
   writeFileSync(join(directory, 'notes'), '')
   expect(await run(['backup', directory, to])).toMatchObject({
-    ...whole,
+    ...success,
     stdout: expect.stringContaining('not copied:\n  notes\n'),
   })
   expect(readdirSync(join(to, 'snapshots'))).toEqual([...readdirSync(elsewhere), 'holdfast.lock'])
@@ -194,8 +196,8 @@ test('backup and verify succeed while an LMDB log commits and trims continuously
     isDone = true
   })
   for (; !isDone; await setImmediate()) append()
-  expect(await results).toMatchObject([whole, whole])
-  expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(whole)
+  expect(await results).toMatchObject([success, success])
+  expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(success)
   using copy = openLmdbLog(restored)
   expect([...copy.entries()].filter(({ index, value }) => entry(index).equals(value))).toHaveLength(1000)
 })
@@ -204,14 +206,14 @@ test('every long command shows progress on a terminal', async () => {
   const [directory, to, log] = [await stoppedNode(), newPath(), newPath()]
   openLog(log, { create: true }).close()
   const asTerminal = '--import=data:text/javascript,process.stderr.isTTY=true'
-  for (const words of [
+  for (const args of [
     ['verify', directory],
     ['backup', directory, to],
     ['restore', to, newPath(), '--new-cluster'],
     ['salvage', directory, newPath()],
     ['truncate', log, '--from', '0', '--yes'],
   ])
-    expect(spawnSync(process.execPath, [asTerminal, main, ...words], { encoding: 'utf8' })).toMatchObject({
+    expect(spawnSync(process.execPath, [asTerminal, main, ...args], { encoding: 'utf8' })).toMatchObject({
       status: 0,
       stderr: expect.stringMatching(/\d+% (Copying|Verifying)/),
     })
@@ -219,8 +221,8 @@ test('every long command shows progress on a terminal', async () => {
 
 async function roundTrip(directory: string): Promise<string> {
   const [backup, restored] = [newPath(), newPath()]
-  expect(await run(['backup', directory, backup])).toMatchObject(whole)
-  expect(await run(['restore', backup, restored, '--new-cluster'])).toMatchObject(whole)
+  expect(await run(['backup', directory, backup])).toMatchObject(success)
+  expect(await run(['restore', backup, restored, '--new-cluster'])).toMatchObject(success)
   return restored
 }
 
@@ -261,15 +263,15 @@ test("truncate never advances a log to a snapshot that may be another group's", 
     if (name === 'other') await publish(storage, { index: count, term: 1 })
   }
   renameSync(join(directory, 'other/snapshots'), join(directory, 'other-snapshots'))
-  damage(directory, 'victim')
-  expect(await run(['truncate', directory, '--yes'])).toMatchObject(whole)
+  corruptText(directory, 'victim')
+  expect(await run(['truncate', directory, '--yes'])).toMatchObject(success)
   using storage = RaftStorage.open(directory)
   expect([storage.log.firstIndex, storage.log.lastIndex]).toEqual([1, 5])
 })
 
 test('backup refuses a salvaged copy, and a node without its log', async () => {
   const [directory, salvaged] = [await stoppedNode(), newPath()]
-  damage(directory, 'value 25.')
+  corruptText(directory, 'value 25.')
   await run(['salvage', directory, salvaged])
   expect(await run(['backup', salvaged, newPath()])).toMatchObject({ code: 2 })
   for (const entry of readdirSync(directory, { withFileTypes: true }))

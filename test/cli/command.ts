@@ -1,4 +1,4 @@
-/** The command line as it is built, run in a process of its own. */
+/** Runs the built `holdfast` command in a child process. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync } from 'node:fs'
@@ -9,44 +9,44 @@ import { temporaryDirectory } from '../temporary-directory.ts'
 
 export const main: string = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url))
 
-export interface Surroundings {
+export interface CommandOptions {
   readonly nodeFlags?: readonly string[]
-  /** Its directory of temporary files: one of its own, so that a test can see whether all is gone. */
-  readonly home?: string
+  /** The child's `TMPDIR`. Defaults to a new directory. */
+  readonly tmpDir?: string
   readonly cwd?: string
-  /** As a user who may not do more than others, where the tests are run by root. */
+  /** Whether to run as the unprivileged user `nobody`. Applies only if the tests run as root. */
   readonly isNobody?: boolean
 }
 
-export interface Ending {
+export interface CommandResult {
   readonly code: number | null
   readonly stdout: string
   readonly stderr: string
 }
 
-/** A temporary directory that every user may look into. */
-export function openDirectory(): string {
+/** Creates a world-readable temporary directory. */
+export function worldReadableDirectory(): string {
   const directory = temporaryDirectory()
   chmodSync(directory, 0o755)
   return directory
 }
 
-export function start(words: readonly string[], surroundings: Surroundings = {}) {
-  const { nodeFlags = [], home = temporaryDirectory(), cwd, isNobody = false } = surroundings
+export function start(args: readonly string[], options: CommandOptions = {}) {
+  const { nodeFlags = [], tmpDir = temporaryDirectory(), cwd, isNobody = false } = options
   const user = isNobody && process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {}
-  if (isNobody) chmodSync(home, 0o777)
-  const child = spawn(process.execPath, [...nodeFlags, main, ...words], {
+  if (isNobody) chmodSync(tmpDir, 0o777)
+  const child = spawn(process.execPath, [...nodeFlags, main, ...args], {
     cwd,
     ...user,
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, TMPDIR: home, NO_COLOR: '' },
+    env: { ...process.env, TMPDIR: tmpDir, NO_COLOR: '' },
   })
   onTestFinished(() => void child.kill('SIGKILL'))
   return child
 }
 
-export async function run(words: readonly string[], surroundings?: Surroundings): Promise<Ending> {
-  const child = start(words, surroundings)
+export async function run(args: readonly string[], options?: CommandOptions): Promise<CommandResult> {
+  const child = start(args, options)
   const [stdout, stderr, [code]] = await Promise.all([
     text(child.stdout),
     text(child.stderr),

@@ -1,4 +1,4 @@
-/** Stores of every kind, as nodes leave them, for the commands to look at. */
+/** Node fixtures for the command-line tests. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
@@ -11,11 +11,11 @@ import {
 import { type HardState, RaftStorage } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
-export interface TestedNode {
+export interface NodeFixture {
   readonly directory: string
   readonly storage: RaftStorage
   readonly replica: Replica
-  /** Commits and applies so many entries. */
+  /** Appends, commits and applies `count` entries. */
   add(count: number): Promise<void>
 }
 
@@ -25,12 +25,12 @@ export interface NodeOptions {
   readonly hardState?: HardState
 }
 
-/** A node that runs: Raft storage with a state machine in `state`. Its third entry changes the members. */
+/** Starts a node with Raft storage and a state machine in `state/`. Entry 3 is a membership change. */
 export async function startNode({
   directory = join(temporaryDirectory(), 'node-1'),
   Machine = FileStateMachine,
   hardState = { currentTerm: 2, votedFor: 'node-2' },
-}: NodeOptions = {}): Promise<TestedNode> {
+}: NodeOptions = {}): Promise<NodeFixture> {
   const storage = RaftStorage.open(directory, { create: true })
   storage.saveSync({ hardState })
   const machine = new Machine(join(directory, 'state'), { create: true, snapshots: storage.snapshots })
@@ -58,7 +58,7 @@ function entryAt(index: number) {
   return { index, term: 2, kind: 'command', data: encodeCommand({ command }) } as const
 }
 
-/** Entries 16 to 30, a snapshot through 20, and a state with all 29 keys. Nobody has it open. */
+/** Returns the directory of a stopped node with entries 16 to 30, a snapshot at index 20, and 29 keys. */
 export async function stoppedNode(options?: NodeOptions): Promise<string> {
   const { directory, replica, add } = await startNode(options)
   await add(20)
@@ -68,8 +68,8 @@ export async function stoppedNode(options?: NodeOptions): Promise<string> {
   return directory
 }
 
-/** Flips a bit of every `text` in the files of `directory`, but not below it. */
-export function damage(directory: string, text: string): void {
+/** Flips one bit in every occurrence of `text` in the files of `directory`. Not recursive. */
+export function corruptText(directory: string, text: string): void {
   let flips = 0
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     if (!entry.isFile()) continue
@@ -78,5 +78,5 @@ export function damage(directory: string, text: string): void {
       bytes[at] = (bytes[at] ?? 0) ^ 1
     writeFileSync(join(directory, entry.name), bytes)
   }
-  if (flips === 0) throw new Error(`${text} is in no file of ${directory}`)
+  if (flips === 0) throw new Error(`No file in ${directory} contains "${text}"`)
 }

@@ -1,6 +1,7 @@
 /**
- * Three members in processes of their own, under load. They are killed, stopped and replaced at random, and the disk of one of them fills up.
- * It lasts a minute, or as many seconds as HOLDFAST_SECONDS says. HOLDFAST_SEED decides what happens, as far as the machine lets it.
+ * Runs three member processes under load while randomly killing, pausing and replacing them and filling one
+ * member's disk. HOLDFAST_SECONDS sets the duration (default 60). HOLDFAST_SEED seeds the random choices, but
+ * timing still varies between runs.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -9,13 +10,13 @@ import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
-import { SeededRandom, seedMax } from '../seeded-random.ts'
+import { maxSeed, SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { freeAddress } from '../transport/transports.ts'
 import { findViolation, type Operation } from './linearizability.ts'
-import { type Answer, MemberProcess } from './member-process.ts'
-import { freeAddress } from './transports.ts'
+import { MemberProcess, type MemberReply } from './member-process.ts'
 
-const { HOLDFAST_SECONDS = '60', HOLDFAST_SEED = `${Math.floor(Math.random() * seedMax)}` } = process.env
+const { HOLDFAST_SECONDS = '60', HOLDFAST_SEED = `${Math.floor(Math.random() * maxSeed)}` } = process.env
 const clients = 8
 
 interface State {
@@ -23,18 +24,20 @@ interface State {
   readonly values: string
 }
 
-class Storm {
+class ChaosCluster {
   readonly random = new SeededRandom(Number(HOLDFAST_SEED), 'killed members')
   readonly history: Operation[] = []
   /** Numbers of the commands that were acknowledged. */
   readonly acked: number[] = []
-  readonly happened: Record<string, number> = {}
+  readonly counters: Record<string, number> = {}
   members: MemberProcess[] = []
   isOver = false
   readonly #directory = temporaryDirectory()
-  /** Of the one member at a time whose disk is small. Where nobody may mount, no disk fills up. */
+  /**
+   * Small tmpfs used by one member at a time. Without permission to mount it, disk-full faults are skipped.
+   */
   readonly #smallDisk: string | undefined
-  #begun: Record<number, string> = {}
+  #initialMembers: Record<number, string> = {}
   #lastId = 3
   #commands = 0
 
@@ -48,12 +51,15 @@ class Storm {
     }
   }
 
-  async begin(): Promise<void> {
-    for (const id of [1, 2, 3]) this.#begun[id] = await freeAddress()
-    for (const id of [1, 2, 3]) this.#open(id, this.#begun[id] ?? '', id === 1 ? this.#smallDisk : undefined)
+  async start(): Promise<void> {
+    for (const id of [1, 2, 3]) this.#initialMembers[id] = await freeAddress()
+    for (const id of [1, 2, 3])
+      this.#open(id, this.#initialMembers[id] ?? '', id === 1 ? this.#smallDisk : undefined)
   }
 
-  /** Calls one member after the other, until one says what became of it. `undefined`: nobody knows. */
+  /**
+   * Writes a value and records the operation. Retries on random members as long as a proposal id is known.
+   */
   async write(): Promise<void> {
     this.#commands += 1
     const number = this.#commands
@@ -71,13 +77,13 @@ class Storm {
     }
     let proposal: string | undefined
     for (;;) {
-      const { error } = await this.#anyone().ask('write', { command, proposal })
+      const { error } = await this.#randomMember().request('write', { command, proposal })
       if (error === undefined || error.code === 'HOLDFAST_RESULT_LOST') {
         this.acked.push(number)
         this.history.push({ ...operation, returnedAt: performance.now() })
         return
       }
-      // Once it is unknown, only its id tells more.
+      // After an unknown outcome, a retry is safe only with the original proposal id.
       proposal = error.proposal ?? proposal
       if (error.code === 'HOLDFAST_NOT_COMMITTED' && proposal === undefined) return
       if (proposal === undefined || this.isOver) break
@@ -87,7 +93,7 @@ class Storm {
 
   async read(): Promise<void> {
     const [key, calledAt] = [this.#key(), performance.now()]
-    const { result, error } = await this.#anyone().ask('read', { key })
+    const { result, error } = await this.#randomMember().request('read', { key })
     if (error === undefined)
       this.history.push({
         kind: 'read',
@@ -103,23 +109,23 @@ class Storm {
       .shuffled(this.members)
       .slice(0, Number(this.random.weighted({ 1: 5, 2: 1, 3: 1 }))))
       await member.kill()
-    await this.#while(() => this.random.chance(0.5))
+    await this.#sleepWhile(() => this.random.chance(0.5))
   }
 
   async stop(): Promise<void> {
-    await this.standStill(this.#anyone(), () => this.#while(() => this.random.chance(0.8)))
+    await this.pause(this.#randomMember(), () => this.#sleepWhile(() => this.random.chance(0.8)))
   }
 
-  async standStill(member: MemberProcess, during: () => Promise<void>): Promise<void> {
+  async pause(member: MemberProcess, during: () => Promise<void>): Promise<void> {
     member.signal('SIGSTOP')
     await during()
     member.signal('SIGCONT')
   }
 
-  /** As soon as there is one. */
+  /** Waits for a leader and returns it. */
   async leader(): Promise<MemberProcess> {
     for (;;) {
-      const { result } = await this.#anyone().ask('leader')
+      const { result } = await this.#randomMember().request('leader')
       const leader = this.members.find(({ options }) => options.id === result)
       if (leader !== undefined) return leader
       await setTimeout(100)
@@ -127,16 +133,16 @@ class Storm {
   }
 
   async replace(): Promise<void> {
-    const old = this.#anyone()
+    const old = this.#randomMember()
     this.#lastId += 1
     const added = { id: this.#lastId, address: await freeAddress() }
-    await this.#insist('add', added)
+    await this.#changeMembership('add', added)
     const isOnSmallDisk = dirname(old.options.directory) === this.#smallDisk
     this.#open(added.id, added.address, isOnSmallDisk ? this.#smallDisk : undefined)
-    await this.#insist('remove', { id: old.options.id })
+    await this.#changeMembership('remove', { id: old.options.id })
     this.members = this.members.filter((member) => member !== old)
     await old.kill()
-    // The small disk has no room for all that there ever were.
+    // Free space, because the small disk cannot hold the stores of all former members.
     rmSync(old.options.directory, { recursive: true })
   }
 
@@ -146,13 +152,13 @@ class Storm {
     try {
       for (let at = 0; ; at++) writeFileSync(`${ballast}-${at}`, new Uint8Array(2 ** 20))
     } catch {
-      // It is full.
+      // The disk is now full.
     }
-    await this.#while(() => this.random.chance(0.9))
+    await this.#sleepWhile(() => this.random.chance(0.9))
     for (let at = 0; at < 200; at++) rmSync(`${ballast}-${at}`, { force: true })
   }
 
-  /** Starts again whoever has ended. */
+  /** Restarts the members that have exited. */
   restart(): void {
     for (const member of this.members) if (!member.isRunning) member.start()
   }
@@ -160,13 +166,13 @@ class Storm {
   async states(): Promise<State[]> {
     const states: State[] = []
     for (const member of this.members) {
-      let answer: Answer = await member.ask('state')
-      while (answer.error !== undefined) {
+      let reply: MemberReply = await member.request('state')
+      while (reply.error !== undefined) {
         this.restart()
         await setTimeout(100)
-        answer = await member.ask('state')
+        reply = await member.request('state')
       }
-      states.push(answer.result as State)
+      states.push(reply.result as State)
     }
     return states
   }
@@ -174,95 +180,97 @@ class Storm {
   #open(id: number, address: string, disk: string | undefined): void {
     const directory = join(disk ?? this.#directory, `${id}`)
     RaftStorage.open(directory, { create: true }).close()
-    const member = new MemberProcess({ id, directory, address, members: this.#begun })
+    const member = new MemberProcess({ id, directory, address, members: this.#initialMembers })
     onTestFinished(() => member.kill())
     member.start()
     this.members.push(member)
   }
 
-  /** A change of the members is made, or was made already. */
-  async #insist(kind: 'add' | 'remove', change: object): Promise<void> {
+  /** Retries a membership change until it succeeds or is rejected as already applied. */
+  async #changeMembership(kind: 'add' | 'remove', change: object): Promise<void> {
     for (;;) {
-      const { error } = await this.#anyone().ask(kind, change)
+      const { error } = await this.#randomMember().request(kind, change)
       if (error === undefined || error.code === 'HOLDFAST_INVALID_ARGUMENT') return
       await setTimeout(100)
     }
   }
 
-  async #while(isLonger: () => boolean): Promise<void> {
+  async #sleepWhile(predicate: () => boolean): Promise<void> {
     do await setTimeout(500)
-    while (isLonger())
+    while (predicate())
   }
 
-  #anyone(): MemberProcess {
+  #randomMember(): MemberProcess {
     return this.random.pick(this.members.filter(({ isStopped }) => !isStopped) as [MemberProcess])
   }
 
-  /** New ones come all the time, so that none has a long history. */
+  /** Picks a key. The keys rotate so that each history stays short enough to check. */
   #key(): string {
     return `${Math.floor(this.#commands / 1000)}.${this.random.integer(1, 5)}`
   }
 }
 
-/** Lets `happen` happen under load. Then nothing that was acknowledged may be lost, or be there twice, and all members must be equal. */
-async function survive(happen: (storm: Storm) => Promise<void>): Promise<void> {
-  const storm = new Storm()
-  await storm.begin()
+/**
+ * Injects faults under load. Then checks that every acknowledged write was applied exactly once, that all
+ * members have the same state, and that the history is linearizable.
+ */
+async function runUnderLoad(injectFaults: (cluster: ChaosCluster) => Promise<void>): Promise<void> {
+  const cluster = new ChaosCluster()
+  await cluster.start()
   const load = Array.from({ length: clients }, async () => {
-    while (!storm.isOver) {
-      await (storm.random.chance(0.5) ? storm.write() : storm.read())
+    while (!cluster.isOver) {
+      await (cluster.random.chance(0.5) ? cluster.write() : cluster.read())
       await setTimeout(10)
     }
   })
-  const restarting = setInterval(() => storm.restart(), 1000)
+  const restarting = setInterval(() => cluster.restart(), 1000)
   onTestFinished(() => clearInterval(restarting))
-  await happen(storm)
-  storm.isOver = true
+  await injectFaults(cluster)
+  cluster.isOver = true
   await Promise.all(load)
-  const [first, ...others] = await storm.states()
+  const [first, ...others] = await cluster.states()
   process.stdout.write(
-    `seed ${HOLDFAST_SEED}: ${storm.acked.length} writes, ${JSON.stringify(storm.happened)}\n`,
+    `seed ${HOLDFAST_SEED}: ${cluster.acked.length} writes, ${JSON.stringify(cluster.counters)}\n`,
   )
 
   const seed = `HOLDFAST_SEED=${HOLDFAST_SEED}`
   const applied = new Set(first?.applied)
-  expect(storm.acked.length, seed).toBeGreaterThan(0)
+  expect(cluster.acked.length, seed).toBeGreaterThan(0)
   expect(
-    storm.acked.filter((number) => !applied.has(number)),
+    cluster.acked.filter((number) => !applied.has(number)),
     seed,
   ).toEqual([])
   expect(applied.size, seed).toBe(first?.applied.length)
   for (const other of others) expect(other, seed).toEqual(first)
-  expect(findViolation(storm.history), seed).toBeUndefined()
+  expect(findViolation(cluster.history), seed).toBeUndefined()
 }
 
-engineTest('members that are killed, stopped and replaced lose nothing', async () => {
+engineTest('loses no acknowledged write when members are killed, paused and replaced', async () => {
   const endsAt = performance.now() + Number(HOLDFAST_SECONDS) * 1000
-  await survive(async (storm) => {
+  await runUnderLoad(async (cluster) => {
     while (performance.now() < endsAt) {
-      const what = storm.random.weighted({ kill: 6, stop: 2, replace: 2, fillDisk: 1 })
-      storm.happened[what] = (storm.happened[what] ?? 0) + 1
-      await storm[what]()
-      await setTimeout(storm.random.integer(0, 4000))
+      const fault = cluster.random.weighted({ kill: 6, stop: 2, replace: 2, fillDisk: 1 })
+      cluster.counters[fault] = (cluster.counters[fault] ?? 0) + 1
+      await cluster[fault]()
+      await setTimeout(cluster.random.integer(0, 4000))
     }
   })
 })
 
-engineTest(
-  'a leader, and then a follower, stands still for a third of the time, and catches up',
-  async () => {
-    const stillMs = (Number(HOLDFAST_SECONDS) * 1000) / 3
-    await survive(async (storm) => {
-      for (const role of ['leader', 'follower']) {
-        const leader = await storm.leader()
-        const member = storm.members.find((one) => (one === leader) === (role === 'leader')) as MemberProcess
-        const before = storm.acked.length
-        await storm.standStill(member, () => setTimeout(stillMs))
-        // The others went on.
-        storm.happened[`writes without the ${role}`] = storm.acked.length - before
-        expect(storm.acked.length).toBeGreaterThan(before)
-        await member.ask('read', { key: '' })
-      }
-    })
-  },
-)
+engineTest('a paused leader and a paused follower each catch up after resuming', async () => {
+  const pauseMs = (Number(HOLDFAST_SECONDS) * 1000) / 3
+  await runUnderLoad(async (cluster) => {
+    for (const role of ['leader', 'follower']) {
+      const leader = await cluster.leader()
+      const member = cluster.members.find(
+        (candidate) => (candidate === leader) === (role === 'leader'),
+      ) as MemberProcess
+      const before = cluster.acked.length
+      await cluster.pause(member, () => setTimeout(pauseMs))
+      // The other members must have made progress.
+      cluster.counters[`writes without the ${role}`] = cluster.acked.length - before
+      expect(cluster.acked.length).toBeGreaterThan(before)
+      await member.request('read', { key: '' })
+    }
+  })
+})

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { propertyParameters } from '../property-parameters.ts'
-import { SeededRandom, seedMax } from '../seeded-random.ts'
+import { maxSeed, SeededRandom } from '../seeded-random.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 
 const value = fc.constantFrom(undefined, 'a', 'b')
 const time = fc.integer({ min: 0, max: 12 })
 
-/** Any history of few operations, most of them wrong. */
+/** Short random histories, most of which are not linearizable. */
 const histories = fc.array(
   fc
     .record({
@@ -16,15 +16,15 @@ const histories = fc.array(
       key: fc.constant('x'),
       value,
       calledAt: time,
-      lasts: fc.option(time, { nil: undefined, freq: 4 }),
+      duration: fc.option(time, { nil: undefined, freq: 4 }),
     })
-    .map(({ lasts, ...rest }): Operation => {
-      return { ...rest, returnedAt: lasts === undefined ? undefined : rest.calledAt + lasts }
+    .map(({ duration, ...rest }): Operation => {
+      return { ...rest, returnedAt: duration === undefined ? undefined : rest.calledAt + duration }
     }),
   { maxLength: 6 },
 )
 
-/** The definition, word for word: tries every order of every choice of the operations with no known outcome. */
+/** Checks by brute force: tries every order, with every subset of the operations of unknown outcome. */
 function isLinearizable(rest: readonly Operation[], value: string | undefined): boolean {
   if (rest.every(({ returnedAt }) => returnedAt === undefined)) return true
   return rest.some((next) => {
@@ -35,7 +35,7 @@ function isLinearizable(rest: readonly Operation[], value: string | undefined): 
   })
 }
 
-test('law: the checker agrees with trying every order', () => {
+test('the checker agrees with a brute-force search', () => {
   fc.assert(
     fc.property(histories, (history) => {
       assert.equal(findViolation(history) === undefined, isLinearizable(history, undefined))
@@ -44,7 +44,7 @@ test('law: the checker agrees with trying every order', () => {
   )
 })
 
-/** What 20 clients see of a correct store: each operation takes effect at one moment, and some clients never hear of it. */
+/** Generates a linearizable history of 20 clients in which some responses are lost. */
 function correctHistory(seed: number): Operation[] {
   const random = new SeededRandom(seed)
   const calls = Array.from({ length: 20 }, (_, client) => {
@@ -70,15 +70,18 @@ function correctHistory(seed: number): Operation[] {
     .sort((a, b) => a.effectAt - b.effectAt)
     .map(({ effectAt, ...call }): Operation => {
       const isLost = random.chance(0.05)
-      // Of what is never heard of, half does not happen.
+      // Half of the writes without a response never take effect.
       if (call.kind === 'write' && !(isLost && random.chance(0.5))) values.set(call.key, call.value)
       const value = call.kind === 'write' ? call.value : values.get(call.key)
       return { ...call, value, returnedAt: isLost ? undefined : call.returnedAt }
     })
 }
 
-/** One operation after the other on `x`, long after the history above: `=a` writes, `a` reads, `?=a` writes with no known outcome. */
-function after(texts: string): Operation[] {
+/**
+ * Parses sequential operations on key `x`, timed after the generated history. `=a` is a write, `a` is a read,
+ * and `?=a` is a write with an unknown outcome.
+ */
+function parseSuffix(texts: string): Operation[] {
   return texts.split(' ').map((text, at) => ({
     kind: text.includes('=') ? 'write' : 'read',
     key: 'x',
@@ -88,20 +91,20 @@ function after(texts: string): Operation[] {
   }))
 }
 
-const endings = {
+const suffixes = {
   '=a a =b b': 'correct',
-  '?=a =b b a': 'correct, as the first write came late',
+  '?=a =b b a': 'correct, because the first write was delayed',
   '=a =b a': 'a stale read',
   '=a b': 'a lost write',
   '?=a a =b b a': 'a write that was applied twice',
 }
 
-test.each(Object.entries(endings))('law: a long history that ends in %s is %s', (ending, what) => {
+test.each(Object.entries(suffixes))('classifies a long history ending in %s as %s', (suffix, verdict) => {
   fc.assert(
-    fc.property(fc.nat({ max: seedMax }), (seed) => {
-      const violation = findViolation([...correctHistory(seed), ...after(ending)])
-      assert.equal(violation === undefined, what.startsWith('correct'))
-      // It names the place, which is not in the long history.
+    fc.property(fc.nat({ max: maxSeed }), (seed) => {
+      const violation = findViolation([...correctHistory(seed), ...parseSuffix(suffix)])
+      assert.equal(violation === undefined, verdict.startsWith('correct'))
+      // The reported violation must be in the suffix.
       assert.ok(violation === undefined || violation.next.every(({ calledAt }) => calledAt >= 1e6))
     }),
     propertyParameters(10),

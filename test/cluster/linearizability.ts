@@ -1,46 +1,47 @@
 /**
- * Checks whether a history of reads and writes is linearizable: whether each operation can have taken effect at one moment between its
- * call and its return. The algorithm is that of Wing and Gong (1993) with Lowe's memory of what was tried (2017), as in porcupine.
+ * Linearizability checker for reads and writes. A history is linearizable if each operation could have taken
+ * effect atomically between its call and its return. Uses the algorithm of Wing and Gong (1993) with Lowe's
+ * memoization (2017), as Porcupine does.
  */
 
 /** One call to a key-value store, as its client saw it. */
 export interface Operation {
   readonly kind: 'read' | 'write'
   readonly key: string
-  /** What was written, or what the read returned. `undefined`: the key has no value. */
+  /** The value written or read, or `undefined` if the key is absent. */
   readonly value: string | undefined
-  /** When it was called, by a clock or counter that all clients share. */
+  /** Call time, on a clock or counter shared by all clients. */
   readonly calledAt: number
-  /** When it returned. `undefined`: its outcome is not known. A write may then take effect at any later time, or never. */
+  /** Return time, or `undefined` if the outcome is unknown. Such a write may take effect later, or never. */
   readonly returnedAt: number | undefined
 }
 
-/** Where no order of a key's operations explains what was read. */
+/** The point at which a key's operations cannot be linearized. */
 export interface Violation {
   readonly key: string
-  /** The longest beginning that an order explains, in that order. */
-  readonly explained: readonly Operation[]
-  /** The operations of which one had to come next by their times. None of them fits what was read. */
+  /** The longest valid linearization found. */
+  readonly linearized: readonly Operation[]
+  /** Operations that real-time order allows next. None of them is consistent with the values read. */
   readonly next: readonly Operation[]
 }
 
-/** Returns where `history` is not linearizable, `undefined` if it is. At its beginning no key has a value. */
+/** Returns a violation, or `undefined` if `history` is linearizable. All keys are initially absent. */
 export function findViolation(history: readonly Operation[]): Violation | undefined {
-  const ofKeys = new Map<string, Operation[]>()
+  const byKey = new Map<string, Operation[]>()
   for (const operation of history) {
-    const ofKey = ofKeys.get(operation.key) ?? []
-    if (ofKey.length === 0) ofKeys.set(operation.key, ofKey)
-    ofKey.push(operation)
+    const group = byKey.get(operation.key) ?? []
+    if (group.length === 0) byKey.set(operation.key, group)
+    group.push(operation)
   }
-  // A history is linearizable if that of each key is.
-  for (const [key, operations] of ofKeys) {
+  // Linearizability is compositional, so each key can be checked separately.
+  for (const [key, operations] of byKey) {
     const violation = findViolationOfKey(key, operations)
     if (violation !== undefined) return violation
   }
   return undefined
 }
 
-/** An operation that was put next, and what else could have been. */
+/** A backtracking frame: the chosen operation and the untried alternatives. */
 interface Step {
   readonly position: number
   readonly valueBefore: string | undefined
@@ -48,54 +49,58 @@ interface Step {
 }
 
 function findViolationOfKey(key: string, operations: readonly Operation[]): Violation | undefined {
-  const rest = new Rest(operations)
-  const tried = new Set<string>()
+  const remaining = new RemainingOperations(operations)
+  const visited = new Set<string>()
   const steps: Step[] = []
   let value: string | undefined
-  let alternatives = rest.choices(value)
-  let violation: Violation = { key, explained: [], next: rest.next() }
-  while (!rest.isExplained) {
+  let alternatives = remaining.choices(value)
+  let violation: Violation = { key, linearized: [], next: remaining.next() }
+  while (!remaining.isComplete) {
     const position = alternatives.pop()
     if (position !== undefined) {
       steps.push({ position, valueBefore: value, alternatives })
-      value = rest.take(position).value
-      const situation = `${rest.describe()}${JSON.stringify(value)}`
-      alternatives = tried.has(situation) ? [] : rest.choices(value)
-      tried.add(situation)
+      value = remaining.take(position).value
+      const state = `${remaining.memoKey()}${JSON.stringify(value)}`
+      alternatives = visited.has(state) ? [] : remaining.choices(value)
+      visited.add(state)
       continue
     }
-    if (steps.length > violation.explained.length)
-      violation = { key, explained: steps.map((step) => rest.at(step.position)), next: rest.next() }
+    if (steps.length > violation.linearized.length)
+      violation = {
+        key,
+        linearized: steps.map((step) => remaining.at(step.position)),
+        next: remaining.next(),
+      }
     const step = steps.pop()
     if (step === undefined) return violation
-    rest.putBack(step.position)
+    remaining.putBack(step.position)
     value = step.valueBefore
     alternatives = step.alternatives
   }
   return undefined
 }
 
-/** The operations of a key that have no place in the order yet, by the time of their calls: a linked list. */
-class Rest {
-  /** By position, from 1 on. */
+/** Doubly linked list of a key's operations that are not linearized yet, ordered by call time. */
+class RemainingOperations {
+  /** All operations. Positions are one-based indexes into this array. */
   readonly #operations: readonly Operation[]
-  /** The positions before and after each. The list begins at position 0. */
+  /** Links by position. Position 0 is the sentinel at the start of the list. */
   readonly #previous: number[]
   readonly #next: number[]
   #length = 0
-  /** How many of them returned. */
+  /** Number of remaining operations that have a return time. */
   #returned = 0
-  /** How many reads and writes there are of each value. */
-  readonly #lefts = {
+  /** Number of remaining reads and writes of each value. */
+  readonly #counts = {
     read: new Map<string | undefined, number>(),
     write: new Map<string | undefined, number>(),
   }
 
   constructor(operations: readonly Operation[]) {
     const seen = new Set(operations.filter(hasReturned).map(({ kind, value }) => kind === 'read' && value))
-    // What has no known outcome and was never seen may as well not have happened.
+    // An operation with an unknown outcome can be ignored unless a read observed its value.
     const relevant = operations.filter(
-      (one) => hasReturned(one) || (one.kind === 'write' && seen.has(one.value)),
+      (operation) => hasReturned(operation) || (operation.kind === 'write' && seen.has(operation.value)),
     )
     this.#operations = relevant.sort((a, b) => a.calledAt - b.calledAt)
     this.#previous = Array.from({ length: relevant.length + 2 }, (_, position) => position - 1)
@@ -103,8 +108,8 @@ class Rest {
     for (const position of relevant.keys()) this.#count(position + 1, 1)
   }
 
-  /** Whatever is left need not have happened. */
-  get isExplained(): boolean {
+  /** Whether only operations with unknown outcomes remain. They need not be linearized. */
+  get isComplete(): boolean {
     return this.#returned === 0
   }
 
@@ -126,12 +131,15 @@ class Rest {
     return this.#count(position, 1)
   }
 
-  /** Those that were called before any of the others returned. */
+  /** Returns the operations that were called before any remaining operation returned. */
   next(): Operation[] {
     return [...this.#callable()].map((position) => this.at(position))
   }
 
-  /** What can come next when the key has `value`. Of writes, the first to return is last: it is the likeliest. */
+  /**
+   * Returns the positions that can be linearized next when the key has `value`. The write that returned first
+   * is the likeliest, so it goes last, where the caller pops it first.
+   */
   choices(value: string | undefined): number[] {
     const writes: number[] = []
     let unread: number | undefined
@@ -139,24 +147,24 @@ class Rest {
       const operation = this.at(position)
       if (operation.kind === 'write') {
         writes.push(position)
-        if (this.#left('read', operation.value) === 0) unread = position
+        if (this.#remaining('read', operation.value) === 0) unread = position
       } else if (operation.value === value) {
-        // A read changes nothing, so it is never wrong to put it first.
+        // A matching read has no side effects, so it is always safe to linearize it first.
         return [position]
       }
     }
-    // The value has to go, and with it those who would still read it.
-    if (this.#left('read', value) > 0 && this.#left('write', value) === 0) return []
-    // A write that nobody reads is never wrong between two values.
+    // Dead end: any write would overwrite a value that a remaining read needs and no write can restore.
+    if (this.#remaining('read', value) > 0 && this.#remaining('write', value) === 0) return []
+    // The value must be overwritten anyway, so it is safe to linearize a write that is never read.
     if (unread !== undefined) return [unread]
-    return writes.sort((a, b) => endOf(this.at(b)) - endOf(this.at(a)))
+    return writes.sort((a, b) => returnTime(this.at(b)) - returnTime(this.at(a)))
   }
 
-  /** The same text for the same operations. */
-  describe(): string {
+  /** Returns a memoization key that identifies the set of remaining operations. */
+  memoKey(): string {
     const gaps: number[] = []
     let position = this.#next[0] ?? 0
-    // From here on, none was taken.
+    // Stop at the suffix from which no operation has been taken.
     while (position + this.#length - gaps.length <= this.#operations.length) {
       gaps.push(position)
       position = this.#next[position] ?? 0
@@ -183,16 +191,16 @@ class Rest {
     this.#length += change
     if (hasReturned(operation)) this.#returned += change
     const { kind, value } = operation
-    this.#lefts[kind].set(value, this.#left(kind, value) + change)
+    this.#counts[kind].set(value, this.#remaining(kind, value) + change)
     return operation
   }
 
-  #left(kind: Operation['kind'], value: string | undefined): number {
-    return this.#lefts[kind].get(value) ?? 0
+  #remaining(kind: Operation['kind'], value: string | undefined): number {
+    return this.#counts[kind].get(value) ?? 0
   }
 }
 
-function endOf({ returnedAt = Number.POSITIVE_INFINITY }: Operation): number {
+function returnTime({ returnedAt = Number.POSITIVE_INFINITY }: Operation): number {
   return returnedAt
 }
 

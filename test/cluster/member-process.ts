@@ -1,13 +1,13 @@
-/** Members in processes of their own, which can be killed. */
+/** Runs a member in a child process, so that tests can pause and kill it. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 
 const program = fileURLToPath(new URL('./children/member.mjs', import.meta.url))
 
-export interface Answer {
+export interface MemberReply {
   readonly result?: unknown
-  /** `code` is `undefined` when the process has ended before it could answer. */
+  /** The failure, if any. `code` is `undefined` if the process exited before replying. */
   readonly error?: { readonly code?: string; readonly message: string; readonly proposal?: string }
 }
 
@@ -15,29 +15,24 @@ export interface MemberProcessOptions {
   readonly id: number
   readonly directory: string
   readonly address: string
-  /** Who began the cluster. */
+  /** Initial membership of the cluster. */
   readonly members: Readonly<Record<number, string>>
 }
 
 export class MemberProcess {
   readonly options: MemberProcessOptions
-  /** What it has said when it stopped by itself. */
-  said = ''
+  /** The last 10,000 characters written to stderr. */
+  stderr = ''
   #child: ChildProcess | undefined
-  #isReady = false
   #isStopped = false
   #calls = 0
-  readonly #waiting = new Map<number, (answer: Answer) => void>()
+  readonly #waiting = new Map<number, (reply: MemberReply) => void>()
 
   constructor(options: MemberProcessOptions) {
     this.options = options
   }
 
-  get isReady(): boolean {
-    return this.#isReady
-  }
-
-  /** It stands still, and answers when it goes on. */
+  /** Whether the process is paused by SIGSTOP. It replies to pending requests after SIGCONT. */
   get isStopped(): boolean {
     return this.#isStopped
   }
@@ -53,29 +48,27 @@ export class MemberProcess {
     })
     this.#child = child
     child.stderr?.on('data', (data) => {
-      this.said = `${this.said}${data}`.slice(-10_000)
+      this.stderr = `${this.stderr}${data}`.slice(-10_000)
     })
-    child.on('message', (message: 'ready' | ({ readonly call: number } & Answer)) => {
-      if (message === 'ready') this.#isReady = true
-      else this.#settle(message.call, message)
+    child.on('message', (message: 'ready' | ({ readonly call: number } & MemberReply)) => {
+      if (message !== 'ready') this.#settle(message.call, message)
     })
     child.on('exit', () => {
       this.#child = undefined
-      this.#isReady = false
       for (const call of this.#waiting.keys())
-        this.#settle(call, { error: { message: 'the process has ended' } })
+        this.#settle(call, { error: { message: 'the process exited' } })
     })
   }
 
-  async ask(kind: string, given: object = {}): Promise<Answer> {
+  async request(kind: string, payload: object = {}): Promise<MemberReply> {
     const child = this.#child
-    if (child === undefined) return { error: { message: 'there is no process' } }
+    if (child === undefined) return { error: { message: 'the process is not running' } }
     this.#calls += 1
     const call = this.#calls
     return await new Promise((resolve) => {
       this.#waiting.set(call, resolve)
-      // Its end answers, too.
-      child.send({ call, kind, ...given }, () => undefined)
+      // Ignore send errors, because the exit handler settles pending requests.
+      child.send({ call, kind, ...payload }, () => undefined)
     })
   }
 
@@ -91,8 +84,8 @@ export class MemberProcess {
     await once(child, 'exit')
   }
 
-  #settle(call: number, answer: Answer): void {
-    this.#waiting.get(call)?.(answer)
+  #settle(call: number, reply: MemberReply): void {
+    this.#waiting.get(call)?.(reply)
     this.#waiting.delete(call)
   }
 }

@@ -1,14 +1,15 @@
 import { expect, vi } from 'vitest'
 import { HoldfastError, InvalidArgumentError } from '../../src/base/index.ts'
 import {
-  ForeignMemberError,
+  IdentityMismatchError,
   MachineFailedError,
   MemberClosedError,
-  NoMajorityError,
+  NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
   ResultLostError,
 } from '../../src/cluster/errors.ts'
+import { identityCodec, identityKey } from '../../src/cluster/identity.ts'
 import { startEtcdRaft } from '../../src/engines/index.ts'
 import type { SimulatedNode } from '../../src/simulation/node.ts'
 import { engineTest } from '../engines/engine-test.ts'
@@ -16,7 +17,7 @@ import { caught, type Put, type Puts, TestCluster } from './test-cluster.ts'
 
 const put = (key: string, value = key): Put => ({ key, value })
 
-engineTest('a member alone answers what apply returned, and has it after a crash', async () => {
+engineTest('a sole member returns the result of apply and recovers its state after a crash', async () => {
   const cluster = await TestCluster.start(1)
   expect(await cluster.until(cluster.member(1).propose(put('a')))).toBe(1)
   expect(await cluster.until(cluster.member(1).propose(put('b')))).toBe(2)
@@ -29,7 +30,7 @@ engineTest('a member alone answers what apply returned, and has it after a crash
   expect(cluster.machine(1).count).toBe(2)
 })
 
-engineTest('any of three members takes proposals, and reads what the others have proposed', async () => {
+engineTest('every member accepts proposals and reads the writes of the others', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
   const results = await cluster.until(
     Promise.all([1, 2, 3].map((id) => cluster.member(id).propose(put(`${id}`)))),
@@ -43,7 +44,7 @@ engineTest('any of three members takes proposals, and reads what the others have
   expect(new Set(leaders).size).toBe(1)
 })
 
-engineTest('what cannot be a command is refused, and the member goes on', async () => {
+engineTest('rejects an unencodable or oversized command and keeps running', async () => {
   const cluster = await TestCluster.start(1)
   const member = cluster.member(1)
   await expect(member.propose({ key: 'a', value: (() => 'a') as never })).rejects.toThrow(
@@ -53,13 +54,13 @@ engineTest('what cannot be a command is refused, and the member goes on', async 
   expect(await cluster.until(member.propose(put('a')))).toBe(1)
 })
 
-engineTest('when the leader crashes, the others go on, and it catches up by a snapshot', async () => {
+engineTest('survives a leader crash, and the old leader catches up from a snapshot', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
   await cluster.until(cluster.member(1).propose(put('first')))
   const leader = cluster.member(1).status.leader as number
   const [other] = [1, 2, 3].filter((id) => id !== leader) as [number]
   cluster.nodes.get(leader)?.crash()
-  // More than two snapshots apart, so that the log is purged beyond the one that crashed.
+  // Write enough for more than two snapshots, so that the entries the crashed member needs are purged.
   for (let at = 0; at < 60; at++)
     await cluster.until(cluster.member(other).propose(put(`${at}`, 'x'.repeat(1000))))
   const member = await cluster.nodes.get(leader)?.start()
@@ -70,54 +71,49 @@ engineTest('when the leader crashes, the others go on, and it catches up by a sn
   expect(cluster.nodes.get(leader)?.storage.log.purgeBoundary.index).toBeGreaterThan(20)
 })
 
-engineTest(
-  'a member that is added gets everything, and one that is removed is left out for good',
-  async () => {
-    const cluster = await TestCluster.start(1)
-    await cluster.until(cluster.member(1).propose(put('a')))
-    await cluster.add(2)
-    await cluster.until(cluster.member(1).change({ id: 2, address: '2' }))
-    expect(await cluster.until(cluster.member(2).propose(put('b')))).toBe(2)
-    expect(cluster.machine(2).values).toEqual(cluster.machine(1).values)
-    expect([...cluster.member(2).status.members.keys()]).toEqual([1, 2])
+engineTest('an added member receives the entire state, and a removed member cannot rejoin', async () => {
+  const cluster = await TestCluster.start(1)
+  await cluster.until(cluster.member(1).propose(put('a')))
+  await cluster.add(2)
+  await cluster.until(cluster.member(1).change({ id: 2, address: '2' }))
+  expect(await cluster.until(cluster.member(2).propose(put('b')))).toBe(2)
+  expect(cluster.machine(2).values).toEqual(cluster.machine(1).values)
+  expect([...cluster.member(2).status.members.keys()]).toEqual([1, 2])
 
-    await cluster.until(cluster.member(2).change({ id: 1, address: undefined }))
-    expect(await cluster.until(cluster.member(2).propose(put('c')))).toBe(3)
-    expect([...cluster.member(2).status.members.keys()]).toEqual([2])
-    for (const change of [
-      { id: 1, address: '1' },
-      { id: 2, address: undefined },
-    ])
-      expect(await caught(cluster.until(cluster.member(2).change(change)))).toBeInstanceOf(
-        InvalidArgumentError,
-      )
-  },
-)
+  await cluster.until(cluster.member(2).change({ id: 1, address: undefined }))
+  expect(await cluster.until(cluster.member(2).propose(put('c')))).toBe(3)
+  expect([...cluster.member(2).status.members.keys()]).toEqual([2])
+  for (const change of [
+    { id: 1, address: '1' },
+    { id: 2, address: undefined },
+  ])
+    expect(await caught(cluster.until(cluster.member(2).change(change)))).toBeInstanceOf(InvalidArgumentError)
+})
 
-engineTest('a new member has the leader take one snapshot, however long that takes', async () => {
+engineTest('the leader takes only one snapshot for a new member, even if saving is slow', async () => {
   const cluster = await TestCluster.start(1)
   await cluster.until(cluster.member(1).propose(put('a')))
   const state = cluster.machine(1).save()
   let finish = (): void => undefined
-  const isDue = new Promise<void>((resolve) => {
+  const released = new Promise<void>((resolve) => {
     finish = resolve
   })
   async function* slowly(): AsyncGenerator<Uint8Array> {
-    await isDue
+    await released
     yield* state
   }
   const save = vi.spyOn(cluster.machine(1), 'save').mockImplementation(slowly as never)
   await cluster.add(2)
   const added = cluster.member(1).change({ id: 2, address: '2' })
-  for (let turns = 0; turns < 100; turns++) await cluster.turn(true)
+  for (let steps = 0; steps < 100; steps++) await cluster.step(true)
   finish()
   await cluster.until(added)
   expect(await cluster.until(cluster.member(2).read(() => cluster.machine(2).count))).toBe(1)
-  for (let turns = 0; turns < 100; turns++) await cluster.turn(true)
+  for (let steps = 0; steps < 100; steps++) await cluster.step(true)
   expect(save).toHaveBeenCalledTimes(1)
 })
 
-engineTest('members can be changed at one that does not know them yet', async () => {
+engineTest('accepts a membership change on a member with a stale membership', async () => {
   const cluster = await TestCluster.start(1)
   await cluster.until(cluster.member(1).propose(put('a')))
   await cluster.add(2)
@@ -127,12 +123,12 @@ engineTest('members can be changed at one that does not know them yet', async ()
   expect([...cluster.member(2).status.members.keys()]).toEqual([2])
 })
 
-engineTest('without a majority, an error says what is known; the same id is applied once', async () => {
+engineTest('reports each outcome without a quorum, and applies a retried proposal exactly once', async () => {
   const cluster = await TestCluster.start(1, 2)
   await cluster.until(cluster.member(1).propose(put('a')))
   const leader = cluster.member(1).status.leader as number
   const other = 3 - leader
-  cluster.network.cutOff(other)
+  cluster.network.isolate(other)
   const unknown = (await caught(
     cluster.until(cluster.member(leader).propose(put('b'))),
   )) as OutcomeUnknownError
@@ -140,11 +136,11 @@ engineTest('without a majority, an error says what is known; the same id is appl
   expect(await caught(cluster.until(cluster.member(leader).propose(put('c'))))).toBeInstanceOf(
     NotCommittedError,
   )
-  expect(await caught(cluster.until(cluster.member(leader).read(() => 1)))).toBeInstanceOf(NoMajorityError)
+  expect(await caught(cluster.until(cluster.member(leader).read(() => 1)))).toBeInstanceOf(NoQuorumError)
 
   cluster.network.faults = []
   await cluster.while(() => cluster.machine(other).count < 2)
-  // Each at another member, which was never told of it.
+  // Retry on both members, including the one that did not submit the original proposal.
   for (const id of [leader, other])
     expect(await cluster.until(cluster.member(id).propose(put('b'), unknown.id))).toBe(2)
   cluster.nodes.get(other)?.crash()
@@ -152,43 +148,40 @@ engineTest('without a majority, an error says what is known; the same id is appl
   expect(await cluster.until(cluster.member(other).propose(put('d')))).toBe(3)
 })
 
-engineTest(
-  'a member that was started again does not take the answer to an earlier read for its own',
-  async () => {
-    const asked: number[] = []
-    const cluster = await TestCluster.start(1)
-    const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
-    const startEngine: typeof startEtcdRaft = async (options) => {
-      const engine = await startEtcdRaft(options)
-      const readIndex = engine.readIndex.bind(engine)
-      engine.readIndex = (context) => {
-        asked.push(context)
-        readIndex(context)
-      }
-      return engine
-    }
-    for (const _ of ['first life', 'second life']) {
-      node.crash()
-      await node.start({ startEngine })
-      await cluster.until(cluster.member(1).read(() => undefined))
-    }
-    expect(new Set(asked).size).toBe(asked.length)
-  },
-)
-
-engineTest('a proposal that a snapshot covers is known to be applied', async () => {
+engineTest('does not reuse ReadIndex contexts after a restart', async () => {
+  const contexts: number[] = []
   const cluster = await TestCluster.start(1)
-  const [again, id] = [put('again'), '1-17-1']
-  for (let at = 0; at < 2; at++) expect(await cluster.until(cluster.member(1).propose(again, id))).toBe(1)
+  const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
+  const startEngine: typeof startEtcdRaft = async (options) => {
+    const engine = await startEtcdRaft(options)
+    const readIndex = engine.readIndex.bind(engine)
+    engine.readIndex = (context) => {
+      contexts.push(context)
+      readIndex(context)
+    }
+    return engine
+  }
+  for (const _ of ['first run', 'second run']) {
+    node.crash()
+    await node.start({ startEngine })
+    await cluster.until(cluster.member(1).read(() => undefined))
+  }
+  expect(new Set(contexts).size).toBe(contexts.length)
+})
+
+engineTest('deduplicates a proposal that is covered by a snapshot', async () => {
+  const cluster = await TestCluster.start(1)
+  const [command, id] = [put('again'), '1-17-1']
+  for (let at = 0; at < 2; at++) expect(await cluster.until(cluster.member(1).propose(command, id))).toBe(1)
   for (let at = 0; at < 12; at++) await cluster.until(cluster.member(1).propose(put('a', 'x'.repeat(1000))))
   await cluster.while(() => cluster.nodes.get(1)?.storage.snapshots.list()[0]?.index === 1)
   cluster.nodes.get(1)?.crash()
   await cluster.nodes.get(1)?.start()
-  expect(await caught(cluster.until(cluster.member(1).propose(again, id)))).toBeInstanceOf(ResultLostError)
+  expect(await caught(cluster.until(cluster.member(1).propose(command, id)))).toBeInstanceOf(ResultLostError)
   expect(cluster.machine(1).count).toBe(13)
 })
 
-engineTest('a state machine that throws stops the member, and the error names the entry', async () => {
+engineTest('stops and reports the log index when the state machine throws', async () => {
   const cluster = await TestCluster.start(1)
   await cluster.until(cluster.member(1).propose(put('a')))
   const failed = await caught(cluster.until(cluster.member(1).propose(put('a', 'throw'))))
@@ -200,32 +193,29 @@ engineTest('a state machine that throws stops the member, and the error names th
   expect(await caught(cluster.member(1).propose(put('b')))).toBeInstanceOf(MemberClosedError)
 })
 
-engineTest(
-  'after a write was refused, nothing more is written, also while an earlier one waits',
-  async () => {
-    const cluster = await TestCluster.start(1)
-    const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
-    node.crash()
-    let now = 0
-    // A slow disk, so that writes can wait.
-    await node.start({ now: () => (now += 10) })
-    await cluster.until(cluster.member(1).propose(put('a')))
-    const { storage } = node
-    const full = new Error('the disk is full')
-    const save = vi
-      .spyOn(storage, 'save')
-      .mockReturnValueOnce(new Promise(() => {}))
-      .mockRejectedValueOnce(full)
-    for (const key of ['b', 'c', 'd']) {
-      void caught(cluster.member(1).propose(put(key)))
-      await cluster.turn(false)
-    }
-    expect(save).toHaveBeenCalledTimes(2)
-    expect(node.failure).toBe(full)
-  },
-)
+engineTest('stops writing after a failed write, even while an earlier write is in flight', async () => {
+  const cluster = await TestCluster.start(1)
+  const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
+  node.crash()
+  let now = 0
+  // Simulate a slow disk, so that writes are asynchronous.
+  await node.start({ now: () => (now += 10) })
+  await cluster.until(cluster.member(1).propose(put('a')))
+  const { storage } = node
+  const full = new Error('the disk is full')
+  const save = vi
+    .spyOn(storage, 'save')
+    .mockReturnValueOnce(new Promise(() => {}))
+    .mockRejectedValueOnce(full)
+  for (const key of ['b', 'c', 'd']) {
+    void caught(cluster.member(1).propose(put(key)))
+    await cluster.step(false)
+  }
+  expect(save).toHaveBeenCalledTimes(2)
+  expect(node.failure).toBe(full)
+})
 
-engineTest('with two full disks of three nothing is lost, and with room for them all go on', async () => {
+engineTest('loses no data when two of three disks fill up, and resumes once space is freed', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
   await cluster.until(cluster.member(1).propose(put('a')))
   for (const id of [1, 2]) cluster.nodes.get(id)?.failpoints.arm('log.commit.before', 'return(ENOSPC)')
@@ -242,11 +232,11 @@ engineTest('with two full disks of three nothing is lost, and with room for them
   expect(await cluster.until(cluster.member(3).read(() => cluster.machine(3).count))).toBe(2)
 })
 
-engineTest('close() settles everything, whatever is under way', async () => {
+engineTest('close() settles all pending operations', async () => {
   const cluster = await TestCluster.start(1)
   const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
   let acked = 0
-  for (let turns = 0; turns < 40; turns++) {
+  for (let steps = 0; steps < 40; steps++) {
     const member = cluster.member(1)
     const calls = [
       ...Array.from({ length: 3 }, () => member.propose(put('a', 'x'.repeat(4000)))),
@@ -254,34 +244,34 @@ engineTest('close() settles everything, whatever is under way', async () => {
       member.change({ id: 1, address: '1' }),
     ]
     const settled = Promise.allSettled(calls)
-    for (let turn = 0; turn < turns; turn++) await cluster.turn(turn % 5 === 4)
-    member.snapshotSoon()
+    for (let step = 0; step < steps; step++) await cluster.step(step % 5 === 4)
+    member.scheduleSnapshot()
     await Promise.all([member.close(), member.close()])
     for (const [at, call] of (await settled).entries())
       if (call.status === 'rejected') expect(call.reason).toBeInstanceOf(HoldfastError)
       else if (at < 3) acked += 1
     node.crash()
     await node.start()
-    await cluster.turn(true)
+    await cluster.step(true)
   }
   expect(acked).toBeGreaterThan(0)
   expect(node.machine.count).toBeGreaterThanOrEqual(acked)
 })
 
-engineTest('storage of another member is refused', async () => {
+engineTest('rejects the store of another member', async () => {
   const cluster = await TestCluster.start(1)
   const node = cluster.nodes.get(1)
   node?.crash()
-  expect(await caught(node?.start({ id: 2 }))).toBeInstanceOf(ForeignMemberError)
+  expect(await caught(node?.start({ id: 2 }))).toBeInstanceOf(IdentityMismatchError)
 })
 
 engineTest('a sole member never serves a stale read, however soon after a restart it arrives', async () => {
   const cluster = await TestCluster.start(1)
-  for (let turns = 0; turns < 20; turns++) {
+  for (let steps = 0; steps < 20; steps++) {
     const count = await cluster.until(cluster.member(1).propose(put('a')))
     cluster.nodes.get(1)?.crash()
     await cluster.nodes.get(1)?.start()
-    for (let turn = 0; turn < turns; turn++) await cluster.turn(false)
+    for (let step = 0; step < steps; step++) await cluster.step(false)
     expect(await cluster.until(cluster.member(1).read(() => cluster.machine(1).count))).toBe(count)
   }
 })
@@ -298,4 +288,12 @@ engineTest('every member awaits a lazy thenable returned by apply', async () => 
   expect(await cluster.until(cluster.member(1).propose(put('a')))).toBe(1)
   for (const id of [1, 2, 3])
     expect(await cluster.until(cluster.member(id).read(() => cluster.machine(id).count))).toBe(1)
+})
+
+engineTest('rejects a store with an older cluster format', async () => {
+  const node = (await TestCluster.start(1)).nodes.get(1)
+  const value = identityCodec.encode({ cluster: 'simulated', id: 1, storageId: 1 })
+  node?.storage.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
+  node?.crash()
+  expect(await caught(node?.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })
 })

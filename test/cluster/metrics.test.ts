@@ -1,4 +1,4 @@
-/** What the members of a cluster export. */
+/** Metrics exported by cluster members. */
 import { join } from 'node:path'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished, vi } from 'vitest'
@@ -8,14 +8,14 @@ import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { scrape } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { freeAddress } from '../transport/transports.ts'
 import { caught, type Put, Puts } from './test-cluster.ts'
-import { freeAddress } from './transports.ts'
 
-engineTest('members export who leads, who lags, what became of proposals, and that they failed', async () => {
+engineTest('exports leadership, follower lag, proposal outcomes and failures', async () => {
   const registry = new Registry()
   const observer = createMetrics({ registry })
   const home = temporaryDirectory()
-  // The third one is never started.
+  // Member 3 is never started.
   const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
   const open = async (id: number) => {
     const directory = join(home, `${id}`)
@@ -55,7 +55,7 @@ engineTest('members export who leads, who lags, what became of proposals, and th
     [0, 0, leader === 2 ? 1 : 0],
   ])
   expect(series.get('proposal_duration_seconds_count')).toBe(3)
-  // The leader applies it first, and stops: then nobody is left who tells the other one that it is committed.
+  // The leader applies the command first and stops, so the follower may never learn that it committed.
   const failed = [1, 2].map((id) => series.get(`failed{log="shop-${id}",store="member"}`))
   expect(failed).toContain(1)
 })

@@ -1,14 +1,14 @@
-/** Members as a user opens them: in directories, and over TCP. */
+/** Tests of the public API with on-disk stores and TCP. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { LogNotFoundError } from '../../src/base/index.ts'
-import { NoMajorityError, openMember } from '../../src/cluster/index.ts'
+import { NoQuorumError, openMember } from '../../src/cluster/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { eventually, freeAddress, recordedWarnings } from '../transport/transports.ts'
 import { caught, type Put, Puts } from './test-cluster.ts'
-import { eventually, freeAddress, recordedWarnings } from './transports.ts'
 
 async function open(options: Omit<Parameters<typeof openMember<Put, number>>[0], 'machine'>) {
   const machine = new Puts()
@@ -17,7 +17,7 @@ async function open(options: Omit<Parameters<typeof openMember<Put, number>>[0],
   return { member, machine }
 }
 
-engineTest('three members over TCP agree, and each goes on after it was closed', async () => {
+engineTest('three members replicate over TCP, and a reopened member catches up', async () => {
   const directory = temporaryDirectory()
   const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
   for (const id of [1, 2, 3]) RaftStorage.open(join(directory, `${id}`), { create: true }).close()
@@ -27,16 +27,16 @@ engineTest('three members over TCP agree, and each goes on after it was closed',
   expect(results.toSorted()).toEqual([1, 2, 3])
   await all[0]?.member.close()
   expect(await all[1]?.member.propose({ key: 'more', value: 'b' })).toBe(4)
-  const again = await start(1)
-  expect(await again.member.read(() => again.machine.values.get('more'))).toBe('b')
+  const reopened = await start(1)
+  expect(await reopened.member.read(() => reopened.machine.values.get('more'))).toBe('b')
 })
 
-engineTest('a member whose storage is not there does not begin anew', async () => {
+engineTest('does not create a missing store', async () => {
   const options = { directory: temporaryDirectory(), id: 1, members: { 1: await freeAddress() } }
   expect(await caught(open(options))).toBeInstanceOf(LogNotFoundError)
 })
 
-engineTest('a member that begins anew under its old id counts for nothing', async () => {
+engineTest('excludes a member that restarts with an empty store from the quorum', async () => {
   const warnings = recordedWarnings()
   const directory = temporaryDirectory()
   const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
@@ -49,17 +49,17 @@ engineTest('a member that begins anew under its old id counts for nothing', asyn
   rmSync(join(directory, '2'), { recursive: true })
   create(2)
   await start(2)
-  expect(await caught(all[0]?.member.read(() => 1))).toBeInstanceOf(NoMajorityError)
-  await eventually(() => expect(warnings.join()).toContain('member 2 has another storage than before'))
+  expect(await caught(all[0]?.member.read(() => 1))).toBeInstanceOf(NoQuorumError)
+  await eventually(() => expect(warnings.join()).toContain('the storage id of member 2 has changed'))
   await start(3)
   expect(await all[0]?.member.propose({ key: 'b', value: 'b' })).toBe(2)
 })
 
-engineTest('options that cannot be are refused', async () => {
+engineTest('rejects invalid options', async () => {
   const directory = temporaryDirectory()
-  const refused = async (options: object): Promise<string> =>
+  const openError = async (options: object): Promise<string> =>
     String(await caught(open({ directory, id: 1, members: { 1: 'localhost:1' }, ...options })))
-  expect(await refused({ id: 0 })).toMatch(/Cannot use 0 as a member's id/)
-  expect(await refused({ id: 2 })).toMatch(/give its address/)
-  expect(await refused({ members: { 1: '' } })).toMatch(/Cannot use "" as a member's address/)
+  expect(await openError({ id: 0 })).toMatch(/Invalid member id 0: expected a positive integer/)
+  expect(await openError({ id: 2 })).toMatch(/Member 2 has no address/)
+  expect(await openError({ members: { 1: '' } })).toMatch(/Invalid member address ""/)
 })

@@ -13,15 +13,15 @@ const offerAt = (index: number) => ({
   sha256: createHash('sha256').update(data).digest('hex'),
 })
 
-test('a snapshot that broke off goes on where it ended, and not as one of another index with the same bytes', async () => {
+test('resumes a partial snapshot only at the same index, even if the contents match', async () => {
   const storage = new RaftStorage({ log: new MemoryLog(), snapshots: new MemorySnapshotStore() })
   const inbox = new SnapshotInbox(storage)
   const first = await inbox.receive(offerAt(68), () => undefined)
   await first.write(data.subarray(0, 3))
-  expect((await inbox.receive(offerAt(68), () => undefined)).have).toBe(3)
+  expect((await inbox.receive(offerAt(68), () => undefined)).offset).toBe(3)
 
   const second = await inbox.receive(offerAt(84), () => undefined)
-  expect(second.have).toBe(0)
+  expect(second.offset).toBe(0)
   await second.write(data)
   await second.done()
   expect(storage.snapshots.list().map(({ index }) => index)).toEqual([84])

@@ -1,4 +1,4 @@
-/** Members in this process, without faults. Time goes on as long as somebody waits for something. */
+/** An in-process cluster without random faults. Simulated time advances only while a test waits. */
 import { setImmediate } from 'node:timers/promises'
 import { createRandom } from '../../failpoints/random.ts'
 import type { Machine } from '../../src/cluster/machine.ts'
@@ -11,7 +11,7 @@ export interface Put {
   readonly value: string
 }
 
-/** Answers how often anything was put. */
+/** Key-value state machine whose `apply` returns the total number of puts. */
 export class Puts implements Machine<Put, number> {
   readonly values = new Map<string, string>()
   count = 0
@@ -28,9 +28,9 @@ export class Puts implements Machine<Put, number> {
   }
 
   async load(data: AsyncIterable<Uint8Array>): Promise<void> {
-    const parts: Uint8Array[] = []
-    for await (const part of data) parts.push(part)
-    const [count, ...values] = JSON.parse(Buffer.concat(parts).toString())
+    const chunks: Uint8Array[] = []
+    for await (const chunk of data) chunks.push(chunk)
+    const [count, ...values] = JSON.parse(Buffer.concat(chunks).toString())
     this.count = count
     this.values.clear()
     for (const [key, value] of values) this.values.set(key, value)
@@ -73,35 +73,35 @@ export class TestCluster {
     return this.nodes.get(id)?.machine as Puts
   }
 
-  /** Time goes on until `work` is settled. */
+  /** Advances the simulation until `work` settles. */
   async until<T>(work: Promise<T>): Promise<T> {
     let isSettled = false
     const settle = (): void => {
       isSettled = true
     }
     work.then(settle, settle)
-    for (let turns = 0; !isSettled; turns++) {
-      if (turns === 10_000) throw new Error('It does not end')
-      await this.turn(turns % 5 === 4)
+    for (let steps = 0; !isSettled; steps++) {
+      if (steps === 10_000) throw new Error('Timed out after 10,000 steps')
+      await this.step(steps % 5 === 4)
     }
     return await work
   }
 
-  async while(isSo: () => boolean): Promise<void> {
-    for (let turns = 0; isSo(); turns++) {
-      if (turns === 10_000) throw new Error('It does not end')
-      await this.turn(true)
+  async while(predicate: () => boolean): Promise<void> {
+    for (let steps = 0; predicate(); steps++) {
+      if (steps === 10_000) throw new Error('Timed out after 10,000 steps')
+      await this.step(true)
     }
   }
 
-  async turn(isTick: boolean): Promise<void> {
+  async step(isTick: boolean): Promise<void> {
     if (isTick) for (const { member } of this.nodes.values()) member?.tick()
     this.network.deliver()
     await setImmediate()
   }
 }
 
-/** What `work` rejects with. */
+/** Returns the rejection reason of `work`, or `undefined` if it resolves. */
 export function caught(work: Promise<unknown> | undefined): Promise<unknown> {
   return Promise.resolve(work).then(
     () => undefined,

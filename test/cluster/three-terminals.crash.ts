@@ -1,4 +1,4 @@
-/** The program of `docs/cluster.md`, as a reader would start it: in three processes. */
+/** Runs the example from `docs/cluster.md` in three processes, following its instructions. */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -6,9 +6,9 @@ import { join, resolve } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { engineTest } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { freeAddress } from './transports.ts'
+import { freeAddress } from '../transport/transports.ts'
 
-engineTest('the program of the document runs in three terminals', async () => {
+engineTest('the example in docs/cluster.md runs in three processes', async () => {
   let [, code = ''] = /^```js member\.mjs\n(.*?)^```$/ms.exec(readFileSync('docs/cluster.md', 'utf8')) ?? []
   for (const port of [7001, 7002, 7003]) code = code.replace(`127.0.0.1:${port}`, await freeAddress())
   const cwd = temporaryDirectory()

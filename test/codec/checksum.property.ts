@@ -5,38 +5,37 @@ import { test } from 'vitest'
 import { crc32 } from '../../src/codec/checksum.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
-/** Around the length where one way to compute it ends and the other begins, and far from it. */
 const bytes = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 300 }))
 const seed = fc.nat({ max: 2 ** 32 - 1 })
 
-test("law: crc32() is zlib's, whatever the length and the seed", () => {
+test('crc32() matches zlib for any non-empty input and seed', () => {
   fc.assert(
     fc.property(
       bytes.filter(({ length }) => length > 0),
       seed,
-      (given, after) => {
-        assert.equal(crc32(given, after), zlibCrc32(given, after))
+      (input, initial) => {
+        assert.equal(crc32(input, initial), zlibCrc32(input, initial))
       },
     ),
     propertyParameters(3000),
   )
 })
 
-test('law: the checksum of nothing is what came before, also for an array that has no memory', () => {
-  // zlib's own answers 0 there: a value that was stored with it could never be read back.
-  const nothing = [new Uint8Array(0), structuredClone(new Uint8Array(0)), new Uint8Array(3).subarray(3)]
+test('crc32() returns the seed for empty input, even without backing memory', () => {
+  // zlib returns 0 in that case, which would make a stored empty value unreadable.
+  const emptyArrays = [new Uint8Array(0), structuredClone(new Uint8Array(0)), new Uint8Array(3).subarray(3)]
   fc.assert(
-    fc.property(fc.constantFrom(...nothing), seed, (given, after) =>
-      assert.equal(crc32(given, after), after),
+    fc.property(fc.constantFrom(...emptyArrays), seed, (input, initial) =>
+      assert.equal(crc32(input, initial), initial),
     ),
     propertyParameters(200),
   )
 })
 
-test('law: in parts or at once, the checksum is the same', () => {
+test('incremental and one-shot checksums are equal', () => {
   fc.assert(
-    fc.property(bytes, bytes, seed, (first, second, after) => {
-      assert.equal(crc32(second, crc32(first, after)), crc32(Buffer.concat([first, second]), after))
+    fc.property(bytes, bytes, seed, (first, second, initial) => {
+      assert.equal(crc32(second, crc32(first, initial)), crc32(Buffer.concat([first, second]), initial))
     }),
     propertyParameters(1000),
   )

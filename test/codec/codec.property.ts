@@ -26,7 +26,7 @@ const leaf = fc.oneof(
   text,
   fc.integer(),
   fc.maxSafeInteger(),
-  // No -0: it is read back as 0.
+  // Exclude -0, which decodes as 0.
   fc.double().map((value) => value + 0),
   fc.bigInt(),
   fc.bigInt({ min: -(2n ** 65n), max: 2n ** 65n }),
@@ -34,7 +34,7 @@ const leaf = fc.oneof(
   fc.date({ noInvalidDate: true }),
   fc.date({ noInvalidDate: true, min: new Date(0), max: new Date(4_294_967_296_000) }),
 )
-/** Everything that the codec promises to keep. */
+/** All value types that the codec supports. */
 const value = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { depthSize: 'small', withCrossShrink: true },
@@ -50,8 +50,8 @@ const value = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 })).value
 
-/** `undefined` when it was refused, which must be by an `Error`. */
-function refusedOr<T>(body: () => T): { readonly result: T } | undefined {
+/** Returns the result of `body`, or `undefined` if it throws. Asserts that it throws only an `Error`. */
+function attempt<T>(body: () => T): { readonly result: T } | undefined {
   try {
     return { result: body() }
   } catch (error) {
@@ -60,38 +60,38 @@ function refusedOr<T>(body: () => T): { readonly result: T } | undefined {
   }
 }
 
-function isKept(date: Date): boolean {
+function roundTripsExactly(date: Date): boolean {
   const time = date.getTime()
   return Number.isNaN(time) || Math.round((time / 1000) * 1000) === time
 }
 
-test('law: what is encoded is decoded as it was', () => {
+test('supported values round-trip', () => {
   fc.assert(
-    fc.property(value, (given) => {
-      const encoded = refusedOr(() => codec.encode(given))
+    fc.property(value, (input) => {
+      const encoded = attempt(() => codec.encode(input))
       if (encoded === undefined) {
-        // Only a date that seconds do not keep is refused.
-        assert.ok(fc.stringify(given).includes('Date'))
+        // The only rejected values here are dates that would lose precision.
+        assert.ok(fc.stringify(input).includes('Date'))
         return
       }
-      assert.deepStrictEqual(codec.decode(encoded.result), given)
+      assert.deepStrictEqual(codec.decode(encoded.result), input)
     }),
     propertyParameters(3000),
   )
 })
 
-test('law: a date that seconds keep to the millisecond comes back, and any other is refused', () => {
+test('a date round-trips unless it would lose precision, in which case it is rejected', () => {
   fc.assert(
     fc.property(fc.date({ noInvalidDate: true }), (date) => {
-      const encoded = refusedOr(() => codec.encode(date))
-      assert.equal(encoded !== undefined, isKept(date))
+      const encoded = attempt(() => codec.encode(date))
+      assert.equal(encoded !== undefined, roundTripsExactly(date))
       if (encoded) assert.deepStrictEqual(codec.decode(encoded.result), date)
     }),
     propertyParameters(3000),
   )
 })
 
-test('law: any value whatever comes back as it was, or is refused and then nothing is stored', () => {
+test('an arbitrary value either round-trips or is rejected', () => {
   const anything = fc.anything({
     withBigInt: true,
     withBoxedValues: true,
@@ -105,42 +105,42 @@ test('law: any value whatever comes back as it was, or is refused and then nothi
     withUnicodeString: true,
   })
   fc.assert(
-    fc.property(anything, (given) => {
-      const encoded = refusedOr(() => codec.encode(given))
+    fc.property(anything, (input) => {
+      const encoded = attempt(() => codec.encode(input))
       if (encoded === undefined) return
       const decoded = codec.decode(encoded.result)
-      // Once more, since null prototypes, holes and -0 come back without what made them so.
+      // The first round trip normalizes null prototypes, holes and -0, so only the second is exact.
       assert.deepStrictEqual(codec.decode(codec.encode(decoded)), decoded)
-      assert.ok(isLooselyEqual(decoded, given), `${fc.stringify(decoded)} for ${fc.stringify(given)}`)
+      assert.ok(isLooselyEqual(decoded, input), `${fc.stringify(decoded)} for ${fc.stringify(input)}`)
     }),
     propertyParameters(3000),
   )
 })
 
-test('law: random bytes end in a value or an Error', () => {
+test('decoding random bytes returns a value or throws an Error', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-      refusedOr(() => codec.decode(bytes))
+      attempt(() => codec.decode(bytes))
     }),
     propertyParameters(5000),
   )
 })
 
-test('law: a damaged encoding ends in a value or an Error', () => {
-  const damage = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 5 })
+test('decoding a corrupt encoding returns a value or throws an Error', () => {
+  const corruption = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 5 })
   fc.assert(
-    fc.property(value, damage, fc.nat(), fc.boolean(), (given, changes, cut, isCut) => {
-      const encoded = refusedOr(() => codec.encode(given))
+    fc.property(value, corruption, fc.nat(), fc.boolean(), (input, changes, cut, isCut) => {
+      const encoded = attempt(() => codec.encode(input))
       if (encoded === undefined) return
       const bytes = encoded.result
-      for (const [at, byte] of changes) bytes[at % bytes.length] = byte
-      refusedOr(() => codec.decode(isCut ? bytes.subarray(0, cut % bytes.length) : bytes))
+      for (const [position, byte] of changes) bytes[position % bytes.length] = byte
+      attempt(() => codec.decode(isCut ? bytes.subarray(0, cut % bytes.length) : bytes))
     }),
     propertyParameters(5000),
   )
 })
 
-/** Heads that ask for much, tags that do much, and little to follow them. */
+/** Malicious fragments: headers with huge lengths, extension tags and truncated content. */
 const item: fc.Arbitrary<Uint8Array> = fc.oneof(
   { weight: 3, arbitrary: fc.uint8Array({ minLength: 1, maxLength: 3 }) },
   {
@@ -202,10 +202,10 @@ const item: fc.Arbitrary<Uint8Array> = fc.oneof(
   },
 )
 
-test('law: bytes that are made to do harm end in a value or an Error', () => {
+test('decoding malicious input returns a value or throws an Error', () => {
   fc.assert(
     fc.property(fc.array(item, { maxLength: 40, size: 'max' }), (items) => {
-      refusedOr(() => codec.decode(Buffer.concat(items)))
+      attempt(() => codec.decode(Buffer.concat(items)))
       assert.equal(({} as { polluted?: unknown }).polluted, undefined)
       assert.equal(Object.keys(Object.prototype).length, 0)
     }),
@@ -213,18 +213,18 @@ test('law: bytes that are made to do harm end in a value or an Error', () => {
   )
 })
 
-test('law: encoding leaves nothing behind, whether it refused or not', () => {
+test('encoding is independent of earlier calls, including failed ones', () => {
   const maybeBad = fc.oneof(
     value,
     value.map((inner) => [inner, () => 1]),
   )
   fc.assert(
-    fc.property(fc.array(maybeBad, { maxLength: 5 }), value, (earlier, given) => {
+    fc.property(fc.array(maybeBad, { maxLength: 5 }), value, (earlier, input) => {
       const used = createCborCodec<unknown>()
-      for (const one of earlier) refusedOr(() => used.encode(one))
-      const fresh = refusedOr(() => createCborCodec<unknown>().encode(given))
+      for (const element of earlier) attempt(() => used.encode(element))
+      const fresh = attempt(() => createCborCodec<unknown>().encode(input))
       assert.deepStrictEqual(
-        refusedOr(() => used.encode(given)),
+        attempt(() => used.encode(input)),
         fresh,
       )
     }),
@@ -232,7 +232,7 @@ test('law: encoding leaves nothing behind, whether it refused or not', () => {
   )
 })
 
-/** Equal but for what the codec's documentation leaves open. */
+/** Compares two values, ignoring the normalizations that the codec documents. */
 function isLooselyEqual(a: unknown, b: unknown): boolean {
   if (Object.is(a, b) || a === b) return true
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
@@ -242,7 +242,7 @@ function isLooselyEqual(a: unknown, b: unknown): boolean {
   if (a instanceof Uint8Array && b instanceof Uint8Array) return Buffer.compare(a, b) === 0
   if (Array.isArray(a) !== Array.isArray(b)) return false
   if (Array.isArray(a) && Array.isArray(b)) {
-    return a.length === b.length && a.every((one, position) => isLooselyEqual(one, b[position]))
+    return a.length === b.length && a.every((element, position) => isLooselyEqual(element, b[position]))
   }
   const names = Object.keys(b)
   return (

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { decodeFrame, encodeFrame, frameOverheadBytes, openFrame } from '../../src/codec/index.ts'
+import { decodeFrame, decodeFrameInPlace, encodeFrame, frameOverheadBytes } from '../../src/codec/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const key = fc.uint8Array({ minLength: 1, maxLength: 40 })
@@ -10,26 +10,26 @@ const payload = fc.oneof(
   { weight: 1, arbitrary: fc.uint8Array({ minLength: 1000, maxLength: 9000 }) },
 )
 
-test('law: what is framed is read back under its key', () => {
+test('a payload round-trips under the same key', () => {
   fc.assert(
-    fc.property(key, payload, (under, bytes) => {
-      const { payload: read, defect } = decodeFrame(under, encodeFrame(under, bytes))
-      assert.equal(defect, undefined)
+    fc.property(key, payload, (storageKey, bytes) => {
+      const { payload: read, error } = decodeFrame(storageKey, encodeFrame(storageKey, bytes))
+      assert.equal(error, undefined)
       assert.ok(read && Buffer.compare(read, bytes) === 0)
     }),
     propertyParameters(1000),
   )
 })
 
-test('law: one flipped bit of frame or key is a defect, never data', () => {
+test('detects any single bit flip in the frame or key', () => {
   fc.assert(
-    fc.property(key, payload, fc.nat(), (under, bytes, at) => {
-      const frame = encodeFrame(under, bytes)
-      const all = Buffer.concat([under, frame])
-      const bit = at % (all.length * 8)
+    fc.property(key, payload, fc.nat(), (storageKey, bytes, position) => {
+      const frame = encodeFrame(storageKey, bytes)
+      const all = Buffer.concat([storageKey, frame])
+      const bit = position % (all.length * 8)
       all[bit >> 3] = (all[bit >> 3] ?? 0) ^ (1 << (bit & 7))
       assert.equal(
-        decodeFrame(all.subarray(0, under.length), all.subarray(under.length)).defect?.kind,
+        decodeFrame(all.subarray(0, storageKey.length), all.subarray(storageKey.length)).error?.kind,
         'checksum',
       )
     }),
@@ -37,71 +37,72 @@ test('law: one flipped bit of frame or key is a defect, never data', () => {
   )
 })
 
-test('law: a burst of up to four damaged bytes is a defect, never data', () => {
+test('detects any burst error of up to four bytes', () => {
   const burst = fc
     .uint8Array({ minLength: 1, maxLength: 4 })
     .filter((bytes) => bytes.some((byte) => byte !== 0))
   fc.assert(
-    fc.property(key, payload, fc.nat(), burst, (under, bytes, at, damage) => {
-      const frame = encodeFrame(under, bytes)
-      // Inside the payload: a checksum of 32 bits finds every burst that is no longer than it.
-      const from = frameOverheadBytes + (at % Math.max(1, bytes.length))
+    fc.property(key, payload, fc.nat(), burst, (storageKey, bytes, position, corruption) => {
+      const frame = encodeFrame(storageKey, bytes)
+      // Stay within the payload, where CRC-32 detects every burst of up to 32 bits.
+      const from = frameOverheadBytes + (position % Math.max(1, bytes.length))
       const before = Buffer.from(frame)
-      damage.forEach((byte, offset) => {
+      corruption.forEach((byte, offset) => {
         if (from + offset < frame.length) frame[from + offset] = (frame[from + offset] ?? 0) ^ byte
       })
-      const { defect } = decodeFrame(under, frame)
-      assert.equal(defect?.kind, before.equals(frame) ? undefined : 'checksum')
+      const { error } = decodeFrame(storageKey, frame)
+      assert.equal(error?.kind, before.equals(frame) ? undefined : 'checksum')
     }),
     propertyParameters(2000),
   )
 })
 
-test('law: a frame cut short or made longer is a defect, never data', () => {
+test('detects a truncated or extended frame', () => {
   fc.assert(
     fc.property(
       key,
       payload,
       fc.nat(),
       fc.uint8Array({ minLength: 1, maxLength: 9 }),
-      (under, bytes, at, more) => {
-        const frame = encodeFrame(under, bytes)
-        assert.ok(decodeFrame(under, frame.subarray(0, at % frame.length)).defect)
-        // A checksum of 32 bits is passed by chance once in 2^32.
-        assert.ok(decodeFrame(under, Buffer.concat([frame, more])).defect)
+      (storageKey, bytes, position, more) => {
+        const frame = encodeFrame(storageKey, bytes)
+        assert.ok(decodeFrame(storageKey, frame.subarray(0, position % frame.length)).error)
+        // The checksum matches by chance with probability 2^-32.
+        assert.ok(decodeFrame(storageKey, Buffer.concat([frame, more])).error)
       },
     ),
     propertyParameters(1000),
   )
 })
 
-test('law: a frame read under another key is a defect, never data', () => {
+test('detects a frame read under the wrong key', () => {
   fc.assert(
-    fc.property(key, key, payload, (under, other, bytes) => {
-      fc.pre(Buffer.compare(under, other) !== 0)
-      assert.ok(decodeFrame(other, encodeFrame(under, bytes)).defect)
+    fc.property(key, key, payload, (storageKey, other, bytes) => {
+      fc.pre(Buffer.compare(storageKey, other) !== 0)
+      assert.ok(decodeFrame(other, encodeFrame(storageKey, bytes)).error)
     }),
     propertyParameters(1000),
   )
 })
 
-test('law: decodeFrame() never throws, whatever the bytes', () => {
+test('decodeFrame() never throws', () => {
   fc.assert(
-    fc.property(key, fc.uint8Array({ maxLength: 40 }), (under, bytes) => {
-      const { payload: read, defect } = decodeFrame(under, bytes)
-      assert.notEqual(read === undefined, defect === undefined)
+    fc.property(key, fc.uint8Array({ maxLength: 40 }), (storageKey, bytes) => {
+      const { payload: read, error } = decodeFrame(storageKey, bytes)
+      assert.notEqual(read === undefined, error === undefined)
     }),
     propertyParameters(2000),
   )
 })
 
-test('law: a frame that is opened where it lies is found to be what one is that is copied', () => {
+test('decodeFrameInPlace() agrees with decodeFrame() and does not copy', () => {
   fc.assert(
-    fc.property(key, payload, fc.nat(), fc.boolean(), (under, bytes, at, isDamaged) => {
-      const frame = Buffer.from(encodeFrame(under, bytes))
-      if (isDamaged) frame.writeUInt8((frame.at(at % frame.length) ?? 0) ^ 0x10, at % frame.length)
-      const [opened, decoded] = [openFrame(under, frame), decodeFrame(under, frame)]
-      assert.deepEqual(opened.defect, decoded.defect)
+    fc.property(key, payload, fc.nat(), fc.boolean(), (storageKey, bytes, position, isCorrupt) => {
+      const frame = Buffer.from(encodeFrame(storageKey, bytes))
+      if (isCorrupt)
+        frame.writeUInt8((frame.at(position % frame.length) ?? 0) ^ 0x10, position % frame.length)
+      const [opened, decoded] = [decodeFrameInPlace(storageKey, frame), decodeFrame(storageKey, frame)]
+      assert.deepEqual(opened.error, decoded.error)
       if (opened.payload === undefined) return
       assert.ok(Buffer.compare(opened.payload, decoded.payload ?? Buffer.of()) === 0)
       assert.equal(opened.payload.buffer, frame.buffer)

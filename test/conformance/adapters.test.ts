@@ -1,20 +1,20 @@
-/** An adapter that cannot be run says why, and what to do. */
+/** Checks the error messages for invalid adapters. */
 import { expect, test } from 'vitest'
 import { commandUrl, defineAdapter } from '../../conformance/src/adapters/index.ts'
 
-const right = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read: () => ({ entries: [] }) }
+const valid = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read: () => ({ entries: [] }) }
 
 test.each([
-  [{ kind: 'logs' }, 'There is no kind "logs": it is one of log, key-value, raft, paxos'],
-  [{ read: undefined }, 'The adapter "mine" of kind log needs a function for read'],
-  [{ apend: () => 0 }, 'The adapter "mine" has "apend", which kind log does not know'],
-])('defineAdapter() refuses %o', (wrong, message) => {
-  expect(() => defineAdapter({ ...right, ...wrong } as never)).toThrow(message)
+  [{ kind: 'logs' }, 'Unknown kind "logs": expected one of log, key-value, raft, paxos'],
+  [{ read: undefined }, 'Adapter "mine" of kind log is missing required methods: read'],
+  [{ apend: () => 0 }, 'Adapter "mine" of kind log has unknown property "apend"'],
+])('defineAdapter() rejects %o', (overrides, message) => {
+  expect(() => defineAdapter({ ...valid, ...overrides } as never)).toThrow(message)
 })
 
 test.each([
-  ['echo hello', 'The answer to hello is no JSON object: hello'],
-  ['sh -c "echo no such file >&2"', 'ended instead of answering hello: no such file'],
-])('a command that does not speak the line protocol is refused: %s', async (command, message) => {
+  ['echo hello', 'Invalid reply to hello: expected a JSON object, got hello'],
+  ['sh -c "echo no such file >&2"', 'exited before replying to hello: no such file'],
+])('rejects a command that does not implement the line protocol: %s', async (command, message) => {
   await expect(commandUrl(command)).rejects.toThrow(message)
 })

@@ -1,14 +1,14 @@
 /**
- * Plants a bug in Holdfast as Node loads it. A module whose URL ends with `?bug=...` is loaded with that bug, and so is everything of this
- * repository that it imports, but for the core of the crash tests: they would not know its classes again.
+ * Module hooks that plant a bug in Holdfast at load time. A `?bug=...` query propagates to every built module
+ * that is imported, except the conformance core: a second copy of its classes would break `instanceof`.
  */
 import { strict as assert } from 'node:assert'
 
-const bugIn = (url) => (url?.startsWith('file:') ? new URL(url).searchParams.get('bug') : null)
+const parseBug = (url) => (url?.startsWith('file:') ? new URL(url).searchParams.get('bug') : null)
 
 export async function resolve(specifier, context, nextResolve) {
   const found = await nextResolve(specifier, context)
-  const bug = bugIn(context.parentURL)
+  const bug = parseBug(context.parentURL)
   if (bug === null || !/\/dist\/(?!core\/)/.test(found.url) || found.url.includes('/node_modules/'))
     return found
   const url = new URL(found.url)
@@ -18,11 +18,11 @@ export async function resolve(specifier, context, nextResolve) {
 
 export async function load(url, context, nextLoad) {
   const loaded = await nextLoad(url, context)
-  const bug = bugIn(url)
+  const bug = parseBug(url)
   if (bug === null) return loaded
   const { file, find, replace } = JSON.parse(bug)
   if (!new URL(url).pathname.endsWith(`/dist/src/${file.replace(/\.ts$/, '.js')}`)) return loaded
   const parts = String(loaded.source).split(find)
-  assert.equal(parts.length, 2, `${file} has to have this once: ${find}`)
+  assert.equal(parts.length, 2, `Expected exactly one occurrence in ${file} of: ${find}`)
   return { ...loaded, source: parts.join(replace) }
 }

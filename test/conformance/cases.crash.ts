@@ -1,7 +1,7 @@
-/** Holdfast's own stores keep every rule that has a name. */
+/** Runs every named case against Holdfast's own stores. */
 import { describe, expect, test } from 'vitest'
 
-// As users run them: built.
+// Test the compiled package, as users run it.
 const built = (file: string): string => new URL(`../../conformance/dist/${file}`, import.meta.url).href
 const { cases } = (await import(
   built('cases/index.js')
@@ -10,12 +10,15 @@ const { cases } = (await import(
 describe.each(['memory-log', 'log', 'file-state-machine', 'lmdb-state-machine'])('%s', (store) => {
   const isStateMachine = store.endsWith('state-machine')
 
-  test.each(cases.filter(({ kind }) => (kind === 'state-machine') === isStateMachine))('$id', async (one) => {
-    expect((await one.try(built(`stores/${store}.js`))).finding).toBeUndefined()
-  })
+  test.each(cases.filter(({ kind }) => (kind === 'state-machine') === isStateMachine))(
+    '$id',
+    async (testCase) => {
+      expect((await testCase.run(built(`stores/${store}.js`))).violation).toBeUndefined()
+    },
+  )
 })
 
-test('an id is given once', () => {
+test('case IDs are unique', () => {
   const ids = cases.map(({ id }) => id)
   expect(ids).toEqual([...new Set(ids)])
 })

@@ -1,8 +1,8 @@
-/** What a disk may hold after a loss of power. */
+/** Checks the disk model's state after a power failure. */
 import { expect, test } from 'vitest'
 import { Content, DiskState, rootInode } from '../../src/disk/index.ts'
 
-test('a failed sync does not take what an earlier one has written', () => {
+test('a failed fsync does not lose previously synced data', () => {
   const empty = DiskState.empty()
     .create(rootInode, 'file', new Content(), '')
     .flush(() => true)
@@ -10,10 +10,10 @@ test('a failed sync does not take what an earlier one has written', () => {
   const all = () => true
   const failed = empty.write(file, 0, Buffer.from('old'), '').failFlush(all)
   const synced = failed.write(file, 3, Buffer.from('new'), '').flush(all)
-  const left = synced
+  const recovered = synced
     .write(file, 6, Buffer.from('next'), '')
     .failFlush(all)
     .flush(all)
     .afterPowerLoss(new Map())
-  expect(left.contentOf(file)?.read(3, 3).toString()).toBe('new')
+  expect(recovered.contentOf(file)?.read(3, 3).toString()).toBe('new')
 })

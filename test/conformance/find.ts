@@ -1,10 +1,14 @@
-/** Looks for a finding in the storage of an adapter, by one ending. */
+/** Searches for a violation with one fault mode, using a fixed seed and no shrinking. */
 import type { Kind } from '../../conformance/dist/core/adapter.js'
-import { endings } from '../../conformance/dist/faults/index.js'
-import { tryEnding } from '../../conformance/dist/run/try-ending.js'
+import { faultModes } from '../../conformance/dist/faults/index.js'
+import { searchForViolation } from '../../conformance/dist/run/search.js'
 
-export async function find(ending: string, kind: string, adapterUrl: string, seconds: number) {
-  const found = endings.find(({ name }) => name === ending)
-  if (found === undefined) throw new Error(`There is no ending ${ending}`)
-  return await tryEnding(found, { kind: kind as Kind, adapterUrl }, { seed: 1, seconds, shrinkSeconds: 0 })
+export async function find(mode: string, kind: string, adapterUrl: string, seconds: number) {
+  const found = faultModes.find(({ name }) => name === mode)
+  if (found === undefined) throw new Error(`Unknown fault mode ${mode}`)
+  return await searchForViolation(
+    found,
+    { kind: kind as Kind, adapterUrl },
+    { seed: 1, seconds, shrinkSeconds: 0 },
+  )
 }

@@ -1,30 +1,30 @@
-/** The crash tests find each bug that is planted in Holdfast, and soon. */
+/** Checks that the crash tests detect each planted bug within a bounded number of trials. */
 import { register } from 'node:module'
 import { describe, expect, test } from 'vitest'
 import type { Kind } from '../../conformance/dist/core/adapter.js'
-import { endings } from '../../conformance/dist/faults/index.js'
+import { faultModes } from '../../conformance/dist/faults/index.js'
 import { type PlantedBug, plantedBugs } from './planted-bugs.ts'
 
 register('./bug-loader.mjs', import.meta.url)
 
-const trialsMax = { abandon: 80, sweep: 800 }
+const maxTrials = { 'in-process': 80, failpoints: 800 }
 
-/** `store`: the name of one of Holdfast's own adapters. */
+/** @param store The name of an adapter in conformance/src/stores. */
 async function find(store: string, kind: Kind, { caughtBy, ...bug }: PlantedBug, trials?: number) {
-  const by: keyof typeof trialsMax = caughtBy ?? 'abandon'
+  const modeName: keyof typeof maxTrials = caughtBy ?? 'in-process'
   const adapterUrl = new URL(`../../conformance/dist/stores/${store}.js`, import.meta.url)
   adapterUrl.searchParams.set('bug', JSON.stringify(bug))
-  const ending = endings.find(({ name }) => name === by)
-  let left = trials ?? trialsMax[by]
+  const mode = faultModes.find(({ name }) => name === modeName)
+  let remaining = trials ?? maxTrials[modeName]
   const target = { kind, adapterUrl: adapterUrl.href }
-  for await (const { finding } of ending?.trials(target, 1, new AbortController().signal) ?? [])
-    if (finding !== undefined || --left === 0) return finding
+  for await (const { violation } of mode?.trials(target, 1, new AbortController().signal) ?? [])
+    if (violation !== undefined || --remaining === 0) return violation
   return undefined
 }
 
 describe.each(Object.entries(plantedBugs))('%s', (store, kinds) => {
   describe.each(Object.entries(kinds))('%s', (kind, bugs) => {
-    test('nothing is found where the line is as it was', async () => {
+    test('finds no violation in unmodified code', async () => {
       const [{ file, find: line }] = Object.values<PlantedBug>(bugs) as [PlantedBug]
       expect(await find(store, kind as Kind, { file, find: line, replace: line }, 10)).toBeUndefined()
     })

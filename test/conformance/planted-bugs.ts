@@ -1,19 +1,19 @@
-/** Bugs, each a change of one line of Holdfast. The crash tests have to find every one of them. */
+/** One-line mutations of Holdfast. The crash tests must detect all of them. */
 
 export interface PlantedBug {
-  /** In `src/`. */
+  /** The path relative to `src/`. */
   readonly file: string
-  /** Is in the file once. */
+  /** The text to replace. It must occur exactly once in the compiled file. */
   readonly find: string
   readonly replace: string
-  /** The ending that finds it. Default: `abandon`. */
-  readonly caughtBy?: 'abandon' | 'sweep'
+  /** The fault mode that detects the bug. Default: `in-process`. */
+  readonly caughtBy?: 'in-process' | 'failpoints'
 }
 
 type Bugs = Readonly<Record<string, PlantedBug>>
 
 const log: Bugs = {
-  'a trim takes the entry at its bound too': {
+  'trim removes one entry too many': {
     file: 'log/cursor.ts',
     find: 'Math.min(upTo, cursor.end)',
     replace: 'Math.min(upTo + 1, cursor.end)',
@@ -23,27 +23,27 @@ const log: Bugs = {
     find: 'return Math.max(cursor.end, cursor.floor)',
     replace: 'return cursor.end',
   },
-  'the floor only rises': {
+  'the floor cannot be lowered': {
     file: 'log/cursor.ts',
     find: 'floor: Math.max(0, index)',
     replace: 'floor: Math.max(cursor.floor, index)',
   },
-  'the first entry behind a floor is not where the log begins': {
+  'appending to an emptied log does not move firstIndex to the floor': {
     file: 'log/cursor.ts',
     find: 'const isEmpty = cursor.first === cursor.end',
     replace: 'const isEmpty = cursor.end === 0',
   },
-  'what was compacted is replaced': {
+  'compacted entries can be replaced': {
     file: 'log/cursor.ts',
     find: 'from < first || from < cursor.floor',
     replace: 'from < first',
   },
-  'a gap of one entry is taken': {
+  'a gap of one entry is accepted': {
     file: 'log/cursor.ts',
     find: 'from > next && count > 0',
     replace: 'from > next + 1 && count > 0',
   },
-  'a truncation leaves what its own batch has appended': {
+  'truncation misses entries appended in the same batch': {
     file: 'log/plan.ts',
     find: 'runs = cutRuns(runs, op.from)',
     replace: '',
@@ -53,41 +53,41 @@ const log: Bugs = {
     find: 'setMeta(op.key, undefined)',
     replace: 'changedMeta?.delete(op.key)',
   },
-  'deferred metadata is kept in the bytes of the caller': {
+  "deferred metadata aliases the caller's buffer": {
     file: 'log/own-bytes.ts',
     find: 'value: new Uint8Array(op.value)',
     replace: 'value: op.value',
   },
-  'a range beyond the end is answered in part': {
+  'a read beyond the end returns a partial result': {
     file: 'log/visible-entries.ts',
     find: 'from < first || to > end ||',
     replace: 'from < first ||',
   },
-  'a limit leaves out an entry that fits': {
+  'maxBytes excludes an entry that fits exactly': {
     file: 'log/visible-entries.ts',
     find: 'bytes > maxBytes &&',
     replace: 'bytes >= maxBytes &&',
   },
-  'a hole is read over': {
+  'a read skips over a gap': {
     file: 'log/visible-entries.ts',
     find: 'while (expected < sparseTo)',
     replace: 'while (false)',
   },
 }
 
-/** Where only the log on files can have them. */
+/** Bugs specific to the file-based log. */
 const files: Bugs = {
-  'indexes have 32 bits on disk': {
+  'stored indexes are truncated to 32 bits': {
     file: 'log/journal/entry-records.ts',
     find: 'bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32',
     replace: 'bytes.readUInt32LE(at)',
   },
-  'entries are found near the beginning of a file alone': {
+  'lookups use only the first sparse index entry': {
     file: 'log/journal/landmarks.ts',
     find: '[this.#marks[low - 1], this.#marks[low]]',
     replace: '[this.#marks[0], this.#marks[1]]',
   },
-  'a suffix that lies in several files is truncated in the last one': {
+  'truncation across segments affects only the last segment': {
     file: 'log/journal/entry-index.ts',
     find: 'to: Math.min(range.to, to)',
     replace: 'to: range === last ? Math.min(range.to, to) : range.to',
@@ -100,7 +100,7 @@ const paxos: Bugs = {
     find: '[setMeta(metaKeys.promise, encodeBallot(op.ballot))]',
     replace: '[setMeta(metaKeys.acceptedRound, encodeBallot(op.ballot))]',
   },
-  'the length counts the entries that are stored': {
+  'the log length is measured from firstIndex instead of the floor': {
     file: 'paxos/paxos-storage.ts',
     find: 'this.#log.nextIndex - this.#log.compactedIndex',
     replace: 'this.#log.nextIndex - this.#log.firstIndex',
@@ -115,7 +115,7 @@ const paxos: Bugs = {
     find: 'const [configId = 0, n = 0,',
     replace: 'const configId = 0; const [, n = 0,',
   },
-  'a promise waits for the next write': {
+  'a promise is deferred until the next write': {
     file: 'paxos/paxos-storage.ts',
     find: 'ops.every(isDeferred)',
     replace: "ops.every((op) => isDeferred(op) || op.kind === 'setPromise')",
@@ -123,32 +123,32 @@ const paxos: Bugs = {
 }
 
 const raft: Bugs = {
-  'entries of another term are taken for the same': {
+  'entries with conflicting terms are treated as duplicates': {
     file: 'raft/raft-state.ts',
     find: 'index > state.lastIndex || termAt(state, index) !== term',
     replace: 'index > state.lastIndex',
   },
-  'entries after an installed snapshot stay, though they do not follow it': {
+  'conflicting entries survive a snapshot install': {
     file: 'raft/raft-state.ts',
     find: '(index < lastIndex && { suffix',
     replace: '(false && { suffix',
   },
-  'the terms of a truncated suffix are remembered': {
+  'the terms of a truncated suffix stay cached': {
     file: 'raft/raft-state.ts',
     find: 'terms.filter(({ index }) => index < from)',
     replace: 'terms',
   },
-  'a vote waits for the next write': {
+  'a vote is deferred until the next write': {
     file: 'raft/core.ts',
     find: 'isVoteSame && suffix === undefined',
     replace: 'suffix === undefined',
   },
-  'state is lost that is saved with entries': {
+  'hard state is dropped when saved with entries': {
     file: 'raft/save.ts',
     find: 'hardState === undefined ? before : vote(before, hardState)',
     replace: 'before',
   },
-  'a vote is given twice in a term': {
+  'a second vote in the same term is accepted': {
     file: 'raft/raft-state.ts',
     find: 'if (hardState !== undefined)\n        checkNoRegression',
     replace: 'if (false)\n        checkNoRegression',
@@ -156,7 +156,7 @@ const raft: Bugs = {
 }
 
 const stateMachine: Bugs = {
-  'the clock goes back': {
+  'the clock moves backwards': {
     file: 'kv/core/apply.ts',
     find: 'Math.max(state.clock, time ?? 0)',
     replace: 'time ?? state.clock',
@@ -166,7 +166,7 @@ const stateMachine: Bugs = {
     find: 'isVisible(row, clock) ? row : undefined',
     replace: 'true ? row : undefined',
   },
-  'a key forgets who made it': {
+  'overwriting a key resets its createIndex': {
     file: 'kv/core/apply.ts',
     find: 'previous?.createIndex ?? index',
     replace: 'index',
@@ -176,12 +176,12 @@ const stateMachine: Bugs = {
     find: 'return changed === undefined ? this.#stored(text, key) : changed.after',
     replace: 'return this.#stored(text, key)',
   },
-  'a key that was put again is told as expired': {
+  'a rewritten key is reported as expired': {
     file: 'kv/core/plan-batch.ts',
     find: 'leases.filter(({ key }) => !this.#rows.has(textOfKey(key)))',
     replace: 'leases',
   },
-  'a gap in the log is closed': {
+  'a gap in the log is accepted': {
     file: 'kv/core/check-batch.ts',
     find: 'if (index !== applied.index + 1)',
     replace: 'if (index <= applied.index)',
@@ -191,32 +191,32 @@ const stateMachine: Bugs = {
     find: 'keys: keys - expired.length',
     replace: 'keys',
   },
-  'an old lease ends a key that was put without one': {
+  'a stale TTL expires a key rewritten without one': {
     file: 'kv/files/map-state.ts',
     find: 'this.#endLease(row.key, text);',
     replace: '',
   },
-  'a lease that was renewed is old again after a crash': {
+  'a TTL renewal is lost in a crash': {
     file: 'kv/files/map-state.ts',
     find: 'if (row !== undefined)\n                    this.put({ ...row, expireAt: effect.expireAt });',
     replace: '',
   },
-  'a view changes with the state': {
+  'a read view sees later writes': {
     file: 'kv/files/map-state.ts',
     find: '[this.#rows.copy(), this.#leases.copy()]',
     replace: '[this.#rows, this.#leases]',
   },
-  'what nobody has asked for since the start is not there': {
+  'rows not accessed since startup are lost': {
     file: 'kv/files/row-page.ts',
     find: 'this.append(bytes);',
     replace: '',
   },
-  'a damaged block of a snapshot is taken': {
+  'a corrupt snapshot block is accepted': {
     file: 'kv/snapshots/stored-install.ts',
     find: 'crc32(bytes, 0) === checksums[block]',
     replace: 'true',
   },
-  'what was received of a snapshot is lost in a crash': {
+  'received snapshot blocks are lost in a crash': {
     file: 'kv/snapshots/install-directory.ts',
     find: '!isOfSameImage(path, manifest)',
     replace: 'true',
@@ -226,14 +226,14 @@ const stateMachine: Bugs = {
     find: 'store.remove(id)',
     replace: 'void id',
   },
-  'leases are not in snapshots': {
+  'snapshots omit TTLs': {
     file: 'kv/core/row-codec.ts',
     find: 'row.expireAt ?? 0',
     replace: '0',
   },
 }
 
-/** By the store that the bugs are looked for in, and the kind of storage that it is called as. */
+/** Bugs keyed by adapter name, then by storage kind. */
 export const plantedBugs = {
   'memory-log': { log, paxos, raft },
   log: { log: files },

@@ -1,6 +1,6 @@
 /**
- * Storage in one file, written anew at each change, with a checksum. It is right, or has one bug that only a failing disk, a damaged file or a
- * second crash shows: `?bug=no-checksum`.
+ * A key-value store that rewrites one checksummed file on every change. A query such as `?bug=no-checksum`
+ * enables a bug that appears only after an I/O error, corruption or a second crash.
  */
 import {
   closeSync,
@@ -47,7 +47,7 @@ function write(path, text) {
 function read(path) {
   const text = readFileSync(path, 'utf8')
   const body = text.slice(text.indexOf(' ') + 1)
-  if (bug !== 'no-checksum' && text !== `${crc32(body)} ${body}`) throw new Error(`${path} is damaged`)
+  if (bug !== 'no-checksum' && text !== `${crc32(body)} ${body}`) throw new Error(`${path} is corrupt`)
   return JSON.parse(body)
 }
 
@@ -56,23 +56,23 @@ class Store {
     this.directory = directory
     this.path = join(directory, 'state')
     if (bug === 'recover-in-place') this.#recover()
-    // Who was killed may have renamed a file and not synced that.
-    if (bug !== 'show-unsynced') sync(directory)
+    // The previous process may have been killed before syncing its rename.
+    if (bug !== 'expose-unsynced') sync(directory)
     this.values = existsSync(this.path) ? read(this.path) : {}
   }
 
-  /** The bug: the old file goes before the new one is there. */
+  /** Planted bug: deletes the old file before its replacement exists. */
   #recover() {
-    const left = `${this.path}.new`
-    if (!existsSync(left) || !existsSync(this.path)) return
+    const temporary = `${this.path}.new`
+    if (!existsSync(temporary) || !existsSync(this.path)) return
     const text = readFileSync(this.path)
     rmSync(this.path)
-    write(left, text)
-    renameSync(left, this.path)
+    write(temporary, text)
+    renameSync(temporary, this.path)
   }
 
   set({ key, value }) {
-    // After a failure nobody knows what is on disk.
+    // Stay poisoned after a failure, because the on-disk state is unknown.
     if (this.failure !== undefined) throw this.failure
     try {
       this.#save({ ...this.values, [key]: value })
@@ -92,8 +92,8 @@ class Store {
 }
 
 export default defineAdapter({
-  ...{ name: 'planted', kind: 'key-value', syncsOnOpen: true, detectsDamage: true },
+  ...{ name: 'planted', kind: 'key-value', syncsOnOpen: true, detectsCorruption: true },
   open: (directory) => new Store(directory),
-  set: (store, given) => store.set(given),
+  set: (store, args) => store.set(args),
   read: ({ values }) => ({ values }),
 })

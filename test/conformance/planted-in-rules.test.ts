@@ -1,17 +1,17 @@
-/** The named cases that are code: each finds the bug that it is for. The others are histories, and tried as those are. */
+/** Checks that function-based cases detect their bugs. For histories, see planted-bugs.slow.ts. */
 
 import { type LogOp, type LogStore, MemoryLog } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
-import { Bench } from '../../conformance/src/cases/bench.ts'
-import { type PortOptions, ports } from '../../conformance/src/cases/ports.ts'
+import { Fixture } from '../../conformance/src/cases/fixture.ts'
+import { logRules } from '../../conformance/src/cases/log-rules.ts'
 import { rules } from '../../conformance/src/cases/rules.ts'
-import { specialRules } from '../../conformance/src/cases/special.ts'
+import { type FixtureOptions, storeApis } from '../../conformance/src/cases/store-apis.ts'
 
 interface Bug {
-  /** The log's methods and properties with the bug in them. `log`: without it. */
+  /** Returns buggy overrides for members of the correct `log`. */
   readonly methods?: (log: LogStore) => Partial<LogStore>
-  readonly options?: (options: PortOptions, disk: SimulatedDisk) => PortOptions
+  readonly options?: (options: FixtureOptions, disk: SimulatedDisk) => FixtureOptions
 }
 
 const withoutErrors = <T>(body: () => T): T | undefined => {
@@ -23,10 +23,10 @@ const withoutErrors = <T>(body: () => T): T | undefined => {
 }
 const none: LogOp = { kind: 'deleteMeta', key: 'none' }
 
-/** By the id of the case that finds it, in words. */
-const planted: Readonly<Record<string, readonly [words: string, bug: Bug]>> = {
+/** Bugs keyed by the ID of the case that detects them. */
+const planted: Readonly<Record<string, readonly [description: string, bug: Bug]>> = {
   'LOG-CLOSED-001': [
-    'a closed log answers',
+    'a closed log does not reject reads',
     {
       methods: (log) => ({
         getMeta: (key) => withoutErrors(() => log.getMeta(key)),
@@ -34,7 +34,7 @@ const planted: Readonly<Record<string, readonly [words: string, bug: Bug]>> = {
     },
   ],
   'LOG-POISON-001': [
-    'a sync that failed is tried again',
+    'a flush succeeds after a failed fsync',
     {
       methods: (log) => ({
         flush: () => withoutErrors(() => log.flush()),
@@ -42,24 +42,24 @@ const planted: Readonly<Record<string, readonly [words: string, bug: Bug]>> = {
     },
   ],
   'LOG-LIMIT-001': [
-    'an index that is none has no entry',
+    'an invalid index is treated as a missing entry',
     { methods: (log) => ({ get: (index) => (Number.isSafeInteger(index) ? log.get(index) : undefined) }) },
   ],
   'LOG-FAULT-011': [
-    'the observer hears nothing of failures',
+    'the observer is not notified of failures',
     { options: (options) => ({ ...options, observer: {} }) },
   ],
   'PAXOS-META-007': [
-    'the log does not pass on what the engine called a write',
+    "the log drops the caller's operation name",
     { methods: (log) => ({ commit: (ops) => log.commit(ops) }) },
   ],
-  'LOG-APPEND-005': ['metadata are handed out as they are kept', { methods: (log) => keptMetadata(log) }],
+  'LOG-APPEND-005': ['metadata is returned without being copied', { methods: (log) => sharedMetadata(log) }],
   'LOG-DEFER-011': [
-    'a commit of nothing waits for the disk',
+    'an empty commit writes to disk',
     { methods: (log) => ({ commit: (ops, name) => log.commit(ops.length === 0 ? [none] : ops, name) }) },
   ],
   'LOG-FAULT-009': [
-    'an entry that is damaged is not there',
+    'a corrupt entry is treated as missing',
     {
       methods: (log) => ({
         get: (index) => withoutErrors(() => log.get(index)),
@@ -67,7 +67,7 @@ const planted: Readonly<Record<string, readonly [words: string, bug: Bug]>> = {
     },
   ],
   'PAXOS-CODEC-007': [
-    'a record of no bytes is none',
+    'an empty record is treated as missing',
     {
       methods: (log) => ({
         getMeta: (key) => (log.getMeta(key)?.length === 0 ? undefined : log.getMeta(key)),
@@ -75,47 +75,47 @@ const planted: Readonly<Record<string, readonly [words: string, bug: Bug]>> = {
     },
   ],
   'LOG-WRITE-005': [
-    'a write behind one that failed is acked',
+    'a write queued after a failed one is acknowledged',
     { methods: (log) => ({ write: (ops) => log.write(ops).catch(() => undefined) }) },
   ],
   'LOG-LIMIT-009': [
     'entries are counted in 16 bits',
-    { methods: (log) => ({ commit: (ops) => log.commit(ops.map(cutTo16Bits)) }) },
+    { methods: (log) => ({ commit: (ops) => log.commit(ops.map(truncateTo16Bits)) }) },
   ],
   'LOG-OWNER-001': [
-    'nobody asks who has the log',
+    'the owner lock is not checked',
     {
       options: (options, disk) => ({ ...options, disk: disk.kill() }),
     },
   ],
   'LOG-READ-011': [
-    'a walk shows what was there when it began',
+    'an iterator misses concurrent changes',
     { methods: (log) => ({ entries: (from, to) => [...log.entries(from, to)].values() }) },
   ],
   'LOG-META-006': [
-    'names that differ in case are one',
+    'metadata keys are case-insensitive',
     { methods: (log) => ({ getMeta: (key) => log.getMeta(key) ?? log.getMeta(key.toLowerCase()) }) },
   ],
 }
 
-const cutTo16Bits = (op: LogOp): LogOp =>
+const truncateTo16Bits = (op: LogOp): LogOp =>
   op.kind === 'append' ? { ...op, entries: op.entries.slice(0, op.entries.length % 2 ** 16) } : op
 
-function keptMetadata(log: LogStore): Partial<LogStore> {
-  const kept = new Map<string, Uint8Array | undefined>()
+function sharedMetadata(log: LogStore): Partial<LogStore> {
+  const cache = new Map<string, Uint8Array | undefined>()
   return {
     getMeta(key) {
-      if (!kept.has(key)) kept.set(key, log.getMeta(key))
-      return kept.get(key)
+      if (!cache.has(key)) cache.set(key, log.getMeta(key))
+      return cache.get(key)
     },
   }
 }
 
-async function tryRule(id: string, { methods, options: change }: Bug = {}): Promise<void> {
+async function runRule(id: string, { methods, options: change }: Bug = {}): Promise<void> {
   const kind = id.startsWith('PAXOS') ? 'paxos' : 'log'
-  const rule = [...rules, ...specialRules].find(({ ids }) => ids[kind] === id)
+  const rule = [...rules, ...logRules].find(({ ids }) => ids[kind] === id)
   const disks = new Map<string, SimulatedDisk>()
-  const bench = new Bench(ports[kind], (directory, options) => {
+  const fixture = new Fixture(storeApis[kind], (directory, options) => {
     const disk = disks.get(directory) ?? new SimulatedDisk()
     disks.set(directory, disk)
     const log = new MemoryLog({ disk, ...(change?.(options, disk) ?? options) })
@@ -128,16 +128,16 @@ async function tryRule(id: string, { methods, options: change }: Bug = {}): Prom
     })
   })
   try {
-    await rule?.try(bench)
+    await rule?.run(fixture)
   } finally {
-    bench.end()
+    fixture.dispose()
   }
 }
 
-test.each(Object.entries(planted).map(([id, [words, bug]]) => [id, words, bug] as const))(
-  '%s finds that %s',
+test.each(Object.entries(planted).map(([id, [description, bug]]) => [id, description, bug] as const))(
+  '%s detects that %s',
   async (id, _, bug) => {
-    await tryRule(id)
-    await expect(tryRule(id, bug)).rejects.toThrow()
+    await runRule(id)
+    await expect(runRule(id, bug)).rejects.toThrow()
   },
 )

@@ -1,6 +1,6 @@
 /**
- * A log in one file, a line with its checksum for each append. It is right, or has one bug, `?bug=hole`: after a failed write it goes on, and
- * the next line is behind a hole, where nobody will find it.
+ * A single-file log with one checksummed line per append. With `?bug=hole` it continues after a failed write,
+ * leaving a hole that hides all later lines from recovery.
  */
 import { closeSync, constants, fsyncSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { crc32 } from 'node:zlib'
 import { defineAdapter } from '../../conformance/dist/index.js'
 
 const hasHole = new URL(import.meta.url).searchParams.get('bug') === 'hole'
-const lineOf = (text) => `${crc32(text)} ${text}\n`
+const encodeLine = (text) => `${crc32(text)} ${text}\n`
 
 class Log {
   entries = []
@@ -18,9 +18,9 @@ class Log {
     this.file = openSync(join(directory, 'log'), constants.O_RDWR | constants.O_CREAT)
     for (const line of readFileSync(this.file, 'utf8').split('\n')) {
       const text = line.slice(line.indexOf(' ') + 1)
-      if (`${line}\n` !== lineOf(text)) break
+      if (`${line}\n` !== encodeLine(text)) break
       this.entries.push(...JSON.parse(text))
-      this.size += Buffer.byteLength(lineOf(text))
+      this.size += Buffer.byteLength(encodeLine(text))
     }
     ftruncateSync(this.file, this.size)
     fsyncSync(this.file)
@@ -31,7 +31,7 @@ class Log {
 
   append({ entries }) {
     if (this.failure !== undefined) throw this.failure
-    const bytes = Buffer.from(lineOf(JSON.stringify(entries)))
+    const bytes = Buffer.from(encodeLine(JSON.stringify(entries)))
     const from = this.size
     this.size += bytes.length
     try {
@@ -49,7 +49,7 @@ class Log {
 export default defineAdapter({
   ...{ name: 'planted', kind: 'log', isAtomic: true },
   open: (directory) => new Log(directory),
-  append: (log, given) => log.append(given),
+  append: (log, args) => log.append(args),
   read: ({ entries }) => ({ entries }),
   close: ({ file }) => closeSync(file),
 })

@@ -1,23 +1,23 @@
 /**
- * Storage of somebody who knows nothing of Holdfast, of each kind: `?kind=log`. All of it is one file, which every change writes anew. It is
- * right, or has one planted bug: `?kind=log&bug=no-sync`.
+ * A minimal third-party store of each kind, which rewrites one file on every change. The query selects the
+ * kind and an optional planted bug: `?kind=log&bug=no-sync`.
  */
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { defineAdapter } from '../../conformance/dist/index.js'
 
-const asked = new URL(import.meta.url).searchParams
-const kind = asked.get('kind')
-const has = (bug) => asked.get('bug') === bug
+const query = new URL(import.meta.url).searchParams
+const kind = query.get('kind')
+const has = (bug) => query.get('bug') === bug
 
 class Store {
-  /** What changes that wait for the next write. */
+  /** The promise of the flush in progress, if any. */
   flushing = undefined
 
-  constructor(directory, blank) {
+  constructor(directory, initial) {
     this.path = join(directory, 'state.json')
-    this.state = existsSync(this.path) ? JSON.parse(readFileSync(this.path, 'utf8')) : blank
+    this.state = existsSync(this.path) ? JSON.parse(readFileSync(this.path, 'utf8')) : initial
   }
 
   change(change) {
@@ -33,11 +33,11 @@ class Store {
     if (!has('no-directory-sync')) sync(dirname(path))
   }
 
-  /** One write for all that are made at once. */
-  async changeTogether(change) {
+  /** Applies a change and acknowledges it a tick later, imitating group commit. */
+  async groupCommit(change) {
     this.state = { ...this.state, ...change }
-    // The bug: whoever comes while it is written is acked with it.
-    if (has('late-comer') && this.flushing !== undefined) return await this.flushing
+    // Planted bug: a change that arrives during a flush is acknowledged by it without being written.
+    if (has('early-ack') && this.flushing !== undefined) return await this.flushing
     this.flushing = setImmediate().then(() => {
       this.flushing = undefined
     })
@@ -57,13 +57,13 @@ const entriesBefore = (entries, end) => entries.filter(({ index }) => index < en
 const adapters = {
   'key-value': {
     open: (directory) => new Store(directory, { values: {} }),
-    set: (store, { key, value }) => store.changeTogether({ values: { ...store.state.values, [key]: value } }),
+    set: (store, { key, value }) => store.groupCommit({ values: { ...store.state.values, [key]: value } }),
   },
   log: {
     isAtomic: true,
     open: (directory) => new Store(directory, { entries: [], firstIndex: 0 }),
     append(store, { entries }) {
-      if (has('late-comer')) return store.changeTogether({ entries: [...store.state.entries, ...entries] })
+      if (has('early-ack')) return store.groupCommit({ entries: [...store.state.entries, ...entries] })
       const parts = has('append-in-parts') ? entries.map((entry) => [entry]) : [entries]
       for (const part of parts) store.change({ entries: [...store.state.entries, ...part] })
     },
@@ -84,8 +84,8 @@ const adapters = {
     append: (store, { entries }) =>
       store.change({ entries: [...entriesBefore(store.state.entries, entries[0].index), ...entries] }),
     save(store, vote) {
-      if (has('terms-of-32-bits')) store.change({ ...vote, currentTerm: vote.currentTerm % 2 ** 32 })
-      else if (has('vote-later')) store.state = { ...store.state, ...vote }
+      if (has('32-bit-terms')) store.change({ ...vote, currentTerm: vote.currentTerm % 2 ** 32 })
+      else if (has('deferred-vote')) store.state = { ...store.state, ...vote }
       else store.change(vote)
     },
   },
@@ -97,7 +97,7 @@ const adapters = {
     appendOnPrefix: (store, { from, entries }) =>
       store.change({ entries: [...store.state.entries.slice(0, from), ...entries] }),
     setPromise(store, { ballot }) {
-      if (has('promise-later')) store.state = { ...store.state, promise: ballot }
+      if (has('deferred-promise')) store.state = { ...store.state, promise: ballot }
       else store.change({ promise: ballot })
     },
     setAcceptedRound: (store, { ballot }) => store.change({ acceptedRound: ballot }),
@@ -105,7 +105,7 @@ const adapters = {
   },
 }
 
-/** The bug: of a long log it shows what a cache holds. */
+/** Planted bug: returns only the newest entries, as if reading from a bounded cache. */
 const cached = (state) => ({ ...state, entries: state.entries.slice(-1000) })
 
 export default defineAdapter({

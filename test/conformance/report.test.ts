@@ -1,65 +1,76 @@
-/** What a run says, by rows that are made by hand. */
+/** Checks report formatting against hand-written results. */
 import { DOMParser } from '@xmldom/xmldom'
 import { expect, test } from 'vitest'
-import { type Row, rowLine, tellFailure, writers } from '../../conformance/src/report/index.ts'
-import { withKnown } from '../../conformance/src/run/known.ts'
+import {
+  formatResultLine,
+  formatTestFailure,
+  type TestResult,
+  writers,
+} from '../../conformance/src/report/index.ts'
+import { applyKnownFailures } from '../../conformance/src/run/known-failures.ts'
 import { formatToken, parseToken } from '../../conformance/src/run/token.ts'
 
-const held: Row = { id: 'kill log', storage: 'mine', outcome: 'held', counts: { kills: 1200 }, seconds: 1.24 }
-const failed: Row = {
-  ...held,
+const passed: TestResult = {
+  id: 'kill log',
+  storage: 'mine',
+  outcome: 'passed',
+  counts: { kills: 1200 },
+  seconds: 1.24,
+}
+const failed: TestResult = {
+  ...passed,
   outcome: 'failed',
   failure: {
-    finding: { rule: 'lost', text: 'entry 1 is not there, and should be v2.0:5000' },
-    told: [
+    violation: { rule: 'lost', text: 'entry 1 is missing, expected v2.0:5000' },
+    trace: [
       'append(v1.0:16) returned',
       'append(v2.0:5000) returned',
-      'the power went',
+      'power failure',
       'lost: write <store>/log',
     ],
     replay: 'npx holdfast-conformance ./mine.mjs --replay kill:log:0.1',
   },
 }
 
-test('a failure stands by itself: what was called, where it crashed, what is wrong, and how to see it again', () => {
-  expect(tellFailure(failed)).toBe(`mine: it lost what it had said is stored (kill log)
+test('formats a failure with its calls, crash point, violation and replay command', () => {
+  expect(formatTestFailure(failed)).toBe(`mine: acknowledged data was lost (kill log)
   1. append(A) returned
   2. append(B) returned
-  3. the power went
-  Wrong: entry 1 is not there, and should be B
-  Again: npx holdfast-conformance ./mine.mjs --replay kill:log:0.1
-  B has 5000 bytes
-  Not synced when the power went:
+  3. power failure
+  Violation: entry 1 is missing, expected B
+  Replay: npx holdfast-conformance ./mine.mjs --replay kill:log:0.1
+  B is 5000 bytes
+  Unsynced at the power failure:
      lost: write <store>/log`)
 })
 
-test('a row is one line', () => {
-  expect(rowLine(held)).toBe('held       mine  kill log  1,200 kills in 1.2 s')
+test('formats a result as one line', () => {
+  expect(formatResultLine(passed)).toBe('passed     mine  kill log  1,200 kills in 1.2 s')
 })
 
-test('the JUnit report is XML that counts what failed', () => {
-  const xml = writers.junit([held, failed, { ...held, outcome: 'not tried', why: 'no "strace"' }], {
+test('writes JUnit XML with test, failure and skip counts', () => {
+  const xml = writers.junit([passed, failed, { ...passed, outcome: 'skipped', reason: 'no "strace"' }], {
     seed: '1',
   })
   const suite = new DOMParser().parseFromString(xml, 'text/xml').documentElement
   const counts = ['tests', 'failures', 'skipped'].map((name) => suite?.getAttribute(name))
   expect(counts).toEqual(['3', '1', '1'])
-  expect(suite?.getElementsByTagName('failure')[0]?.textContent).toBe(tellFailure(failed))
+  expect(suite?.getElementsByTagName('failure')[0]?.textContent).toBe(formatTestFailure(failed))
 })
 
-test('the HTML report shows text as it is', () => {
+test('escapes markup in the HTML report', () => {
   expect(writers.html([failed], { seed: '1' })).toContain('lost: write &lt;store&gt;/log')
 })
 
-test('a known failure does not fail the run, until it is gone', () => {
-  const known = { 'kill log': 'issue 12' }
-  expect(withKnown(failed, known).outcome).toBe('known')
-  expect(withKnown(held, known).outcome).toBe('fixed')
-  expect(withKnown({ ...held, id: 'kill raft' }, known).outcome).toBe('held')
+test('marks a listed test as known if it fails and as fixed if it passes', () => {
+  const known = { 'kill log': 'missing fsync' }
+  expect(applyKnownFailures(failed, known).outcome).toBe('known')
+  expect(applyKnownFailures(passed, known).outcome).toBe('fixed')
+  expect(applyKnownFailures({ ...passed, id: 'kill raft' }, known).outcome).toBe('passed')
 })
 
-test('a token holds a history and its end', () => {
-  const replay = { ending: 'power-loss', kind: 'log', steps: [[0, 40], [], [1]], end: [7, 0] } as const
+test('round-trips steps and fault parameters through a replay token', () => {
+  const replay = { mode: 'power-loss', kind: 'log', steps: [[0, 40], [], [1]], faultParams: [7, 0] } as const
   expect(formatToken(replay)).toBe('power-loss:log:0.14,,1:7.0')
   expect(parseToken(formatToken(replay))).toEqual(replay)
   expect(parseToken('power-loss:log')).toBeUndefined()

@@ -1,4 +1,4 @@
-/** The bytes of a log in LMDB, written down a second time. */
+/** Checks the LMDB log format against an independent encoder. */
 import { crc32 } from 'node:zlib'
 import { open } from 'lmdb'
 import { expect, test } from 'vitest'
@@ -19,7 +19,7 @@ function u64(value: number): Buffer {
   return bytes
 }
 
-/** A key and the frame of what is stored under it, in hexadecimal. */
+/** Returns a key and its framed value, both in hexadecimal. */
 function record(key: Buffer, payload: Uint8Array): readonly [string, string] {
   const version = Buffer.of(1)
   const checksum = u32(crc32(Buffer.concat([version, key, payload])))
@@ -37,7 +37,7 @@ function recordsIn(directory: string): (readonly [string, string])[] {
   return records
 }
 
-/** Of every length around a word, few and many of them, and two that are framed by themselves. */
+/** Entries of every length from 0 to 299 bytes, mixed with some larger ones. */
 const entries = [
   ...Array.from({ length: 600 }, (_, at) => new Uint8Array(at % 300).fill(at)),
   new Uint8Array(700).fill(5),
@@ -46,7 +46,7 @@ const entries = [
   new Uint8Array(33_000).fill(7),
 ]
 
-test('a log has the same records however its entries are committed', () => {
+test('stores the same records regardless of how entries are batched', () => {
   const directory = temporaryDirectory()
   const name = Buffer.from('námē')
   {

@@ -8,18 +8,18 @@ import { openLmdbLog } from '../../src/log/lmdb/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { type ChildRun, runChild } from './run-child.ts'
 
-/** The largest file that the program may write: RLIMIT_FSIZE, which any shell sets. */
+/** Returns a command prefix that limits the size of written files (RLIMIT_FSIZE). */
 function underFileSizeLimit(kib: number): string[] {
   return ['bash', '-c', `ulimit -f ${kib}; exec "$@"`, 'bash']
 }
 
-function expectUsable({ status, stderr, said }: ChildRun, entries: number): void {
+function expectUsable({ status, stderr, messages }: ChildRun, entries: number): void {
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
-  const [refused, later] = said
-  expect(refused).toMatchObject({ name: 'WriteFailedError', reason: 'no_space', inDoubt: false, audit: [] })
-  expect(refused.acked).toBeGreaterThan(0)
-  expect(refused.nextIndex).toBe(refused.acked)
-  const nextIndex = refused.acked - 1 + 100 * entries
+  const [rejected, later] = messages
+  expect(rejected).toMatchObject({ name: 'WriteFailedError', reason: 'no_space', inDoubt: false, audit: [] })
+  expect(rejected.acked).toBeGreaterThan(0)
+  expect(rejected.nextIndex).toBe(rejected.acked)
+  const nextIndex = rejected.acked - 1 + 100 * entries
   expect(later).toEqual({ firstIndex: nextIndex - entries, nextIndex, audit: [] })
 }
 
@@ -29,7 +29,7 @@ describe('on a full disk', () => {
     [20, 3000],
     [3, 50_000],
   ])(
-    'a batch of %i entries of %i bytes is refused whole, and room can be made for others',
+    'atomically rejects a batch of %i entries of %i bytes, and accepts appends after a trim',
     (entries, bytes) => {
       const directory = join(temporaryDirectory(), 'log')
       const run = runChild('fill', [directory, String(entries), String(bytes)], underFileSizeLimit(4096))
@@ -37,12 +37,12 @@ describe('on a full disk', () => {
     },
   )
 
-  test.skipIf(!canMount())('also of a whole file system (needs the right to mount)', () => {
+  test.skipIf(!canMount())('stays usable on a full tmpfs (needs permission to mount)', () => {
     const directory = join(mounted(), 'log')
     expectUsable(runChild('fill', [directory, '7', '5000']), 7)
   })
 
-  test.skipIf(!canMount())('tools work as ever (needs the right to mount)', () => {
+  test.skipIf(!canMount())('runs `holdfast verify` (needs permission to mount)', () => {
     const directory = join(mounted(), 'log')
     openLmdbLog(directory, { create: true }).close()
     fillUp(directory)
@@ -54,7 +54,7 @@ describe('on a full disk', () => {
   })
 })
 
-/** Leaves no byte free. */
+/** Consumes all free space on the file system. */
 function fillUp(directory: string): void {
   const descriptor = openSync(join(directory, 'filler'), 'a')
   try {
@@ -66,7 +66,7 @@ function fillUp(directory: string): void {
   }
 }
 
-/** A file system of 4 MiB in memory, for this test. */
+/** Mounts a 4 MiB tmpfs for the duration of the test. */
 function mounted(): string {
   const directory = temporaryDirectory()
   mount(directory)
@@ -74,7 +74,7 @@ function mounted(): string {
   return directory
 }
 
-/** Returns whether this process may. */
+/** Returns whether the mount succeeded. */
 function mount(directory: string): boolean {
   return spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=4m', 'tmpfs', directory]).status === 0
 }

@@ -1,4 +1,4 @@
-/** What a careless embedder, an operator in a hurry, or a failpoint's callback can do to a log in use. */
+/** Tests an open log against API misuse, reentrant calls and external changes to its directory. */
 import { readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -10,9 +10,9 @@ import {
   LogNotFoundError,
   type LogStore,
   MemoryLog,
+  maxLogValueBytes,
   openLog,
   PoisonedError,
-  valueBytesMax,
   WriteFailedError,
 } from '../../src/index.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb/index.ts'
@@ -24,8 +24,8 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const text = (value: Uint8Array | undefined): string | undefined => value && new TextDecoder().decode(value)
 const append = (...values: string[]) => ({ kind: 'append' as const, entries: values.map(bytes) })
 
-describe('bytes that change while they are stored', () => {
-  test('a codec may use one buffer for all of its values', () => {
+describe('mutated and malformed inputs', () => {
+  test('allows a codec to reuse one buffer for all values', () => {
     const scratch = new Uint8Array(1)
     const codec: Codec<string> = {
       encode: (value) => {
@@ -40,12 +40,12 @@ describe('bytes that change while they are stored', () => {
   })
 
   test.each(['push', 'shorten'])(
-    'a list of entries that an observer changes (%s) is stored as it was given',
-    (how) => {
+    'stores the original entries when an observer mutates the array (%s)',
+    (mutation) => {
       const directory = temporaryDirectory()
       const entries = [bytes('a'), bytes('b')]
       const onCommitStart = (): void => {
-        if (how === 'push') entries.push(bytes('c'))
+        if (mutation === 'push') entries.push(bytes('c'))
         else entries.length = 1
       }
       const log = openLmdbLog(directory, { create: true, observer: { onCommitStart } })
@@ -54,12 +54,12 @@ describe('bytes that change while they are stored', () => {
       expect(log.read(0, 2).map(text)).toEqual(['a', 'b'])
       expect(log.audit()).toEqual([])
       log.close()
-      using again = openLmdbLog(directory)
-      expect(again.nextIndex).toBe(2)
+      using reopened = openLmdbLog(directory)
+      expect(reopened.nextIndex).toBe(2)
     },
   )
 
-  test('a detached buffer is InvalidArgumentError', () => {
+  test('rejects a detached buffer', () => {
     const value = bytes('gone')
     structuredClone(value, { transfer: [value.buffer as ArrayBuffer] })
     using log = openLmdbLog(temporaryDirectory(), { create: true })
@@ -67,7 +67,7 @@ describe('bytes that change while they are stored', () => {
     expect(log.nextIndex).toBe(0)
   })
 
-  test('a sparse list is InvalidArgumentError, of operations and of nodes', () => {
+  test('rejects sparse arrays of operations and of nodes', () => {
     using log = openLmdbLog(temporaryDirectory(), { create: true })
     const ops = [append('a')]
     ops.length = 2
@@ -84,9 +84,9 @@ describe('bytes that change while they are stored', () => {
   })
 })
 
-test('a value of one byte more than the limit is InvalidArgumentError, and nothing of its batch is written', () => {
+test('rejects the entire batch if a value exceeds the size limit by one byte', () => {
   using log = openLmdbLog(temporaryDirectory(), { create: true })
-  const tooLong = new Uint8Array(valueBytesMax + 1)
+  const tooLong = new Uint8Array(maxLogValueBytes + 1)
   expect(() => log.commit([{ kind: 'append', entries: [bytes('small'), tooLong] }])).toThrow(
     expect.objectContaining({ code: 'HOLDFAST_INVALID_ARGUMENT', argument: 'entries[1]' }),
   )
@@ -94,8 +94,8 @@ test('a value of one byte more than the limit is InvalidArgumentError, and nothi
   expect(log.nextIndex).toBe(0)
 })
 
-describe('calls from inside a write', () => {
-  /** Of a write that is not refused, what is called from inside it has an end. */
+describe('reentrant calls during a write', () => {
+  /** Runs `callback` at most once, to prevent infinite recursion if a reentrant write is accepted. */
   function once(callback: () => void): () => void {
     let isCalled = false
     return () => {
@@ -110,7 +110,7 @@ describe('calls from inside a write', () => {
     defer: (log) => log.defer([{ kind: 'trim', upTo: 1 }]),
     flush: (log) => log.flush(),
     close: (log) => log.close(),
-    abandon: (log) => log.abandon(),
+    simulateCrash: (log) => log.simulateCrash(),
   }
 
   const inMemory = (failpoints: FailpointRegistry): LogStore => new MemoryLog({ failpoints })
@@ -120,7 +120,7 @@ describe('calls from inside a write', () => {
   function logWith(callback: (log: LogStore) => void, open = inLmdb): LogStore {
     const failpoints = new FailpointRegistry()
     const log = open(failpoints)
-    onTestFinished(() => log.abandon())
+    onTestFinished(() => log.simulateCrash())
     log.commit([append('before')])
     failpoints.arm(
       'log.commit.inside',
@@ -129,25 +129,25 @@ describe('calls from inside a write', () => {
     return log
   }
 
-  // The one in memory first: closing LMDB from inside a transaction, were it not refused, would never return.
-  test.each(Object.keys(calls))('%s() is InvalidArgumentError, and the outer write goes on', (name) => {
+  // Test MemoryLog first, because without the guard, closing LMDB inside a transaction would deadlock.
+  test.each(Object.keys(calls))('rejects %s() and completes the outer write', (name) => {
     for (const open of [inMemory, inLmdb]) {
-      let refused: unknown
+      let rejected: unknown
       const log = logWith((outer) => {
         try {
           calls[name]?.(outer)
         } catch (error) {
-          refused = error
+          rejected = error
         }
       }, open)
       log.commit([append('outer')])
-      expect(refused).toBeInstanceOf(InvalidArgumentError)
+      expect(rejected).toBeInstanceOf(InvalidArgumentError)
       expect(log.read(0, 2).map(text)).toEqual(['before', 'outer'])
       expect(log.audit()).toEqual([])
     }
   })
 
-  test('a read is refused too: it would see what may yet be undone', () => {
+  test('rejects reads, which could observe uncommitted data', () => {
     const log = logWith((outer) => {
       expect(() => outer.get(0)).toThrow(InvalidArgumentError)
       expect(() => outer.getMeta('key')).toThrow(InvalidArgumentError)
@@ -156,7 +156,7 @@ describe('calls from inside a write', () => {
     expect(log.nextIndex).toBe(2)
   })
 
-  test('neither another log nor the environment can be written, opened or closed', () => {
+  test('rejects writing or opening another log, and closing the environment', () => {
     const failpoints = new FailpointRegistry()
     const environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
     const one = openLmdbLogIn(environment, 'one', { create: true, failpoints })
@@ -176,7 +176,7 @@ describe('calls from inside a write', () => {
 })
 
 describe('observers', () => {
-  test('that throw what cannot be shown, or reject later, fail no write', async () => {
+  test('completes a write when an observer throws an unprintable value or rejects', async () => {
     const warnings = captureWarnings()
     const observer = {
       onCommitStart: (): void => {
@@ -190,12 +190,12 @@ describe('observers', () => {
     log.commit([append('a')])
     expect(log.nextIndex).toBe(1)
     await new Promise((resolve) => setImmediate(resolve))
-    expect(warnings.map(({ message }) => message)).toEqual(['something that cannot be shown', 'too late'])
+    expect(warnings.map(({ message }) => message)).toEqual(['unprintable value', 'too late'])
   })
 })
 
-describe('a directory that changes under a log', () => {
-  test('opened by a relative path, it is found after the process went elsewhere', () => {
+describe('external changes to the directory', () => {
+  test('keeps a log opened by a relative path usable after chdir', () => {
     const [home, elsewhere] = [temporaryDirectory(), temporaryDirectory()]
     const before = process.cwd()
     onTestFinished(() => process.chdir(before))
@@ -216,7 +216,7 @@ describe('a directory that changes under a log', () => {
     },
   }
 
-  test.each(Object.keys(changes))('acks nothing once it %s', (change) => {
+  test.each(Object.keys(changes))('acknowledges no write after the directory %s', (change) => {
     const directory = join(temporaryDirectory(), 'log')
     const log = openLmdbLog(directory, { create: true })
     log.commit([append('a')])
@@ -226,7 +226,7 @@ describe('a directory that changes under a log', () => {
     log.close()
   })
 
-  test('a second owner that came by without the lock is not overwritten', () => {
+  test('does not overwrite the commits of a second owner that bypassed the lock', () => {
     const directory = temporaryDirectory()
     const first = openLmdbLog(directory, { create: true })
     first.commit([append('first')])
@@ -239,41 +239,43 @@ describe('a directory that changes under a log', () => {
     )
     expect(() => first.get(0)).toThrow(PoisonedError)
     first.close()
-    using again = openLmdbLog(directory)
-    expect(again.read(0, 2).map(text)).toEqual(['first', 'second'])
-    expect(again.audit()).toEqual([])
+    using reopened = openLmdbLog(directory)
+    expect(reopened.read(0, 2).map(text)).toEqual(['first', 'second'])
+    expect(reopened.audit()).toEqual([])
   })
 
-  const remains: Record<string, (directory: string) => void> = {
-    'is a link to nothing': (directory) =>
+  const scenarios: Record<string, (directory: string) => void> = {
+    'is a dangling symbolic link': (directory) =>
       symlinkSync(join(directory, 'not-mounted'), join(directory, 'data.mdb')),
     'was removed': (directory) => {
       openLmdbLog(directory, { create: true }).close()
       rmSync(join(directory, 'data.mdb'))
     },
-    'was removed with all that LMDB had': (directory) => {
+    'was removed together with lock.mdb': (directory) => {
       openLmdbLog(directory, { create: true }).close()
       for (const name of ['data.mdb', 'lock.mdb']) rmSync(join(directory, name))
     },
   }
 
-  test.each(Object.keys(remains))('a directory whose data file %s does not look like a new log', (what) => {
+  test.each(Object.keys(scenarios))('does not create a new log if the data file %s', (scenario) => {
     const directory = temporaryDirectory()
-    remains[what]?.(directory)
+    scenarios[scenario]?.(directory)
     for (const create of [true, false])
-      expect(() => openLmdbLog(directory, { create })).toThrow(/is a volume not mounted/)
+      expect(() => openLmdbLog(directory, { create })).toThrow(/check that the volume is mounted/)
   })
 
-  test('that has a log in files is named, and left as it was', () => {
+  test('rejects a directory with a file-based log without modifying it', () => {
     const directory = temporaryDirectory()
     openLog(directory, { create: true }).close()
     const before = readdirSync(directory)
     for (const create of [true, false])
-      expect(() => openLmdbLog(directory, { create })).toThrow(/a log in files is; use `openLog`/)
+      expect(() => openLmdbLog(directory, { create })).toThrow(
+        /contains a file-based log.*Open it with `openLog`/,
+      )
     expect(readdirSync(directory)).toEqual(before)
   })
 
-  test('that is none of ours is left without a lock file when nothing is to be created', () => {
+  test('leaves no lock file in an unrelated directory when `create` is not set', () => {
     const directory = temporaryDirectory()
     expect(() => openLmdbLog(directory)).toThrow(LogNotFoundError)
     expect(() => rmSync(join(directory, 'holdfast.lock'))).toThrow(
@@ -282,8 +284,8 @@ describe('a directory that changes under a log', () => {
   })
 })
 
-describe('a database of the embedder', () => {
-  test('is read anywhere, and written only inside a transaction', () => {
+describe('application databases', () => {
+  test('allows reads at any time, and writes only inside a transaction', () => {
     using environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
     const database = environment.openDatabase('mine', { create: true })
     expect(() => database?.put(bytes('key'), bytes('value'))).toThrow(/inside LmdbEnvironment.transact/)
@@ -293,7 +295,7 @@ describe('a database of the embedder', () => {
   })
 })
 
-test('stats() of a log that was poisoned still answers, and of a closed environment is LogClosedError', () => {
+test('stats() works on a poisoned log, and throws LogClosedError after the environment is closed', () => {
   const failpoints = new FailpointRegistry()
   const environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
   const log = openLmdbLogIn(environment, 'log', { create: true, failpoints })
@@ -305,7 +307,7 @@ test('stats() of a log that was poisoned still answers, and of a closed environm
   expect(() => log.stats()).toThrow(expect.objectContaining({ code: 'HOLDFAST_LOG_CLOSED' }))
 })
 
-test('bytesCodec refuses what is no bytes', () => {
+test('bytesCodec rejects a value that is not a Uint8Array', () => {
   const storage = new PaxosStorage<Uint8Array>(new MemoryLog(), { entryCodec: bytesCodec })
   expect(() => storage.appendEntry('text' as unknown as Uint8Array)).toThrow(InvalidArgumentError)
 })

@@ -1,41 +1,41 @@
-/** strace, where this machine has it: the only witness of what a process really asked of the kernel. */
+/** Records and parses the system calls of a child process with strace. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-const isThere = spawnSync('strace', ['-V']).error === undefined
+const isInstalled = spawnSync('strace', ['-V']).error === undefined
 
 /**
- * Why tests that need strace do not run; `false` when they do. `HOLDFAST_REQUIRE_STRACE=1` runs them in any case, so that
- * where they must run their absence fails.
+ * Whether to skip the tests that need strace. With `HOLDFAST_REQUIRE_STRACE=1` they always run, so that a
+ * missing strace fails them.
  */
-export const isStraceMissing: boolean = !isThere && process.env['HOLDFAST_REQUIRE_STRACE'] !== '1'
+export const isStraceMissing: boolean = !isInstalled && process.env['HOLDFAST_REQUIRE_STRACE'] !== '1'
 
 export interface SystemCall {
   readonly name: string
-  /** Everything between the parentheses, as strace writes it. */
+  /** The argument list as printed by strace. */
   readonly args: string
   readonly result: string
-  /** Files by descriptor are shown with their path: `-y`. */
+  /** Path of the descriptor in the first argument, as resolved by `strace -y`. */
   readonly path: string | undefined
 }
 
-/** What stands in front of `node` to record `calls` of the process and its threads into `file`. */
+/** Returns a command prefix that records `calls` from the process and its threads in `file`. */
 export function strace(file: string, calls: string, inject: readonly string[] = []): string[] {
-  const injections = inject.flatMap((what) => ['-e', `inject=${what}`])
+  const injections = inject.flatMap((expression) => ['-e', `inject=${expression}`])
   return ['strace', '-f', '-qq', '-y', '-s', '64', '-o', file, '-e', `trace=${calls}`, ...injections]
 }
 
-/** The whole calls in a recording, in order. Calls cut in two by another thread are put together where they end. */
+/** Parses a trace in completion order, rejoining calls that another thread's output split in two. */
 export function readCalls(file: string): SystemCall[] {
   const unfinished = new Map<string, string>()
   const calls: SystemCall[] = []
   for (const line of readFileSync(file, 'utf8').split('\n')) {
     const [, thread = '', rest = ''] = /^(\d+)\s+(.*)$/.exec(line) ?? []
-    const begun = /^(.*) <unfinished \.\.\.>$/.exec(rest)
-    if (begun) unfinished.set(thread, begun[1] ?? '')
+    const started = /^(.*) <unfinished \.\.\.>$/.exec(rest)
+    if (started) unfinished.set(thread, started[1] ?? '')
     const resumed = /^<\.\.\. \w+ resumed>(.*)$/.exec(rest)
-    const whole = resumed ? `${unfinished.get(thread) ?? ''}${resumed[1] ?? ''}` : begun ? '' : rest
-    const call = /^(\w+)\((.*)\)\s+= (.*)$/.exec(whole)
+    const complete = resumed ? `${unfinished.get(thread) ?? ''}${resumed[1] ?? ''}` : started ? '' : rest
+    const call = /^(\w+)\((.*)\)\s+= (.*)$/.exec(complete)
     if (!call) continue
     const [, name = '', args = '', result = ''] = call
     calls.push({ name, args, result, path: /^\d+<([^>]*)>/.exec(args)?.[1] })

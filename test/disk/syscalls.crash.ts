@@ -19,38 +19,38 @@ function trace(child: string, args: readonly string[], inject: readonly string[]
   return { ...run, directory, calls: readCalls(recording) }
 }
 
-const isOfDataFile = (call: SystemCall): boolean => call.path?.endsWith('/log/data.mdb') ?? false
+const isDataFileCall = (call: SystemCall): boolean => call.path?.endsWith('/log/data.mdb') ?? false
 
-/** The calls on the data file between the child's words `begin` and `acked` of each turn. */
-function callsByTurn(calls: readonly SystemCall[]): SystemCall[][] {
-  const turns: SystemCall[][] = []
-  let turn: SystemCall[] | undefined
+/** Groups the calls on the data file by commit, using the child's `begin` and `acked` messages. */
+function callsByCommit(calls: readonly SystemCall[]): SystemCall[][] {
+  const commits: SystemCall[][] = []
+  let commit: SystemCall[] | undefined
   for (const call of calls) {
-    if (call.name === 'write' && call.args.includes('begin')) turn = []
+    if (call.name === 'write' && call.args.includes('begin')) commit = []
     else if (call.name === 'write' && call.args.includes('acked')) {
-      if (turn) turns.push(turn)
-      turn = undefined
-    } else if (isOfDataFile(call)) turn?.push(call)
+      if (commit) commits.push(commit)
+      commit = undefined
+    } else if (isDataFileCall(call)) commit?.push(call)
   }
-  return turns
+  return commits
 }
 
-/** Descriptors of the data file that were opened with O_DSYNC. */
+/** Returns the descriptors of the data file that were opened with O_DSYNC. */
 function syncedDescriptors(calls: readonly SystemCall[]): string[] {
   return calls
     .filter(({ name, args }) => name === 'openat' && args.includes('data.mdb') && args.includes('O_DSYNC'))
     .map(({ result }) => /^\d+/.exec(result)?.[0] ?? '')
 }
 
-describe.skipIf(isStraceMissing)('what an append asks of the kernel (needs strace)', () => {
-  test('each commit is written, synced once, and ends with one O_DSYNC write of the meta page', () => {
+describe.skipIf(isStraceMissing)('system calls of an append (needs strace)', () => {
+  test('writes the pages, calls fdatasync once, then writes the meta page with O_DSYNC', () => {
     const { calls, status } = trace('append', ['10', '100'])
     expect(status).toBe(0)
-    const turns = callsByTurn(calls)
-    expect(turns).toHaveLength(10)
+    const commits = callsByCommit(calls)
+    expect(commits).toHaveLength(10)
     const synced = syncedDescriptors(calls)
-    for (const turn of turns) {
-      const shape = turn.map(({ name, args }) => {
+    for (const commit of commits) {
+      const shape = commit.map(({ name, args }) => {
         const descriptor = /^\d+/.exec(args)?.[0] ?? ''
         return name === 'fdatasync' ? 'sync' : synced.includes(descriptor) ? 'synced meta' : 'page'
       })
@@ -61,7 +61,7 @@ describe.skipIf(isStraceMissing)('what an append asks of the kernel (needs strac
     }
   })
 
-  test('a new data file is synced, then renamed into its place, then its directory is synced', () => {
+  test('flushes a new data file, renames it, then flushes its directory', () => {
     const directory = temporaryDirectory()
     const recording = join(temporaryDirectory(), 'calls')
     runChild(
@@ -78,34 +78,34 @@ describe.skipIf(isStraceMissing)('what an append asks of the kernel (needs strac
       expect.stringMatching(/staging\/data\.mdb$/),
     )
     expect(calls.slice(renamed + 1).map(syncedPath)).toContainEqual(expect.stringMatching(/\/log$/))
-    // The directory was new, so its own name had to be synced in its parent.
+    // The directory is new, so its parent must be flushed too.
     expect(calls.map(syncedPath)).toContainEqual(directory)
   })
 })
 
-describe.skipIf(isStraceMissing)('what opening asks of the kernel (needs strace)', () => {
-  test('whatever an owner left in the kernel, a commit makes it durable before anyone is shown it', () => {
-    const { calls, said } = openAgain()
-    expect(said).toEqual([{ opened: 3 }])
-    const shown = calls.findIndex(({ name, args }) => name === 'write' && args.includes('opened'))
-    const before = calls.slice(0, shown)
+describe.skipIf(isStraceMissing)('system calls of an open (needs strace)', () => {
+  test('makes the data of the previous owner durable before exposing it', () => {
+    const { calls, messages } = traceOpen()
+    expect(messages).toEqual([{ opened: 3 }])
+    const reported = calls.findIndex(({ name, args }) => name === 'write' && args.includes('opened'))
+    const before = calls.slice(0, reported)
     expect(before.some(({ name, path }) => name === 'fsync' && path?.endsWith('/log'))).toBe(true)
-    const synced = before.findIndex((call) => call.name === 'fdatasync' && isOfDataFile(call))
+    const synced = before.findIndex((call) => call.name === 'fdatasync' && isDataFileCall(call))
     const meta = before.findIndex(({ name, args }) => name === 'pwrite64' && /, 128, \d+$/.test(args))
     expect(synced).toBeGreaterThan(0)
     expect(meta).toBeGreaterThan(synced)
   })
 
-  test('where that fails nobody is shown anything, and the next open tries again', () => {
-    const found = openAgain('fdatasync:error=EIO:when=1')
-    expect(found.said).toEqual([])
+  test('exposes no data if the initial flush fails, and retries on the next open', () => {
+    const found = traceOpen('fdatasync:error=EIO:when=1')
+    expect(found.messages).toEqual([])
     expect(found.stderr).toMatch(/WriteFailedError/)
-    expect(openAgain(undefined, found.directory).said).toEqual([{ opened: 3 }])
+    expect(traceOpen(undefined, found.directory).messages).toEqual([{ opened: 3 }])
   })
 })
 
-/** Opens a log with three entries, or that in `directory`, in a process of its own. */
-function openAgain(inject?: string, directory: string = temporaryDirectory()): Traced {
+/** Traces a child that opens the log in `directory`. A missing log is first created with three entries. */
+function traceOpen(inject?: string, directory: string = temporaryDirectory()): Traced {
   const log = join(directory, 'log')
   if (!existsSync(log)) runChild('append', [log, '3', '100'])
   const recording = join(temporaryDirectory(), 'calls')
@@ -113,21 +113,21 @@ function openAgain(inject?: string, directory: string = temporaryDirectory()): T
   return { ...run, directory, calls: readCalls(recording) }
 }
 
-/** Which call of each kind, counted from the first of the process, belongs to the third of six appends. */
+/** The calls to fail during the third of six appends, with their error codes. */
 const failures = [
   ['fdatasync', 'EIO'],
   ['meta', 'ENOSPC'],
 ] as const
 
-describe.skipIf(isStraceMissing)('when the kernel refuses (needs strace)', () => {
+describe.skipIf(isStraceMissing)('failing system calls (needs strace)', () => {
   test.each(failures)(
-    'a failed %s with %s poisons the store, is never tried again, and loses nothing acked',
+    'poisons the store without retrying or losing acknowledged data when %s fails with %s',
     (which, errno) => {
       const inject = injectionInto(2, which, errno)
-      const { said, calls, status } = trace('append', ['6', '3000'], [inject])
+      const { messages, calls, status } = trace('append', ['6', '3000'], [inject])
       expect(status).toBe(0)
-      expect(said.filter((line) => 'acked' in line).map((line) => line.acked)).toEqual([0, 1])
-      const failed = said.filter((line) => 'failed' in line)
+      expect(messages.filter((line) => 'acked' in line).map((line) => line.acked)).toEqual([0, 1])
+      const failed = messages.filter((line) => 'failed' in line)
       expect(failed[0]).toMatchObject({
         failed: 2,
         name: 'WriteFailedError',
@@ -140,25 +140,25 @@ describe.skipIf(isStraceMissing)('when the kernel refuses (needs strace)', () =>
         expect(line).toMatchObject({ name: 'PoisonedError', reason: 'poisoned', read: 'PoisonedError' })
       }
       const injected = calls.findIndex(({ result }) => result.includes('INJECTED'))
-      // The next open begins with a commit of its own.
+      // Stop at the reopen, which performs its own commit.
       const isOpen = ({ name, args }: SystemCall): boolean => name === 'openat' && args.includes('/log"')
       const reopened = calls.findIndex((call, at) => at > injected && isOpen(call))
-      const afterwards = calls.slice(injected + 1, reopened).filter(isOfDataFile)
+      const afterwards = calls.slice(injected + 1, reopened).filter(isDataFileCall)
       expect(afterwards.filter(({ name }) => name === 'fdatasync')).toEqual([])
-      expect(said.at(-1)).toEqual({ reopened: 2, first: [0, 1], audit: [] })
+      expect(messages.at(-1)).toEqual({ reopened: 2, first: [0, 1], audit: [] })
     },
   )
 })
 
-/** strace's words for "the call of that kind which the append of `turn` makes". A recording of a run without faults says which. */
-function injectionInto(turn: number, which: 'fdatasync' | 'meta', errno: string): string {
+/** Returns the strace injection that fails one call of a commit. A fault-free run provides its ordinal. */
+function injectionInto(commit: number, which: 'fdatasync' | 'meta', errno: string): string {
   const { calls } = trace('append', ['6', '3000'])
   const synced = syncedDescriptors(calls)
   const isMeta = ({ args }: SystemCall): boolean => synced.includes(/^\d+/.exec(args)?.[0] ?? '')
-  const wanted = callsByTurn(calls)[turn]?.find((call) =>
+  const wanted = callsByCommit(calls)[commit]?.find((call) =>
     which === 'fdatasync' ? call.name === 'fdatasync' : call.name !== 'fdatasync' && isMeta(call),
   )
-  if (wanted === undefined) throw new Error(`No ${which} in turn ${turn}`)
+  if (wanted === undefined) throw new Error(`No ${which} call found in commit ${commit}`)
   const nth = calls.filter(({ name }) => name === wanted.name).indexOf(wanted) + 1
   return `${wanted.name}:error=${errno}:when=${nth}`
 }

@@ -10,7 +10,7 @@ const texts = (values: Iterable<Uint8Array>): string[] =>
   Array.from(values, (value) => new TextDecoder().decode(value))
 
 describe('openLmdbLogView()', () => {
-  test('writes nothing in the directory, and needs no table of readers there', () => {
+  test('writes nothing to the directory and needs no reader table', () => {
     const directory = temporaryDirectory()
     openLmdbLog(directory, { create: true }).close()
     rmSync(join(directory, 'lock.mdb'))
@@ -19,14 +19,14 @@ describe('openLmdbLogView()', () => {
     expect(readdirSync(directory)).toEqual(before)
   })
 
-  test('shows the log beside its owner as it was when the view was opened', () => {
+  test('keeps a point-in-time view while the owner writes', () => {
     const directory = temporaryDirectory()
     using log = openLmdbLog(directory, { create: true })
     log.commit([{ kind: 'append', entries: ['a', 'b', 'c'].map(bytes) }])
     using view = openLmdbLogView(directory)
-    // Everything that the view shows is removed, and its pages are overwritten as far as LMDB lets the owner.
+    // Delete every entry in the view, then write enough for LMDB to reuse their pages.
     log.commit([{ kind: 'trim', upTo: 3 }])
-    for (let turn = 0; turn < 50; turn++) log.commit([{ kind: 'append', entries: [new Uint8Array(5000)] }])
+    for (let round = 0; round < 50; round++) log.commit([{ kind: 'append', entries: [new Uint8Array(5000)] }])
     expect([view.firstIndex, view.nextIndex]).toEqual([0, 3])
     expect(texts(view.read(0, 3))).toEqual(['a', 'b', 'c'])
     expect(texts(Array.from(view.entries(), ({ value }) => value))).toEqual(['a', 'b', 'c'])
@@ -37,7 +37,7 @@ describe('openLmdbLogView()', () => {
     expect(later.audit()).toEqual([])
   })
 
-  test('does not show what is only deferred', () => {
+  test('omits deferred writes', () => {
     const directory = temporaryDirectory()
     using log = openLmdbLog(directory, { create: true })
     log.defer([{ kind: 'setMeta', key: 'decided', value: bytes('1') }])
@@ -45,20 +45,20 @@ describe('openLmdbLogView()', () => {
     expect(view.getMeta('decided')).toBeUndefined()
   })
 
-  test('refuses every write with reason read_only, and closes without one', () => {
+  test('rejects writes with reason read_only, and writes nothing on close', () => {
     const directory = temporaryDirectory()
     openLmdbLog(directory, { create: true }).close()
     const view = openLmdbLogView(directory)
-    const refused = (): void => view.commit([{ kind: 'append', entries: [bytes('x')] }])
-    expect(refused).toThrow(WriteFailedError)
-    expect(refused).toThrow(expect.objectContaining({ reason: 'read_only', inDoubt: false }))
+    const rejected = (): void => view.commit([{ kind: 'append', entries: [bytes('x')] }])
+    expect(rejected).toThrow(WriteFailedError)
+    expect(rejected).toThrow(expect.objectContaining({ reason: 'read_only', inDoubt: false }))
     view.close()
     expect(() => view.get(0)).toThrow(expect.objectContaining({ code: 'HOLDFAST_LOG_CLOSED' }))
     using log = openLmdbLog(directory)
     expect(log.nextIndex).toBe(0)
   })
 
-  test('makes nothing where nothing is', () => {
+  test('throws LogNotFoundError for a missing directory, data file or log', () => {
     const directory = temporaryDirectory()
     expect(() => openLmdbLogView(directory)).toThrow(LogNotFoundError)
     expect(() => openLmdbLogView(`${directory}/none`)).toThrow(LogNotFoundError)

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
 import { test } from 'vitest'
 
-/** A test that needs the engine, which takes Go to build: without it, it is skipped. */
+/** Declares a test that is skipped if the WebAssembly engine is missing. Building the engine requires Go. */
 export const engineTest = test.skipIf(!existsSync('dist/engines/etcd-raft.wasm'))

@@ -1,7 +1,7 @@
-/** etcd's raft library on Raft storage, driven by the smallest loop there can be. */
+/** Tests etcd's raft library on `RaftStorage` with a minimal Ready loop. */
 import { expect } from 'vitest'
 import { EngineFailedError } from '../../src/base/index.ts'
-import { type Engine, startEtcdRaft } from '../../src/engines/index.ts'
+import { type ConsensusEngine, startEtcdRaft } from '../../src/engines/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { asEtcdRaftStorage, MemorySnapshotStore, RaftStorage } from '../../src/raft/index.ts'
 import { SeededRandom } from '../seeded-random.ts'
@@ -11,13 +11,13 @@ const text = (data: Uint8Array): string => Buffer.from(data).toString()
 
 class Node {
   readonly id: number
-  readonly engine: Engine
+  readonly engine: ConsensusEngine
   readonly storage: RaftStorage
   readonly applied: string[] = []
   readonly reads: number[] = []
   leader: number | undefined
 
-  private constructor(id: number, engine: Engine, storage: RaftStorage) {
+  private constructor(id: number, engine: ConsensusEngine, storage: RaftStorage) {
     this.id = id
     this.engine = engine
     this.storage = storage
@@ -25,29 +25,29 @@ class Node {
 
   static async start(id: number, members: readonly number[]): Promise<Node> {
     const storage = new RaftStorage({ log: new MemoryLog(), snapshots: new MemorySnapshotStore() })
-    const seen = asEtcdRaftStorage(storage, await storage.recover(), { confState: () => members })
+    const adapter = asEtcdRaftStorage(storage, await storage.recover(), { confState: () => members })
     const random = new SeededRandom(id)
-    const fill = (bytes: Uint8Array): void => {
+    const fillRandom = (bytes: Uint8Array): void => {
       for (const at of bytes.keys()) bytes[at] = random.integer(0, 255)
     }
     const engine = await startEtcdRaft({
       id,
-      storage: seen,
+      storage: adapter,
       applied: 0,
       electionTicks: 10,
-      fill,
+      fillRandom,
       now: () => 0,
     })
     return new Node(id, engine, storage)
   }
 
-  /** Does everything that there is to do. Returns what is to be sent. */
+  /** Processes all Ready batches and returns the outgoing messages. */
   work(): { from: number; to: number; data: Uint8Array }[] {
     const sent: { from: number; to: number; data: Uint8Array }[] = []
     for (let ready = this.engine.ready(); ready !== undefined; ready = this.engine.ready()) {
       this.leader = ready.leader
       this.storage.saveSync(ready.save)
-      if (ready.isSaving) this.engine.saved()
+      if (ready.needsSaveAck) this.engine.saved()
       this.applied.push(
         ...ready.committed.filter(({ kind }) => kind === 'command').map(({ data }) => text(data)),
       )
@@ -73,7 +73,7 @@ function settle(nodes: readonly Node[]): void {
   }
 }
 
-engineTest('a node alone elects itself, and commits', async () => {
+engineTest('a single node elects itself and commits', async () => {
   const [node] = (await startNodes(1)) as [Node]
   expect(node.engine.propose([Buffer.from('too early')])).toBe(false)
   node.engine.campaign()
@@ -84,7 +84,7 @@ engineTest('a node alone elects itself, and commits', async () => {
   expect(node.applied).toEqual(['a'])
 })
 
-engineTest('three nodes elect a leader, and apply the same in the same order', async () => {
+engineTest('three nodes elect a leader and apply the same entries in the same order', async () => {
   const nodes = await startNodes(1, 2, 3)
   while (nodes.some(({ leader }) => leader === undefined)) {
     for (const { engine } of nodes) engine.tick()
@@ -101,26 +101,37 @@ engineTest('three nodes elect a leader, and apply the same in the same order', a
   expect(nodes[1]?.reads).toEqual([17])
 })
 
-engineTest('a follower is told of a commit with the next entries, or alone in the next turn', async () => {
-  const [leader, follower] = (await startNodes(1, 2)) as [Node, Node]
-  leader.engine.campaign()
-  settle([leader, follower])
-  const commit = (value: string): void => {
-    leader.engine.propose([Buffer.from(value)])
-    for (const { data } of leader.work()) follower.engine.step(1, data)
-    for (const { data } of follower.work()) leader.engine.step(2, data)
-    expect(leader.engine.ready()).toMatchObject({ committed: [{}], messages: [], isHolding: true })
-    leader.engine.saved()
-    leader.engine.applied()
-  }
-  commit('a')
-  expect(leader.engine.ready()).toMatchObject({ messages: [{ to: 2 }], isHolding: false })
-  commit('b')
-  leader.engine.propose([Buffer.from('c')])
-  expect(leader.engine.ready()).toMatchObject({ messages: [{ to: 2 }], isSaving: true, isHolding: false })
-})
+engineTest(
+  'piggybacks the commit index on the next append, or sends it alone in the next Ready',
+  async () => {
+    const [leader, follower] = (await startNodes(1, 2)) as [Node, Node]
+    leader.engine.campaign()
+    settle([leader, follower])
+    const commit = (value: string): void => {
+      leader.engine.propose([Buffer.from(value)])
+      for (const { data } of leader.work()) follower.engine.step(1, data)
+      for (const { data } of follower.work()) leader.engine.step(2, data)
+      expect(leader.engine.ready()).toMatchObject({
+        committed: [{}],
+        messages: [],
+        hasDeferredMessages: true,
+      })
+      leader.engine.saved()
+      leader.engine.applied()
+    }
+    commit('a')
+    expect(leader.engine.ready()).toMatchObject({ messages: [{ to: 2 }], hasDeferredMessages: false })
+    commit('b')
+    leader.engine.propose([Buffer.from('c')])
+    expect(leader.engine.ready()).toMatchObject({
+      messages: [{ to: 2 }],
+      needsSaveAck: true,
+      hasDeferredMessages: false,
+    })
+  },
+)
 
-engineTest('what is no message is refused, and what the storage throws ends the engine', async () => {
+engineTest('rejects invalid messages, and fails permanently after a storage error', async () => {
   const [node, other] = (await startNodes(1, 2)) as [Node, Node]
   expect(node.engine.step(2, Buffer.from('garbage'))).toBe(false)
   other.engine.campaign()

@@ -3,10 +3,13 @@ import { expect, test } from 'vitest'
 import { FailpointChain } from '../../failpoints/chain.ts'
 import { parseActions } from '../../failpoints/grammar.ts'
 
-/** How many of the `draws`, each a fraction, the chain `actions` asked for, and what fired at each of `hits` hits. */
+/** Runs a chain on scripted random numbers. Returns the number consumed and the action fired on each hit. */
 function play(actions: string, draws: readonly number[], hits: number): [number, (string | undefined)[]] {
   let drawn = 0
-  const chain = new FailpointChain(parseActions(actions), () => draws[drawn++] ?? fail('no draw is left'))
+  const chain = new FailpointChain(
+    parseActions(actions),
+    () => draws[drawn++] ?? fail('ran out of scripted random numbers'),
+  )
   const fired = Array.from({ length: hits }, () => chain.next()?.kind)
   return [drawn, fired]
 }
@@ -20,7 +23,7 @@ test.each([
   expect(play(`${percent}%return`, [draw], 1)).toStrictEqual([1, [kind]])
 })
 
-test('only a term that is asked and not used up draws', () => {
+test('exhausted and unreached terms draw no random number', () => {
   const draws = [0, 0.9, 0, 0.9, 0.9]
   expect(play('50%1*return->50%throw->50%print', draws, 3)).toStrictEqual([
     draws.length,
@@ -28,6 +31,6 @@ test('only a term that is asked and not used up draws', () => {
   ])
 })
 
-test('a term without a percentage does not draw', () => {
+test('a term without a percentage draws no random number', () => {
   expect(play('1*return->throw', [], 2)).toStrictEqual([0, ['return', 'throw']])
 })

@@ -6,9 +6,9 @@ import {
   failpoints,
 } from '../../failpoints/index.ts'
 
-const SITE = { name: 'a', description: 'A place', onReturn: 'Is noted' }
+const SITE = { name: 'a', description: 'Test site', onReturn: 'No effect' }
 
-/** An environment that counts how often it is read. */
+/** Wraps `settings` to count the reads of FAILPOINTS. */
 function observed(settings: FailpointEnvironment): FailpointEnvironment & { readonly reads: number } {
   let reads = 0
   return {
@@ -25,7 +25,7 @@ function observed(settings: FailpointEnvironment): FailpointEnvironment & { read
   }
 }
 
-test('an environment is not read before the first use, and only once', () => {
+test('reads the environment once, on first use', () => {
   const environment = observed({ FAILPOINTS: 'a=return(x)' })
   const registry = new FailpointRegistry({ environment })
   expect(environment.reads).toBe(0)
@@ -48,7 +48,7 @@ test.each<[string, (registry: FailpointRegistry) => unknown]>([
   ['onPerformed', (registry) => registry.onPerformed(() => {})],
   ['pending', (registry) => registry.pending()],
   ['nearestDeclared', (registry) => registry.nearestDeclared('a')],
-])('a bad environment throws at the first use, %s, and at every one after it', (_, use) => {
+])('%s throws on every use if FAILPOINTS is malformed', (_, use) => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: 'a=crsh' } })
   for (let time = 0; time < 2; time++) {
     expect(() => use(registry)).toThrow(FailpointSyntaxError)
@@ -56,26 +56,26 @@ test.each<[string, (registry: FailpointRegistry) => unknown]>([
   }
 })
 
-test('a bad seed throws at the first use', () => {
+test('throws on first use if the seed is malformed', () => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS_SEED: '12x' } })
-  expect(() => registry.sites()).toThrow('a seed is an integer from 0 to 4294967295, not "12x"')
+  expect(() => registry.sites()).toThrow('a seed must be an integer from 0 to 4294967295, not "12x"')
 })
 
-test('the seed of the environment is taken, but not over that of the options', () => {
+test('uses FAILPOINTS_SEED unless the seed option is set', () => {
   const environment = { FAILPOINTS_SEED: '42' }
   expect(new FailpointRegistry({ environment }).seed).toBe(42)
   expect(new FailpointRegistry({ environment, seed: 7 }).seed).toBe(7)
   expect(new FailpointRegistry({ environment, seed: 0 }).seed).toBe(0)
 })
 
-test('an empty environment configures nothing, and leaves the fast path', () => {
+test('stays on the fast path if the variables are empty', () => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: '', FAILPOINTS_SEED: '' } })
   expect(registry.hit('never.declared')).toBeUndefined()
   expect([registry.armedCount, registry.pending()]).toStrictEqual([0, []])
   expect(registry.hit('never.declared')).toBeUndefined()
 })
 
-test('disarmAll() as the first use leaves nothing of the environment', () => {
+test('disarmAll() discards environment settings even on first use', () => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: 'a=throw' } })
   registry.disarmAll()
   registry.declare([SITE])

@@ -1,25 +1,25 @@
 import fc from 'fast-check'
 import { test } from 'vitest'
-import type { WrittenAction } from '../../failpoints/actions.ts'
+import type { ParsedAction } from '../../failpoints/actions.ts'
 import { FailpointSyntaxError } from '../../failpoints/errors.ts'
 import {
   formatActions,
+  type ParsedTerm,
   parseActions,
   parseSeed,
   parseSettings,
-  type WrittenTerm,
 } from '../../failpoints/grammar.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const argument = fc.oneof(
   fc.string({ unit: 'binary' }),
-  // What the grammar itself is made of, so that escapes meet each other.
+  // Use the grammar's own tokens to exercise combinations of escapes.
   fc.string({ unit: fc.constantFrom('(', ')', '\\', ';', '->', '=', '%', '*', ' ', '\n', 'a') }),
 )
 const optionalArgument = fc.option(argument, { nil: undefined })
 const durationMs = fc.integer({ min: 0, max: 2 ** 31 - 1 })
 
-const action: fc.Arbitrary<WrittenAction> = fc.oneof(
+const action: fc.Arbitrary<ParsedAction> = fc.oneof(
   fc.record({ kind: fc.constantFrom('off' as const, 'crash' as const) }, { noNullPrototype: true }),
   fc.record({ kind: fc.constant('return' as const), value: optionalArgument }, { noNullPrototype: true }),
   fc.record(
@@ -38,11 +38,11 @@ const action: fc.Arbitrary<WrittenAction> = fc.oneof(
 
 const percent = fc.oneof(
   fc.integer({ min: 0, max: 100 }),
-  // No -0: a text has no sign, so it cannot say it.
+  // Exclude -0, because the syntax has no sign.
   fc.double({ min: 0, max: 100, noNaN: true }).map((value) => value + 0),
 )
 
-const term: fc.Arbitrary<WrittenTerm> = fc.record(
+const term: fc.Arbitrary<ParsedTerm> = fc.record(
   {
     percent: fc.option(percent, { nil: undefined }),
     count: fc.option(fc.integer({ min: 1, max: 2 ** 32 - 1 }), { nil: undefined }),
@@ -53,7 +53,7 @@ const term: fc.Arbitrary<WrittenTerm> = fc.record(
 
 const terms = fc.array(term, { minLength: 1, maxLength: 6 })
 
-/** Strings that come near to the grammar, and strings that do not. */
+/** Arbitrary strings and nearly valid input. */
 const anyText = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 200 }),
   fc
@@ -95,7 +95,7 @@ const anyText = fc.oneof(
       { maxLength: 40 },
     )
     .map((tokens) => tokens.join('')),
-  // A correct text with something in it replaced.
+  // Valid input with one character replaced.
   fc.tuple(terms, fc.nat(), fc.string({ maxLength: 2 })).map(([correct, at, replacement]) => {
     const text = formatActions(correct)
     const cut = at % (text.length + 1)
@@ -107,14 +107,14 @@ function isSame(left: unknown, right: unknown): boolean {
   return fc.stringify(left) === fc.stringify(right)
 }
 
-test('law: what is formatted is read back as it was', () => {
+test('parseActions() is the inverse of formatActions()', () => {
   fc.assert(
     fc.property(terms, (written) => isSame(parseActions(formatActions(written)), written)),
     propertyParameters(2000),
   )
 })
 
-test('law: settings are read as their actions are alone', () => {
+test('parseSettings() recovers the actions of each site', () => {
   const settings = fc.uniqueArray(
     fc.tuple(fc.stringMatching(/^[a-z][a-z0-9_-]*(\.[a-z0-9_-]+){0,2}$/), terms),
     {
@@ -137,9 +137,9 @@ test('law: settings are read as their actions are alone', () => {
 test.each([
   ['parseActions', (text: string): unknown => parseActions(text)],
   ['parseSettings', (text: string): unknown => parseSettings(text)],
-  ['parseSettings of a site', (text: string): unknown => parseSettings(`a.b=${text}`)],
+  ['parseSettings with a site prefix', (text: string): unknown => parseSettings(`a.b=${text}`)],
   ['parseSeed', (text: string): unknown => parseSeed(text)],
-])('law: %s() reads any string, or points into it', (_, read) => {
+])('%s parses any string or reports a column within it', (_, read) => {
   fc.assert(
     fc.property(anyText, (text) => {
       try {
@@ -155,10 +155,10 @@ test.each([
   )
 })
 
-test('law: formatting what was read changes nothing the second time', () => {
+test('normalizing parsed input is idempotent', () => {
   fc.assert(
     fc.property(anyText, (text) => {
-      let read: readonly WrittenTerm[]
+      let read: readonly ParsedTerm[]
       try {
         read = parseActions(text)
       } catch {

@@ -3,18 +3,18 @@ import { FailpointSyntaxError } from '../../failpoints/errors.ts'
 import {
   formatActions,
   isSiteName,
+  type ParsedTerm,
   parseActions,
   parseSeed,
   parseSettings,
-  type WrittenTerm,
 } from '../../failpoints/grammar.ts'
 
-/** A term without a percentage or a count. */
-function always(action: WrittenTerm['action']): WrittenTerm {
+/** Creates a term without a percentage or a count. */
+function always(action: ParsedTerm['action']): ParsedTerm {
   return { percent: undefined, count: undefined, action }
 }
 
-function syntaxErrorOf(read: () => unknown): FailpointSyntaxError {
+function catchSyntaxError(read: () => unknown): FailpointSyntaxError {
   try {
     read()
   } catch (error) {
@@ -25,7 +25,7 @@ function syntaxErrorOf(read: () => unknown): FailpointSyntaxError {
 }
 
 describe('parseActions()', () => {
-  test.each<[string, WrittenTerm['action']]>([
+  test.each<[string, ParsedTerm['action']]>([
     ['off', { kind: 'off' }],
     ['return', { kind: 'return', value: undefined }],
     ['return()', { kind: 'return', value: '' }],
@@ -54,7 +54,7 @@ describe('parseActions()', () => {
     ['4294967295*off', undefined, 4_294_967_295],
     ['007*off', undefined, 7],
     ['2.5%3*off', 2.5, 3],
-  ])('%s has its percentage and its count', (text, percent, count) => {
+  ])('parses the percentage and count of %s', (text, percent, count) => {
     expect(parseActions(text)).toStrictEqual([{ percent, count, action: { kind: 'off' } }])
   })
 
@@ -66,7 +66,7 @@ describe('parseActions()', () => {
     ])
   })
 
-  test('white space may stand between any two tokens', () => {
+  test('allows whitespace between tokens', () => {
     expect(parseActions(' \t50 % 3 * sleep ( 7 ) \n -> off ')).toStrictEqual([
       { percent: 50, count: 3, action: { kind: 'sleep', durationMs: 7 } },
       always({ kind: 'off' }),
@@ -99,52 +99,56 @@ describe('parseActions()', () => {
     [
       'explode',
       1,
-      '"explode" is not an action: the actions are off, return, throw, print, sleep, delay, crash, exit',
+      '"explode" is not an action: expected one of off, return, throw, print, sleep, delay, crash, exit',
     ],
     ['OFF', 1, '"OFF" is not an action'],
     ['toString', 1, '"toString" is not an action'],
     ['5off', 2, 'expected "%" or "*" after the number'],
     ['5', 2, 'expected "%" or "*" after the number'],
-    ['100.5%off', 1, 'a percentage is from 0 to 100, not 100.5'],
-    [' 1e3%off', 2, 'a percentage is from 0 to 100, not 1e3'],
-    ['1%2%off', 3, 'a term has one percentage'],
-    ['3*50%off', 3, 'the percentage stands before the count, as in 50%3*off'],
-    ['3*4*off', 3, 'a term has one count'],
-    ['0*off', 1, 'a count is an integer from 1 to 4294967295, not "0"'],
-    ['4294967296*off', 1, 'a count is an integer from 1 to 4294967295, not "4294967296"'],
-    ['50%1.5*off', 4, 'a count is an integer from 1 to 4294967295, not "1.5"'],
+    ['100.5%off', 1, 'a percentage must be from 0 to 100, not 100.5'],
+    [' 1e3%off', 2, 'a percentage must be from 0 to 100, not 1e3'],
+    ['1%2%off', 3, 'a term may have only one percentage'],
+    ['3*50%off', 3, 'the percentage must precede the count, as in 50%3*off'],
+    ['3*4*off', 3, 'a term may have only one count'],
+    ['0*off', 1, 'a count must be an integer from 1 to 4294967295, not "0"'],
+    ['4294967296*off', 1, 'a count must be an integer from 1 to 4294967295, not "4294967296"'],
+    ['50%1.5*off', 4, 'a count must be an integer from 1 to 4294967295, not "1.5"'],
     ['off(1)', 4, '"off" takes no argument'],
     ['crash ()', 7, '"crash" takes no argument'],
     ['sleep', 6, '"sleep" needs a time in milliseconds, as in sleep(1)'],
     ['delay->off', 6, '"delay" needs a time in milliseconds, as in delay(1)'],
     ['exit', 5, '"exit" needs an exit code, as in exit(1)'],
-    ['sleep()', 7, 'a time in milliseconds is an integer from 0 to 2147483647, not ""'],
-    ['sleep( 1.5 )', 8, 'a time in milliseconds is an integer from 0 to 2147483647, not "1.5"'],
-    ['delay(2147483648)', 7, 'a time in milliseconds is an integer from 0 to 2147483647, not "2147483648"'],
-    ['exit(256)', 6, 'an exit code is an integer from 0 to 255, not "256"'],
-    ['exit(-1)', 6, 'an exit code is an integer from 0 to 255, not "-1"'],
+    ['sleep()', 7, 'a time in milliseconds must be an integer from 0 to 2147483647, not ""'],
+    ['sleep( 1.5 )', 8, 'a time in milliseconds must be an integer from 0 to 2147483647, not "1.5"'],
+    [
+      'delay(2147483648)',
+      7,
+      'a time in milliseconds must be an integer from 0 to 2147483647, not "2147483648"',
+    ],
+    ['exit(256)', 6, 'an exit code must be an integer from 0 to 255, not "256"'],
+    ['exit(-1)', 6, 'an exit code must be an integer from 0 to 255, not "-1"'],
     ['return(a', 7, 'this "(" is never closed'],
     ['return(a(b)', 7, 'this "(" is never closed'],
-    ['return(\\', 8, 'a backslash stands only before "(", ")" or another backslash'],
-    ['return(a\\nb)', 9, 'a backslash stands only before "(", ")" or another backslash'],
+    ['return(\\', 8, 'a backslash must be followed by "(", ")" or another backslash'],
+    ['return(a\\nb)', 9, 'a backslash must be followed by "(", ")" or another backslash'],
     ['return(a))', 10, 'expected "->" or the end'],
     ['off off', 5, 'expected "->" or the end'],
     ['off;off', 4, 'expected "->" or the end'],
     ['off- >off', 4, 'expected "->" or the end'],
-  ])('%j is wrong at column %i', (text, column, reason) => {
-    const error = syntaxErrorOf(() => parseActions(text))
+  ])('rejects %j at column %i', (text, column, reason) => {
+    const error = catchSyntaxError(() => parseActions(text))
     expect([error.column, error.text]).toStrictEqual([column, text])
     expect(error.message).toContain(`at column ${column}: ${reason}`)
   })
 
-  test('a hundred thousand nested parentheses are one argument', () => {
+  test('parses 100,000 nested parentheses as one argument', () => {
     const nested = '('.repeat(100_000) + ')'.repeat(100_000)
     expect(parseActions(`return(${nested})`)).toStrictEqual([always({ kind: 'return', value: nested })])
   })
 })
 
 describe('parseSettings()', () => {
-  test('each setting names a site', () => {
+  test('parses settings for several sites', () => {
     expect(parseSettings('log.commit.before=off;log.commit.after-2=return(a;b)')).toStrictEqual([
       { site: 'log.commit.before', terms: [always({ kind: 'off' })] },
       { site: 'log.commit.after-2', terms: [always({ kind: 'return', value: 'a;b' })] },
@@ -155,7 +159,7 @@ describe('parseSettings()', () => {
     expect(parseSettings(text)).toStrictEqual([])
   })
 
-  test('white space and empty settings may stand anywhere between', () => {
+  test('ignores whitespace and empty settings', () => {
     expect(parseSettings(' ; a = off ;; b\n=\noff ; ').map(({ site }) => site)).toStrictEqual(['a', 'b'])
   })
 
@@ -170,8 +174,8 @@ describe('parseSettings()', () => {
     ['a=off;b=crsh', 9, '"crsh" is not an action: did you mean "crash"?'],
     ['a=off b=off', 7, 'expected "->", ";" or the end'],
     ['a=off; a=crash', 8, '"a" is set twice'],
-  ])('%j is wrong at column %i', (text, column, reason) => {
-    const error = syntaxErrorOf(() => parseSettings(text))
+  ])('rejects %j at column %i', (text, column, reason) => {
+    const error = catchSyntaxError(() => parseSettings(text))
     expect([error.column, error.text]).toStrictEqual([column, text])
     expect(error.message).toContain(`at column ${column}: ${reason}`)
   })
@@ -193,10 +197,10 @@ describe('parseSeed()', () => {
     ['1.5', 1],
     ['1e3', 1],
     ['4294967296', 1],
-  ])('%j is wrong at column %i', (text, column) => {
-    const error = syntaxErrorOf(() => parseSeed(text))
+  ])('rejects %j at column %i', (text, column) => {
+    const error = catchSyntaxError(() => parseSeed(text))
     expect(error.column).toBe(column)
-    expect(error.message).toContain(`a seed is an integer from 0 to 4294967295, not "${text.trim()}"`)
+    expect(error.message).toContain(`a seed must be an integer from 0 to 4294967295, not "${text.trim()}"`)
   })
 })
 
@@ -209,45 +213,45 @@ describe('formatActions()', () => {
     ['return(a\\(b\\))', 'return(a(b))'],
     ['return(\\)\\()', 'return(\\)\\()'],
     ['007*sleep( 05 )', '7*sleep(5)'],
-  ])('%j is written as %j', (text, written) => {
+  ])('formats %j as %j', (text, written) => {
     expect(formatActions(parseActions(text))).toBe(written)
   })
 })
 
 describe('isSiteName()', () => {
-  test.each(['a', 'log.commit.before', 'a-b.c_d.E9'])('%j is one', (name) => {
+  test.each(['a', 'log.commit.before', 'a-b.c_d.E9'])('accepts %j', (name) => {
     expect(isSiteName(name)).toBe(true)
   })
 
-  test.each(['', '.', 'a.', '.a', 'a..b', 'a b', 'a=b', ' a', 'a;', '-a', 'é'])('%j is none', (name) => {
+  test.each(['', '.', 'a.', '.a', 'a..b', 'a b', 'a=b', ' a', 'a;', '-a', 'é'])('rejects %j', (name) => {
     expect(isSiteName(name)).toBe(false)
   })
 })
 
 describe('FailpointSyntaxError', () => {
-  test('shows the text, and a caret under the column', () => {
-    expect(syntaxErrorOf(() => parseSettings('a=off;b=crsh')).message).toBe(
+  test('shows the input with a caret under the column', () => {
+    expect(catchSyntaxError(() => parseSettings('a=off;b=crsh')).message).toBe(
       [
-        'Cannot read failpoints at column 9: "crsh" is not an action: did you mean "crash"?',
+        'Invalid failpoint syntax at column 9: "crsh" is not an action: did you mean "crash"?',
         '  a=off;b=crsh',
         '          ^',
       ].join('\n'),
     )
   })
 
-  test('puts the caret under the character when others take two code units or break the line', () => {
+  test('aligns the caret after surrogate pairs and line breaks', () => {
     expect(
-      syntaxErrorOf(() => parseActions('return(\u{1f4be}\n)x'))
+      catchSyntaxError(() => parseActions('return(\u{1f4be}\n)x'))
         .message.split('\n')
         .slice(1),
     ).toStrictEqual(['  return(\u{1f4be} )x', '            ^'])
   })
 
-  test('shows the neighbourhood of the column of a long text', () => {
+  test('shows only an excerpt of long input', () => {
     const text = `return(${'a'.repeat(500)})x->return(${'b'.repeat(500)})`
-    const [, shown = '', caret = ''] = syntaxErrorOf(() => parseActions(text)).message.split('\n')
-    expect(shown.length).toBeLessThan(140)
-    expect(shown[caret.indexOf('^')]).toBe('x')
-    expect(shown).toMatch(/^ {2}\.\.\.a+\)x->return\(b+\.\.\.$/)
+    const [, output = '', caret = ''] = catchSyntaxError(() => parseActions(text)).message.split('\n')
+    expect(output.length).toBeLessThan(140)
+    expect(output[caret.indexOf('^')]).toBe('x')
+    expect(output).toMatch(/^ {2}\.\.\.a+\)x->return\(b+\.\.\.$/)
   })
 })

@@ -16,13 +16,13 @@ const sites = [
   { name: 'log.flush', description: 'A flush.', onReturn: 'it fails' },
 ]
 
-interface Answer {
+interface Reply {
   readonly status: number | undefined
   readonly headers: IncomingHttpHeaders
   readonly body: string
 }
 
-interface Question {
+interface RequestOptions {
   readonly method?: string
   readonly headers?: OutgoingHttpHeaders
   readonly body?: string
@@ -33,42 +33,42 @@ async function serve(options: Partial<FailpointServerOptions> = {}) {
   registry.declare(sites)
   const server = await serveFailpoints({ registry, port: 0, ...options })
   onTestFinished(() => server.close())
-  const ask = (path: string, question: Question = {}): Promise<Answer> => askOf(server, path, question)
-  return { registry, server, ask }
+  const send = (path: string, init: RequestOptions = {}): Promise<Reply> => sendRequest(server, path, init)
+  return { registry, server, ask: send }
 }
 
-function askOf(
+function sendRequest(
   server: FailpointServer,
   path: string,
-  { method = 'GET', headers = {}, body }: Question,
-): Promise<Answer> {
+  { method = 'GET', headers = {}, body }: RequestOptions,
+): Promise<Reply> {
   return new Promise((resolve, reject) => {
-    const asked = request(`${server.url}${path}`, { method, headers, agent: false }, (response) => {
+    const outgoing = request(`${server.url}${path}`, { method, headers, agent: false }, (response) => {
       text(response).then(
-        (said) => resolve({ status: response.statusCode, headers: response.headers, body: said }),
+        (content) => resolve({ status: response.statusCode, headers: response.headers, body: content }),
         reject,
       )
     })
-    asked.on('error', reject)
-    asked.end(body)
+    outgoing.on('error', reject)
+    outgoing.end(body)
   })
 }
 
 describe('GET /', () => {
-  test('lists every site with what is armed there, one a line', async () => {
-    const { registry, ask } = await serve()
+  test('lists each site and its actions on one line', async () => {
+    const { registry, ask: send } = await serve()
     registry.arm('log.flush', '2*off->return(EIO)')
-    expect(await ask('/')).toMatchObject({
+    expect(await send('/')).toMatchObject({
       status: 200,
       body: 'log.commit.before=\nlog.flush=2*off->return(EIO)\n',
     })
   })
 
-  test('lists them with their sentences and hits, as JSON, for who asks for that', async () => {
-    const { registry, ask } = await serve()
+  test('returns descriptions and hit counts if the client accepts JSON', async () => {
+    const { registry, ask: send } = await serve()
     registry.arm('log.flush', 'off')
     registry.hit('log.flush')
-    const { body, headers } = await ask('/', { headers: { Accept: 'application/json' } })
+    const { body, headers } = await send('/', { headers: { Accept: 'application/json' } })
     expect(headers['content-type']).toBe('application/json')
     expect(JSON.parse(body)).toEqual([
       { ...sites[0], hits: 0 },
@@ -77,34 +77,37 @@ describe('GET /', () => {
   })
 })
 
-describe('of one site', () => {
-  test('PUT arms it, GET shows it, and DELETE disarms it', async () => {
-    const { registry, ask } = await serve()
-    expect(await ask('/log.flush', { method: 'PUT', body: '1*return(EIO)\n' })).toMatchObject({
+describe('/SITE', () => {
+  test('PUT arms the site, GET shows its actions and DELETE disarms it', async () => {
+    const { registry, ask: send } = await serve()
+    expect(await send('/log.flush', { method: 'PUT', body: '1*return(EIO)\n' })).toMatchObject({
       status: 204,
       body: '',
     })
     expect(registry.hit('log.flush')).toEqual({ value: 'EIO' })
-    expect((await ask('/log.flush')).body).toBe('1*return(EIO)\n')
-    expect((await ask('/log.flush/count')).body).toBe('1\n')
-    expect((await ask('/log.flush', { method: 'DELETE' })).status).toBe(204)
-    expect((await ask('/log.flush')).body).toBe('\n')
+    expect((await send('/log.flush')).body).toBe('1*return(EIO)\n')
+    expect((await send('/log.flush/count')).body).toBe('1\n')
+    expect((await send('/log.flush', { method: 'DELETE' })).status).toBe(204)
+    expect((await send('/log.flush')).body).toBe('\n')
     expect(registry.armedCount).toBe(0)
   })
 
-  test('PUT of what cannot be read is 400 with the words of the parser, and arms nothing', async () => {
-    const { registry, ask } = await serve()
-    const { status, body } = await ask('/log.flush', { method: 'PUT', body: 'crsh' })
+  test('PUT returns 400 with the parse error for malformed actions', async () => {
+    const { registry, ask: send } = await serve()
+    const { status, body } = await send('/log.flush', { method: 'PUT', body: 'crsh' })
     expect(status).toBe(400)
     expect(body).toContain('column 1: "crsh" is not an action: did you mean "crash"?')
     expect(registry.armedCount).toBe(0)
   })
 
   test.each(['GET', 'PUT', 'DELETE'])(
-    '%s of one that is not declared is 404 with the nearest name',
+    '%s returns 404 with a suggestion for an undeclared site',
     async (method) => {
-      const { ask } = await serve()
-      const { status, body } = await ask('/log.flsh', method === 'PUT' ? { method, body: 'off' } : { method })
+      const { ask: send } = await serve()
+      const { status, body } = await send(
+        '/log.flsh',
+        method === 'PUT' ? { method, body: 'off' } : { method },
+      )
       expect({ status, body }).toEqual({
         status: 404,
         body: 'No failpoint site "log.flsh" is declared: did you mean "log.flush"?\n',
@@ -112,37 +115,40 @@ describe('of one site', () => {
     },
   )
 
-  test('another method is 405, with those that there are', async () => {
-    const { ask } = await serve()
-    expect(await ask('/log.flush', { method: 'POST' })).toMatchObject({
+  test('returns 405 with an Allow header for other methods', async () => {
+    const { ask: send } = await serve()
+    expect(await send('/log.flush', { method: 'POST' })).toMatchObject({
       status: 405,
       headers: { allow: 'GET, PUT, DELETE' },
     })
-    expect((await ask('/', { method: 'DELETE' })).headers.allow).toBe('GET')
+    expect((await send('/', { method: 'DELETE' })).headers.allow).toBe('GET')
   })
 
-  test.each(['/log.flush/hits', '/log.flush/count/x', '/%zz'])('%s is no path', async (path) => {
-    const { ask } = await serve()
-    expect((await ask(path)).status).toBe(400)
-  })
+  test.each(['/log.flush/hits', '/log.flush/count/x', '/%zz'])(
+    'returns 400 for the invalid path %s',
+    async (path) => {
+      const { ask: send } = await serve()
+      expect((await send(path)).status).toBe(400)
+    },
+  )
 
-  test('a body of more than 64 KiB is 413, and arms nothing', async () => {
-    const { registry, ask } = await serve()
-    const answer = ask('/log.flush', { method: 'PUT', body: ' '.repeat(64 * 1024 + 1) })
-    // The server may have closed the connection before all of it was sent.
-    const status = await answer.then(
-      (one) => one.status,
+  test('returns 413 for a body over 64 KiB and arms nothing', async () => {
+    const { registry, ask: send } = await serve()
+    const reply = send('/log.flush', { method: 'PUT', body: ' '.repeat(64 * 1024 + 1) })
+    // The server may close the connection before the client finishes sending.
+    const status = await reply.then(
+      (response) => response.status,
       (error: NodeJS.ErrnoException) => error.code,
     )
     expect([413, 'ECONNRESET', 'EPIPE']).toContain(status)
     expect(registry.armedCount).toBe(0)
-    expect((await ask('/log.flush', { method: 'PUT', body: `off${' '.repeat(60_000)}` })).status).toBe(204)
+    expect((await send('/log.flush', { method: 'PUT', body: `off${' '.repeat(60_000)}` })).status).toBe(204)
   })
 })
 
 describe('a server without a token', () => {
   test.each(['0.0.0.0', '::', '192.0.2.1', 'example.org', '128.0.0.1', ''])(
-    'does not listen at %j',
+    'refuses to bind to %j',
     async (host) => {
       const registry = new FailpointRegistry()
       await expect(serveFailpoints({ registry, port: 0, host })).rejects.toThrow(FailpointServerError)
@@ -150,63 +156,65 @@ describe('a server without a token', () => {
     },
   )
 
-  test('answers no page of a browser', async () => {
-    const { registry, ask } = await serve()
+  test('rejects requests from web pages', async () => {
+    const { registry, ask: send } = await serve()
     const put = { method: 'PUT', body: 'crash' }
-    expect((await ask('/log.flush', { ...put, headers: { Origin: 'https://example.org' } })).status).toBe(403)
-    expect((await ask('/log.flush', { ...put, headers: { Host: 'example.org' } })).status).toBe(403)
+    expect((await send('/log.flush', { ...put, headers: { Origin: 'https://example.org' } })).status).toBe(
+      403,
+    )
+    expect((await send('/log.flush', { ...put, headers: { Host: 'example.org' } })).status).toBe(403)
     expect(registry.armedCount).toBe(0)
   })
 
-  test.each(['localhost:80', '127.0.0.1', '[::1]:9'])('answers who calls it %s', async (host) => {
-    const { ask } = await serve()
-    expect((await ask('/', { headers: { Host: host } })).status).toBe(200)
+  test.each(['localhost:80', '127.0.0.1', '[::1]:9'])('accepts the Host header %s', async (host) => {
+    const { ask: send } = await serve()
+    expect((await send('/', { headers: { Host: host } })).status).toBe(200)
   })
 })
 
 describe('a server with a token', () => {
   test.each([
-    ['none', undefined],
-    ['another', 'Bearer another-token-of-tests'],
-    ['a part of it', `Bearer ${token.slice(0, -1)}`],
-    ['more than it', `Bearer ${token}x`],
+    ['a missing token', undefined],
+    ['a wrong token', 'Bearer another-token-of-tests'],
+    ['a truncated token', `Bearer ${token.slice(0, -1)}`],
+    ['a token with an extra character', `Bearer ${token}x`],
     ['another scheme', `Basic ${token}`],
-  ])('refuses %s', async (_, authorization) => {
-    const { registry, ask } = await serve({ token })
+  ])('rejects %s', async (_, authorization) => {
+    const { registry, ask: send } = await serve({ token })
     const headers = authorization === undefined ? {} : { Authorization: authorization }
-    const answer = await ask('/log.flush', { method: 'PUT', body: 'off', headers })
-    expect(answer).toMatchObject({ status: 401, headers: { 'www-authenticate': 'Bearer' } })
+    const reply = await send('/log.flush', { method: 'PUT', body: 'off', headers })
+    expect(reply).toMatchObject({ status: 401, headers: { 'www-authenticate': 'Bearer' } })
     expect(registry.armedCount).toBe(0)
   })
 
-  test('takes it', async () => {
-    const { ask } = await serve({ token })
-    expect((await ask('/', { headers: { Authorization: `Bearer ${token}` } })).status).toBe(200)
+  test('accepts the correct token', async () => {
+    const { ask: send } = await serve({ token })
+    expect((await send('/', { headers: { Authorization: `Bearer ${token}` } })).status).toBe(200)
   })
 
-  test('may listen beyond this machine', async () => {
+  test('can bind to a non-loopback address', async () => {
     const { server } = await serve({ token, host: '0.0.0.0' })
     expect(server.url).toBe(`http://0.0.0.0:${server.port}`)
   })
 
-  test.each(['short', 'white space in a long token', ''])('does not begin with %j', async (bad) => {
+  test.each(['short', 'white space in a long token', ''])('rejects the token option %j', async (bad) => {
     await expect(serve({ token: bad })).rejects.toThrow(FailpointServerError)
   })
 })
 
 describe('the server', () => {
-  test.each([-1, 65_536, 1.5, Number.NaN])('does not listen at port %d', async (port) => {
-    await expect(serve({ port })).rejects.toThrow('a port is an integer from 0 to 65535')
+  test.each([-1, 65_536, 1.5, Number.NaN])('rejects port %d', async (port) => {
+    await expect(serve({ port })).rejects.toThrow('expected an integer from 0 to 65535')
   })
 
-  test('says so when the port is taken', async () => {
+  test('fails with EADDRINUSE if the port is in use', async () => {
     const { server } = await serve()
     await expect(serve({ port: server.port })).rejects.toThrow(
       expect.objectContaining({ code: 'EADDRINUSE' }),
     )
   })
 
-  test('close() ends connections that are open, and twice is fine', async () => {
+  test('close() ends open connections and is idempotent', async () => {
     const { server } = await serve()
     const socket = connect(server.port, '127.0.0.1')
     await new Promise((resolve) => socket.once('connect', resolve))
@@ -214,6 +222,8 @@ describe('the server', () => {
     socket.on('error', () => undefined)
     await Promise.all([server.close(), server.close()])
     await ended
-    await expect(askOf(server, '/', {})).rejects.toThrow(expect.objectContaining({ code: 'ECONNREFUSED' }))
+    await expect(sendRequest(server, '/', {})).rejects.toThrow(
+      expect.objectContaining({ code: 'ECONNREFUSED' }),
+    )
   })
 })

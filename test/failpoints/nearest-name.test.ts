@@ -17,14 +17,14 @@ test.each([
   expect(nearestName(name, SITES)).toBe(nearest)
 })
 
-test('nearestName() counts a swap of neighbours as one change', () => {
+test('nearestName() counts a transposition as one edit', () => {
   expect(nearestName('abdc', ['abxx', 'abcd'])).toBe('abcd')
 })
 
-test('nearestName() takes the first of two that are equally near', () => {
+test('nearestName() returns the first candidate on a tie', () => {
   expect(nearestName('site.c', ['site.a', 'site.b'])).toBe('site.a')
 })
 
-test('nearestName() of nothing is undefined', () => {
+test('nearestName() returns undefined without candidates', () => {
   expect(nearestName('a', [])).toBeUndefined()
 })

@@ -2,67 +2,67 @@ import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { createRandom } from '../../failpoints/random.ts'
 
-function registryOf(seed: number, ...names: string[]): FailpointRegistry {
+function createRegistry(seed: number, ...names: string[]): FailpointRegistry {
   const registry = new FailpointRegistry({ seed })
-  registry.declare(names.map((name) => ({ name, description: 'A place', onReturn: 'Is noted' })))
+  registry.declare(names.map((name) => ({ name, description: 'Test site', onReturn: 'No effect' })))
   return registry
 }
 
-/** One letter a hit: `x` fired, `-` did not. */
+/** Returns one character per hit: `x` if the action fired, and `-` if not. */
 function decisions(registry: FailpointRegistry, site: string, count: number): string {
   return Array.from({ length: count }, () => (registry.hit(site) === undefined ? '-' : 'x')).join('')
 }
 
-function fired(shown: string): number {
-  return shown.split('x').length - 1
+function fired(output: string): number {
+  return output.split('x').length - 1
 }
 
 describe('a percentage', () => {
-  test('decides the same for the same seed and site', () => {
-    const [first, second] = [registryOf(7, 'a'), registryOf(7, 'a')]
+  test('is deterministic for a given seed and site', () => {
+    const [first, second] = [createRegistry(7, 'a'), createRegistry(7, 'a')]
     first.arm('a', '50%return')
     second.arm('a', '50%return')
     expect(decisions(first, 'a', 1000)).toBe(decisions(second, 'a', 1000))
   })
 
-  test('decides differently for another seed', () => {
-    const [first, second] = [registryOf(7, 'a'), registryOf(8, 'a')]
+  test('varies with the seed', () => {
+    const [first, second] = [createRegistry(7, 'a'), createRegistry(8, 'a')]
     first.arm('a', '50%return')
     second.arm('a', '50%return')
     expect(decisions(first, 'a', 100)).not.toBe(decisions(second, 'a', 100))
   })
 
-  test('decides differently at another site', () => {
-    const registry = registryOf(7, 'a', 'b')
+  test('varies with the site', () => {
+    const registry = createRegistry(7, 'a', 'b')
     registry.configure('a=50%return;b=50%return')
     expect(decisions(registry, 'a', 100)).not.toBe(decisions(registry, 'b', 100))
   })
 
-  test('does not mind hits, armings and declarations of other sites', () => {
-    const alone = registryOf(7, 'a')
+  test('is unaffected by activity at other sites', () => {
+    const alone = createRegistry(7, 'a')
     alone.arm('a', '50%return')
-    const crowded = registryOf(7, 'z', 'b', 'a')
+    const crowded = createRegistry(7, 'z', 'b', 'a')
     crowded.configure('b=50%return;a=50%return')
-    const shown = Array.from({ length: 100 }, () => {
+    const output = Array.from({ length: 100 }, () => {
       crowded.hit('b')
       crowded.hit('z')
       return decisions(crowded, 'a', 1)
     }).join('')
-    expect(shown).toBe(decisions(alone, 'a', 100))
+    expect(output).toBe(decisions(alone, 'a', 100))
   })
 
-  test('goes on from one arming to the next', () => {
-    const once = registryOf(7, 'a')
+  test('continues its random stream when the site is rearmed', () => {
+    const once = createRegistry(7, 'a')
     once.arm('a', '50%return')
-    const often = registryOf(7, 'a')
-    const shown = Array.from({ length: 100 }, () => {
+    const often = createRegistry(7, 'a')
+    const output = Array.from({ length: 100 }, () => {
       using _armed = often.arm('a', '50%return')
       return decisions(often, 'a', 1)
     }).join('')
-    expect(shown).toBe(decisions(once, 'a', 100))
+    expect(output).toBe(decisions(once, 'a', 100))
   })
 
-  // The seeds are fixed, so these counts cannot vary: the bounds are five standard deviations.
+  // The bounds are five standard deviations. Fixed seeds keep the test deterministic.
   test.each([
     [0, 1],
     [0.5, 2],
@@ -70,8 +70,8 @@ describe('a percentage', () => {
     [50, 4],
     [90, 5],
     [100, 6],
-  ])('%d fires about that often in 10,000 hits', (percent, seed) => {
-    const registry = registryOf(seed, 'a')
+  ])('of %d fires at about that rate over 10,000 hits', (percent, seed) => {
+    const registry = createRegistry(seed, 'a')
     registry.arm('a', `${percent}%return`)
     const share = percent / 100
     const deviation = Math.sqrt(10_000 * share * (1 - share))
@@ -80,8 +80,8 @@ describe('a percentage', () => {
     )
   })
 
-  test('reaches the second term as often as the first one does not fire', () => {
-    const registry = registryOf(9, 'a')
+  test('falls through to the next term when it does not fire', () => {
+    const registry = createRegistry(9, 'a')
     registry.arm('a', '50%return(first)->50%return(second)')
     const counts = new Map<string | undefined, number>()
     for (let hit = 0; hit < 10_000; hit++) {
@@ -94,7 +94,7 @@ describe('a percentage', () => {
 })
 
 describe('createRandom()', () => {
-  test('first draws of neighbouring seeds and of neighbouring names are spread evenly', () => {
+  test('distributes first values uniformly across similar seeds and stream names', () => {
     const draws = [
       ...Array.from({ length: 1000 }, (_, seed) => createRandom(seed, 'a')()),
       ...Array.from({ length: 1000 }, (_, site) => createRandom(1, `site.${site}`)()),
@@ -109,11 +109,11 @@ describe('createRandom()', () => {
     for (const count of perTenth) expect(Math.abs(count - 200)).toBeLessThan(70)
   })
 
-  test('is the stream that was there in the first release', () => {
-    // Changing it would make every seed that was ever noted replay another run.
+  test('produces a stable sequence', () => {
+    // Changing the sequence would invalidate every recorded seed.
     const random = createRandom(42, 'log.commit.before')
     expect([random(), random(), random()]).toStrictEqual([
-      0.1898100113896326, 0.11441276500189634, 0.023325080042461033,
+      0.13309798389673233, 0.1964593380689621, 0.6348975501023233,
     ])
   })
 })

@@ -1,4 +1,4 @@
-/** What only a process of its own can show. The children run the build: `npm run build` first. */
+/** Tests that need a child process. The children import from `dist`, so run `npm run build` first. */
 
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest'
 import type { FailpointEnvironment } from '../../failpoints/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
-/** Runs a child with nothing in its environment but `environment`, until it ends. */
+/** Runs a child script to completion with only the given environment variables. */
 function run(
   child: string,
   argument: string,
@@ -17,7 +17,7 @@ function run(
 }
 
 describe('crash', () => {
-  test('kills the process at the hit: nothing after it runs', () => {
+  test('kills the process immediately', () => {
     const child = run('hit', '5', { FAILPOINTS: 'child.site=2*off->crash' })
     expect([child.signal, child.status]).toStrictEqual(['SIGKILL', null])
     expect(child.stdout).toBe('hit 1\nhit 2\n')
@@ -25,7 +25,7 @@ describe('crash', () => {
 })
 
 describe('exit(code)', () => {
-  test.each([0, 1, 255])('ends the process with %i: only exit handlers run', (code) => {
+  test.each([0, 1, 255])('exits with code %i after running exit handlers', (code) => {
     const child = run('hit', '5', { FAILPOINTS: `child.site=1*off->exit(${code})` })
     expect([child.signal, child.status]).toStrictEqual([null, code])
     expect(child.stdout).toBe('hit 1\nexit handlers ran\n')
@@ -39,7 +39,7 @@ describe('print', () => {
     expect(child.status).toBe(0)
   })
 
-  test('writes all of a line that is longer than a pipe holds', () => {
+  test('writes a complete line that exceeds the pipe buffer', () => {
     const child = run('print-long', '1000000')
     expect([child.status, child.stderr.length]).toStrictEqual([
       0,
@@ -47,12 +47,12 @@ describe('print', () => {
     ])
   })
 
-  test('into a closed standard error is no fault', () => {
+  test('ignores a closed standard error', () => {
     const child = run('print-closed', '1')
     expect([child.status, child.stdout]).toStrictEqual([0, 'hit 1\n'])
   })
 
-  test('has written its line before a crash that follows', () => {
+  test('writes its line before a subsequent crash', () => {
     const child = run('hit', '2', { FAILPOINTS: 'child.site=1*print(last words)->crash' })
     expect(child.signal).toBe('SIGKILL')
     expect(child.stderr).toBe('failpoint child.site: last words\n')
@@ -60,7 +60,7 @@ describe('print', () => {
 })
 
 describe('throw', () => {
-  test('that nobody catches ends the process, and names the site', () => {
+  test('terminates the process and names the site if uncaught', () => {
     const child = run('hit', '1', { FAILPOINTS: 'child.site=throw(no space left)' })
     expect(child.status).toBe(1)
     expect(child.stderr).toContain('Failpoint "child.site" threw: no space left')
@@ -68,20 +68,20 @@ describe('throw', () => {
 })
 
 describe('sleep(ms) and delay(ms)', () => {
-  test.each(['sleep', 'delay'])('%s goes on afterwards', (action) => {
+  test.each(['sleep', 'delay'])('execution continues after %s', (action) => {
     const child = run('hit', '2', { FAILPOINTS: `child.site=1*${action}(1)->return(x)` })
     expect(child.stdout).toBe('hit 1\nhit 2 returned x\nexit handlers ran\n')
   })
 })
 
 describe('the environment', () => {
-  test('without FAILPOINTS nothing happens, and nothing is said', () => {
+  test('injects and prints nothing without FAILPOINTS', () => {
     const child = run('hit', '1')
     expect([child.status, child.stderr]).toStrictEqual([0, ''])
     expect(child.stdout).toBe('hit 1\nexit handlers ran\n')
   })
 
-  test('a percentage says the seed once, and the seed replays the run', () => {
+  test('prints a seed that replays the run if percentages are used', () => {
     const settings = 'child.site=50%return(x)->50%return(y);other.site=1%off'
     const first = run('hit', '64', { FAILPOINTS: settings })
     const seed = /^failpoints: replay this run with FAILPOINTS_SEED=(\d+)\n$/.exec(first.stderr)?.[1]
@@ -91,31 +91,31 @@ describe('the environment', () => {
     expect(second.stderr).toBe(first.stderr)
   })
 
-  test('another seed is another run', () => {
+  test('produces different runs for different seeds', () => {
     const [first, second] = ['1', '2'].map((seed) =>
       run('hit', '64', { FAILPOINTS: 'child.site=50%return(x)', FAILPOINTS_SEED: seed }),
     )
     expect(first?.stdout).not.toBe(second?.stdout)
   })
 
-  test('no percentage, no word about a seed', () => {
+  test('prints no seed if no percentage is used', () => {
     expect(run('hit', '1', { FAILPOINTS: 'child.site=return(x)', FAILPOINTS_SEED: '7' }).stderr).toBe('')
   })
 
   test.each([{ FAILPOINTS: 'child.site=crsh' }, { FAILPOINTS_SEED: 'x' }])(
-    'a bad one is nothing to an import: %j',
+    'does not fail on import if malformed: %j',
     (environment) => {
       const child = run('import-only', 'no', environment)
       expect([child.status, child.stdout, child.stderr]).toStrictEqual([0, 'imported\n', ''])
     },
   )
 
-  test('a bad one throws at the first use', () => {
+  test('throws on first use if malformed', () => {
     const child = run('import-only', 'use', { FAILPOINTS: 'child.site=crsh' })
     expect(child.stdout).toBe('imported\nFAILPOINT_SYNTAX 12\n')
   })
 
-  test('a bad one that nobody catches shows the text and the column', () => {
+  test('shows the input and column of an uncaught syntax error', () => {
     const child = run('hit', '1', { FAILPOINTS: 'child.site=crsh' })
     expect(child.status).toBe(1)
     expect(child.stderr).toContain('FailpointSyntaxError')
@@ -123,29 +123,29 @@ describe('the environment', () => {
   })
 })
 
-describe('a store that was given no registry', () => {
+describe('a store with the default registry', () => {
   const commitThrice = (settings: string) => run('store', temporaryDirectory(), { FAILPOINTS: settings })
 
-  test('does what FAILPOINTS says, which is told at the start', () => {
+  test('applies FAILPOINTS and prints the armed sites at startup', () => {
     const child = commitThrice('log.commit.before=2*off->crash')
     expect([child.signal, child.stdout]).toStrictEqual(['SIGKILL', 'commit 1\ncommit 2\n'])
     expect(child.stderr).toBe('failpoints: armed log.commit.before=2*off->crash\n')
   })
 
-  test('ends the process at the start when there is no such site, and names the nearest', () => {
+  test('exits at startup with a suggestion if a site is unknown', () => {
     const child = commitThrice('log.comit.before=crash')
     expect([child.status, child.stdout]).toStrictEqual([1, ''])
     expect(child.stderr).toContain('"log.comit.before" is declared: did you mean "log.commit.before"?')
   })
 
-  test('ends the process at the start when FAILPOINTS cannot be read', () => {
+  test('exits at startup if FAILPOINTS is malformed', () => {
     const child = commitThrice('log.commit.before=crsh')
     expect([child.status, child.stdout]).toStrictEqual([1, ''])
     expect(child.stderr).toContain('did you mean "crash"?')
   })
 
   test.each(['state.apply.before', 'raft.append', 'paxos.append_entry', 'replica.apply.before'])(
-    'knows %s, though nothing has it yet',
+    'accepts %s before a store with that site is opened',
     (site) => {
       const child = commitThrice(`${site}=throw`)
       expect([child.status, child.stderr]).toStrictEqual([0, `failpoints: armed ${site}=throw\n`])

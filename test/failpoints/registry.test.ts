@@ -13,28 +13,30 @@ import {
 import { errorOf } from '../thrown-by.ts'
 
 function siteNamed(name: string): FailpointSite {
-  return { name, description: `What ${name} is`, onReturn: `What ${name} returns` }
+  return { name, description: `Description of ${name}`, onReturn: `Effect of return at ${name}` }
 }
 
-/** A registry that knows the sites `names`, with a seed so that a failure repeats. */
-function registryOf(...names: string[]): FailpointRegistry {
+/** Creates a registry with the given sites and a fixed seed. */
+function createRegistry(...names: string[]): FailpointRegistry {
   const registry = new FailpointRegistry({ seed: 1 })
   registry.declare(names.map(siteNamed))
   return registry
 }
 
-/** What `count` hits of `site` came to: the returned value, `-` for nothing, `!` for a throw. */
+/**
+ * Hits `site` `count` times and concatenates the outcomes: the returned value, `-` for none, `!` for a throw.
+ */
 function outcomes(registry: FailpointRegistry, site: string, count: number): string {
-  let shown = ''
+  let output = ''
   for (let hit = 0; hit < count; hit++) {
     try {
-      shown += registry.hit(site)?.value ?? '-'
+      output += registry.hit(site)?.value ?? '-'
     } catch (error) {
       expect(error).toBeInstanceOf(FailpointError)
-      shown += '!'
+      output += '!'
     }
   }
-  return shown
+  return output
 }
 
 function hitsOf(registry: FailpointRegistry, site: string): number | undefined {
@@ -42,16 +44,16 @@ function hitsOf(registry: FailpointRegistry, site: string): number | undefined {
 }
 
 describe('declare()', () => {
-  test('sites are listed by name, with their text', () => {
-    const registry = registryOf('b.two', 'a.one')
+  test('lists sites in name order with their descriptions', () => {
+    const registry = createRegistry('b.two', 'a.one')
     expect(registry.sites()).toStrictEqual([
       { ...siteNamed('a.one'), hits: 0, armed: undefined },
       { ...siteNamed('b.two'), hits: 0, armed: undefined },
     ])
   })
 
-  test('the same site declared twice is left as it is', () => {
-    const registry = registryOf('a')
+  test('ignores an identical redeclaration', () => {
+    const registry = createRegistry('a')
     registry.arm('a', 'return(x)')
     registry.hit('a')
     registry.declare([siteNamed('a'), siteNamed('a')])
@@ -61,56 +63,56 @@ describe('declare()', () => {
   test.each([
     ['description', { ...siteNamed('a'), description: 'Another' }],
     ['onReturn', { ...siteNamed('a'), onReturn: 'Another' }],
-  ])('the same name with another %s is an error', (_, site) => {
-    const registry = registryOf('a')
+  ])('rejects a redeclaration with a different %s', (_, site) => {
+    const registry = createRegistry('a')
     const error = errorOf(() => registry.declare([siteNamed('b'), site]))
     expect(error).toBeInstanceOf(FailpointDeclarationError)
     expect(error).toMatchObject({ code: 'FAILPOINT_DECLARATION', site: 'a' })
     expect(registry.sites().map(({ name }) => name)).toStrictEqual(['a'])
   })
 
-  test('two texts for one name in one call are an error', () => {
+  test('rejects conflicting declarations in one call', () => {
     const registry = new FailpointRegistry()
     const sites = [siteNamed('a'), { ...siteNamed('a'), description: 'Another' }]
     expect(() => registry.declare(sites)).toThrow(FailpointDeclarationError)
     expect(registry.sites()).toStrictEqual([])
   })
 
-  test('a name that no text could say is an error', () => {
+  test('rejects a malformed name', () => {
     const registry = new FailpointRegistry()
     expect(() => registry.declare([siteNamed('a=b')])).toThrow(FailpointDeclarationError)
   })
 })
 
 describe('hit()', () => {
-  test('a disarmed registry returns undefined, and asks nothing about the site', () => {
-    const registry = registryOf('a')
+  test('returns undefined without checking the site if nothing is armed', () => {
+    const registry = createRegistry('a')
     expect(registry.hit('a')).toBeUndefined()
     expect(registry.hit('never.declared')).toBeUndefined()
   })
 
-  test('an undeclared site is an assertion error while another one is armed', () => {
-    const registry = registryOf('a')
+  test('asserts that the site is declared while another is armed', () => {
+    const registry = createRegistry('a')
     registry.arm('a', 'off')
     const error = errorOf(() => registry.hit('never.declared'))
     expect(error).toBeInstanceOf(AssertionError)
     expect(String(error)).toContain('never.declared')
   })
 
-  test('an undeclared site is an assertion error while hits are counted', () => {
-    const registry = registryOf('a')
+  test('asserts that the site is declared while hits are counted', () => {
+    const registry = createRegistry('a')
     registry.countHits(true)
     expect(() => registry.hit('never.declared')).toThrow(AssertionError)
   })
 
-  test('another site that is armed changes nothing here', () => {
-    const registry = registryOf('a', 'b')
+  test('ignores actions armed at other sites', () => {
+    const registry = createRegistry('a', 'b')
     registry.arm('b', 'throw')
     expect(registry.hit('a')).toBeUndefined()
   })
 
   test('off does nothing', () => {
-    const registry = registryOf('a')
+    const registry = createRegistry('a')
     registry.arm('a', 'off')
     expect(registry.hit('a')).toBeUndefined()
   })
@@ -120,7 +122,7 @@ describe('hit()', () => {
     ['return()', ''],
     ['return(5)', '5'],
   ])('%s returns its argument', (actions, value) => {
-    const registry = registryOf('a')
+    const registry = createRegistry('a')
     registry.arm('a', actions)
     expect(registry.hit('a')).toStrictEqual({ value })
   })
@@ -129,7 +131,7 @@ describe('hit()', () => {
     ['throw', 'Failpoint "a.b" threw'],
     ['throw(no space left)', 'Failpoint "a.b" threw: no space left'],
   ])('%s throws an error that names the site', (actions, message) => {
-    const registry = registryOf('a.b')
+    const registry = createRegistry('a.b')
     registry.arm('a.b', actions)
     const error = errorOf(() => registry.hit('a.b'))
     expect(error).toBeInstanceOf(FailpointError)
@@ -137,20 +139,20 @@ describe('hit()', () => {
     expect(error).toMatchObject({ code: 'FAILPOINT_THROWN', site: 'a.b', message, name: 'FailpointError' })
   })
 
-  test('sleep(ms) blocks the thread for that long', () => {
+  test('sleep(ms) blocks the thread for the given time', () => {
     const wait = vi.spyOn(Atomics, 'wait').mockReturnValue('timed-out')
     onTestFinished(() => wait.mockRestore())
-    const registry = registryOf('a')
+    const registry = createRegistry('a')
     registry.arm('a', 'sleep(250)')
     expect(registry.hit('a')).toBeUndefined()
     expect(wait.mock.calls.map((call) => call[3])).toStrictEqual([250])
   })
 
-  test('delay(ms) is busy until that time is over', () => {
+  test('delay(ms) busy-waits for the given time', () => {
     let now = 1000
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => now++)
     onTestFinished(() => clock.mockRestore())
-    const registry = registryOf('a')
+    const registry = createRegistry('a')
     registry.arm('a', 'delay(5)')
     expect(registry.hit('a')).toBeUndefined()
     expect(now).toBe(1006)
@@ -168,31 +170,31 @@ describe('a chain', () => {
     ['0%return(a)->return(b)', 'bbbbbb'],
     ['100%return(a)->return(b)', 'aaaaaa'],
     ['0%1*return(a)->1*return(b)->return(c)', 'bccccc'],
-  ])('%s comes to %s', (actions, expected) => {
-    const registry = registryOf('a')
+  ])('%s produces %s', (actions, expected) => {
+    const registry = createRegistry('a')
     registry.arm('a', actions)
     expect(outcomes(registry, 'a', expected.length)).toBe(expected)
   })
 
-  test('a percentage uses up its count only when it fires', () => {
-    const registry = registryOf('a')
+  test('decrements a count only when its term fires', () => {
+    const registry = createRegistry('a')
     registry.arm('a', '50%3*return(a)->return(b)')
-    const shown = outcomes(registry, 'a', 100)
-    expect(shown.match(/a/g)).toHaveLength(3)
-    expect(shown.slice(0, shown.lastIndexOf('a'))).toContain('b')
+    const output = outcomes(registry, 'a', 100)
+    expect(output.match(/a/g)).toHaveLength(3)
+    expect(output.slice(0, output.lastIndexOf('a'))).toContain('b')
   })
 
-  test('a term that is used up draws no more', () => {
-    const plain = registryOf('a')
+  test('draws no random number for an exhausted term', () => {
+    const plain = createRegistry('a')
     plain.arm('a', '50%return(a)->return(b)')
-    const preceded = registryOf('a')
+    const preceded = createRegistry('a')
     preceded.arm('a', '100%1*off->50%return(a)->return(b)')
-    // The first term took the first draw; from the second hit on both chains draw once a hit.
+    // The first term consumes the first random number. After that, both chains draw one per hit.
     expect(outcomes(preceded, 'a', 50)).toBe(`-${outcomes(plain, 'a', 50).slice(1)}`)
   })
 
-  test('a chain that is used up stays armed, and goes on counting', () => {
-    const registry = registryOf('a')
+  test('stays armed and counts hits after it is exhausted', () => {
+    const registry = createRegistry('a')
     const armed = registry.arm('a', '1*return(a)')
     expect(outcomes(registry, 'a', 3)).toBe('a--')
     expect([armed.hits, registry.armedCount]).toStrictEqual([3, 1])
@@ -200,8 +202,8 @@ describe('a chain', () => {
 })
 
 describe('arm()', () => {
-  test('an unknown site is an error that names the nearest', () => {
-    const registry = registryOf('log.commit.after', 'log.commit.before')
+  test('rejects an unknown site and suggests the nearest name', () => {
+    const registry = createRegistry('log.commit.after', 'log.commit.before')
     const error = errorOf(() => registry.arm('log.comit.before', 'off'))
     expect(error).toBeInstanceOf(FailpointUnknownSiteError)
     expect(error).toMatchObject({
@@ -213,19 +215,19 @@ describe('arm()', () => {
     expect(registry.armedCount).toBe(0)
   })
 
-  test('an unknown site that is like no other has no nearest', () => {
-    expect(errorOf(() => registryOf('log.commit').arm('x', 'off'))).toMatchObject({ nearest: undefined })
+  test('makes no suggestion if no name is similar', () => {
+    expect(errorOf(() => createRegistry('log.commit').arm('x', 'off'))).toMatchObject({ nearest: undefined })
   })
 
-  test('a bad text leaves what was armed before', () => {
-    const registry = registryOf('a')
+  test('keeps the previous actions on a syntax error', () => {
+    const registry = createRegistry('a')
     registry.arm('a', 'return(x)')
     expect(() => registry.arm('a', 'retur')).toThrow(FailpointSyntaxError)
     expect(outcomes(registry, 'a', 2)).toBe('xx')
   })
 
-  test('arming anew replaces the actions, with every count full', () => {
-    const registry = registryOf('a')
+  test('replaces the actions and resets their counts when rearming', () => {
+    const registry = createRegistry('a')
     registry.arm('a', '2*return(a)->return(b)')
     expect(outcomes(registry, 'a', 3)).toBe('aab')
     registry.arm('a', '2*return(a)->return(b)')
@@ -233,8 +235,8 @@ describe('arm()', () => {
     expect(registry.armedCount).toBe(1)
   })
 
-  test('the status shows the actions as they are written, not as they are left', () => {
-    const registry = registryOf('a', 'b', 'c')
+  test('reports the initial counts in the site status', () => {
+    const registry = createRegistry('a', 'b', 'c')
     registry.arm('a', ' 2 * return ( x ) -> off ')
     registry.arm('b', () => undefined)
     registry.hit('a')
@@ -245,8 +247,8 @@ describe('arm()', () => {
     ])
   })
 
-  test('using disarms at the end of the scope', () => {
-    const registry = registryOf('a')
+  test('disarms the site when the handle is disposed', () => {
+    const registry = createRegistry('a')
     {
       using armed = registry.arm('a', 'return(x)')
       expect([armed.site, registry.armedCount, outcomes(registry, 'a', 1)]).toStrictEqual(['a', 1, 'x'])
@@ -254,8 +256,8 @@ describe('arm()', () => {
     expect([registry.armedCount, outcomes(registry, 'a', 1)]).toStrictEqual([0, '-'])
   })
 
-  test('disarming an arming that was replaced leaves the one in its place', () => {
-    const registry = registryOf('a')
+  test('ignores disarm() on a superseded handle', () => {
+    const registry = createRegistry('a')
     const older = registry.arm('a', 'return(x)')
     const newer = registry.arm('a', 'return(y)')
     older.disarm()
@@ -266,8 +268,8 @@ describe('arm()', () => {
     expect(registry.armedCount).toBe(0)
   })
 
-  test('hits of an arming end with it', () => {
-    const registry = registryOf('a')
+  test('stops counting hits on a superseded or disarmed handle', () => {
+    const registry = createRegistry('a')
     const older = registry.arm('a', 'off')
     outcomes(registry, 'a', 2)
     const newer = registry.arm('a', 'off')
@@ -279,22 +281,22 @@ describe('arm()', () => {
 })
 
 describe('a callback', () => {
-  test('is given the site, and decides what the hit returns', () => {
-    const registry = registryOf('a')
+  test('receives the site name and determines the result of hit()', () => {
+    const registry = createRegistry('a')
     const callback = vi.fn<FailpointCallback>(() => ({ value: 'x' }))
     registry.arm('a', callback)
     expect(registry.hit('a')).toStrictEqual({ value: 'x' })
     expect(callback.mock.calls).toStrictEqual([['a']])
   })
 
-  test('that returns nothing is a hit that returns nothing', () => {
-    const registry = registryOf('a')
+  test('may return nothing', () => {
+    const registry = createRegistry('a')
     registry.arm('a', () => {})
     expect(registry.hit('a')).toBeUndefined()
   })
 
   test('may throw', () => {
-    const registry = registryOf('a')
+    const registry = createRegistry('a')
     const fault = new Error('mine')
     const armed = registry.arm('a', () => {
       throw fault
@@ -304,7 +306,7 @@ describe('a callback', () => {
   })
 
   test('may disarm, arm and hit its own site', () => {
-    const registry = registryOf('a')
+    const registry = createRegistry('a')
     const armed = registry.arm('a', () => {
       armed.disarm()
       registry.arm('a', 'return(next)')
@@ -316,21 +318,21 @@ describe('a callback', () => {
 })
 
 describe('configure()', () => {
-  test('arms the declared sites that it names, and leaves the others', () => {
-    const registry = registryOf('a', 'b', 'c')
+  test('arms only the named sites', () => {
+    const registry = createRegistry('a', 'b', 'c')
     registry.arm('c', 'return(z)')
     registry.configure('a=return(x); b=1*return(y)')
     expect(['a', 'b', 'c'].map((site) => outcomes(registry, site, 2))).toStrictEqual(['xx', 'y-', 'zz'])
   })
 
-  test('arms nothing when any of it is wrong', () => {
-    const registry = registryOf('a')
+  test('arms nothing if any setting is malformed', () => {
+    const registry = createRegistry('a')
     expect(() => registry.configure('a=return(x);later=off;b=crsh')).toThrow(FailpointSyntaxError)
     expect([registry.armedCount, registry.pending()]).toStrictEqual([0, []])
   })
 
-  test('keeps what it says of a site until the site is declared', () => {
-    const registry = registryOf('a')
+  test('keeps a setting pending until its site is declared', () => {
+    const registry = createRegistry('a')
     registry.configure('c=off;b=1*return(x)->return(y)')
     expect([registry.armedCount, registry.pending()]).toStrictEqual([0, ['b', 'c']])
     registry.declare([siteNamed('b')])
@@ -338,7 +340,7 @@ describe('configure()', () => {
     expect(outcomes(registry, 'b', 3)).toBe('xyy')
   })
 
-  test('the last word on a pending site holds', () => {
+  test('uses the latest setting for a pending site', () => {
     const registry = new FailpointRegistry()
     registry.configure('a=return(x)')
     registry.configure('a=return(y)')
@@ -346,7 +348,7 @@ describe('configure()', () => {
     expect(outcomes(registry, 'a', 1)).toBe('y')
   })
 
-  test('declaring a pending site again does not arm it again', () => {
+  test('does not rearm a site when it is redeclared', () => {
     const registry = new FailpointRegistry()
     registry.configure('a=return(x)')
     registry.declare([siteNamed('a')])
@@ -357,8 +359,8 @@ describe('configure()', () => {
 })
 
 describe('nearestDeclared()', () => {
-  test('says what a misspelt pending site was meant to be', () => {
-    const registry = registryOf('log.commit.after', 'log.commit.before')
+  test('suggests a correction for a misspelled pending site', () => {
+    const registry = createRegistry('log.commit.after', 'log.commit.before')
     registry.configure('log.commit.befor=off')
     expect(registry.pending().map((site) => registry.nearestDeclared(site))).toStrictEqual([
       'log.commit.before',
@@ -367,8 +369,8 @@ describe('nearestDeclared()', () => {
 })
 
 describe('disarm()', () => {
-  test('disarms one site, and is fine when nothing is armed', () => {
-    const registry = registryOf('a', 'b')
+  test('disarms one site and is idempotent', () => {
+    const registry = createRegistry('a', 'b')
     registry.configure('a=return(x);b=return(y)')
     registry.disarm('a')
     registry.disarm('a')
@@ -379,7 +381,7 @@ describe('disarm()', () => {
     ])
   })
 
-  test('forgets a pending site', () => {
+  test('discards a pending setting', () => {
     const registry = new FailpointRegistry()
     registry.configure('a=return(x)')
     registry.disarm('a')
@@ -387,15 +389,15 @@ describe('disarm()', () => {
     expect([registry.pending(), registry.armedCount]).toStrictEqual([[], 0])
   })
 
-  test('a site that is neither declared nor pending is an error', () => {
-    const registry = registryOf('abc.d')
+  test('rejects a site that is neither declared nor pending', () => {
+    const registry = createRegistry('abc.d')
     expect(errorOf(() => registry.disarm('abd.d'))).toMatchObject({ site: 'abd.d', nearest: 'abc.d' })
   })
 })
 
 describe('disarmAll()', () => {
   test('leaves nothing armed and nothing pending', () => {
-    const registry = registryOf('a', 'b')
+    const registry = createRegistry('a', 'b')
     registry.configure('a=return(x);b=return(y);later=off')
     registry.disarmAll()
     registry.declare([siteNamed('later')])
@@ -404,26 +406,26 @@ describe('disarmAll()', () => {
   })
 
   test('puts the registry back on the fast path', () => {
-    const registry = registryOf('a')
+    const registry = createRegistry('a')
     registry.arm('a', 'off')
     registry.disarmAll()
     registry.disarmAll()
-    // Only the fast path does not mind a site that was never declared.
+    // Only the fast path accepts an undeclared site.
     expect(registry.hit('never.declared')).toBeUndefined()
   })
 })
 
 describe('countHits()', () => {
   test('hits of disarmed sites are not counted by default', () => {
-    const registry = registryOf('a', 'b')
+    const registry = createRegistry('a', 'b')
     outcomes(registry, 'a', 3)
     registry.arm('b', 'off')
     outcomes(registry, 'a', 3)
     expect(hitsOf(registry, 'a')).toBe(0)
   })
 
-  test('hits of disarmed sites are counted while it is on', () => {
-    const registry = registryOf('a')
+  test('counts hits of disarmed sites while enabled', () => {
+    const registry = createRegistry('a')
     registry.countHits(true)
     registry.countHits(true)
     expect(outcomes(registry, 'a', 3)).toBe('---')
@@ -432,24 +434,24 @@ describe('countHits()', () => {
     expect([hitsOf(registry, 'a'), registry.armedCount]).toStrictEqual([3, 0])
   })
 
-  test('a hit of an armed site is counted once while it is on', () => {
-    const registry = registryOf('a')
+  test('does not count hits of an armed site twice', () => {
+    const registry = createRegistry('a')
     registry.countHits(true)
     const armed = registry.arm('a', 'off')
     outcomes(registry, 'a', 2)
     expect([armed.hits, hitsOf(registry, 'a'), registry.armedCount]).toStrictEqual([2, 2, 1])
   })
 
-  test('turned off twice, the registry is back on the fast path', () => {
-    const registry = registryOf('a')
+  test('restores the fast path even if disabled twice', () => {
+    const registry = createRegistry('a')
     registry.countHits(true)
     registry.countHits(false)
     registry.countHits(false)
     expect([registry.armedCount, registry.hit('never.declared')]).toStrictEqual([0, undefined])
   })
 
-  test('a site armed while it is on stays armed when it is turned off', () => {
-    const registry = registryOf('a')
+  test('keeps sites armed when disabled', () => {
+    const registry = createRegistry('a')
     registry.countHits(true)
     registry.arm('a', 'return(x)')
     registry.countHits(false)
@@ -458,8 +460,8 @@ describe('countHits()', () => {
 })
 
 describe('onPerformed()', () => {
-  test('tells of every action before it is performed, but off', () => {
-    const registry = registryOf('a', 'b')
+  test('reports every action except off before performing it', () => {
+    const registry = createRegistry('a', 'b')
     const events: unknown[] = []
     registry.onPerformed((event) => events.push(event))
     registry.configure('a=1*off->1*return(x)->1*throw(y)')
@@ -476,8 +478,8 @@ describe('onPerformed()', () => {
     ])
   })
 
-  test('tells every listener, until it unsubscribes', () => {
-    const registry = registryOf('a')
+  test('notifies each listener until it unsubscribes', () => {
+    const registry = createRegistry('a')
     registry.arm('a', 'return(x)')
     const listener = vi.fn()
     const unsubscribe = registry.onPerformed(listener)
@@ -489,8 +491,8 @@ describe('onPerformed()', () => {
     expect(listener).toHaveBeenCalledTimes(3)
   })
 
-  test('a listener may unsubscribe another while it is told', () => {
-    const registry = registryOf('a')
+  test('lets one listener unsubscribe another during an event', () => {
+    const registry = createRegistry('a')
     registry.arm('a', 'return(x)')
     const last = vi.fn()
     registry.onPerformed(() => unsubscribe())
@@ -502,15 +504,15 @@ describe('onPerformed()', () => {
 })
 
 describe('seed', () => {
-  test.each([-1, 1.5, 2 ** 32, Number.NaN])('%d is refused', (seed) => {
+  test.each([-1, 1.5, 2 ** 32, Number.NaN])('rejects %d', (seed) => {
     expect(() => new FailpointRegistry({ seed })).toThrow(RangeError)
   })
 
-  test.each([0, 2 ** 32 - 1])('%d is taken', (seed) => {
+  test.each([0, 2 ** 32 - 1])('accepts %d', (seed) => {
     expect(new FailpointRegistry({ seed }).seed).toBe(seed)
   })
 
-  test('is an unsigned 32-bit integer that stays the same when none is given', () => {
+  test('defaults to a stable unsigned 32-bit integer', () => {
     const registry = new FailpointRegistry()
     const { seed } = registry
     expect(Number.isInteger(seed) && seed >= 0 && seed < 2 ** 32).toBe(true)

@@ -53,16 +53,16 @@ function fileIn(directory: string, name: string, text = name): string {
   return path
 }
 
-/** The error that `what` ends in, and no call of what came before. */
-function errorOf(what: () => void): unknown {
+/** Clears the recorded calls, runs `action`, and returns the error it throws, if any. */
+function errorOf(action: () => void): unknown {
   calls.length = 0
-  return thrownBy(what)
+  return thrownBy(action)
 }
 
-/** The calls since, made by `what`. */
-function callsOf(what: () => void): string[] {
+/** Returns the calls that `action` makes. */
+function callsOf(action: () => void): string[] {
   calls.length = 0
-  what()
+  action()
   return [...calls]
 }
 
@@ -70,12 +70,12 @@ function openDescriptors(): number {
   return readdirSync('/proc/self/fd').length
 }
 
-/** Runs `what` as a user to whom permissions apply; root is asked to step down for it. */
-function unprivileged<T>(what: () => T): T {
-  if (process.getuid?.() !== 0) return what()
+/** Runs `action` without root privileges, so that file permissions apply. */
+function unprivileged<T>(action: () => T): T {
+  if (process.getuid?.() !== 0) return action()
   process.seteuid?.(65_534)
   try {
-    return what()
+    return action()
   } finally {
     process.seteuid?.(0)
   }
@@ -99,13 +99,13 @@ test('flushDirectorySync() syncs the directory', () => {
   expect(callsOf(() => flushDirectorySync(directory))).toEqual([`fsync ${directory}`])
 })
 
-test('flushDirectorySync() refuses a file', () => {
+test('flushDirectorySync() rejects a file', () => {
   const path = fileIn(temporaryDirectory(), 'a')
   expect(errorOf(() => flushDirectorySync(path))).toMatchObject({ code: 'ENOTDIR' })
   expect(calls).toEqual([])
 })
 
-test('publishFile() syncs the bytes before the name, and the directory after', () => {
+test('publishFile() syncs the file, renames it, then syncs the directory', () => {
   const directory = temporaryDirectory()
   const from = fileIn(directory, 'new', 'new')
   const to = fileIn(directory, 'file', 'old')
@@ -118,7 +118,7 @@ test('publishFile() syncs the bytes before the name, and the directory after', (
   expect(existsSync(from)).toBe(false)
 })
 
-test('publishFile() from another directory syncs that one too, and last', () => {
+test('publishFile() syncs the source directory after the target directory', () => {
   const [source, target] = [temporaryDirectory(), temporaryDirectory()]
   const from = fileIn(source, 'new')
   const to = join(target, 'file')
@@ -130,14 +130,14 @@ test('publishFile() from another directory syncs that one too, and last', () => 
   ])
 })
 
-test('publishFile() knows one directory by two spellings', () => {
+test('publishFile() syncs a directory once when two paths resolve to it', () => {
   const directory = temporaryDirectory()
   const from = fileIn(directory, 'new')
   const to = `${directory}/../${relative(dirname(directory), directory)}/file`
   expect(callsOf(() => publishFile(from, to))).toHaveLength(3)
 })
 
-test('publishFile() leaves the target as it was when the source is not there', () => {
+test('publishFile() leaves the target unchanged if the source is missing', () => {
   const directory = temporaryDirectory()
   const to = fileIn(directory, 'file', 'old')
   expect(errorOf(() => publishFile(join(directory, 'missing'), to))).toMatchObject({ code: 'ENOENT' })
@@ -145,11 +145,11 @@ test('publishFile() leaves the target as it was when the source is not there', (
   expect(readFileSync(to, 'utf8')).toBe('old')
 })
 
-test('makeDirectoryDurable() makes all parents, and syncs each before the next', () => {
+test('makeDirectoryDurable() creates missing parents and syncs each level in order', () => {
   const directory = temporaryDirectory()
   const [a, b, c] = [join(directory, 'a'), join(directory, 'a/b'), join(directory, 'a/b/c')]
   expect(callsOf(() => makeDirectoryDurable(c))).toEqual([
-    // It may be there only since a process that was killed before it could sync.
+    // A killed process may have created the existing directory without syncing its parent.
     `fsync ${dirname(directory)}`,
     `mkdir ${a}`,
     `fsync ${directory}`,
@@ -161,12 +161,12 @@ test('makeDirectoryDurable() makes all parents, and syncs each before the next',
   expect(statSync(c).isDirectory()).toBe(true)
 })
 
-test('makeDirectoryDurable() syncs the name of a directory that is there already', () => {
+test('makeDirectoryDurable() syncs the parent of an existing directory', () => {
   const directory = temporaryDirectory()
   expect(callsOf(() => makeDirectoryDurable(directory))).toEqual([`fsync ${dirname(directory)}`])
 })
 
-test('makeDirectoryDurable() takes a relative path', () => {
+test('makeDirectoryDurable() accepts a relative path', () => {
   const directory = temporaryDirectory()
   makeDirectoryDurable(relative(process.cwd(), join(directory, 'a', 'b')))
   expect(statSync(join(directory, 'a', 'b')).isDirectory()).toBe(true)
@@ -180,7 +180,7 @@ test('makeDirectoryDurable() follows a link to a directory', () => {
   expect(statSync(join(directory, 'real', 'a')).isDirectory()).toBe(true)
 })
 
-test('makeDirectoryDurable() accepts a directory in a parent that may not be read', () => {
+test('makeDirectoryDurable() accepts a directory with an unreadable parent', () => {
   const parent = temporaryDirectory()
   const directory = join(parent, 'a')
   mkdirSync(directory)
@@ -189,7 +189,7 @@ test('makeDirectoryDurable() accepts a directory in a parent that may not be rea
   expect(errorOf(() => unprivileged(() => makeDirectoryDurable(directory)))).toBeUndefined()
 })
 
-test('makeDirectoryDurable() passes other errors of the file system through', () => {
+test('makeDirectoryDurable() propagates other file system errors', () => {
   const directory = temporaryDirectory()
   chmodSync(directory, 0o555)
   const error = errorOf(() => unprivileged(() => makeDirectoryDurable(join(directory, 'a'))))
@@ -199,10 +199,10 @@ test('makeDirectoryDurable() passes other errors of the file system through', ()
 test.each([
   ['the path is a file', 'file', 'it exists and is not a directory'],
   ['its parent is a file', 'file/a', 'its parent "'],
-  ['a parent further up is a file', 'file/a/b/c', 'its parent "'],
-  ['it is a link to nowhere', 'nowhere', 'it exists and is not a directory'],
-  ['its parent is a link to nowhere', 'nowhere/a', 'its parent "'],
-])('makeDirectoryDurable() says so when %s', (_, path, message) => {
+  ['an ancestor is a file', 'file/a/b/c', 'its parent "'],
+  ['the path is a dangling link', 'nowhere', 'it exists and is not a directory'],
+  ['its parent is a dangling link', 'nowhere/a', 'its parent "'],
+])('makeDirectoryDurable() throws InvalidArgumentError if %s', (_, path, message) => {
   const directory = temporaryDirectory()
   fileIn(directory, 'file')
   symlinkSync('missing', join(directory, 'nowhere'))
@@ -212,7 +212,7 @@ test.each([
   expect((error as Error).message).toContain('choose another directory')
 })
 
-test.runIf(existsSync('/proc/self/fd'))('nothing leaves a descriptor open', () => {
+test.runIf(existsSync('/proc/self/fd'))('file operations do not leak descriptors', () => {
   const directory = temporaryDirectory()
   const before = openDescriptors()
   makeDirectoryDurable(join(directory, 'a', 'b'))

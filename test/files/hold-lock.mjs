@@ -1,7 +1,9 @@
 /**
- * Takes the owner lock of a directory and holds it until it is killed or its input ends.
- * Prints `held`, or the code of the error and the owner's pid. With `--with-child` it first spawns a child of its own, that
- * outlives it and ends with the same input, and prints its pid.
+ * Holds the owner lock of a directory until the process is killed or stdin closes. Prints `held`, or the
+ * error code and the current owner's pid.
+ *
+ * With `--with-child`, it also spawns a detached child that prints its pid and runs until stdin closes.
+ *
  * Usage: node hold-lock.mjs <directory> [--with-child]
  */
 import { spawn } from 'node:child_process'

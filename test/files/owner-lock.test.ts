@@ -8,23 +8,23 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FeatureDisabledError, LogLockedError, WriteFailedError } from '../../src/base/index.ts'
-import { findOwner, hasStoreMark, markBackup, OwnerLock, Path } from '../../src/files/index.ts'
+import { findOwner, hasStoreId, markBackup, OwnerLock, Path } from '../../src/files/index.ts'
 import { openFiles } from '../open-files.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
-// Children are waited for, however busy the machine is.
+// Child processes can be slow to start on a busy machine.
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 })
 
 const child = fileURLToPath(new URL('./hold-lock.mjs', import.meta.url))
 
-/** Releases the lock with the test, however that ends. */
+/** Acquires the lock, and releases it when the test finishes. */
 function acquire(directory: string, options?: { allowUnlocked?: boolean }): OwnerLock {
   const lock = OwnerLock.acquire(new Path(directory), options)
   onTestFinished(() => lock.release())
   return lock
 }
 
-function refusal(directory: string, options?: { allowUnlocked?: boolean }): unknown {
+function acquireError(directory: string, options?: { allowUnlocked?: boolean }): unknown {
   try {
     acquire(directory, options)
     return undefined
@@ -37,8 +37,8 @@ const lockFile = (directory: string): string => join(directory, 'holdfast.lock')
 
 interface Holder {
   readonly process: ChildProcess
-  /** What it has printed, `lines` of them. */
-  readonly said: readonly string[]
+  /** The first lines of the process's stdout. */
+  readonly output: readonly string[]
 }
 
 async function startHolder(directory: string, lines: number, ...flags: string[]): Promise<Holder> {
@@ -47,15 +47,15 @@ async function startHolder(directory: string, lines: number, ...flags: string[])
   })
   onTestFinished(() => {
     holder.kill('SIGKILL')
-    // The end of its input is the end of its child.
+    // Closing stdin also stops the grandchild.
     holder.stdin.destroy()
   })
-  const said: string[] = []
+  const output: string[] = []
   for await (const line of createInterface({ input: holder.stdout })) {
-    said.push(line)
-    if (said.length === lines) break
+    output.push(line)
+    if (output.length === lines) break
   }
-  return { process: holder, said }
+  return { process: holder, output }
 }
 
 async function kill(holder: Holder): Promise<void> {
@@ -64,37 +64,37 @@ async function kill(holder: Holder): Promise<void> {
   await ended
 }
 
-/** Runs `what` as a user to whom permissions apply; root is asked to step down for it. */
-function unprivileged<T>(what: () => T): T {
-  if (process.getuid?.() !== 0) return what()
+/** Runs `action` without root privileges, so that file permissions apply. */
+function unprivileged<T>(action: () => T): T {
+  if (process.getuid?.() !== 0) return action()
   process.seteuid?.(65_534)
   try {
-    return what()
+    return action()
   } finally {
     process.seteuid?.(0)
   }
 }
 
-/** Replaces what loading the native module gives. */
-function replaceNativeModule(by: () => unknown): void {
+/** Stubs the native lock module for the current test. */
+function replaceNativeModule(stub: () => unknown): void {
   const loader = Module as unknown as { _load: (request: string, ...rest: unknown[]) => unknown }
   const load = loader._load
   loader._load = function (request, ...rest) {
-    return request === 'fs-native-extensions' ? by() : load.call(this, request, ...rest)
+    return request === 'fs-native-extensions' ? stub() : load.call(this, request, ...rest)
   }
   onTestFinished(() => {
     loader._load = load
   })
 }
 
-/** As on a host that it has no binary for. */
+/** Simulates a host for which the module has no binary. */
 function withoutNativeModule(): void {
   replaceNativeModule(() => {
     throw new Error('Cannot find addon')
   })
 }
 
-/** As on a file system that answers `code` to who asks for a lock. */
+/** Simulates a file system on which locking fails with `code`. */
 function withLockError(code: string): void {
   const tryLock = () => {
     throw Object.assign(new Error(`cannot lock: ${code}`), { code })
@@ -102,12 +102,12 @@ function withLockError(code: string): void {
   replaceNativeModule(() => ({ tryLock }))
 }
 
-/** How many descriptors of this process are of a file in `directory`. */
+/** Counts this process's open descriptors for files in `directory`. */
 function openDescriptors(directory: string): number {
   return openFiles().filter((path) => path.startsWith(directory)).length
 }
 
-test('the lock file says who the owner is, until it is released', () => {
+test('the lock file records the owner until the lock is released', () => {
   const directory = temporaryDirectory()
   const lock = acquire(directory)
   expect(findOwner(new Path(directory))).toMatchObject({
@@ -119,41 +119,41 @@ test('the lock file says who the owner is, until it is released', () => {
   expect(findOwner(new Path(directory))).toBeUndefined()
 })
 
-test('the lock file says which store the directory has, whoever opens it', () => {
+test('the lock file preserves the store id across owners', () => {
   const directory = temporaryDirectory()
   const lock = acquire(directory)
-  lock.markStore('a store')
+  lock.recordStoreId('a store')
   lock.release()
   expect(acquire(directory).store).toBe('a store')
 })
 
-test('acquire() refuses a second owner in the same process and names it', () => {
+test('acquire() rejects a second owner in the same process and reports the first', () => {
   const directory = temporaryDirectory()
   acquire(directory)
-  const error = refusal(directory)
+  const error = acquireError(directory)
   expect(error).toBeInstanceOf(LogLockedError)
   expect(error).toMatchObject({ log: directory, owner: { pid: process.pid } })
 })
 
-test('acquire() does not disturb the owner when it refuses', () => {
+test('a failed acquire() does not release the existing lock', () => {
   const directory = temporaryDirectory()
   acquire(directory)
-  refusal(directory)
-  expect(refusal(directory)).toBeInstanceOf(LogLockedError)
+  acquireError(directory)
+  expect(acquireError(directory)).toBeInstanceOf(LogLockedError)
 })
 
-test('acquire() refuses a second owner in another process', async () => {
+test('acquire() rejects a second owner in another process', async () => {
   const directory = temporaryDirectory()
   acquire(directory)
-  const { said } = await startHolder(directory, 1)
-  expect(said).toEqual([`HOLDFAST_LOG_LOCKED ${process.pid}`])
+  const { output } = await startHolder(directory, 1)
+  expect(output).toEqual([`HOLDFAST_LOG_LOCKED ${process.pid}`])
 })
 
-test('acquire() is refused while another process is the owner, and names it', async () => {
+test('acquire() reports the pid of an owner in another process', async () => {
   const directory = temporaryDirectory()
   const holder = await startHolder(directory, 1)
-  expect(holder.said).toEqual(['held'])
-  expect(refusal(directory)).toMatchObject({
+  expect(holder.output).toEqual(['held'])
+  expect(acquireError(directory)).toMatchObject({
     code: 'HOLDFAST_LOG_LOCKED',
     owner: { pid: holder.process.pid },
   })
@@ -162,59 +162,59 @@ test('acquire() is refused while another process is the owner, and names it', as
 const inContainer = ['--pid', '--fork', '--kill-child', '--mount-proc']
 
 test.runIf(spawnSync('unshare', [...inContainer, 'true']).status === 0)(
-  'acquire() tells an owner with pid 1 in another container from one in this',
+  'acquire() reports the PID namespace of an owner in another container',
   async () => {
     const directory = temporaryDirectory()
     const holder = spawn('unshare', [...inContainer, process.execPath, child, directory])
     onTestFinished(() => void holder.kill('SIGKILL'))
     await once(createInterface({ input: holder.stdout }), 'line')
-    expect(refusal(directory)).toMatchObject({
+    expect(acquireError(directory)).toMatchObject({
       owner: { pid: 1, pidNamespace: expect.any(Number) },
       message: expect.stringMatching(/process 1 \(in PID namespace \d+\) on host/),
     })
   },
 )
 
-test('acquire() refuses a backup, and keeps it as it is', () => {
+test('acquire() rejects a backup and leaves it unchanged', () => {
   const directory = temporaryDirectory()
   const lock = acquire(directory)
-  lock.markStore('a store')
+  lock.recordStoreId('a store')
   lock.release()
   markBackup(new Path(directory))
   for (let attempt = 0; attempt < 2; attempt++)
-    expect(refusal(directory)).toMatchObject({
+    expect(acquireError(directory)).toMatchObject({
       code: 'HOLDFAST_INVALID_ARGUMENT',
       message: expect.stringContaining('it is a backup, taken at 20'),
     })
   expect(findOwner(new Path(directory))).toBeUndefined()
-  expect(hasStoreMark(new Path(directory))).toBe(true)
+  expect(hasStoreId(new Path(directory))).toBe(true)
 })
 
 test('acquire() takes over from an owner that was killed', async () => {
   const directory = temporaryDirectory()
   const holder = await startHolder(directory, 1)
   await kill(holder)
-  expect(refusal(directory)).toBeUndefined()
+  expect(acquireError(directory)).toBeUndefined()
 })
 
-test('acquire() takes over from a killed owner whose child lives on', async () => {
+test('acquire() takes over from a killed owner whose child is still running', async () => {
   const directory = temporaryDirectory()
   const holder = await startHolder(directory, 2, '--with-child')
-  const said = holder.said.find((line) => line.startsWith('child ')) ?? ''
-  const grandchild = Number(said.slice('child '.length))
+  const output = holder.output.find((line) => line.startsWith('child ')) ?? ''
+  const grandchild = Number(output.slice('child '.length))
   await kill(holder)
   expect(process.kill(grandchild, 0)).toBe(true)
-  expect(refusal(directory)).toBeUndefined()
+  expect(acquireError(directory)).toBeUndefined()
 })
 
-test.each(['', '{', '12', 'null'])('acquire() names no owner when the lock file says %j', (text) => {
+test.each(['', '{', '12', 'null'])('acquire() reports no owner if the lock file contains %j', (text) => {
   const directory = temporaryDirectory()
   acquire(directory)
   writeFileSync(lockFile(directory), text)
-  expect(refusal(directory)).toMatchObject({ code: 'HOLDFAST_LOG_LOCKED', owner: undefined })
+  expect(acquireError(directory)).toMatchObject({ code: 'HOLDFAST_LOG_LOCKED', owner: undefined })
 })
 
-test('a killed owner is not named, though it has left its name', async () => {
+test('findOwner() ignores the stale record of a killed owner', async () => {
   const directory = temporaryDirectory()
   const holder = await startHolder(directory, 1)
   expect(findOwner(new Path(directory))?.pid).toBe(holder.process.pid)
@@ -222,97 +222,97 @@ test('a killed owner is not named, though it has left its name', async () => {
   expect(findOwner(new Path(directory))).toBeUndefined()
 })
 
-test('release() frees the directory and leaves the file', () => {
+test('release() unlocks the directory and keeps the lock file', () => {
   const directory = temporaryDirectory()
   const lock = acquire(directory)
   const before = statSync(lockFile(directory)).ino
   lock.release()
   expect(statSync(lockFile(directory)).ino).toBe(before)
-  expect(refusal(directory)).toBeUndefined()
+  expect(acquireError(directory)).toBeUndefined()
 })
 
-test('release() twice does nothing to the next owner', () => {
+test('a second release() does not affect the next owner', () => {
   const directory = temporaryDirectory()
   const lock = acquire(directory)
   lock.release()
   acquire(directory)
   lock.release()
-  expect(refusal(directory)).toBeInstanceOf(LogLockedError)
+  expect(acquireError(directory)).toBeInstanceOf(LogLockedError)
 })
 
 test('locks of two directories are independent', () => {
   acquire(temporaryDirectory())
-  expect(refusal(temporaryDirectory())).toBeUndefined()
+  expect(acquireError(temporaryDirectory())).toBeUndefined()
 })
 
-test.runIf(existsSync('/proc/self/fd'))('a refused or released acquire() leaves no descriptor open', () => {
+test.runIf(existsSync('/proc/self/fd'))('a failed acquire() and release() do not leak descriptors', () => {
   const directory = temporaryDirectory()
   const lock = acquire(directory)
   expect(openDescriptors(directory)).toBe(1)
-  refusal(directory)
+  acquireError(directory)
   expect(openDescriptors(directory)).toBe(1)
   lock.release()
   expect(openDescriptors(directory)).toBe(0)
 })
 
-test('acquire() calls a directory that may not be written to read-only', () => {
+test('acquire() fails with read_only in an unwritable directory', () => {
   const directory = temporaryDirectory()
   chmodSync(directory, 0o555)
-  const error = unprivileged(() => refusal(directory))
+  const error = unprivileged(() => acquireError(directory))
   expect(error).toBeInstanceOf(WriteFailedError)
   expect(error).toMatchObject({ log: directory, operation: 'open', reason: 'read_only', inDoubt: false })
   expect(error).toMatchObject({ cause: { code: 'EACCES' } })
 })
 
-test('acquire() passes other errors of the file system through', () => {
-  expect(refusal(join(temporaryDirectory(), 'missing'))).toMatchObject({ name: 'Error', code: 'ENOENT' })
+test('acquire() propagates other file system errors', () => {
+  expect(acquireError(join(temporaryDirectory(), 'missing'))).toMatchObject({ name: 'Error', code: 'ENOENT' })
 })
 
-test.runIf(existsSync('/dev/full'))('acquire() needs no room on the disk', () => {
+test.runIf(existsSync('/dev/full'))('acquire() works on a full disk', () => {
   const directory = temporaryDirectory()
   symlinkSync('/dev/full', lockFile(directory))
   acquire(directory)
-  expect(refusal(directory)).toMatchObject({ code: 'HOLDFAST_LOG_LOCKED', owner: undefined })
+  expect(acquireError(directory)).toMatchObject({ code: 'HOLDFAST_LOG_LOCKED', owner: undefined })
 })
 
-test('acquire() refuses a host without the native module, and says what to do', () => {
+test('acquire() fails without the native module and suggests allowUnlocked', () => {
   withoutNativeModule()
   const directory = temporaryDirectory()
-  const error = refusal(directory)
+  const error = acquireError(directory)
   expect(error).toBeInstanceOf(FeatureDisabledError)
   expect(error).toMatchObject({ feature: 'owner lock', cause: { message: 'Cannot find addon' } })
   expect((error as Error).message).toContain('allowUnlocked: true')
 })
 
-test.each(['Bun', 'Deno'])('acquire() refuses %s by name, before it loads the native module', (name) => {
+test.each(['Bun', 'Deno'])('acquire() rejects %s before loading the native module', (name) => {
   Object.defineProperty(process.versions, name.toLowerCase(), { value: '1.0.0', configurable: true })
   onTestFinished(() => void Reflect.deleteProperty(process.versions, name.toLowerCase()))
-  expect(refusal(temporaryDirectory(), { allowUnlocked: true })).toMatchObject({
+  expect(acquireError(temporaryDirectory(), { allowUnlocked: true })).toMatchObject({
     code: 'HOLDFAST_FEATURE_DISABLED',
     message: expect.stringContaining(`with ${name}:`),
   })
 })
 
-test('acquire() with allowUnlocked goes on without the native module', () => {
+test('acquire() with allowUnlocked succeeds without the native module', () => {
   withoutNativeModule()
   const directory = temporaryDirectory()
-  expect(refusal(directory, { allowUnlocked: true })).toBeUndefined()
+  expect(acquireError(directory, { allowUnlocked: true })).toBeUndefined()
 })
 
-test('acquire() with allowUnlocked still refuses where locks are to be had', () => {
+test('acquire() with allowUnlocked still locks where locks are supported', () => {
   const directory = temporaryDirectory()
   acquire(directory, { allowUnlocked: true })
-  expect(refusal(directory, { allowUnlocked: true })).toBeInstanceOf(LogLockedError)
+  expect(acquireError(directory, { allowUnlocked: true })).toBeInstanceOf(LogLockedError)
 })
 
-test.each(['ENOLCK', 'ENOTSUP'])('acquire() refuses a file system that answers %s', (code) => {
+test.each(['ENOLCK', 'ENOTSUP'])('acquire() requires allowUnlocked if locking fails with %s', (code) => {
   withLockError(code)
   const directory = temporaryDirectory()
-  expect(refusal(directory)).toMatchObject({ code: 'HOLDFAST_FEATURE_DISABLED', cause: { code } })
-  expect(refusal(directory, { allowUnlocked: true })).toBeUndefined()
+  expect(acquireError(directory)).toMatchObject({ code: 'HOLDFAST_FEATURE_DISABLED', cause: { code } })
+  expect(acquireError(directory, { allowUnlocked: true })).toBeUndefined()
 })
 
-test('acquire() passes other errors of locking through', () => {
+test('acquire() propagates other locking errors', () => {
   withLockError('EIO')
-  expect(refusal(temporaryDirectory(), { allowUnlocked: true })).toMatchObject({ code: 'EIO' })
+  expect(acquireError(temporaryDirectory(), { allowUnlocked: true })).toMatchObject({ code: 'EIO' })
 })

@@ -1,54 +1,54 @@
 import { expect, test } from 'vitest'
 import { readAhead } from '../../src/files/read-ahead.ts'
 
-/** Fills the memory with the number of the read, `count` times. */
+/** Creates a reader of `count` chunks, each filled with its sequence number. */
 function reads(count: number) {
-  let begun = 0
-  const read = async (memory: Buffer) => {
-    if (begun === count) return undefined
-    begun += 1
-    return memory.fill(begun)
+  let started = 0
+  const read = async (buffer: Buffer) => {
+    if (started === count) return undefined
+    started += 1
+    return buffer.fill(started)
   }
-  return { read, begun: () => begun }
+  return { read, started: () => started }
 }
 
-test('what was read is as it is until the next is asked for, while that is being read', async () => {
-  const { read, begun } = reads(5)
+test('keeps the current chunk unchanged while reading the next', async () => {
+  const { read, started } = reads(5)
   const found: [number, number][] = []
-  for await (const bytes of readAhead(4, read)) found.push([bytes[3] ?? 0, begun()])
+  for await (const bytes of readAhead(4, read)) found.push([bytes[3] ?? 0, started()])
   expect(found).toEqual([1, 2, 3, 4, 5].map((number) => [number, Math.min(number + 1, 5)]))
 })
 
-test('two memories are used, by turns', async () => {
+test('alternates between two buffers', async () => {
   const { read } = reads(5)
-  const memories: Buffer[] = []
-  for await (const bytes of readAhead(4, read)) memories.push(bytes)
-  expect(new Set(memories).size).toBe(2)
-  expect(memories[0]).toBe(memories[2])
+  const buffers: Buffer[] = []
+  for await (const bytes of readAhead(4, read)) buffers.push(bytes)
+  expect(new Set(buffers).size).toBe(2)
+  expect(buffers[0]).toBe(buffers[2])
 })
 
-test('a read that fails is told when what it read is asked for, and not before', async () => {
-  let begun = 0
+test('throws a read error only when the failed chunk is requested', async () => {
+  let started = 0
   const found: number[] = []
   const all = async () => {
     for await (const number of readAhead(1, async () => {
-      begun += 1
-      if (begun === 3) throw new Error('the disk is gone')
-      return begun
+      started += 1
+      if (started === 3) throw new Error('disk failure')
+      return started
     }))
       found.push(number)
   }
-  await expect(all()).rejects.toThrow('the disk is gone')
+  await expect(all()).rejects.toThrow('disk failure')
   expect(found).toEqual([1, 2])
 })
 
-test('who stops early waits for the read that was begun', async () => {
+test('waits for the read in flight when the consumer stops early', async () => {
   let isReading = false
-  const read = async (memory: Buffer) => {
+  const read = async (buffer: Buffer) => {
     isReading = true
     await new Promise((resolve) => setImmediate(resolve))
     isReading = false
-    return memory
+    return buffer
   }
   for await (const _ of readAhead(1, read)) break
   expect(isReading).toBe(false)

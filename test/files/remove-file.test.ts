@@ -5,7 +5,7 @@ import { type OpenFile, openPinned, Path, removeFile, unlinkFile } from '../../s
 import { openFiles } from '../open-files.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
-test('removeFile() has taken the name away when it returns', () => {
+test('removeFile() unlinks the file before returning', () => {
   const directory = temporaryDirectory()
   const path = join(directory, 'file')
   writeFileSync(path, 'x')
@@ -13,13 +13,13 @@ test('removeFile() has taken the name away when it returns', () => {
   expect(readdirSync(directory)).toEqual([])
 })
 
-test('removeFile() says that there is no such file', () => {
+test('removeFile() throws ENOENT for a missing file', () => {
   expect(() => removeFile(new Path(join(temporaryDirectory(), 'file')))).toThrow(
     expect.objectContaining({ code: 'ENOENT' }),
   )
 })
 
-test('removeFile() removes no directory', () => {
+test('removeFile() rejects a directory', () => {
   const directory = temporaryDirectory()
   mkdirSync(join(directory, 'file'))
   expect(() => removeFile(new Path(join(directory, 'file')))).toThrow()
@@ -27,24 +27,24 @@ test('removeFile() removes no directory', () => {
 })
 
 test.skipIf(!existsSync('/proc/self/fd'))(
-  'unlinkFile() takes the name away, and the file stays until what it returned is called',
+  'unlinkFile() keeps the unlinked file open until the returned function is called',
   async () => {
     const path = join(temporaryDirectory(), 'file')
     writeFileSync(path, 'x')
-    const giveBack = unlinkFile(new Path(path))
+    const freeSpace = unlinkFile(new Path(path))
     expect(existsSync(path)).toBe(false)
     expect(openFiles()).toContain(`${path} (deleted)`)
-    giveBack()
+    freeSpace()
     await expect.poll(openFiles).not.toContain(`${path} (deleted)`)
   },
 )
 
-test('unlinkFile() says that there is no such file', () => {
+test('unlinkFile() throws ENOENT for a missing file', () => {
   const path = join(temporaryDirectory(), 'file')
   expect(() => unlinkFile(new Path(path))).toThrow(expect.objectContaining({ code: 'ENOENT' }))
 })
 
-test('a large file is given back step by step, but not under a reader, and not when it has another name', async () => {
+test('unlinkFile() truncates a large file in steps, unless it is pinned or has another hard link', async () => {
   const bytes = 12 * 1024 * 1024
   const remove = (use: (path: string) => OpenFile) => {
     const path = join(temporaryDirectory(), 'file')

@@ -1,4 +1,4 @@
-/** Crashes between the moment in which something is added to a journal and that in which it is on disk. */
+/** Crashes after records are added to the journal but before they are durable. */
 import { closeSync, copyFileSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
@@ -12,51 +12,51 @@ function write(log: LogStore, bytes: number): Promise<void> {
   return log.write([{ kind: 'append', entries: [Buffer.alloc(bytes)] }])
 }
 
-test('abandon() right after write() closes each file once', async () => {
+test('simulateCrash() right after write() closes each file once', async () => {
   const log = openLog(temporaryDirectory(), { create: true })
   const written = write(log, 1)
-  log.abandon()
-  // These get the numbers of the files that were closed.
+  log.simulateCrash()
+  // These reuse the freed descriptor numbers, so a double close would invalidate one of them.
   const descriptors = Array.from({ length: 8 }, () => openSync('/dev/null', 'r'))
-  await expect(written).rejects.toThrow('abandoned')
+  await expect(written).rejects.toThrow('closed without a flush')
   await setImmediate()
   await setImmediate()
   for (const descriptor of descriptors) closeSync(descriptor)
 })
 
-test('a crash before several new segments were written loses what was in them, and nothing else', () => {
+test('a crash with several unflushed segments loses only their entries', () => {
   const directory = temporaryDirectory()
   const log = openLog(directory, { create: true, segmentBytes })
   log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])
   for (let count = 0; count < 4; count++) write(log, 3000).catch(() => undefined)
-  log.abandon()
+  log.simulateCrash()
   for (let opened = 0; opened < 4; opened++) {
-    const again = openLog(directory, { segmentBytes })
-    expect(again.nextIndex).toBe(1 + opened)
-    again.commit([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
-    again.abandon()
+    const reopened = openLog(directory, { segmentBytes })
+    expect(reopened.nextIndex).toBe(1 + opened)
+    reopened.commit([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
+    reopened.simulateCrash()
   }
 })
 
-test('when the first write to a segment was cut short, what came behind the gap does not come back later', async () => {
+test('records after a torn segment checkpoint are not resurrected', async () => {
   const directory = temporaryDirectory()
-  const [first = '', second = '', aside = ''] = ['segment-0000000001', 'segment-0000000002', 'aside'].map(
+  const [first = '', second = '', backup = ''] = ['segment-0000000001', 'segment-0000000002', 'aside'].map(
     (name) => join(directory, name),
   )
   const log = openLog(directory, { create: true, segmentBytes })
   await write(log, 3000)
-  // Before it says that another one follows.
-  copyFileSync(first, aside)
+  // Save the first segment before it is sealed.
+  copyFileSync(first, backup)
   await Promise.all([write(log, 1500), write(log, 1500)])
-  log.abandon()
-  copyFileSync(aside, first)
+  log.simulateCrash()
+  copyFileSync(backup, first)
   const descriptor = openSync(second, 'r+')
   writeSync(descriptor, Buffer.alloc(64), 0, 64, 64)
   closeSync(descriptor)
   for (const nextIndex of [1, 2]) {
-    const again = openLog(directory, { segmentBytes })
-    expect(again.nextIndex).toBe(nextIndex)
-    again.commit([{ kind: 'append', entries: [Buffer.alloc(1500)] }])
-    again.abandon()
+    const reopened = openLog(directory, { segmentBytes })
+    expect(reopened.nextIndex).toBe(nextIndex)
+    reopened.commit([{ kind: 'append', entries: [Buffer.alloc(1500)] }])
+    reopened.simulateCrash()
   }
 })

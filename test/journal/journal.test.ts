@@ -1,4 +1,4 @@
-/** A log in its files: what a crash leaves, what damage is, and what is never taken for a log. */
+/** Tests the journal-backed log on real files: creation, recovery, group commit, disk usage and views. */
 
 import {
   appendFileSync,
@@ -36,17 +36,17 @@ const value = (index: number): Buffer => Buffer.from(`entry ${index} `.repeat(8)
 
 function open(directory: string, create = false): LogStore {
   const log = openLog(directory, { create, segmentBytes })
-  onTestFinished(() => log.abandon())
+  onTestFinished(() => log.simulateCrash())
   return log
 }
 
-/** A log of `count` entries, one a commit, left as `how` leaves it. */
-function logOf(count: number, how: 'close' | 'abandon' = 'close'): string {
+/** Writes `count` entries, one per commit, and ends the log with `closeMethod`. Returns its directory. */
+function createLog(count: number, closeMethod: 'close' | 'simulateCrash' = 'close'): string {
   const directory = join(temporaryDirectory(), 'log')
   const log = open(directory, true)
   log.commit([{ kind: 'setMeta', key: 'mark', value: Buffer.from('every segment has this') }])
   for (let index = 0; index < count; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
-  log[how]()
+  log[closeMethod]()
   return directory
 }
 
@@ -55,47 +55,47 @@ const texts = (log: LogStore): string[] =>
 const expectedTexts = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, at) => value(from + at).toString())
 
-/** The file of the last segment that has `text`. */
+/** Returns the path of the last segment that contains `text`. */
 function fileWith(directory: string, text: string): string {
   const paths = listSegments(new Path(directory)).map((sequence) => join(directory, segmentName(sequence)))
   return paths.findLast((path) => readFileSync(path).includes(text)) ?? 'none'
 }
 
-/** The file of the segment that the next commit goes to: each has a value of metadata in it. */
+/** Returns the path of the tail segment. Unlike preallocated files, it contains the test's metadata. */
 const newest = (directory: string): string => fileWith(directory, 'every segment has this')
 
-function change(file: string, at: number, to: (byte: number) => number): void {
+function modifyByte(file: string, at: number, to: (byte: number) => number): void {
   const bytes = readFileSync(file)
   bytes[at] = to(bytes[at] ?? 0)
   writeFileSync(file, bytes)
 }
 
-/** Where the last record that has `text` has it. */
-const placeOf = (file: string, text: string): number => readFileSync(file).lastIndexOf(text)
+/** Returns the offset of the last occurrence of `text`. */
+const offsetOf = (file: string, text: string): number => readFileSync(file).lastIndexOf(text)
 
-describe('a store never appears out of nothing', () => {
-  test('nothing is created without `create`', () => {
+describe('creation', () => {
+  test('creates nothing without `create`', () => {
     const directory = join(temporaryDirectory(), 'log')
     expect(() => open(directory)).toThrow(LogNotFoundError)
     expect(() => readdirSync(directory)).toThrow('ENOENT')
   })
 
-  test('a log whose segments are gone is damaged, also with `create`', () => {
-    const directory = logOf(3)
+  test('reports corruption if all segments are missing, even with `create`', () => {
+    const directory = createLog(3)
     for (const sequence of listSegments(new Path(directory))) rmSync(join(directory, segmentName(sequence)))
     expect(() => open(directory)).toThrow(CorruptionError)
     expect(() => open(directory, true)).toThrow(/all of its segments are missing/)
   })
 
-  test('what a crash during creation leaves is no log, and the next first start goes on', () => {
-    const directory = logOf(0)
+  test('treats an interrupted creation as a missing log, and can repeat it', () => {
+    const directory = createLog(0)
     for (const sequence of listSegments(new Path(directory))) rmSync(join(directory, segmentName(sequence)))
     writeFileSync(join(directory, 'holdfast.lock'), '')
     expect(() => open(directory)).toThrow(LogNotFoundError)
     expect(open(directory, true).nextIndex).toBe(0)
   })
 
-  test('the directory of another kind of store is named', async () => {
+  test('reports which other kind of store occupies the directory', async () => {
     const directory = temporaryDirectory()
     writeFileSync(join(directory, 'data.mdb'), '')
     expect(() => open(directory, true)).toThrow(/holdfast\/lmdb/)
@@ -104,15 +104,17 @@ describe('a store never appears out of nothing', () => {
     await machine.open()
     await machine.close()
     for (const create of [true, false])
-      expect(() => open(state, create)).toThrow(/No log "log" is in .*: a state machine is/)
+      expect(() => open(state, create)).toThrow(
+        /No log "log" found in .*: the directory holds a state machine/,
+      )
   })
 })
 
-describe('torn or damaged', () => {
-  test('a record that a crash cut short is dropped, and with it all that was written at once', () => {
-    const directory = logOf(5, 'abandon')
+describe('torn writes and corruption', () => {
+  test('discards a torn final commit and accepts new writes', () => {
+    const directory = createLog(5, 'simulateCrash')
     const file = newest(directory)
-    change(file, placeOf(file, 'entry 4'), (byte) => byte ^ 1)
+    modifyByte(file, offsetOf(file, 'entry 4'), (byte) => byte ^ 1)
     const log = open(directory)
     expect(texts(log)).toEqual(expectedTexts(0, 4))
     log.commit([{ kind: 'append', entries: [value(4)] }])
@@ -120,53 +122,53 @@ describe('torn or damaged', () => {
     expect(texts(open(directory))).toEqual(expectedTexts(0, 5))
   })
 
-  test('after a clean close nothing is torn: the same change is damage', () => {
-    const directory = logOf(5)
+  test('reports an invalid final commit as corruption after a clean close', () => {
+    const directory = createLog(5)
     const file = newest(directory)
-    change(file, placeOf(file, 'entry 4'), (byte) => byte ^ 1)
+    modifyByte(file, offsetOf(file, 'entry 4'), (byte) => byte ^ 1)
     expect(() => open(directory)).toThrow(CorruptionError)
   })
 
-  test('nor when nothing is left of the end of a closed log, whoever opens it first', () => {
-    const directory = logOf(5)
+  test('reports the zeroed tail of a closed log as corruption on every open', () => {
+    const directory = createLog(5)
     const file = newest(directory)
     const bytes = readFileSync(file)
-    bytes.fill(0, placeOf(file, 'entry 3') - 64)
+    bytes.fill(0, offsetOf(file, 'entry 3') - 64)
     writeFileSync(file, bytes)
     for (let attempt = 0; attempt < 2; attempt++) expect(() => open(directory)).toThrow(CorruptionError)
     expect(() => openLogView(directory)).toThrow(CorruptionError)
   })
 
-  test('what a later record proves is damage, told with file and offset', () => {
-    const directory = logOf(5, 'abandon')
+  test('reports the file and offset of a corrupt record that a later one proves durable', () => {
+    const directory = createLog(5, 'simulateCrash')
     const file = newest(directory)
-    change(file, placeOf(file, 'entry 2'), (byte) => byte ^ 1)
+    modifyByte(file, offsetOf(file, 'entry 2'), (byte) => byte ^ 1)
     const error = caught(() => open(directory)) as CorruptionError
     expect(error).toBeInstanceOf(CorruptionError)
     expect(error.file).toBe(file.split('/').at(-1))
     expect(error.offset).toBeGreaterThan(0)
   })
 
-  test('pieces of a commit that was cut short are never taken for records later', async () => {
-    const directory = logOf(1, 'abandon')
+  test('does not resurrect the later records of a torn write', async () => {
+    const directory = createLog(1, 'simulateCrash')
     const log = open(directory)
     // One write of three records.
     await Promise.all([1, 2, 3].map((index) => log.write([{ kind: 'append', entries: [value(index)] }])))
-    log.abandon()
+    log.simulateCrash()
     const file = newest(directory)
-    change(file, placeOf(file, 'entry 1'), (byte) => byte ^ 1)
-    const again = open(directory)
-    expect(texts(again)).toEqual(expectedTexts(0, 1))
-    // As long as the first lost one, so that the second would follow it.
-    again.commit([{ kind: 'append', entries: [value(1)] }])
-    again.abandon()
+    modifyByte(file, offsetOf(file, 'entry 1'), (byte) => byte ^ 1)
+    const reopened = open(directory)
+    expect(texts(reopened)).toEqual(expectedTexts(0, 1))
+    // This has the size of the torn record, so the next stale record would line up after it.
+    reopened.commit([{ kind: 'append', entries: [value(1)] }])
+    reopened.simulateCrash()
     expect(texts(open(directory))).toEqual(expectedTexts(0, 2))
   })
 
-  test('an entry of an older segment that was changed is told, and its neighbours can be read', () => {
-    const directory = logOf(200)
+  test('reports a corrupt entry in a sealed segment and keeps adjacent entries readable', () => {
+    const directory = createLog(200)
     const file = fileWith(directory, 'entry 50 ')
-    change(file, placeOf(file, 'entry 50 '), (byte) => byte ^ 1)
+    modifyByte(file, offsetOf(file, 'entry 50 '), (byte) => byte ^ 1)
     const log = open(directory)
     expect(() => log.get(50)).toThrow(CorruptionError)
     expect(Buffer.from(log.get(49) ?? []).toString()).toBe(value(49).toString())
@@ -174,25 +176,25 @@ describe('torn or damaged', () => {
     expect(log.audit()).toMatchObject([{ kind: 'corrupt', index: 50 }])
   })
 
-  test('an entry that was replaced does not come back when the new one is damaged', () => {
-    const directory = logOf(3)
+  test('does not resurrect a replaced entry if its replacement is corrupt', () => {
+    const directory = createLog(3)
     const log = open(directory)
     log.commit([{ kind: 'replaceSuffix', from: 1, entries: [Buffer.from('the new one')] }])
     for (let index = 2; index < 100; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
     log.close()
     const file = fileWith(directory, 'the new one')
-    const text = placeOf(file, 'the new one')
-    // The record's head, what it changes, where its entries go, and the entry.
+    const text = offsetOf(file, 'the new one')
+    // Covers the record header, the encoded change, the index and count, and the entry's first byte.
     for (let at = text - 88; at <= text; at++) {
-      change(file, at, (byte) => byte ^ 1)
+      modifyByte(file, at, (byte) => byte ^ 1)
       expect(() => openLogView(directory).get(1), `byte ${at - text}`).toThrow(CorruptionError)
-      change(file, at, (byte) => byte ^ 1)
+      modifyByte(file, at, (byte) => byte ^ 1)
     }
     expect(openLogView(directory).get(1)).toEqual(new Uint8Array(Buffer.from('the new one')))
   })
 
-  test('nor behind a gap, when an entry before the gap was read first', () => {
-    const directory = logOf(3)
+  test('does not resurrect a replaced entry when iterating across a hole', () => {
+    const directory = createLog(3)
     const log = open(directory)
     log.commit([
       { kind: 'compact', index: 5 },
@@ -202,72 +204,75 @@ describe('torn or damaged', () => {
     for (let index = 6; index < 100; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
     log.close()
     const file = fileWith(directory, 'the new one')
-    change(file, placeOf(file, 'the new one'), (byte) => byte ^ 1)
+    modifyByte(file, offsetOf(file, 'the new one'), (byte) => byte ^ 1)
     expect(() => [...openLogView(directory).entries()]).toThrow(CorruptionError)
   })
 
-  test('a record whose head is damaged hides no other, where nothing was replaced', () => {
-    const directory = logOf(200)
+  test('loses only one record to a corrupt header in a segment without replacements', () => {
+    const directory = createLog(200)
     const file = fileWith(directory, 'entry 50 ')
-    change(file, placeOf(file, 'entry 50 ') - 40, (byte) => byte ^ 1)
+    modifyByte(file, offsetOf(file, 'entry 50 ') - 40, (byte) => byte ^ 1)
     expect(openLogView(directory).audit()).toMatchObject([{ kind: 'corrupt', index: 50 }])
   })
 })
 
-test('reading goes on behind an entry whose segment has left memory meanwhile', () => {
-  const log = open(logOf(0))
+test('continues a sequential read after the segment buffer is reused', () => {
+  const log = open(createLog(0))
   log.commit([{ kind: 'append', entries: Array.from({ length: 10 }, (_, index) => value(index)) }])
   expect(log.read(0, 1)).toHaveLength(1)
-  // Later segments use its memory again.
+  // Later segments reuse the first segment's buffer.
   for (let index = 10; index < 200; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
   expect(Buffer.from(log.get(1) ?? []).toString()).toBe(value(1).toString())
 })
 
-describe('files that are not what they were', () => {
+describe('detects modified segment files', () => {
   const cases: readonly (readonly [string, (directory: string) => void])[] = [
     ['an older segment is missing', (directory) => rmSync(join(directory, segmentName(2)))],
     ['the newest segment is missing', (directory) => rmSync(newest(directory))],
     [
-      'the newest segment is missing, and the one made ready',
+      'the newest and the preallocated segments are missing',
       (directory) => {
         for (const sequence of listSegments(new Path(directory)).slice(-2))
           rmSync(join(directory, segmentName(sequence)))
       },
     ],
-    ['the newest segment was cut', (directory) => truncateSync(newest(directory), 2048)],
-    ['the newest segment is longer than it says', (directory) => appendFileSync(newest(directory), 'more')],
+    ['the newest segment is truncated', (directory) => truncateSync(newest(directory), 2048)],
     [
-      'the newest segment has another name',
+      'the newest segment is longer than its header specifies',
+      (directory) => appendFileSync(newest(directory), 'more'),
+    ],
+    [
+      'the newest segment is renamed',
       (directory) => renameSync(newest(directory), join(directory, segmentName(99))),
     ],
     [
-      'the newest segment is another log’s',
-      (directory) => copyFileSync(newest(logOf(200)), newest(directory)),
+      'the newest segment is from another log',
+      (directory) => copyFileSync(newest(createLog(200)), newest(directory)),
     ],
   ]
-  test.each(cases)('%s', (_, harm) => {
-    const directory = logOf(200)
-    harm(directory)
+  test.each(cases)('%s', (_, corrupt) => {
+    const directory = createLog(200)
+    corrupt(directory)
     const before = filesIn(directory)
     expect(() => open(directory)).toThrow(CorruptionError)
     expect(filesIn(directory)).toEqual(before)
   })
 
-  test('an older segment that was cut, or is another log’s, is found when it is read', () => {
-    for (const harm of [
+  test('a sealed segment that is truncated or from another log fails on read', () => {
+    for (const corrupt of [
       (file: string) => truncateSync(file, 100),
-      (file: string) => copyFileSync(join(logOf(200), segmentName(2)), file),
+      (file: string) => copyFileSync(join(createLog(200), segmentName(2)), file),
     ]) {
-      const directory = logOf(200)
-      harm(join(directory, segmentName(2)))
+      const directory = createLog(200)
+      corrupt(join(directory, segmentName(2)))
       const log = open(directory)
       expect(() => texts(log)).toThrow(CorruptionError)
       log.close()
     }
   })
 
-  test('a newer format is named', () => {
-    const directory = logOf(1)
+  test('a newer format version throws FormatVersionError', () => {
+    const directory = createLog(1)
     const file = newest(directory)
     const bytes = readFileSync(file)
     bytes.writeUInt32LE(9, 8)
@@ -277,9 +282,9 @@ describe('files that are not what they were', () => {
   })
 })
 
-describe('writes share a flush, and keep their order', () => {
-  test('what write() was given can be read at once, and is on disk when it resolves', async () => {
-    const log = open(logOf(1))
+describe('group commit', () => {
+  test('write() is visible at once and durable when it resolves', async () => {
+    const log = open(createLog(1))
     const written = log.write([{ kind: 'append', entries: [value(1)] }])
     expect([log.nextIndex, log.durableIndex]).toEqual([2, 1])
     expect(Buffer.from(log.get(1) ?? []).toString()).toBe(value(1).toString())
@@ -287,8 +292,8 @@ describe('writes share a flush, and keep their order', () => {
     expect(log.durableIndex).toBe(2)
   })
 
-  test('commit() makes what waits durable too', async () => {
-    const directory = logOf(0)
+  test('commit() also makes pending writes durable', async () => {
+    const directory = createLog(0)
     const log = open(directory)
     const first = log.write([{ kind: 'append', entries: [value(0)] }])
     await new Promise((resolve) => setImmediate(resolve))
@@ -300,16 +305,16 @@ describe('writes share a flush, and keep their order', () => {
     await Promise.all([first, second])
   })
 
-  test('a replaced entry is not durable before its replacement is', async () => {
-    const log = open(logOf(10))
+  test('replaceSuffix lowers durableIndex until the replacement is durable', async () => {
+    const log = open(createLog(10))
     const written = log.write([{ kind: 'replaceSuffix', from: 4, entries: [value(4), value(5)] }])
     expect(log.durableIndex).toBe(4)
     await written
     expect(log.durableIndex).toBe(6)
   })
 
-  test('a refused write changes nothing, and the others go on', async () => {
-    const log = open(logOf(2))
+  test('a rejected write changes nothing and does not affect concurrent writes', async () => {
+    const log = open(createLog(2))
     const [good, bad] = await Promise.allSettled([
       log.write([{ kind: 'append', entries: [value(2)] }]),
       log.write([{ kind: 'replaceSuffix', from: 9, entries: [value(9)] }]),
@@ -317,8 +322,8 @@ describe('writes share a flush, and keep their order', () => {
     expect([good?.status, bad?.status, log.nextIndex]).toEqual(['fulfilled', 'rejected', 3])
   })
 
-  test('when the file is removed under a running log, whoever waits is told, and nothing is written any more', async () => {
-    const directory = logOf(1)
+  test('deleting the tail segment rejects pending writes and poisons the log', async () => {
+    const directory = createLog(1)
     const log = open(directory)
     rmSync(newest(directory))
     const results = await Promise.allSettled(
@@ -332,8 +337,8 @@ describe('writes share a flush, and keep their order', () => {
     expect(() => log.commit([])).toThrow(PoisonedError)
   })
 
-  test('close() in the middle of writes leaves all of them on disk', async () => {
-    const directory = logOf(0)
+  test('close() makes all pending writes durable', async () => {
+    const directory = createLog(0)
     const log = open(directory)
     const writes = Array.from({ length: 50 }, (_, index) =>
       log.write([{ kind: 'append', entries: [value(index)] }]),
@@ -344,40 +349,40 @@ describe('writes share a flush, and keep their order', () => {
     await Promise.all(writes)
   })
 
-  test('abandon() in the middle of writes leaves the first of them, whoever opens the log right after', async () => {
-    const directory = logOf(0)
+  test('simulateCrash() preserves a prefix of the pending writes, even if the log is reopened at once', async () => {
+    const directory = createLog(0)
     const log = open(directory)
     const writes = Array.from({ length: 50 }, (_, index) =>
       log.write([{ kind: 'append', entries: [value(index)] }]),
     )
     await new Promise((resolve) => setImmediate(resolve))
-    log.abandon()
-    const again = open(directory)
-    again.commit([{ kind: 'append', entries: [Buffer.from('last')] }])
+    log.simulateCrash()
+    const reopened = open(directory)
+    reopened.commit([{ kind: 'append', entries: [Buffer.from('last')] }])
     await Promise.allSettled(writes)
-    again.close()
+    reopened.close()
     const left = texts(open(directory))
     expect(left).toEqual([...expectedTexts(0, left.length - 1), 'last'])
   })
 })
 
 describe('space', () => {
-  test('trimmed segments go, and the log is as large as what it holds and a few spare files', () => {
-    const directory = logOf(0)
+  test('trimming limits disk usage to the live segments and spare files', () => {
+    const directory = createLog(0)
     const log = open(directory)
     for (let round = 0; round < 20; round++) {
       for (let at = 0; at < 50; at++) log.commit([{ kind: 'append', entries: [value(log.nextIndex)] }])
       log.commit([{ kind: 'trim', upTo: log.nextIndex - 10 }])
     }
     log.close()
-    // The entries lie in one or two segments; one is ready, and three are the reserve.
+    // At most two live segments, one preallocated segment, three reserve files and the lock file.
     const sizes = readdirSync(directory).map((name) => statSync(join(directory, name)).size)
     expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(3 * segmentBytes + 3 * 16_384 + 512)
     expect(texts(open(directory))).toEqual(expectedTexts(990, 1000))
   })
 
-  test('a large value of metadata is written once, and goes when it is replaced', () => {
-    const directory = logOf(0)
+  test('a large metadata value is written once, checksummed, and deleted with its key', () => {
+    const directory = createLog(0)
     const log = open(directory)
     const large = Buffer.alloc(100_000, 7)
     log.commit([{ kind: 'setMeta', key: 'snapshot', value: large }])
@@ -387,30 +392,30 @@ describe('space', () => {
     expect(files()).toEqual([file])
     expect(log.getMeta('snapshot')).toEqual(new Uint8Array(large))
     log.close()
-    change(join(directory, file ?? ''), 500, (byte) => byte ^ 1)
-    const again = open(directory)
-    expect(() => again.getMeta('snapshot')).toThrow(CorruptionError)
-    again.commit([{ kind: 'deleteMeta', key: 'snapshot' }])
+    modifyByte(join(directory, file ?? ''), 500, (byte) => byte ^ 1)
+    const reopened = open(directory)
+    expect(() => reopened.getMeta('snapshot')).toThrow(CorruptionError)
+    reopened.commit([{ kind: 'deleteMeta', key: 'snapshot' }])
     expect(files()).toEqual([])
-    again.close()
+    reopened.close()
     open(directory).close()
     expect(files()).toEqual([])
   })
 
-  test('an entry that is larger than a segment gets one of its size', () => {
-    const directory = logOf(1)
+  test('stores an entry that is larger than segmentBytes', () => {
+    const directory = createLog(1)
     const log = open(directory)
     log.commit([{ kind: 'append', entries: [Buffer.alloc(100_000, 1), value(2)] }])
     log.close()
-    const again = open(directory)
-    expect(again.get(1)).toHaveLength(100_000)
-    expect(Buffer.from(again.get(2) ?? []).toString()).toBe(value(2).toString())
+    const reopened = open(directory)
+    expect(reopened.get(1)).toHaveLength(100_000)
+    expect(Buffer.from(reopened.get(2) ?? []).toString()).toBe(value(2).toString())
   })
 })
 
-describe('anybody may look', () => {
-  test('a view beside a running owner shows a prefix, and creates nothing', () => {
-    const directory = logOf(100)
+describe('views and copies', () => {
+  test('a view of an open log is a read-only snapshot and creates no files', () => {
+    const directory = createLog(100)
     const log = open(directory)
     const before = filesIn(directory)
     using view = openLogView(directory)
@@ -420,8 +425,8 @@ describe('anybody may look', () => {
     expect(() => view.commit([{ kind: 'trim', upTo: 1 }])).toThrow(WriteFailedError)
   })
 
-  test('a healthy log that its owner trims is never called damaged', () => {
-    const directory = logOf(300)
+  test('a view reports no corruption while the owner trims the log', () => {
+    const directory = createLog(300)
     const log = open(directory)
     using view = openLogView(directory)
     for (let round = 0; round < 20; round++) {
@@ -431,8 +436,8 @@ describe('anybody may look', () => {
     expect(view.audit()).toEqual([])
   })
 
-  test('a log whose files may not be written can be looked at', () => {
-    const directory = logOf(10)
+  test('a view needs only read permission', () => {
+    const directory = createLog(10)
     for (const name of readdirSync(directory)) chmodSync(join(directory, name), 0o444)
     chmodSync(directory, 0o555)
     onTestFinished(() => chmodSync(directory, 0o755))
@@ -440,8 +445,8 @@ describe('anybody may look', () => {
     expect(texts(view)).toEqual(expectedTexts(0, 10))
   })
 
-  test('the copy of a closed log is a log', () => {
-    const directory = logOf(100)
+  test('a copy of a closed log can be opened', () => {
+    const directory = createLog(100)
     const copy = join(temporaryDirectory(), 'copy')
     mkdirSync(copy)
     cpSync(directory, copy, { recursive: true })
@@ -449,8 +454,8 @@ describe('anybody may look', () => {
   })
 })
 
-test('a second owner is refused, and told who the first one is', () => {
-  const directory = logOf(1)
+test('rejects a second owner and reports the pid of the first', () => {
+  const directory = createLog(1)
   open(directory)
   const error = caught(() => open(directory)) as LogLockedError
   expect(error).toBeInstanceOf(LogLockedError)
@@ -463,11 +468,10 @@ function caught(body: () => unknown): unknown {
   } catch (error) {
     return error
   }
-  throw new Error('Nothing was thrown')
+  throw new Error('Expected the call to throw')
 }
 
-/** Names and contents. */
-/** Without those that a thread is still filling, or removing. */
+/** Maps file names to contents, omitting the temporary files of background preallocation. */
 function filesIn(directory: string): Record<string, string> {
   const names = readdirSync(directory).filter((name) => !name.startsWith('new-'))
   return Object.fromEntries(

@@ -8,7 +8,7 @@ import { CorruptionError, type LogOp, openLog, type SetMetaOp, WriteFailedError 
 import { FileStateMachine } from '../../src/kv/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
-import { nodeWith, publish } from '../raft/node-directory.ts'
+import { nodeWith, publish } from '../raft/fixtures.ts'
 
 const options = { create: true, segmentBytes: 4096 }
 const open = (fileSystem: SimulatedDisk) => openLog('/log', { ...options, fileSystem })
@@ -68,7 +68,7 @@ test('entries that one commit appends and trims do not keep their segment alive'
 test('a full disk accepts a purge that rewrites a large table of terms', () => {
   const disk = new SimulatedDisk()
   using raft = RaftStorage.open('/log', { fileSystem: disk, create: true, segmentBytes: 65_536 })
-  raft.state = { durableApplied: () => ({ index: 400, term: 400 }) }
+  raft.attachStateMachine({ durableApplied: () => ({ index: 400, term: 400 }) })
   const entries = Array.from(
     { length: 400 },
     (_, at) => ({ index: at + 1, term: at + 1, kind: 'noop', data: new Uint8Array() }) as const,
@@ -94,7 +94,7 @@ test('any flipped byte of the last commit is reported as torn at first, and as c
     expect(() => open(corrupt)).toThrow(CorruptionError)
 
     const discardedTail = { file: 'segment-0000000001', offset, bytes: expect.any(Number) }
-    expect(await verifyStores(new Path('/log', torn))).toMatchObject([{ defects: [], discardedTail }])
+    expect(await verifyStores(new Path('/log', torn))).toMatchObject([{ errors: [], discardedTail }])
     const registry = new Registry()
     const raft = RaftStorage.open('/log', {
       ...options,

@@ -1,22 +1,22 @@
-/** The state machines that tests run on. */
+/** Factories for the key-value stores under test. */
 import {
   FileStateMachine,
+  type KeyValueStore,
   LmdbStateMachine,
-  type StateMachine,
   type StateMachineOptions,
 } from '../../src/kv/index.ts'
 
 export interface StateMachineAdapter {
   readonly name: string
-  readonly create: (directory: string, options?: StateMachineOptions) => StateMachine
+  readonly create: (directory: string, options?: StateMachineOptions) => KeyValueStore
 }
 
 export const lmdbAdapter: StateMachineAdapter = {
-  name: 'the state machine on LMDB',
+  name: 'LmdbStateMachine',
   create: (directory, options) => new LmdbStateMachine(directory, { create: true, ...options }),
 }
 
 export const fileAdapter: StateMachineAdapter = {
-  name: 'the state machine on files',
+  name: 'FileStateMachine',
   create: (directory, options) => new FileStateMachine(directory, { create: true, ...options }),
 }

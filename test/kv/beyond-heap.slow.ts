@@ -6,21 +6,21 @@ import { temporaryDirectory } from '../temporary-directory.ts'
 const program = fileURLToPath(new URL('./children/state-beyond-heap.mjs', import.meta.url))
 
 test.each([
-  // As JavaScript values some 100 MB.
+  // About 100 MB if held as JavaScript objects.
   { heapMebibytes: 32, keys: 200_000, valueBytes: 64 },
-  // A gibibyte; a longer value would take two pages.
+  // About 1 GiB. A larger value would need two LMDB pages.
   { heapMebibytes: 128, keys: 275_000, valueBytes: 3_900 },
 ])(
-  'a state that is larger than the heap is sent, installed, opened and read: %o',
+  'sends, installs, reopens and reads a state larger than the heap: %o',
   ({ heapMebibytes, keys, valueBytes }) => {
-    const words = [
+    const args = [
       `--max-old-space-size=${heapMebibytes}`,
       program,
       temporaryDirectory(),
       keys,
       valueBytes,
     ].map(String)
-    const { status, stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
     expect({ status, stdout, stderr }).toMatchObject({ status: 0, stdout: `true ${keys}\n` })
   },
 )

@@ -1,4 +1,4 @@
-/** A state that is written in large steps: nobody sees which of it is on the disk. */
+/** Tests that write buffering is invisible to readers. */
 import fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { put, realEntry, text } from '../../conformance/src/subjects/state-machine-entries.ts'
@@ -6,23 +6,23 @@ import {
   applyEntry,
   type ModelEntry,
   type ModelView,
-  nothingApplied,
+  emptyModelView,
 } from '../../conformance/src/subjects/state-machine-model.ts'
 import { WriteFailedError } from '../../src/base/index.ts'
 import { BufferedBackend } from '../../src/kv/buffered/buffered-backend.ts'
-import { Changes } from '../../src/kv/buffered/changes.ts'
+import { ChangeBuffer } from '../../src/kv/buffered/change-buffer.ts'
 import { LayeredState } from '../../src/kv/buffered/layered-state.ts'
 import { keyAfter } from '../../src/kv/canonical/encode-state.ts'
-import { emptyHead, type Row, textOfKey } from '../../src/kv/core/values.ts'
+import { emptyMetadata, keyToString, type Row } from '../../src/kv/core/values.ts'
 import { StoredStateMachine } from '../../src/kv/stored-state-machine.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { applySteps, assertState } from './expectations.ts'
 import { LogGenerator } from './history.ts'
-import { MemoryReader, MemoryStateDisk, nothingStored, type Stored } from './memory-state-disk.ts'
+import { type DiskContents, emptyDiskContents, MemoryReader, MemoryStateDisk } from './memory-state-disk.ts'
 
-/** Fails each step, or lets it be written, when it is told to; by default at once. */
+/** Blocks each flush while closed, until the test releases or fails it. Open by default. */
 class Gate {
   isClosed = false
   #waiting: ((error?: Error) => void) | undefined
@@ -38,14 +38,14 @@ class Gate {
     })
   }
 
-  async let(error?: Error): Promise<void> {
+  async release(error?: Error): Promise<void> {
     this.#waiting?.(error)
     this.#waiting = undefined
     await settled()
   }
 }
 
-function refusal(inDoubt = false): WriteFailedError {
+function diskFullError(inDoubt = false): WriteFailedError {
   return new WriteFailedError({
     log: 'state',
     operation: 'apply',
@@ -55,12 +55,12 @@ function refusal(inDoubt = false): WriteFailedError {
   })
 }
 
-/** Resolves when everything that waits for promises alone went on. */
+/** Resolves after the microtask queue has drained. */
 function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
 
-async function start(stored: Stored, gate: Gate): Promise<StoredStateMachine> {
+async function start(stored: DiskContents, gate: Gate): Promise<StoredStateMachine> {
   const disk = new MemoryStateDisk(temporaryDirectory('/dev/shm'), stored, gate.pass)
   const machine = new StoredStateMachine(new BufferedBackend(disk), { collectPerApply: 2 })
   await machine.start()
@@ -74,15 +74,15 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A machine, its model, and the log that it is replayed from. */
+/** Runs random operations against a store and a model, keeping the log for replay after crashes. */
 class History {
   readonly #random: SeededRandom
   readonly #log: LogGenerator
   readonly #entries: ModelEntry[] = []
-  readonly #stored = nothingStored()
+  readonly #stored = emptyDiskContents()
   readonly #gate = new Gate()
   #machine: StoredStateMachine | undefined
-  #model: ModelView = nothingApplied
+  #model: ModelView = emptyModelView
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed)
@@ -97,7 +97,7 @@ class History {
       this.#assertScans()
     }
     this.#gate.isClosed = false
-    await this.#gate.let()
+    await this.#gate.release()
     await this.#open.close()
     await this.#start()
     assertState(this.#open, this.#model)
@@ -105,7 +105,7 @@ class History {
   }
 
   get #open(): StoredStateMachine {
-    if (this.#machine === undefined) throw new Error('it was not started')
+    if (this.#machine === undefined) throw new Error('The store has not been started')
     return this.#machine
   }
 
@@ -116,52 +116,52 @@ class History {
 
   async #step(): Promise<void> {
     const random = this.#random
-    const what = random.weighted({ apply: 10, begin: 5, end: 5, refuse: 2, collect: 3, view: 3, crash: 1 })
-    if (what === 'apply') await this.#apply()
-    if (what === 'begin') vi.advanceTimersByTime(1000)
-    if (what === 'end') await this.#gate.let()
-    if (what === 'refuse') await this.#gate.let(refusal())
-    if (what === 'collect') await this.#open.collectExpired(random.integer(1, 9))
-    if (what === 'view') await this.#applyBesideView()
-    if (what === 'crash') await this.#crash()
+    const action = random.weighted({ apply: 10, begin: 5, end: 5, fail: 2, collect: 3, view: 3, crash: 1 })
+    if (action === 'apply') await this.#apply()
+    if (action === 'begin') vi.advanceTimersByTime(1000)
+    if (action === 'end') await this.#gate.release()
+    if (action === 'fail') await this.#gate.release(diskFullError())
+    if (action === 'collect') await this.#open.collectExpired(random.integer(1, 9))
+    if (action === 'view') await this.#applyWithOpenView()
+    if (action === 'crash') await this.#crash()
   }
 
-  #follow(entries: readonly ModelEntry[]): void {
+  #applyToModel(entries: readonly ModelEntry[]): void {
     for (const entry of entries) this.#model = applyEntry(this.#model, entry).view
   }
 
   async #apply(): Promise<void> {
     const entries = this.#log.entries(this.#random.integer(1, 6))
     this.#entries.push(...entries)
-    this.#follow(entries)
+    this.#applyToModel(entries)
     await this.#open.applyBatch(entries.map(realEntry))
   }
 
-  async #applyBesideView(): Promise<void> {
+  async #applyWithOpenView(): Promise<void> {
     const view = this.#open.view()
-    const expected = keysOf(this.#model)
+    const expected = modelKeys(this.#model)
     await this.#apply()
-    await this.#gate.let()
+    await this.#gate.release()
     expect(view.scan({ limit: 100 }).items.map(([key]) => text(key))).toStrictEqual(expected)
     view.release()
   }
 
   async #crash(): Promise<void> {
-    this.#open.abandon()
+    this.#open.simulateCrash()
     this.#gate.isClosed = false
-    // What was handed over may be written yet.
-    await this.#gate.let(this.#random.chance(0.5) ? refusal() : undefined)
-    const { index } = this.#stored.head.applied
-    this.#model = nothingApplied
-    this.#follow(this.#entries.slice(0, index))
+    // A flush in flight at the crash may still reach the disk.
+    await this.#gate.release(this.#random.chance(0.5) ? diskFullError() : undefined)
+    const { index } = this.#stored.metadata.applied
+    this.#model = emptyModelView
+    this.#applyToModel(this.#entries.slice(0, index))
     await this.#start()
     assertState(this.#open, this.#model)
-    this.#follow(this.#entries.slice(index))
+    this.#applyToModel(this.#entries.slice(index))
     await this.#open.applyBatch(this.#entries.slice(index).map(realEntry))
   }
 
   #assertScans(): void {
-    const keys = keysOf(this.#model)
+    const keys = modelKeys(this.#model)
     const [from = '', to = 'z'] = [this.#random.pick(['', 'b', 'd']), this.#random.pick(['b', 'e', 'z'])]
     const reverse = this.#random.chance(0.5)
     const inRange = keys.filter((key) => key >= from && key < to)
@@ -172,23 +172,23 @@ class History {
   }
 }
 
-function keysOf({ rows }: ModelView): string[] {
+function modelKeys({ rows }: ModelView): string[] {
   return rows.map(({ key }) => key)
 }
 
-function rowOf(key: number, value: string): Row {
+function createRow(key: number, value: string): Row {
   return { key: Buffer.of(key), value: Buffer.from(value), createIndex: 1, modIndex: 1, expireAt: undefined }
 }
 
-test('whatever is on the disk already, what was applied is seen, and after a crash what is missing is applied again', async () => {
+test('matches the model across flushes, flush failures and crashes', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(2 ** 32 - 1), (seed) => new History(seed).run(40)),
     propertyParameters(20),
   )
 })
 
-test('what was applied can be read at once, and is durable after a second', async () => {
-  const machine = await start(nothingStored(), new Gate())
+test('makes applied entries readable immediately and durable after one second', async () => {
+  const machine = await start(emptyDiskContents(), new Gate())
   await applySteps(machine, [put('k', 'v')])
   expect(machine.get(Buffer.from('k'))).toBeDefined()
   expect(machine.durableApplied().index).toBe(0)
@@ -197,13 +197,13 @@ test('what was applied can be read at once, and is durable after a second', asyn
   await machine.close()
 })
 
-test('what was refused cleanly is written a second later, with nobody applying anything', async () => {
+test('retries a recoverable flush failure after one second without further writes', async () => {
   const gate = new Gate()
   gate.isClosed = true
-  const machine = await start(nothingStored(), gate)
+  const machine = await start(emptyDiskContents(), gate)
   await applySteps(machine, [put('k', 'v')])
   vi.advanceTimersByTime(1000)
-  await gate.let(refusal())
+  await gate.release(diskFullError())
   expect(machine.durableApplied().index).toBe(0)
   gate.isClosed = false
   await vi.advanceTimersByTimeAsync(1000)
@@ -211,7 +211,7 @@ test('what was refused cleanly is written a second later, with nobody applying a
   await machine.close()
 })
 
-test('rows are read in pages of any size, those on the disk and those that are not there yet', () => {
+test('merges buffered and on-disk rows at any page size', () => {
   fc.assert(
     fc.property(
       fc.uniqueArray(fc.nat(11)),
@@ -219,18 +219,18 @@ test('rows are read in pages of any size, those on the disk and those that are n
       fc.integer({ min: 1, max: 4 }),
       fc.boolean(),
       (stored, changed, rows, reverse) => {
-        const disk = new Map(stored.map((key) => [textOfKey(Buffer.of(key)), rowOf(key, 'old')]))
-        const now = new Map(disk)
-        const changes = new Changes()
-        for (const [key, isThere] of changed) {
-          const row = rowOf(key, 'new')
-          const at = textOfKey(row.key)
-          changes.add(at, { before: now.get(at), after: isThere ? row : undefined })
-          if (isThere) now.set(at, row)
-          else now.delete(at)
+        const disk = new Map(stored.map((key) => [keyToString(Buffer.of(key)), createRow(key, 'old')]))
+        const merged = new Map(disk)
+        const changes = new ChangeBuffer()
+        for (const [key, exists] of changed) {
+          const row = createRow(key, 'new')
+          const at = keyToString(row.key)
+          changes.add(at, { before: merged.get(at), after: exists ? row : undefined })
+          if (exists) merged.set(at, row)
+          else merged.delete(at)
         }
-        const layered = new LayeredState(emptyHead, new MemoryReader(emptyHead, disk), changes)
-        const whole = new MemoryReader(emptyHead, now).rows({ reverse }, { rows: 99, bytes: 999 })
+        const layered = new LayeredState(emptyMetadata, new MemoryReader(emptyMetadata, disk), changes)
+        const expected = new MemoryReader(emptyMetadata, merged).rows({ reverse }, { rows: 99, bytes: 999 })
         const found: Row[] = []
         for (let page = layered.rows({ reverse }, { rows, bytes: 9 }); page.length > 0; ) {
           found.push(...page)
@@ -238,38 +238,38 @@ test('rows are read in pages of any size, those on the disk and those that are n
           const rest = reverse ? { to: last } : { from: last && keyAfter(last) }
           page = layered.rows({ ...rest, reverse }, { rows, bytes: 9 })
         }
-        expect(found).toStrictEqual(whole)
+        expect(found).toStrictEqual(expected)
       },
     ),
     propertyParameters(300),
   )
 })
 
-test('a disk that takes nothing holds up who applies, and a full one refuses cleanly, until there is room', async () => {
+test('applies backpressure on a stalled disk and rejects writes until a full disk has free space', async () => {
   const gate = new Gate()
   gate.isClosed = true
-  const machine = await start(nothingStored(), gate)
+  const machine = await start(emptyDiskContents(), gate)
   const mebibyte = 'x'.repeat(2 ** 20)
   for (let at = 0; at < 16; at++) await applySteps(machine, [put(`k${at}`, mebibyte)])
   const next = applySteps(machine, [put('next', '')])
-  const refused = expect(next).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
+  const rejection = expect(next).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
   await settled()
   expect([gate.isWaiting, machine.applied().index]).toStrictEqual([true, 16])
-  await gate.let(refusal())
-  await refused
+  await gate.release(diskFullError())
+  await rejection
   gate.isClosed = false
   await applySteps(machine, [put('next', '')])
   expect((await machine.flush()).index).toBe(17)
   await machine.close()
 })
 
-test('after a write that failed in doubt, the next one who applies is told, and the state machine has failed', async () => {
+test('fails the store on the next batch after an in-doubt flush', async () => {
   const gate = new Gate()
   gate.isClosed = true
-  const machine = await start(nothingStored(), gate)
+  const machine = await start(emptyDiskContents(), gate)
   await applySteps(machine, [put('k', 'v')])
   vi.advanceTimersByTime(1000)
-  await gate.let(refusal(true))
+  await gate.release(diskFullError(true))
   expect(machine.state).toBe('running')
   await expect(applySteps(machine, [put('k', 'w')])).rejects.toMatchObject({ inDoubt: true })
   expect(machine.state).toBe('failed')

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ClusterClock } from '../../src/kv/index.ts'
 
-test('now() goes on from the last clock of the log, by the time since this node leads', () => {
+test('now() adds the time since becoming leader to the last timestamp in the log', () => {
   let monotonicMs = 500.4
   const clock = new ClusterClock(() => monotonicMs)
   clock.becomeLeader(10_000)
@@ -10,7 +10,7 @@ test('now() goes on from the last clock of the log, by the time since this node 
   expect(clock.now()).toBe(10_250)
 })
 
-test('now() stands still when its source goes back, and ends where integers do', () => {
+test('now() is clamped between the starting timestamp and MAX_SAFE_INTEGER', () => {
   let monotonicMs = 0
   const clock = new ClusterClock(() => monotonicMs)
   clock.becomeLeader(Number.MAX_SAFE_INTEGER - 1)
@@ -20,7 +20,7 @@ test('now() stands still when its source goes back, and ends where integers do',
   expect(clock.now()).toBe(Number.MAX_SAFE_INTEGER)
 })
 
-test('now() is refused to a node that does not lead, also after it has', () => {
+test('now() throws before becoming leader and after stepping down', () => {
   const clock = new ClusterClock()
   expect(() => clock.now()).toThrow(expect.objectContaining({ code: 'HOLDFAST_INVALID_ARGUMENT' }))
   clock.becomeLeader(0)
@@ -29,17 +29,17 @@ test('now() is refused to a node that does not lead, also after it has', () => {
   expect(() => clock.now()).toThrow(expect.objectContaining({ code: 'HOLDFAST_INVALID_ARGUMENT' }))
 })
 
-/** A lease of `ttlMs` while nobody writes and each leader leads for `reignMs`: when it ended, and how many entries that took. */
-function leaseUnder(
+/** Simulates one key's TTL in an idle cluster whose leader changes every `termMs`. */
+function simulateExpiry(
   ttlMs: number,
-  reignMs: number,
-): { readonly endedAfterMs: number; readonly ticks: number } {
+  termMs: number,
+): { readonly expiredAfterMs: number; readonly ticks: number } {
   let now = 0
   let applied = 0
   let ticks = 0
   const state = {
     applied: () => ({ clock: applied }),
-    leases: { nextExpiry: () => (applied >= ttlMs ? undefined : ttlMs) },
+    expiries: { nextExpiry: () => (applied >= ttlMs ? undefined : ttlMs) },
   }
   let clock = new ClusterClock(() => now)
   clock.becomeLeader(0)
@@ -50,11 +50,11 @@ function leaseUnder(
       ticks += 1
       applied = tick.time ?? 0
     }
-    if (now % reignMs !== 0) continue
+    if (now % termMs !== 0) continue
     clock = new ClusterClock(() => now)
     clock.becomeLeader(applied)
   }
-  return { endedAfterMs: now, ticks }
+  return { expiredAfterMs: now, ticks }
 }
 
 const [minute, hour] = [60_000, 3_600_000]
@@ -65,28 +65,28 @@ test.each([
   ['a day', 24 * hour, 23 * hour],
   ['a day, with leaders that last 4 minutes', 24 * hour, 4 * minute],
   ['an hour, with leaders that last 3 seconds', hour, 3000],
-])('tick() ends a lease of %s though nobody writes and leaders change', (_, ttlMs, reignMs) => {
-  expect(leaseUnder(ttlMs, reignMs).endedAfterMs).toBeLessThanOrEqual(2 * ttlMs)
+])('tick() expires a key in an idle cluster with leader changes, given a TTL of %s', (_, ttlMs, termMs) => {
+  expect(simulateExpiry(ttlMs, termMs).expiredAfterMs).toBeLessThanOrEqual(2 * ttlMs)
 })
 
-test('tick() costs a leader that stays less than 400 entries a day', () => {
-  expect(leaseUnder(24 * hour, Number.POSITIVE_INFINITY).ticks).toBeLessThan(400)
+test('tick() proposes fewer than 400 entries per day under a stable leader', () => {
+  expect(simulateExpiry(24 * hour, Number.POSITIVE_INFINITY).ticks).toBeLessThan(400)
 })
 
-test('tick() asks for nothing on a follower, without leases, and while its last one is on the way', () => {
+test('tick() returns undefined on a follower, without TTLs, and until the next tick is due', () => {
   let now = 0
   const clock = new ClusterClock(() => now)
-  const leasedUntil = (expireAt: number | undefined) => ({
+  const expiringAt = (expireAt: number | undefined) => ({
     applied: () => ({ clock: 0 }),
-    leases: { nextExpiry: () => expireAt },
+    expiries: { nextExpiry: () => expireAt },
   })
-  expect(clock.tick(leasedUntil(5000))).toBeUndefined()
+  expect(clock.tick(expiringAt(5000))).toBeUndefined()
   clock.becomeLeader(0)
   now = 10_000
-  expect(clock.tick(leasedUntil(undefined))).toBeUndefined()
-  expect(clock.tick(leasedUntil(5000))).toStrictEqual({ time: 10_000, command: { kind: 'noop' } })
+  expect(clock.tick(expiringAt(undefined))).toBeUndefined()
+  expect(clock.tick(expiringAt(5000))).toStrictEqual({ time: 10_000, command: { kind: 'noop' } })
   now = 10_999
-  expect(clock.tick(leasedUntil(5000))).toBeUndefined()
+  expect(clock.tick(expiringAt(5000))).toBeUndefined()
   now = 11_000
-  expect(clock.tick(leasedUntil(5000))).toBeDefined()
+  expect(clock.tick(expiringAt(5000))).toBeDefined()
 })

@@ -1,4 +1,4 @@
-/** The example in docs/state-machine-format.md is what is written and read here: who follows it has the same bytes. */
+/** Checks the example in docs/state-machine-format.md against the implementation, byte for byte. */
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { encodeAppliedEntry } from '../../src/kv/core/effects.ts'
@@ -14,7 +14,7 @@ import {
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const document = readFileSync(new URL('../../docs/state-machine-format.md', import.meta.url), 'utf8')
-const example = document.slice(document.indexOf('## An example'), document.indexOf('## Files'))
+const example = document.slice(document.indexOf('## Example'), document.indexOf('## Files'))
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text))
 const [a, c] = [bytes('a'), bytes('c')]
 
@@ -27,15 +27,15 @@ const steps: readonly { readonly command: Command; readonly time?: number }[] = 
   { command: { kind: 'delete', key: c } },
 ]
 
-interface Played {
+interface ExampleRun {
   readonly reports: readonly ApplyReport[]
   readonly manifest: SnapshotManifest
-  /** In hexadecimal. */
+  /** Canonical stream in hexadecimal. */
   readonly stream: string
   readonly sha256: string | undefined
 }
 
-async function played(): Promise<Played> {
+async function runExample(): Promise<ExampleRun> {
   const machine = new LmdbStateMachine(temporaryDirectory(), { create: true })
   onTestFinished(() => machine.close())
   await machine.start()
@@ -51,47 +51,50 @@ async function played(): Promise<Played> {
   return { reports, manifest, stream, sha256: (await machine.digest({ deep: true })).sha256 }
 }
 
-test('the example has the bytes, the result and the chain of each entry', async () => {
-  const { reports } = await played()
+test('documents the encoding, result and rolling checksum of each entry', async () => {
+  const { reports } = await runExample()
   const rows = example.split('\n').filter((line) => /^\| `(put|cas|config|touch|delete)`/.test(line))
   const expected = steps.map((step, offset) => {
     const { results, applied } = reports[offset] as ApplyReport
     const [{ code } = { code: '' }] = results
     const inLog = Buffer.from(encodeCommand(step)).toString('hex')
-    return [inLog, code, applied.chain.toString(16).padStart(8, '0')].map((text) => `\`${text}\``)
+    return [inLog, code, applied.rollingChecksum.toString(16).padStart(8, '0')].map((text) => `\`${text}\``)
   })
   expect(rows.map((row) => row.split(' | ').slice(1).join(' | ').replace(/ \|$/, ''))).toEqual(
     expected.map((row) => row.join(' | ')),
   )
 })
 
-test('the example has the facts of its first entry', () => {
+test('documents the effect record of the first entry', () => {
   const row = { key: a, value: bytes('b'), createIndex: 1, modIndex: 1, expireAt: 105 }
-  const facts = encodeAppliedEntry({
+  const record = encodeAppliedEntry({
     ...{ index: 1, term: 1, clock: 5, code: 'OK' },
     effects: [{ kind: 'put', row }],
   })
-  const told = example.slice(example.indexOf('The facts'), example.indexOf('The canonical stream'))
-  expect([...told.matchAll(/`([0-9a-f]+)`/g)].map(([, hex]) => hex).join('')).toBe(
-    Buffer.from(facts).toString('hex'),
+  const documented = example.slice(
+    example.indexOf('The effect record'),
+    example.indexOf('The canonical stream'),
+  )
+  expect([...documented.matchAll(/`([0-9a-f]+)`/g)].map(([, hex]) => hex).join('')).toBe(
+    Buffer.from(record).toString('hex'),
   )
 })
 
-test('the example has the canonical stream, its length and its SHA-256', async () => {
-  const { stream, sha256 } = await played()
-  const [, told = ''] = /```\n([0-9a-f\n]+)```/.exec(example) ?? []
-  expect(told.replaceAll('\n', '')).toBe(stream)
+test('documents the canonical stream, its length and its SHA-256', async () => {
+  const { stream, sha256 } = await runExample()
+  const [, documented = ''] = /```\n([0-9a-f\n]+)```/.exec(example) ?? []
+  expect(documented.replaceAll('\n', '')).toBe(stream)
   expect(example).toContain(`has ${stream.length / 2} bytes`)
   expect(example).toContain(`\`${sha256}\``)
 })
 
-test('the example has the line of the manifest, which the id is put in front of when it is sent', async () => {
-  const { manifest } = await played()
-  const [, told = ''] = /```json\n(.*)\n```/.exec(example) ?? []
-  expect(encodeManifest(manifest)).toBe(told.replace('{', `{"id":${JSON.stringify(manifest.id)},`))
+test('documents the manifest, to which encodeManifest() prepends the ID', async () => {
+  const { manifest } = await runExample()
+  const [, documented = ''] = /```json\n(.*)\n```/.exec(example) ?? []
+  expect(encodeManifest(manifest)).toBe(documented.replace('{', `{"id":${JSON.stringify(manifest.id)},`))
 })
 
-test('the page has the number of each result code', () => {
+test('documents the number of each result code', () => {
   for (const [number, code] of resultCodes.entries()) {
     expect(document.replaceAll('\n', ' ')).toContain(`${number} \`${code}\``)
   }

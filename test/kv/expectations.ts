@@ -1,18 +1,18 @@
-/** What cases expect, in the words of the contract. */
+/** Shared operations and assertions for key-value store tests. */
 import assert from 'node:assert/strict'
 import {
   entriesFrom,
   realEntry,
-  type Step,
-  viewOf,
+  type CommandStep,
+  readModelView,
 } from '../../conformance/src/subjects/state-machine-entries.ts'
 import type { ModelEntry, ModelView } from '../../conformance/src/subjects/state-machine-model.ts'
-import type { ApplyOptions, ApplyReport, SnapshotManifest, StateMachine } from '../../src/kv/index.ts'
+import type { ApplyOptions, ApplyReport, KeyValueStore, SnapshotManifest } from '../../src/kv/index.ts'
 
-/** Applies `steps` as one batch, right after what is applied. */
+/** Applies `steps` as one batch starting at the next index. */
 export function applySteps(
-  machine: StateMachine,
-  steps: readonly Step[],
+  machine: KeyValueStore,
+  steps: readonly CommandStep[],
   options?: ApplyOptions,
 ): Promise<ApplyReport> {
   const { index, term } = machine.applied()
@@ -20,40 +20,44 @@ export function applySteps(
 }
 
 export function applyEntries(
-  machine: StateMachine,
+  machine: KeyValueStore,
   entries: readonly ModelEntry[],
   options?: ApplyOptions,
 ): Promise<ApplyReport> {
   return machine.applyBatch(entries.map(realEntry), options)
 }
 
-/** Asserts that everything that can be seen of `machine` is what the model says. */
-export function assertState(machine: StateMachine, view: ModelView): void {
-  assert.deepEqual(viewOf(machine), view, 'the state is that of the model')
-  const leases = view.rows.filter(({ expireAt }) => expireAt !== undefined)
-  const expiries = leases.map(({ expireAt }) => expireAt ?? 0)
+/** Asserts that the observable state of `machine` matches the model. */
+export function assertState(machine: KeyValueStore, view: ModelView): void {
+  assert.deepEqual(readModelView(machine), view, 'the state must match the model')
+  const expiringRows = view.rows.filter(({ expireAt }) => expireAt !== undefined)
+  const expiries = expiringRows.map(({ expireAt }) => expireAt ?? 0)
   assert.deepEqual(
-    { ...machine.size(), nextExpiry: machine.leases.nextExpiry() },
+    { ...machine.size(), nextExpiry: machine.expiries.nextExpiry() },
     {
       keys: view.rows.length,
-      leases: leases.length,
+      expiringKeys: expiringRows.length,
       bytes: view.rows.reduce(
         (sum, { key, value }) => sum + Buffer.byteLength(key) + Buffer.byteLength(value),
         0,
       ),
       nextExpiry: expiries.length === 0 ? undefined : Math.min(...expiries),
     },
-    'the sizes are those of the model',
+    'the sizes must match the model',
   )
 }
 
-/** What all replicas at one position have in common. */
-export function digestOf(machine: StateMachine): ReturnType<StateMachine['digest']> {
+/** Returns the deep digest, which is equal on all replicas at the same index. */
+export function computeDigest(machine: KeyValueStore): ReturnType<KeyValueStore['digest']> {
   return machine.digest({ deep: true })
 }
 
-/** Sends snapshot `id` of `from` to `to`, and puts it in use there. */
-export async function transfer(from: StateMachine, to: StateMachine, id: string): Promise<SnapshotManifest> {
+/** Sends snapshot `id` from one store to another and installs it. */
+export async function transfer(
+  from: KeyValueStore,
+  to: KeyValueStore,
+  id: string,
+): Promise<SnapshotManifest> {
   const source = await from.openSnapshot(id)
   try {
     const install = await to.beginInstall(source.manifest)

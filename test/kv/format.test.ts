@@ -1,4 +1,4 @@
-/** The bytes on the disk and on the wire, written down a second time from docs/state-machine-format.md. */
+/** Checks the encodings against an independent implementation of docs/state-machine-format.md. */
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { bytes } from '../../conformance/src/subjects/state-machine-entries.ts'
@@ -18,18 +18,18 @@ function u64(value: number): Buffer {
   buffer.writeBigUInt64BE(BigInt(value))
   return buffer
 }
-const row = (key: string, value: string, made: number, changed: number, expireAt: number): Buffer =>
+const row = (key: string, value: string, createIndex: number, modIndex: number, expireAt: number): Buffer =>
   Buffer.concat([
     u16(key.length),
     u32(value.length),
-    u64(made),
-    u64(changed),
+    u64(createIndex),
+    u64(modIndex),
     u64(expireAt),
     Buffer.from(key + value),
   ])
 
-/** What three entries did, as facts. */
-const facts = [
+/** Expected effect records for `entries`. */
+const records = [
   Buffer.concat([u64(1), u64(2), u64(50), u8(0), u8(1), u8(1), row('key', 'value', 1, 1, 1050)]),
   Buffer.concat([u64(2), u64(2), u64(50), u8(1), u8(0)]),
   Buffer.concat([u64(3), u64(3), u64(50), u8(0), u8(1), u8(4), u32(4), Buffer.from('them')]),
@@ -41,22 +41,22 @@ const entries = [
   { index: 3, term: 3, command: { kind: 'config', membership: 'them' } },
 ] as const
 
-test('the chain is the checksum of what each entry did, and the canonical stream is as it is written down', async () => {
+test('computes the rolling checksum and canonical stream as documented', async () => {
   const machine = new LmdbStateMachine(temporaryDirectory(), { create: true, clusterId: 'cluster' })
   await machine.start()
   await applyEntries(machine, entries)
-  const chain = facts.reduce((before, fact) => crc32(fact, before), 0)
-  expect(machine.applied()).toEqual({ index: 3, term: 3, clock: 50, chain })
+  const rollingChecksum = records.reduce((before, record) => crc32(record, before), 0)
+  expect(machine.applied()).toEqual({ index: 3, term: 3, clock: 50, rollingChecksum })
   const snapshot = await machine.createSnapshot()
   const source = await machine.openSnapshot(snapshot.id)
   const blocks: Uint8Array[] = []
   for await (const block of source.blocks()) blocks.push(block.bytes)
   await source.close()
   await machine.close()
-  expect(Buffer.concat(blocks).toString('hex')).toBe(stream(chain).toString('hex'))
+  expect(Buffer.concat(blocks).toString('hex')).toBe(stream(rollingChecksum).toString('hex'))
 })
 
-function stream(chain: number): Buffer {
+function stream(rollingChecksum: number): Buffer {
   const header = Buffer.concat([
     Buffer.from('HFSTATE\x01'),
     u8(1),
@@ -65,7 +65,7 @@ function stream(chain: number): Buffer {
     u64(3),
     u64(3),
     u64(50),
-    u32(chain),
+    u32(rollingChecksum),
   ])
   const rows = block(1, 1, row('key', 'value', 1, 1, 1050))
   const membership = block(2, 1, Buffer.concat([u64(3), u64(3), Buffer.from('them')]))
@@ -79,7 +79,7 @@ function block(kind: number, count: number, payload: Buffer): Buffer {
   return Buffer.concat([body, u32(crc32(body))])
 }
 
-test('a command is as it is written down', () => {
+test('encodes a command as documented', () => {
   const command = {
     kind: 'cas',
     key: bytes('key'),

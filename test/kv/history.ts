@@ -1,13 +1,22 @@
-/** Generated logs: few keys, so that commands meet each other, and a clock that moves, so that leases end. */
+/** Generates random logs. Few keys make commands conflict, and an advancing clock makes keys expire. */
 import type { ModelCommand, ModelEntry } from '../../conformance/src/subjects/state-machine-model.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 
-const weights = { put: 30, lease: 16, delete: 10, cas: 26, touch: 8, noop: 6, config: 2, wrong: 2 } as const
-/** Those of every log. */
-export const logKeys = ['a', 'b', 'c', 'd', 'e', 'f', 'ключ', 'long-key-long-key-long-key'] as const
+const weights = {
+  put: 30,
+  putWithTtl: 16,
+  delete: 10,
+  cas: 26,
+  touch: 8,
+  noop: 6,
+  config: 2,
+  invalid: 2,
+} as const
+/** Keys shared by all generated logs. */
+const logKeys = ['a', 'b', 'c', 'd', 'e', 'f', 'ключ', 'long-key-long-key-long-key'] as const
 const values = ['', 'A', 'B', 'C'] as const
 
-/** An endless log. Every choice is made by `random`. */
+/** Generates an unbounded log deterministically from `random`. */
 export class LogGenerator {
   readonly #random: SeededRandom
   #index: number
@@ -27,7 +36,7 @@ export class LogGenerator {
   entry(): ModelEntry {
     this.#index += 1
     if (this.#random.chance(0.03)) this.#term += this.#random.integer(1, 2)
-    // A leader's clock goes on; sometimes an entry is late, and sometimes has no time at all.
+    // Time only advances, but some entries carry a stale timestamp or none.
     if (this.#random.chance(0.6)) this.#time += this.#random.integer(0, 40)
     const entry = { index: this.#index, term: this.#term, command: this.#command() }
     if (this.#random.chance(0.2)) return entry
@@ -44,7 +53,7 @@ export class LogGenerator {
     switch (kind) {
       case 'put':
         return { kind, key, value: this.#value() }
-      case 'lease':
+      case 'putWithTtl':
         return { kind: 'put', key, value: this.#value(), ttlMs: this.#random.integer(1, 120) }
       case 'delete':
         return { kind, key }
@@ -59,7 +68,7 @@ export class LogGenerator {
         return { kind }
       case 'config':
         return { kind, membership: `members at ${this.#index}` }
-      case 'wrong':
+      case 'invalid':
         return { kind: 'put', key: this.#random.pick(['', 'k'.repeat(1025), 'ttl']), value: 'x', ttlMs: 0 }
       default:
         return kind satisfies never
@@ -70,15 +79,4 @@ export class LogGenerator {
     if (this.#random.chance(0.04)) return 'x'.repeat(this.#random.integer(1_000, 9_000))
     return this.#random.pick(values)
   }
-}
-
-/** `entries` cut into batches of 1 to `lengthMax`, by `random`. */
-export function cut(entries: readonly ModelEntry[], random: SeededRandom, lengthMax: number): ModelEntry[][] {
-  const batches: ModelEntry[][] = []
-  for (let from = 0; from < entries.length; ) {
-    const length = random.integer(1, lengthMax)
-    batches.push(entries.slice(from, from + length))
-    from += length
-  }
-  return batches
 }

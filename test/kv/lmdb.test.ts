@@ -1,4 +1,4 @@
-/** What only the state machine on LMDB has: generations, checksums of records, and the pitfalls of LMDB itself. */
+/** Tests specific to `LmdbStateMachine`: generations, record checksums and LMDB's own failure modes. */
 import {
   existsSync,
   mkdirSync,
@@ -17,7 +17,7 @@ import { blockBytes } from '../../src/kv/snapshots/manifest.ts'
 import { rootOf } from '../../src/kv/snapshots/manifest-codec.ts'
 import { LmdbEnvironment } from '../../src/lmdb/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { applySteps, digestOf, transfer } from './expectations.ts'
+import { applySteps, computeDigest, transfer } from './expectations.ts'
 
 function create(directory: string, options?: LmdbStateMachineOptions): LmdbStateMachine {
   const machine = new LmdbStateMachine(directory, { create: true, ...options })
@@ -31,16 +31,16 @@ async function start(directory: string, options?: LmdbStateMachineOptions): Prom
   return machine
 }
 
-/** A directory whose state machine has `value` under `k`, and is closed. */
+/** Creates a closed store in which key `k` holds `value`, and returns its directory. */
 async function directoryWith(value: string): Promise<string> {
   const directory = temporaryDirectory()
   const machine = await start(directory)
-  await applySteps(machine, [put('k', value), put('l', 'lease', 100)])
+  await applySteps(machine, [put('k', value), put('l', 'expiring', 100)])
   await machine.close()
   return directory
 }
 
-async function imageOf(machine: LmdbStateMachine, id: string): Promise<Uint8Array> {
+async function readImage(machine: LmdbStateMachine, id: string): Promise<Uint8Array> {
   const source = await machine.openSnapshot(id)
   const blocks: Uint8Array[] = []
   for await (const block of source.blocks()) blocks.push(block.bytes)
@@ -53,7 +53,7 @@ const dataFile = (directory: string): string => join(generation(directory), 'dat
 
 const bootIdFile = '/proc/sys/kernel/random/boot_id'
 
-/** Changes the stored database `name` behind the state machine's back. */
+/** Modifies the LMDB database `name` directly, bypassing the store. */
 function tamper(directory: string, name: string, key: Uint8Array, value: Uint8Array | undefined): void {
   using environment = LmdbEnvironment.open(generation(directory))
   const database = environment.openDatabase(name, { create: false })
@@ -63,14 +63,14 @@ function tamper(directory: string, name: string, key: Uint8Array, value: Uint8Ar
   })
 }
 
-test('a state never appears out of nothing', async () => {
+test('does not create a missing state without the create option', async () => {
   const directory = temporaryDirectory()
   const machine = new LmdbStateMachine(directory)
   await expect(machine.open()).rejects.toMatchObject({ code: 'HOLDFAST_LOG_NOT_FOUND', reason: 'missing' })
   expect(readdirSync(directory)).toEqual([])
 })
 
-test('a value whose byte was flipped on the disk is reported, and is never returned', async () => {
+test('reports a bit flip in a stored value instead of returning the value', async () => {
   const directory = await directoryWith('a value to be flipped')
   const file = readFileSync(dataFile(directory))
   for (
@@ -83,20 +83,20 @@ test('a value whose byte was flipped on the disk is reported, and is never retur
   writeFileSync(dataFile(directory), file)
   const machine = await start(directory)
   expect(() => machine.get(bytes('k'))).toThrow(expect.objectContaining({ code: 'HOLDFAST_CORRUPTION' }))
-  expect(machine.get(bytes('l'))?.value).toEqual(bytes('lease'))
+  expect(machine.get(bytes('l'))?.value).toEqual(bytes('expiring'))
   await expect(machine.digest({ deep: true })).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
   await expect(applySteps(machine, [put('k', 'x')])).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
   expect(machine.state).toBe('failed')
 })
 
-test('a record under the key of another is reported', async () => {
+test('detects a record stored under the wrong key', async () => {
   const directory = await directoryWith('v')
   tamper(directory, 'state.rows', bytes('k'), encodeFrame(bytes('other'), new Uint8Array(30)))
   const machine = await start(directory)
   expect(() => machine.get(bytes('k'))).toThrow(/checksum/)
 })
 
-test('a lease that is not that of its row is reported when it is collected', async () => {
+test('detects an expiry index entry that does not match its row during garbage collection', async () => {
   const directory = await directoryWith('v')
   tamper(directory, 'state.leases', new Uint8Array([0, 0, 0, 0, 0, 0, 0, 1, 0x6b]), new Uint8Array())
   const machine = await start(directory, { collectPerApply: 0 })
@@ -104,26 +104,26 @@ test('a lease that is not that of its row is reported when it is collected', asy
   await expect(machine.collectExpired(10)).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
 })
 
-test.each(['applied', 'format'])('a state without its record "%s" is not opened', async (record) => {
+test.each(['applied', 'format'])('rejects a state whose "%s" record is missing', async (record) => {
   const directory = await directoryWith('v')
   tamper(directory, 'state.meta', bytes(record), undefined)
   await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
 })
 
-test('a state of a later format is not opened', async () => {
+test('rejects a state with a newer format version', async () => {
   const directory = await directoryWith('v')
-  const later = new Uint8Array([0, 0, 0, 2, 1])
-  tamper(directory, 'state.meta', bytes('format'), encodeFrame(bytes('format'), later))
+  const newerFormat = new Uint8Array([0, 0, 0, 2, 1])
+  tamper(directory, 'state.meta', bytes('format'), encodeFrame(bytes('format'), newerFormat))
   await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 2 })
 })
 
-test('a data file that was cut short is not opened, and the process lives', async () => {
+test('rejects a truncated data file without crashing the process', async () => {
   const directory = await directoryWith('v'.repeat(100_000))
   truncateSync(dataFile(directory), 100_000)
   await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
 })
 
-test('a state whose CURRENT is missing or damaged is not taken for a new one, and is left as it is', async () => {
+test('rejects a missing or corrupt CURRENT file and leaves the state intact', async () => {
   const directory = await directoryWith('v')
   const current = readFileSync(join(directory, 'CURRENT'), 'utf8')
   expect(current).toMatch(/^gen-00000001 [0-9a-f]{8}\n$/)
@@ -136,7 +136,7 @@ test('a state whose CURRENT is missing or damaged is not taken for a new one, an
   expect((await start(directory)).size().keys).toBe(2)
 })
 
-test('what a crash left beside the generation in use is removed, and told of', async () => {
+test('removes and reports leftovers from a crash', async () => {
   const directory = await directoryWith('v')
   mkdirSync(join(directory, 'gen-00000009'))
   writeFileSync(join(directory, 'gen-00000009', 'data.mdb'), 'half')
@@ -146,8 +146,8 @@ test('what a crash left beside the generation in use is removed, and told of', a
   expect(readdirSync(directory).sort()).toEqual(['CURRENT', 'gen-00000001', 'holdfast.lock', 'snapshots'])
 })
 
-test('whatever a loss of power left while the first generation was created, it is created anew', async () => {
-  for (const leave of [
+test('recreates the first generation after a power failure during its creation', async () => {
+  for (const corrupt of [
     (data: string) => rmSync(data),
     (data: string) => truncateSync(data, 0),
     (data: string) => truncateSync(data, 4096),
@@ -155,8 +155,8 @@ test('whatever a loss of power left while the first generation was created, it i
   ]) {
     const directory = await directoryWith('v')
     rmSync(join(directory, 'CURRENT'))
-    leave(dataFile(directory))
-    // Without the mark it may be a state that has lost its CURRENT.
+    corrupt(dataFile(directory))
+    // Without the marker file, this could be an existing state that lost its CURRENT file.
     await expect(create(directory).open()).rejects.toThrow()
     writeFileSync(join(directory, 'creating'), '')
     expect(await create(directory).open()).toMatchObject({ isNew: true, removed: ['gen-00000001'] })
@@ -164,7 +164,7 @@ test('whatever a loss of power left while the first generation was created, it i
   }
 })
 
-test('the old generation goes when the last view of it ends', async () => {
+test('deletes the old generation after its last view is released', async () => {
   const directory = await directoryWith('v')
   const machine = await start(directory)
   const view = machine.view()
@@ -176,18 +176,18 @@ test('the old generation goes when the last view of it ends', async () => {
   expect(readdirSync(directory).filter((name) => name.startsWith('gen-'))).toEqual(['gen-00000002'])
 })
 
-test('a truncated native image whose checksums are right is refused before LMDB maps it, and the process lives', async () => {
+test('rejects a truncated native image with valid checksums before LMDB maps it', async () => {
   const source = await start(temporaryDirectory())
   await applySteps(
     source,
     Array.from({ length: 50 }, (_, number) => put(`k${number}`, 'v'.repeat(2000))),
   )
   const manifest = await source.createSnapshot({ kind: 'native' })
-  const image = await imageOf(source, manifest.id)
+  const image = await readImage(source, manifest.id)
   expect(image.length).toBeLessThan(blockBytes)
   const short = image.subarray(0, image.length - 8192)
   const checksums = [crc32(short, 0)]
-  const lie: SnapshotManifest = {
+  const forged: SnapshotManifest = {
     ...manifest,
     bytes: short.length,
     checksums,
@@ -195,44 +195,44 @@ test('a truncated native image whose checksums are right is refused before LMDB 
   }
   const target = await start(temporaryDirectory())
   await applySteps(target, [put('old', 'old')])
-  const before = await digestOf(target)
-  const install = await target.beginInstall(lie)
+  const before = await computeDigest(target)
+  const install = await target.beginInstall(forged)
   await install.write(0, short)
   await expect(install.commit()).rejects.toMatchObject({ code: 'HOLDFAST_SNAPSHOT', kind: 'corrupt' })
-  expect(await digestOf(target)).toEqual(before)
+  expect(await computeDigest(target)).toEqual(before)
   await transfer(source, target, manifest.id)
-  expect(await digestOf(target)).toEqual(await digestOf(source))
+  expect(await computeDigest(target)).toEqual(await computeDigest(source))
 })
 
-test('a native image that is no state of ours is refused', async () => {
+test('rejects a native image of an unrelated LMDB environment', async () => {
   const directory = temporaryDirectory()
-  const foreign = join(directory, 'foreign')
-  LmdbEnvironment.open(foreign, { create: true }).close()
-  const image = readFileSync(join(foreign, 'data.mdb')).subarray(0, 65_536)
+  const unrelated = join(directory, 'foreign')
+  LmdbEnvironment.open(unrelated, { create: true }).close()
+  const image = readFileSync(join(unrelated, 'data.mdb')).subarray(0, 65_536)
   const target = await start(join(directory, 'target'))
   await applySteps(target, [noop])
   const checksums = [crc32(image, 0)]
   const install = await target.beginInstall({
-    version: 1,
+    version: 2,
     kind: 'lmdb',
     id: 'foreign',
     clusterId: '',
     isTtlEnabled: true,
-    applied: { index: 9, term: 1, clock: 0, chain: 0 },
+    applied: { index: 9, term: 1, clock: 0, rollingChecksum: 0 },
     membership: undefined,
     bytes: image.length,
     checksums,
     root: rootOf(image.length, checksums),
-    counts: { keys: 0, leases: 0, bytes: 0 },
+    counts: { keys: 0, expiringKeys: 0, bytes: 0 },
   })
   await install.write(0, image)
   await expect(install.commit()).rejects.toMatchObject({ code: 'HOLDFAST_SNAPSHOT', kind: 'corrupt' })
   expect(target.applied().index).toBe(1)
 })
 
-test.skipIf(!existsSync(bootIdFile))('a state is the same after another boot', async () => {
+test.skipIf(!existsSync(bootIdFile))('preserves the state across a reboot', async () => {
   const directory = await directoryWith('v')
-  // LMDB keeps the first group of digits in its meta pages, and may roll back where it is that of another boot.
+  // LMDB stores the first group of the boot ID in its meta pages, and may roll back if it differs.
   const bootId = Buffer.from(readFileSync(bootIdFile, 'utf8').slice(0, 8), 'hex').reverse()
   const file = readFileSync(dataFile(directory))
   const at = file.indexOf(bootId) % 4096
@@ -242,17 +242,17 @@ test.skipIf(!existsSync(bootIdFile))('a state is the same after another boot', a
   expect((await start(directory)).applied().index).toBe(2)
 })
 
-test('a native image is of the moment that it was asked for, whatever is written while it is read', async () => {
+test('captures a native image at the time of the request despite concurrent writes', async () => {
   const source = await start(temporaryDirectory())
-  const rows = (turn: number) =>
-    Array.from({ length: 300 }, (_, at) => put(`k${at}`, 'v'.repeat(2500 + turn)))
+  const rows = (round: number) =>
+    Array.from({ length: 300 }, (_, at) => put(`k${at}`, 'v'.repeat(2500 + round)))
   await applySteps(source, rows(0))
-  const expected = await digestOf(source)
-  const taken = source.createSnapshot({ kind: 'native' })
-  for (let turn = 1; turn < 20; turn++) await applySteps(source, rows(turn))
+  const expected = await computeDigest(source)
+  const snapshot = source.createSnapshot({ kind: 'native' })
+  for (let round = 1; round < 20; round++) await applySteps(source, rows(round))
   const target = await start(temporaryDirectory())
-  await transfer(source, target, (await taken).id)
-  expect(await digestOf(target)).toEqual(expected)
-  // LMDB ended the process at such a batch, early in the life of a compact copy.
-  for (let turn = 1; turn < 20; turn++) await applySteps(target, rows(turn))
+  await transfer(source, target, (await snapshot).id)
+  expect(await computeDigest(target)).toEqual(expected)
+  // Regression check: batches like these crashed LMDB when applied to a freshly compacted copy.
+  for (let round = 1; round < 20; round++) await applySteps(target, rows(round))
 })

@@ -1,63 +1,63 @@
-/** A state on a disk that is memory, and that writes when the test says so. */
+/** An in-memory `StateDisk` that lets tests delay or fail each write. */
 import { strict as assert } from 'node:assert'
 import { mkdirSync } from 'node:fs'
 import type {
   BackendRecovery,
-  LeaseRange,
+  ExpiryRange,
+  FlushBatch,
   PinnedState,
   RowLimit,
   RowRange,
   StateBuilder,
   StateDisk,
   StateReader,
-  StateStep,
 } from '../../src/kv/backend.ts'
 import { unpackRow } from '../../src/kv/core/packed-row.ts'
 import {
-  bytesOfText,
-  compareLeases,
-  copyOf,
-  emptyHead,
-  type Lease,
-  noCounts,
+  compareExpiries,
+  copyRow,
+  type ExpiryEntry,
+  emptyCounts,
+  emptyMetadata,
+  keyToString,
   type Row,
   type StateFormat,
-  type StateHead,
+  type StateMetadata,
   type StoredCounts,
-  textOfKey,
+  stringToKey,
 } from '../../src/kv/core/values.ts'
 
-/** What outlives a process. */
-export interface Stored {
-  head: StateHead
+/** Data that survives a simulated crash. */
+export interface DiskContents {
+  metadata: StateMetadata
   counts: StoredCounts
   rows: Map<string, Row>
 }
 
 export class MemoryReader implements StateReader {
-  readonly head: StateHead
+  readonly metadata: StateMetadata
   readonly #rows: ReadonlyMap<string, Row>
 
-  constructor(head: StateHead, rows: ReadonlyMap<string, Row>) {
-    this.head = head
+  constructor(metadata: StateMetadata, rows: ReadonlyMap<string, Row>) {
+    this.metadata = metadata
     this.#rows = rows
   }
 
   row(key: Uint8Array): Row | undefined {
-    const row = this.#rows.get(textOfKey(key))
-    return row && copyOf(row)
+    const row = this.#rows.get(keyToString(key))
+    return row && copyRow(row)
   }
 
   rows({ from, to, reverse = false }: RowRange, limit: RowLimit): Row[] {
-    const low = from === undefined ? '' : textOfKey(from)
-    const high = to && textOfKey(to)
+    const low = from === undefined ? '' : keyToString(from)
+    const high = to && keyToString(to)
     const keys = [...this.#rows.keys()]
       .filter((key) => key >= low && (high === undefined || key < high))
       .sort()
     const rows: Row[] = []
     let bytes = 0
     for (const key of reverse ? keys.reverse() : keys) {
-      const row = this.row(bytesOfText(key))
+      const row = this.row(stringToKey(key))
       if (row === undefined) continue
       rows.push(row)
       bytes += row.key.length + row.value.length
@@ -66,13 +66,13 @@ export class MemoryReader implements StateReader {
     return rows
   }
 
-  leases({ from, to }: LeaseRange, limit: number): Lease[] {
+  expiries({ from, to }: ExpiryRange, limit: number): ExpiryEntry[] {
     return [...this.#rows.values()]
       .flatMap(({ key, expireAt }) =>
         expireAt === undefined ? [] : [{ key: new Uint8Array(key), expireAt }],
       )
       .filter(({ expireAt }) => expireAt >= from && expireAt < to)
-      .sort(compareLeases)
+      .sort(compareExpiries)
       .slice(0, limit)
   }
 }
@@ -80,12 +80,12 @@ export class MemoryReader implements StateReader {
 export class MemoryStateDisk implements StateDisk {
   readonly name = 'state'
   readonly directory: string
-  readonly #stored: Stored
+  readonly #stored: DiskContents
   readonly #beforeWrite: () => Promise<void>
   #format: StateFormat = { clusterId: '', isTtlEnabled: true }
 
-  /** @param beforeWrite  a step is written when it resolves, and refused with its error */
-  constructor(directory: string, stored: Stored, beforeWrite: () => Promise<void>) {
+  /** @param beforeWrite Awaited before each write. If it rejects, the write fails with that error. */
+  constructor(directory: string, stored: DiskContents, beforeWrite: () => Promise<void>) {
     this.directory = directory
     this.#stored = stored
     this.#beforeWrite = beforeWrite
@@ -95,8 +95,8 @@ export class MemoryStateDisk implements StateDisk {
     return this.#format
   }
 
-  get head(): StateHead {
-    return this.#stored.head
+  get metadata(): StateMetadata {
+    return this.#stored.metadata
   }
 
   recover(format: StateFormat): BackendRecovery {
@@ -113,18 +113,22 @@ export class MemoryStateDisk implements StateDisk {
     return this.#reader().rows(range, limit)
   }
 
-  leases(range: LeaseRange, limit: number): Lease[] {
-    return this.#reader().leases(range, limit)
+  expiries(range: ExpiryRange, limit: number): ExpiryEntry[] {
+    return this.#reader().expiries(range, limit)
   }
 
-  async write({ head, counts, rows }: StateStep): Promise<void> {
+  async write({ metadata, counts, rows }: FlushBatch): Promise<void> {
     await this.#beforeWrite()
-    for (const [text, { row, storedExpiry }] of rows) {
-      assert.equal(storedExpiry, this.#stored.rows.get(text)?.expireAt, 'a lease would stay on the disk')
-      if (row === undefined) this.#stored.rows.delete(text)
-      else this.#stored.rows.set(text, unpackRow(text, row))
+    for (const [keyString, { row, storedExpiry }] of rows) {
+      assert.equal(
+        storedExpiry,
+        this.#stored.rows.get(keyString)?.expireAt,
+        'storedExpiry must match the row on disk',
+      )
+      if (row === undefined) this.#stored.rows.delete(keyString)
+      else this.#stored.rows.set(keyString, unpackRow(keyString, row))
     }
-    Object.assign(this.#stored, { head, counts })
+    Object.assign(this.#stored, { metadata, counts })
   }
 
   counts(): StoredCounts {
@@ -132,7 +136,7 @@ export class MemoryStateDisk implements StateDisk {
   }
 
   pin(): PinnedState {
-    const reader = new MemoryReader(this.head, new Map(this.#stored.rows))
+    const reader = new MemoryReader(this.metadata, new Map(this.#stored.rows))
     return Object.assign(reader, { release: () => undefined })
   }
 
@@ -141,7 +145,7 @@ export class MemoryStateDisk implements StateDisk {
       add: () => undefined,
       finish: () => undefined,
       publish: () => {
-        Object.assign(this.#stored, nothingStored())
+        Object.assign(this.#stored, emptyDiskContents())
       },
       discard: () => undefined,
     }
@@ -153,13 +157,13 @@ export class MemoryStateDisk implements StateDisk {
 
   close(): void {}
 
-  abandon(): void {}
+  simulateCrash(): void {}
 
   #reader(): MemoryReader {
-    return new MemoryReader(this.head, this.#stored.rows)
+    return new MemoryReader(this.metadata, this.#stored.rows)
   }
 }
 
-export function nothingStored(): Stored {
-  return { head: emptyHead, counts: noCounts, rows: new Map() }
+export function emptyDiskContents(): DiskContents {
+  return { metadata: emptyMetadata, counts: emptyCounts, rows: new Map() }
 }

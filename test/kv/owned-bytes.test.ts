@@ -1,14 +1,14 @@
-/** Whose bytes are whose: what a caller hands in is its own again, and what it gets shares no memory with that. */
+/** Tests buffer ownership: callers may reuse input buffers, and results never alias them. */
 import { expect, onTestFinished, test } from 'vitest'
-import { FileStateMachine, LmdbStateMachine, type StateMachine } from '../../src/kv/index.ts'
+import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/kv/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
-const machines: readonly [string, (directory: string) => StateMachine][] = [
+const machines: readonly [string, (directory: string) => KeyValueStore][] = [
   ['LMDB', (directory) => new LmdbStateMachine(directory, { create: true })],
   ['files', (directory) => new FileStateMachine(directory, { create: true })],
 ]
 
-async function start(create: (directory: string) => StateMachine): Promise<StateMachine> {
+async function start(create: (directory: string) => KeyValueStore): Promise<KeyValueStore> {
   const machine = create(temporaryDirectory())
   onTestFinished(() => machine.close())
   await machine.start()
@@ -16,7 +16,7 @@ async function start(create: (directory: string) => StateMachine): Promise<State
 }
 
 test.each(machines)(
-  'keys and values that are overwritten after the batch was applied stay as they were: %s',
+  'allows key and value buffers to be reused after a batch is applied: %s',
   async (_, create) => {
     const machine = await start(create)
     const [key, value] = [Buffer.from('key'), Buffer.from('value')]
@@ -24,12 +24,12 @@ test.each(machines)(
     key.fill('x')
     value.fill('x')
     expect(Buffer.from(machine.get(Buffer.from('key'))?.value ?? []).toString()).toBe('value')
-    expect(machine.leases.expireAt(Buffer.from('key'))).toBe(100)
+    expect(machine.expiries.expireAt(Buffer.from('key'))).toBe(100)
   },
 )
 
 test.each(machines)(
-  'what was there before, put by an earlier entry of the batch, is a copy: %s',
+  'copies a previous value that was written earlier in the same batch: %s',
   async (_, create) => {
     const machine = await start(create)
     const [key, value] = [Buffer.from('key'), Buffer.from('value')]
@@ -44,7 +44,7 @@ test.each(machines)(
   },
 )
 
-test.each(machines)('a key that expired within its batch is told as a copy: %s', async (_, create) => {
+test.each(machines)('copies a key that expires in the batch that wrote it: %s', async (_, create) => {
   const machine = await start(create)
   const key = Buffer.from('key')
   const { expired } = await machine.applyBatch([

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
-import { packRow, unpackRow, valueBytesOf } from '../../src/kv/core/packed-row.ts'
+import { packedValueLength, packRow, unpackRow } from '../../src/kv/core/packed-row.ts'
 import type { Row } from '../../src/kv/core/values.ts'
 
-/** Every byte there is, again and again. */
+/** Returns `length` bytes that cycle through all 256 values. */
 function bytes(length: number): Uint8Array {
-  return Uint8Array.from({ length }, (_, at) => at + length)
+  return Uint8Array.from({ length }, (_, index) => index + length)
 }
 
-function rowOf(valueBytes: number, rest: Partial<Row> = {}): Row {
+function createRow(valueBytes: number, rest: Partial<Row> = {}): Row {
   return {
     key: bytes(256),
     value: bytes(valueBytes),
@@ -18,36 +18,38 @@ function rowOf(valueBytes: number, rest: Partial<Row> = {}): Row {
   }
 }
 
-function textOf({ key }: Row): string {
+function keyString({ key }: Row): string {
   return Buffer.from(key).toString('latin1')
 }
 
-const greatest = Number.MAX_SAFE_INTEGER
+const maxInteger = Number.MAX_SAFE_INTEGER
 const rows = [
-  rowOf(0),
-  rowOf(128, { key: bytes(1) }),
-  rowOf(512, { key: bytes(1024), expireAt: 1 }),
-  rowOf(513),
-  rowOf(2_000, { createIndex: greatest - 1, modIndex: greatest, expireAt: greatest }),
+  createRow(0),
+  createRow(128, { key: bytes(1) }),
+  createRow(512, { key: bytes(1024), expireAt: 1 }),
+  createRow(513),
+  createRow(2_000, { createIndex: maxInteger - 1, modIndex: maxInteger, expireAt: maxInteger }),
 ]
 
-test.each(rows)('a row comes back as it was, and shares no memory with another', (row) => {
+test.each(rows)('round-trips a row into independent buffers', (row) => {
   const packed = packRow({ ...row, value: Buffer.from(row.value) })
-  const [first, second] = [unpackRow(textOf(row), packed), unpackRow(textOf(row), packed)]
+  const [first, second] = [unpackRow(keyString(row), packed), unpackRow(keyString(row), packed)]
   expect(first).toStrictEqual(row)
   second.key.fill(0)
   second.value.fill(0)
   expect(first).toStrictEqual(row)
-  expect(unpackRow(textOf(row), packed)).toStrictEqual(row)
-  expect(valueBytesOf(packed)).toBe(row.value.length)
+  expect(unpackRow(keyString(row), packed)).toStrictEqual(row)
+  expect(packedValueLength(packed)).toBe(row.value.length)
 })
 
-test('a row of a short value is one string, which refers to no other object', () => {
-  expect([0, 128, 512].map((length) => typeof packRow(rowOf(length)))).toStrictEqual(Array(3).fill('string'))
+test('packs a row with a short value as a string', () => {
+  expect([0, 128, 512].map((length) => typeof packRow(createRow(length)))).toStrictEqual(
+    Array(3).fill('string'),
+  )
 })
 
-test('a row of a longer value is bytes of just its own, outside of the heap of objects', () => {
-  const packed = packRow(rowOf(513))
+test('packs a row with a long value into an unpooled off-heap buffer', () => {
+  const packed = packRow(createRow(513))
   expect(packed).toBeInstanceOf(Uint8Array)
   expect((packed as Uint8Array).buffer.byteLength).toBeLessThan(600)
 })

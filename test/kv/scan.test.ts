@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest'
-import { MapState } from '../../src/kv/files/map-state.ts'
+import { MemoryState } from '../../src/kv/files/memory-state.ts'
 import { scanState } from '../../src/kv/stored/reads.ts'
 
-test('scan() reads no more rows than it shows, and one to know whether there are others', () => {
-  const state = new MapState()
+test('scan() reads only one row beyond the limit', () => {
+  const state = new MemoryState()
   const bytes = (text: string) => new Uint8Array(Buffer.from(text))
   for (const key of ['a', 'b', 'c', 'd', 'e'])
     state.put({ key: bytes(key), value: bytes('v'), createIndex: 1, modIndex: 1, expireAt: undefined })

@@ -22,78 +22,83 @@ const move: fc.Arbitrary<Move> = fc.oneof(
   fc.record({ kind: fc.constant('compact' as const), index }, plain),
 )
 
-function moved(cursor: Cursor, by: Move): Cursor {
-  switch (by.kind) {
+function applyMove(cursor: Cursor, operation: Move): Cursor {
+  switch (operation.kind) {
     case 'append':
-      return cursors.append(cursor, by.count)
+      return cursors.afterAppend(cursor, operation.count)
     case 'replaceSuffix':
-      return cursors.replaceSuffix(cursor, by.from, by.count)
+      return cursors.afterReplaceSuffix(cursor, operation.from, operation.count)
     case 'trim':
-      return cursors.trim(cursor, by.upTo)
+      return cursors.afterTrim(cursor, operation.upTo)
     case 'compact':
-      return cursors.compact(cursor, by.index)
+      return cursors.afterCompact(cursor, operation.index)
     default:
-      return by satisfies never
+      return operation satisfies never
   }
 }
 
-/** Where some moves lead, the refused ones left out: every cursor that a log can come to, and only those. */
+/** Generates reachable cursors by applying random moves to the empty one, skipping rejected moves. */
 const reachable: fc.Arbitrary<Cursor> = fc.array(move, { maxLength: 12, size: 'max' }).map((moves) =>
-  moves.reduce((cursor, by) => {
+  moves.reduce((cursor, operation) => {
     try {
-      return moved(cursor, by)
+      return applyMove(cursor, operation)
     } catch {
       return cursor
     }
   }, cursors.emptyCursor),
 )
 
-function law<Given extends [unknown, ...unknown[]]>(
+function property<Args extends [unknown, ...unknown[]]>(
   name: string,
-  ...given: [...{ [K in keyof Given]: fc.Arbitrary<Given[K]> }, (...given: Given) => void]
+  ...args: [...{ [K in keyof Args]: fc.Arbitrary<Args[K]> }, (...args: Args) => void]
 ): void {
   test(name, () => {
-    const check = given.pop() as (...given: Given) => void
-    const arbitraries = given as unknown as [fc.Arbitrary<unknown>]
+    const check = args.pop() as (...args: Args) => void
+    const arbitraries = args as unknown as [fc.Arbitrary<unknown>]
     fc.assert(
-      fc.property(fc.tuple(...arbitraries), (values) => check(...(values as unknown as Given))),
+      fc.property(fc.tuple(...arbitraries), (values) => check(...(values as unknown as Args))),
       propertyParameters(2000),
     )
   })
 }
 
-law<[Cursor, Move]>('an incoherent cursor never results', reachable, move, (cursor, by) => {
-  assert.ok(cursors.isCoherent(cursor))
-  let after: Cursor
-  try {
-    after = moved(cursor, by)
-  } catch (error) {
-    assert.ok(error instanceof CompactedError || error instanceof LogGapError, String(error))
-    return
-  }
-  assert.ok(cursors.isCoherent(after), JSON.stringify(after))
-  assert.ok(cursors.firstIndex(after) <= cursors.nextIndex(after), 'firstIndex <= nextIndex')
-  assert.ok(cursors.compactedIndex(after) <= cursors.nextIndex(after), 'compactedIndex <= nextIndex')
-})
+property<[Cursor, Move]>(
+  'every move preserves the cursor invariants',
+  reachable,
+  move,
+  (cursor, operation) => {
+    assert.ok(cursors.isValidCursor(cursor))
+    let after: Cursor
+    try {
+      after = applyMove(cursor, operation)
+    } catch (error) {
+      assert.ok(error instanceof CompactedError || error instanceof LogGapError, String(error))
+      return
+    }
+    assert.ok(cursors.isValidCursor(after), JSON.stringify(after))
+    assert.ok(cursors.firstIndex(after) <= cursors.nextIndex(after), 'firstIndex <= nextIndex')
+    assert.ok(cursors.compactedIndex(after) <= cursors.nextIndex(after), 'compactedIndex <= nextIndex')
+  },
+)
 
-law<[Cursor, number]>(
-  'append moves nextIndex by its count, and nothing else but an empty log',
+property<[Cursor, number]>(
+  'append advances nextIndex by its count and leaves the other indexes unchanged',
   reachable,
   count,
   (cursor, n) => {
-    const after = cursors.append(cursor, n)
+    const after = cursors.afterAppend(cursor, n)
     assert.equal(cursors.nextIndex(after), cursors.nextIndex(cursor) + n)
     assert.equal(cursors.compactedIndex(after), cursors.compactedIndex(cursor))
     assert.equal(cursors.firstIndex(after), cursors.firstIndex(cursor))
   },
 )
 
-law<[Cursor, number]>(
-  'an append after a jump leaves a hole below what it wrote, and none above',
+property<[Cursor, number]>(
+  'append starts a new dense range if the log is empty or the floor is past its end',
   reachable,
   fc.integer({ min: 1, max: 4 }),
   (cursor, n) => {
-    const after = cursors.append(cursor, n)
+    const after = cursors.afterAppend(cursor, n)
     const hasEntries = cursor.first < cursor.end
     const jumps = cursors.nextIndex(cursor) > cursor.end
     assert.equal(after.denseFrom, hasEntries && !jumps ? cursor.denseFrom : cursors.nextIndex(cursor))
@@ -101,18 +106,18 @@ law<[Cursor, number]>(
   },
 )
 
-law<[Cursor, number]>('trim never moves nextIndex, nor the floor', reachable, index, (cursor, upTo) => {
-  const after = cursors.trim(cursor, upTo)
+property<[Cursor, number]>('trim moves neither nextIndex nor the floor', reachable, index, (cursor, upTo) => {
+  const after = cursors.afterTrim(cursor, upTo)
   assert.equal(cursors.nextIndex(after), cursors.nextIndex(cursor))
   assert.equal(cursors.compactedIndex(after), cursors.compactedIndex(cursor))
 })
 
-law<[Cursor, number]>(
-  'trim moves firstIndex to its argument, within the entries, and never back',
+property<[Cursor, number]>(
+  'trim advances firstIndex to its argument, clamped to the bounds of the log',
   reachable,
   index,
   (cursor, upTo) => {
-    const after = cursors.trim(cursor, upTo)
+    const after = cursors.afterTrim(cursor, upTo)
     const isEmpty = cursor.first === cursor.end
     const expected = isEmpty || upTo >= cursor.end ? cursors.nextIndex(cursor) : Math.max(cursor.first, upTo)
     assert.equal(cursors.firstIndex(after), expected)
@@ -120,37 +125,37 @@ law<[Cursor, number]>(
   },
 )
 
-law<[Cursor, number]>('trimming twice is trimming once', reachable, index, (cursor, upTo) => {
-  const once = cursors.trim(cursor, upTo)
-  assert.ok(cursors.isSame(cursors.trim(once, upTo), once))
+property<[Cursor, number]>('trim is idempotent', reachable, index, (cursor, upTo) => {
+  const once = cursors.afterTrim(cursor, upTo)
+  assert.ok(cursors.cursorsEqual(cursors.afterTrim(once, upTo), once))
 })
 
-law<[Cursor, number, number]>(
-  'replaceSuffix ends at from + n, or is refused',
+property<[Cursor, number, number]>(
+  'replaceSuffix sets nextIndex to from + count, or rejects an index out of range',
   reachable,
   index,
   count,
   (cursor, from, n) => {
     const first = cursors.firstIndex(cursor)
     const next = cursors.nextIndex(cursor)
-    const replace = () => cursors.replaceSuffix(cursor, from, n)
+    const replace = () => cursors.afterReplaceSuffix(cursor, from, n)
     if (from < first || from < cursor.floor) assert.throws(replace, CompactedError)
     else if (from > next && n > 0) assert.throws(replace, LogGapError)
     else if (from > next)
-      assert.ok(cursors.isSame(replace(), cursor), 'beyond the end without entries nothing changes')
+      assert.ok(cursors.cursorsEqual(replace(), cursor), 'an empty replacement beyond the end is a no-op')
     else assert.equal(cursors.nextIndex(replace()), from + n)
   },
 )
 
-law<[Cursor, number, number]>(
-  'replaceSuffix never moves the floor, nor firstIndex of a log that keeps entries',
+property<[Cursor, number, number]>(
+  'replaceSuffix moves neither the floor nor firstIndex',
   reachable,
   index,
   count,
   (cursor, from, n) => {
     let after: Cursor
     try {
-      after = cursors.replaceSuffix(cursor, from, n)
+      after = cursors.afterReplaceSuffix(cursor, from, n)
     } catch {
       return
     }
@@ -159,49 +164,69 @@ law<[Cursor, number, number]>(
   },
 )
 
-law<[Cursor, number]>('replaceSuffix at nextIndex is append', reachable, count, (cursor, n) => {
-  assert.ok(
-    cursors.isSame(cursors.replaceSuffix(cursor, cursors.nextIndex(cursor), n), cursors.append(cursor, n)),
-  )
-})
+property<[Cursor, number]>(
+  'replaceSuffix at nextIndex is equivalent to append',
+  reachable,
+  count,
+  (cursor, n) => {
+    assert.ok(
+      cursors.cursorsEqual(
+        cursors.afterReplaceSuffix(cursor, cursors.nextIndex(cursor), n),
+        cursors.afterAppend(cursor, n),
+      ),
+    )
+  },
+)
 
-law<[Cursor, number, number]>(
-  'lowering a raised floor gives back exactly what raising gave',
+property<[Cursor, number, number]>(
+  'restoring the floor restores the cursor',
   reachable,
   index,
   index,
   (cursor, raised, between) => {
-    const back = cursors.compact(cursors.compact(cursors.compact(cursor, raised), between), cursor.floor)
-    assert.ok(cursors.isSame(back, cursor), JSON.stringify(back))
+    const back = cursors.afterCompact(
+      cursors.afterCompact(cursors.afterCompact(cursor, raised), between),
+      cursor.floor,
+    )
+    assert.ok(cursors.cursorsEqual(back, cursor), JSON.stringify(back))
   },
 )
 
-law<[Cursor, number]>(
+property<[Cursor, number]>(
   'nextIndex after compact is the floor or the end of the entries, whichever is higher',
   reachable,
   index,
   (cursor, floor) => {
-    const after = cursors.compact(cursor, floor)
+    const after = cursors.afterCompact(cursor, floor)
     assert.equal(cursors.compactedIndex(after), floor)
     assert.equal(cursors.nextIndex(after), Math.max(cursor.end, floor))
   },
 )
 
-law<[Cursor, number]>('compact never hides or shows an entry', reachable, index, (cursor, floor) => {
-  const after = cursors.compact(cursor, floor)
-  assert.deepEqual([after.first, after.denseFrom, after.end], [cursor.first, cursor.denseFrom, cursor.end])
-})
+property<[Cursor, number]>(
+  'compact does not change the range of entries',
+  reachable,
+  index,
+  (cursor, floor) => {
+    const after = cursors.afterCompact(cursor, floor)
+    assert.deepEqual([after.first, after.denseFrom, after.end], [cursor.first, cursor.denseFrom, cursor.end])
+  },
+)
 
-law<[Cursor]>('after trim and compact of everything the next append continues there', reachable, (cursor) => {
-  const next = cursors.nextIndex(cursor)
-  const after = cursors.append(cursors.compact(cursors.trim(cursor, next), next), 1)
-  assert.deepEqual([cursors.firstIndex(after), cursors.nextIndex(after)], [next, next + 1])
-})
+property<[Cursor]>(
+  'append continues at nextIndex after the entire log is trimmed and compacted',
+  reachable,
+  (cursor) => {
+    const next = cursors.nextIndex(cursor)
+    const after = cursors.afterAppend(cursors.afterCompact(cursors.afterTrim(cursor, next), next), 1)
+    assert.deepEqual([cursors.firstIndex(after), cursors.nextIndex(after)], [next, next + 1])
+  },
+)
 
-law<[Cursor, Move]>('a move leaves the cursor it began from as it was', reachable, move, (cursor, by) => {
+property<[Cursor, Move]>('a move does not mutate its input', reachable, move, (cursor, operation) => {
   const before = { ...cursor }
   try {
-    moved(Object.freeze(cursor), by)
+    applyMove(Object.freeze(cursor), operation)
   } catch (error) {
     assert.ok(error instanceof CompactedError || error instanceof LogGapError, String(error))
   }

@@ -12,7 +12,7 @@ function openLmdb(): LogStore {
   const directory = temporaryDirectory()
   const log = openLmdbLog(join(directory, 'log'), { create: true })
   onTestFinished(() => {
-    log.abandon()
+    log.simulateCrash()
     removeDirectory(directory)
   })
   return log
@@ -21,8 +21,8 @@ function openLmdb(): LogStore {
 describe.each([
   { name: 'memory', open: (): LogStore => new MemoryLog() },
   { name: 'LMDB', open: openLmdb },
-])('at the last index there is, a log in $name', ({ open }) => {
-  test('stores and shows the last entries', () => {
+])('$name log at the maximum index', ({ open }) => {
+  test('stores and reads the last entries', () => {
     const log = open()
     log.commit([
       { kind: 'append', entries: [Uint8Array.of(1)] },
@@ -38,7 +38,7 @@ describe.each([
     assert.deepEqual(log.audit(), [])
   })
 
-  test('takes no entry more, and is as it was', () => {
+  test('rejects entries beyond the maximum and stays unchanged', () => {
     const log = open()
     log.commit([{ kind: 'compact', index: last - 1 }])
     const two = [Uint8Array.of(1), Uint8Array.of(2)]
@@ -51,7 +51,7 @@ describe.each([
     assert.deepEqual([...log.entries()], [])
   })
 
-  test('trims there as anywhere', () => {
+  test('trims up to the maximum', () => {
     const log = open()
     log.commit([{ kind: 'compact', index: last - 2 }])
     log.commit([{ kind: 'append', entries: [Uint8Array.of(1), Uint8Array.of(2)] }])

@@ -1,11 +1,13 @@
-/** Directories for tests that judge what a store says, not what the disk keeps: in memory where the host allows it. */
+/**
+ * Temporary directories for tests that do not depend on durability. Uses tmpfs where available, for speed.
+ */
 import { accessSync, constants, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 const inMemory = '/dev/shm'
 
-/** A new directory. The caller removes it with {@link removeDirectory}. */
+/** Creates a directory. The caller removes it with {@link removeDirectory}. */
 export function temporaryDirectory(): string {
   return mkdtempSync(join(isWritable(inMemory) ? inMemory : tmpdir(), 'holdfast-test-'))
 }

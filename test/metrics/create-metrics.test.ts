@@ -18,17 +18,17 @@ import { scrape, valueIn } from './scrape.ts'
 const append = { kind: 'append', entries: [new Uint8Array(3)] } as const
 const appended = 'appended_entries_total{log="orders"}'
 
-function refused(body: () => unknown): InvalidArgumentError {
+function expectInvalidArgument(body: () => unknown): InvalidArgumentError {
   try {
     body()
   } catch (error) {
     expect(error).toBeInstanceOf(InvalidArgumentError)
     return error as InvalidArgumentError
   }
-  throw new Error('It was not refused')
+  throw new Error('Expected an InvalidArgumentError, but nothing was thrown')
 }
 
-test('createMetrics() registers every metric of the table, and nothing else', () => {
+test('createMetrics() registers exactly the defined metrics', () => {
   const registry = new Registry()
   createMetrics({ registry })
   expect(registry.getMetricsAsArray().map(({ name }) => name)).toStrictEqual(
@@ -70,7 +70,7 @@ describe('a second call', () => {
     expect(await valueIn(registry, appended)).toBe(2)
   })
 
-  test('with another prefix is a second set of metrics', async () => {
+  test('with another prefix creates a separate set of metrics', async () => {
     const registry = new Registry()
     createMetrics({ registry })
     const other = createMetrics({ registry, prefix: 'shadow_' })
@@ -80,7 +80,7 @@ describe('a second call', () => {
     expect(await valueIn(registry, appended)).toBe(undefined)
   })
 
-  test('after registry.clear() registers again, and the logs that are open are still there', async () => {
+  test('after registry.clear() registers again and keeps the counters of open logs', async () => {
     const registry = new Registry()
     const observer = createMetrics({ registry })
     observer.onOpen?.(openEvent('orders'))
@@ -104,37 +104,37 @@ describe('a second call', () => {
   })
 })
 
-describe('a metric of one of our names that is not ours', () => {
+describe('an existing metric with a conflicting name', () => {
   const name = 'holdfast_failed'
 
-  test('of another type is refused by name, and nothing is registered', () => {
+  test('is named in the error, and nothing is registered', () => {
     const registry = new Registry()
-    const foreign = new Counter({ name, help: 'Not ours', registers: [registry] })
-    const error = refused(() => createMetrics({ registry }))
+    const conflicting = new Counter({ name, help: 'Not ours', registers: [registry] })
+    const error = expectInvalidArgument(() => createMetrics({ registry }))
     expect(error.argument).toBe('registry')
     expect(error.message).toContain(`"${name}"`)
-    expect(registry.getMetricsAsArray()).toStrictEqual([foreign])
+    expect(registry.getMetricsAsArray()).toStrictEqual([conflicting])
   })
 
-  test('of the same type and labels is refused too: nobody would set it', () => {
+  test('is rejected even if its type and labels match', () => {
     const registry = new Registry()
     new Gauge({ name, help: 'Not ours', labelNames: ['log'], registers: [registry] })
-    expect(refused(() => createMetrics({ registry })).message).toContain(`"${name}"`)
+    expect(expectInvalidArgument(() => createMetrics({ registry })).message).toContain(`"${name}"`)
   })
 
-  test('that came after registry.clear() is refused, and nothing is registered', () => {
+  test('is rejected if added after registry.clear(), and nothing is registered', () => {
     const registry = new Registry()
     createMetrics({ registry })
     registry.clear()
-    const foreign = new Counter({ name, help: 'Not ours', registers: [registry] })
-    refused(() => createMetrics({ registry }))
-    expect(registry.getMetricsAsArray()).toStrictEqual([foreign])
+    const conflicting = new Counter({ name, help: 'Not ours', registers: [registry] })
+    expectInvalidArgument(() => createMetrics({ registry }))
+    expect(registry.getMetricsAsArray()).toStrictEqual([conflicting])
   })
 
-  test('is no obstacle once it is gone, or for another prefix', () => {
+  test('causes no error after its removal, or with another prefix', () => {
     const registry = new Registry()
     new Counter({ name, help: 'Not ours', registers: [registry] })
-    refused(() => createMetrics({ registry }))
+    expectInvalidArgument(() => createMetrics({ registry }))
     createMetrics({ registry, prefix: 'other_' })
     registry.removeSingleMetric(name)
     createMetrics({ registry })
@@ -142,34 +142,36 @@ describe('a metric of one of our names that is not ours', () => {
   })
 })
 
-test.each([undefined, null, {}, 'registry'])('%j is no registry', (registry) => {
-  const error = refused(() => createMetrics({ registry: registry as unknown as MetricsRegistry }))
+test.each([undefined, null, {}, 'registry'])('rejects %j as a registry', (registry) => {
+  const error = expectInvalidArgument(() =>
+    createMetrics({ registry: registry as unknown as MetricsRegistry }),
+  )
   expect(error.argument).toBe('registry')
 })
 
-test.each(['1st_', 'hold fast_', 'hold-fast_', null, 7])('%j cannot be a prefix', (prefix) => {
+test.each(['1st_', 'hold fast_', 'hold-fast_', null, 7])('rejects %j as a prefix', (prefix) => {
   const registry = new Registry()
-  const error = refused(() => createMetrics({ registry, prefix: prefix as unknown as string }))
+  const error = expectInvalidArgument(() => createMetrics({ registry, prefix: prefix as unknown as string }))
   expect(error.argument).toBe('prefix')
   expect(registry.getMetricsAsArray()).toStrictEqual([])
 })
 
-test('an empty prefix is a prefix', () => {
+test('accepts an empty prefix', () => {
   const registry = new Registry()
   createMetrics({ registry, prefix: '' })
   expect(registry.getSingleMetric('failures_total')).toBeDefined()
 })
 
-test('failpoints_armed counts what is armed in the registry of the process', async () => {
+test('failpoints_armed counts the armed failpoints of the global registry', async () => {
   const registry = new Registry()
   createMetrics({ registry })
-  failpoints.declare([{ name: 'a.b', description: 'A place', onReturn: 'Nothing' }])
+  failpoints.declare([{ name: 'a.b', description: 'A test failpoint', onReturn: 'Nothing' }])
   expect(await valueIn(registry, 'failpoints_armed')).toBe(0)
   using _armed = failpoints.arm('a.b', 'off')
   expect(await valueIn(registry, 'failpoints_armed')).toBe(1)
 })
 
-test('the workers of a cluster become one: counts are summed, indexes and ages are not', async () => {
+test('aggregation across workers sums counters, but not indexes or free space', async () => {
   const worker = async (nextIndex: number) => {
     const registry = new Registry()
     const observer = createMetrics({ registry })

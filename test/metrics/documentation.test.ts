@@ -1,4 +1,4 @@
-/** That the pages and files for operators agree with the code. */
+/** Checks that the operator documentation, alert rules and dashboard match the code. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { failureReasons } from '../../src/base/index.ts'
@@ -14,7 +14,7 @@ test('packageVersion is the version in package.json', () => {
   expect(packageVersion).toBe(JSON.parse(text('package.json')).version)
 })
 
-test('the table in docs/metrics.md is that of the definitions', () => {
+test('the table in docs/metrics.md matches the definitions', () => {
   const rows = metricDefinitions.map(
     ({ name, type, labels, help }) => `| \`${name}\` | ${type} | ${labels.join(', ')} | ${help} |`,
   )
@@ -22,26 +22,26 @@ test('the table in docs/metrics.md is that of the definitions', () => {
   expect(found).toStrictEqual(rows)
 })
 
-test('every reason is in the tables for the engine and for the operator', () => {
+test('docs/embed.md and docs/operate.md list every failure reason', () => {
   for (const page of ['docs/embed.md', 'docs/operate.md']) {
     const found = [...text(page).matchAll(/^\| `(\w+)` \|/gm)].map(([, reason]) => reason)
     expect([page, ...found]).toStrictEqual([page, ...failureReasons])
   }
 })
 
-test('docs/operate.md has a section for each alert, and the alert its address', () => {
+test('each alert links to its own section of docs/operate.md', () => {
   const sections = [...text('docs/operate.md').matchAll(/^### (Holdfast\w+)$/gm)].map(([, name]) => name)
   expect(sections).toStrictEqual(alerts)
-  const addresses = [...rules.matchAll(/runbook_url: docs\/operate.md#(\w+)$/gm)].map(([, name]) => name)
-  expect(addresses).toStrictEqual(alerts.map((alert) => alert.toLowerCase()))
+  const anchors = [...rules.matchAll(/runbook_url: docs\/operate.md#(\w+)$/gm)].map(([, name]) => name)
+  expect(anchors).toStrictEqual(alerts.map((alert) => alert.toLowerCase()))
 })
 
-test('each alert is tested firing', () => {
+test('each alert has a test in which it fires', () => {
   const tests = text('monitoring/holdfast.test.yml')
   expect(alerts.filter((alert) => !tests.includes(`alertname="${alert}"`))).toStrictEqual([])
 })
 
-test('rules and dashboard name metrics that there are, and every metric is in one of them', () => {
+test('the rules and the dashboard together use exactly the defined metrics', () => {
   const named = [...(rules + dashboard).matchAll(/\bholdfast_(\w+?)(?:_bucket)?\b/g)].map(([, name]) => name)
   expect([...new Set(named)].sort()).toStrictEqual(metricDefinitions.map(({ name }) => name).sort())
 })

@@ -1,4 +1,4 @@
-/** Events and statistics, for tests that play the store. */
+/** Builds store events for tests that call an observer directly. */
 import type { LogStats, OpenEvent, WriteEvent } from '../../src/base/index.ts'
 
 const emptyStats: LogStats = {

@@ -1,4 +1,4 @@
-/** What fails is exported until a scrape comes, however soon the store was closed. */
+/** Checks that a failure remains visible to later scrapes, even if the store is closed right away. */
 import { rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { Registry } from 'prom-client'
@@ -17,7 +17,7 @@ import { temporaryDirectory } from '../temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { scrape, seriesWith, valueIn } from './scrape.ts'
 
-function rig() {
+function createFixture() {
   const registry = new Registry()
   const failpoints = new FailpointRegistry()
   const observer = createMetrics({ registry })
@@ -31,21 +31,23 @@ function rig() {
   return { registry, failpoints, observer, common, failed, failures }
 }
 
-const one = [{ kind: 'append', entries: [new Uint8Array(1)] }] as const
+const appendOne = [{ kind: 'append', entries: [new Uint8Array(1)] }] as const
 
-describe.each<[string, (directory: string, options: ReturnType<typeof rig>['common']) => LogStore]>([
-  ['openLog', openLog],
-  ['openLmdbLog', openLmdbLog],
-])('%s: a disk that dies', (_name, open) => {
-  test('is exported after the log was closed and could not be opened again, until it is', async () => {
-    const { failpoints, common, failed, failures, registry } = rig()
+describe.each<[string, (directory: string, options: ReturnType<typeof createFixture>['common']) => LogStore]>(
+  [
+    ['openLog', openLog],
+    ['openLmdbLog', openLmdbLog],
+  ],
+)('%s: a disk failure', (_name, open) => {
+  test('is exported until the log is successfully reopened', async () => {
+    const { failpoints, common, failed, failures, registry } = createFixture()
     const directory = temporaryDirectory()
     const log = open(directory, common)
-    log.commit(one)
+    log.commit(appendOne)
     expect(await failed()).toBe(0)
     const dead = failpoints.arm('log.open', 'return(EIO)')
     failpoints.arm('log.commit.after', '1*return(EIO)')
-    expect(() => log.commit(one)).toThrow()
+    expect(() => log.commit(appendOne)).toThrow()
     log.close()
     expect(await failed()).toBe(1)
     expect(() => open(directory, common)).toThrow()
@@ -58,15 +60,15 @@ describe.each<[string, (directory: string, options: ReturnType<typeof rig>['comm
     expect(age).toBeGreaterThan(0)
   })
 
-  test('is exported when the log could not be opened even once', async () => {
-    const { failpoints, common, failed, failures } = rig()
+  test('is exported if the first open fails', async () => {
+    const { failpoints, common, failed, failures } = createFixture()
     failpoints.configure('log.open=return(EIO)')
     expect(() => open(temporaryDirectory(), common)).toThrow()
     expect([await failed(), await failures()]).toStrictEqual([1, ['1 open io']])
   })
 
-  test('is not what a second opener sees while the log has an owner', async () => {
-    const { common, failed, failures } = rig()
+  test('is not reported when a second open finds the log locked', async () => {
+    const { common, failed, failures } = createFixture()
     const directory = temporaryDirectory()
     using _log = open(directory, common)
     expect(() => open(directory, common)).toThrow()
@@ -74,26 +76,26 @@ describe.each<[string, (directory: string, options: ReturnType<typeof rig>['comm
   })
 })
 
-test('a write that failed stays when the log is closed in good order', async () => {
-  const { failpoints, common, failed, failures } = rig()
+test('a write failure is still exported after a clean close', async () => {
+  const { failpoints, common, failed, failures } = createFixture()
   const log = new MemoryLog(common)
   failpoints.arm('log.commit.before', '1*return(ENOSPC)')
-  expect(() => log.commit(one)).toThrow()
+  expect(() => log.commit(appendOne)).toThrow()
   log.close()
   expect([await failed(), await failures()]).toStrictEqual([undefined, ['1 write no_space']])
 })
 
-test('a log whose directory is gone has failed', async () => {
-  const { common, failed } = rig()
+test('a log is reported as failed if its directory is removed', async () => {
+  const { common, failed } = createFixture()
   const directory = join(temporaryDirectory(), 'log')
   const log = openLog(directory, common)
-  onTestFinished(() => log.abandon())
+  onTestFinished(() => log.simulateCrash())
   rmSync(directory, { recursive: true })
   expect(await failed()).toBe(1)
 })
 
-test('a read that the system refuses is a typed error, and exported', () => {
-  const { common, failures } = rig()
+test('a failed read throws a typed error and is exported', () => {
+  const { common, failures } = createFixture()
   const directory = temporaryDirectory()
   using log = openLog(directory, { ...common, segmentBytes: 65_536 })
   for (let commit = 0; commit < 3; commit++)
@@ -103,8 +105,8 @@ test('a read that the system refuses is a typed error, and exported', () => {
   return expect(failures()).resolves.toStrictEqual(['1 read missing'])
 })
 
-test('Raft storage whose snapshots cannot be opened has failed', async () => {
-  const { common, failed } = rig()
+test('Raft storage is reported as failed if its snapshots cannot be opened', async () => {
+  const { common, failed } = createFixture()
   const directory = temporaryDirectory()
   RaftStorage.open(directory, common).close()
   rmSync(join(directory, 'snapshots'), { recursive: true })
@@ -113,17 +115,17 @@ test('Raft storage whose snapshots cannot be opened has failed', async () => {
   expect(await failed()).toBe(1)
 })
 
-test('data that was damaged is exported', async () => {
-  const { failpoints, common, failures } = rig()
+test('a corrupt read is exported', async () => {
+  const { failpoints, common, failures } = createFixture()
   using log = new MemoryLog(common)
-  log.commit(one)
+  log.commit(appendOne)
   failpoints.arm('log.read', '1*return')
   expect(() => log.get(0)).toThrow()
   expect(await failures()).toStrictEqual(['1 read corrupt'])
 })
 
-test('a state machine that failed is exported after it was closed, and until it is open again', async () => {
-  const { failpoints, common, failed, failures } = rig()
+test('a state machine failure is exported until the state machine is reopened', async () => {
+  const { failpoints, common, failed, failures } = createFixture()
   const directory = temporaryDirectory()
   const machine = new FileStateMachine(directory, common)
   await machine.start()
@@ -144,11 +146,11 @@ test('a state machine that failed is exported after it was closed, and until it 
   await again.close()
 })
 
-test('a replica exports what holds it up, and that it failed also after it was closed', async () => {
-  // It is not tried again by itself.
+test('a replica exports the reason for a stall, and is still reported as failed after closing', async () => {
+  // Fake timers prevent automatic retries.
   vi.useFakeTimers({ toFake: ['setTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
-  const { registry, failpoints, observer } = rig()
+  const { registry, failpoints, observer } = createFixture()
   const replica = { observer, snapshots: false } as const
   const node = await openNode(newHome(temporaryDirectory()), { failpoints, replica })
   const commit = async (index: number) => {
@@ -172,25 +174,25 @@ test('a replica exports what holds it up, and that it failed also after it was c
 describe('a flush that hangs', () => {
   const longest = (registry: Registry) => valueIn(registry, 'longest_commit_seconds{log="orders"}')
 
-  test('is seen while it does, also behind later writes', async () => {
-    const { registry, common } = rig()
+  test('is exported while pending, even after later writes are queued', async () => {
+    const { registry, common } = createFixture()
     const log = openLog(temporaryDirectory(), common)
     vi.useFakeTimers({ toFake: ['performance'] })
     onTestFinished(() => void vi.useRealTimers())
-    const first = log.write(one)
+    const first = log.write(appendOne)
     vi.advanceTimersByTime(45_000)
-    const second = log.write(one)
+    const second = log.write(appendOne)
     expect(await longest(registry)).toBe(45)
     await Promise.all([first, second])
     log.close()
   })
 
-  test('is seen for five minutes after it ended, whether the write succeeded or failed', async () => {
-    const { registry, observer } = rig()
+  test('is exported for five minutes after it ends, whether the write succeeded or failed', async () => {
+    const { registry, observer } = createFixture()
     vi.useFakeTimers({ toFake: ['performance'] })
     onTestFinished(() => void vi.useRealTimers())
     observer.onOpen?.(openEvent('orders'))
-    for (const tell of [
+    for (const emit of [
       () => observer.onWrite?.(writeEvent('orders', { durationMs: 45_000 })),
       () =>
         observer.onWriteFailure?.({
@@ -198,7 +200,7 @@ describe('a flush that hangs', () => {
           durationMs: 45_000,
         }),
     ]) {
-      tell()
+      emit()
       vi.advanceTimersByTime(299_000)
       observer.onWrite?.(writeEvent('orders', { durationMs: 1 }))
       expect(await longest(registry)).toBe(45)
@@ -208,8 +210,8 @@ describe('a flush that hangs', () => {
   })
 })
 
-test('a snapshot that could be written at last ends the alert of those that could not', async () => {
-  const { registry, failpoints, common, failures } = rig()
+test('a successful snapshot clears the age of the last snapshot failure', async () => {
+  const { registry, failpoints, common, failures } = createFixture()
   const store = SnapshotStore.open(temporaryDirectory(), common)
   const write = () => store.create({ index: 1, term: 1 }).end('abc').finish()
   const age = () => seriesWith(registry, 'last_failure_age_seconds')
@@ -221,8 +223,8 @@ test('a snapshot that could be written at last ends the alert of those that coul
   store.close()
 })
 
-test('series of failures are there from the first failure on', async () => {
-  const { registry, observer } = rig()
+test('failure series are absent until the first failure', async () => {
+  const { registry, observer } = createFixture()
   observer.onOpen?.(openEvent('orders'))
   expect(await seriesWith(registry, 'failure')).toStrictEqual([])
 })

@@ -1,9 +1,9 @@
-/** What a scrape of a registry says. */
+/** Scrapes a registry and parses the result. */
 import type { Registry } from 'prom-client'
 
 type Scraped = Pick<Registry, 'metrics'>
 
-/** Every series, as `name{label="value",...}` without the prefix `holdfast_` and with the labels sorted, and its value. */
+/** Returns every value, keyed by `name{label="value",...}` with sorted labels and no `holdfast_` prefix. */
 export async function scrape(registry: Scraped): Promise<ReadonlyMap<string, number>> {
   const series = new Map<string, number>()
   for (const line of (await registry.metrics()).split('\n')) {
@@ -16,12 +16,12 @@ export async function scrape(registry: Scraped): Promise<ReadonlyMap<string, num
   return series
 }
 
-/** The value of one series; undefined when it is not there. */
+/** Returns the value of one series, or `undefined` if it is absent. */
 export async function valueIn(registry: Scraped, series: string): Promise<number | undefined> {
   return (await scrape(registry)).get(series)
 }
 
-/** The names of the series that carry `text`. */
+/** Returns the series whose name or labels contain `text`. */
 export async function seriesWith(registry: Scraped, text: string): Promise<string[]> {
   return [...(await scrape(registry)).keys()].filter((name) => name.includes(text))
 }

@@ -1,4 +1,4 @@
-/** What healthy stores export, and how much of it. */
+/** Tests the values and the number of series that healthy stores export. */
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MemoryLog, openLog } from '../../src/log/index.ts'
@@ -10,7 +10,7 @@ import { scrape, seriesWith, valueIn } from './scrape.ts'
 
 const appendOne = { kind: 'append', entries: [new Uint8Array(3)] } as const
 
-test('a log exports its indexes, its sizes, and what was appended', async () => {
+test('a log exports its indexes, sizes and append counters', async () => {
   const registry = new Registry()
   using log = openLog(temporaryDirectory(), {
     create: true,
@@ -47,14 +47,14 @@ test('one log with state machine, replica and snapshots has at most 60 series', 
   expect(await valueIn(registry, 'replica_lag_entries{log="log"}')).toBe(0)
 })
 
-test('a hundred logs that do nothing have no more than 10 series each', async () => {
+test('100 idle logs export at most 10 series each', async () => {
   const registry = new Registry()
   const observer = createMetrics({ registry })
   for (let log = 0; log < 100; log++) new MemoryLog({ name: `log-${log}`, observer })
   expect((await seriesWith(registry, 'log="')).length).toBeLessThanOrEqual(1_000)
 })
 
-test('the series of a log go when it is closed, unless something of it had failed', async () => {
+test('closing a healthy log removes its series', async () => {
   const registry = new Registry()
   const log = new MemoryLog({ name: 'orders', observer: createMetrics({ registry }) })
   log.commit([appendOne])
@@ -62,7 +62,7 @@ test('the series of a log go when it is closed, unless something of it had faile
   expect(await seriesWith(registry, 'log=')).toStrictEqual([])
 })
 
-test('a clock that is set on makes nothing older', async () => {
+test('a wall clock jump does not affect ages', async () => {
   const registry = new Registry()
   using log = new MemoryLog({ name: 'orders', observer: createMetrics({ registry }) })
   log.defer([{ kind: 'compact', index: 1 }])
@@ -74,7 +74,7 @@ test('a clock that is set on makes nothing older', async () => {
 })
 
 describe('several logs under one label', () => {
-  test('with perLog: false become one: counts are summed, the greatest index and the least free space stay', async () => {
+  test('are aggregated with perLog: false into summed counts, the highest index and the least free space', async () => {
     const registry = new Registry()
     const observer = createMetrics({ registry, perLog: false })
     observer.onOpen?.(openEvent('a', { nextIndex: 10, filesystemAvailBytes: 5 }))
@@ -91,7 +91,7 @@ describe('several logs under one label', () => {
     expect(await seriesWith(registry, 'log="a"')).toStrictEqual([])
   })
 
-  test('of one name: the one that is closed goes, and the other stays', async () => {
+  test('keep exporting the open log when another with the same name is closed', async () => {
     const registry = new Registry()
     const observer = createMetrics({ registry })
     using first = new MemoryLog({ name: 'orders', observer })

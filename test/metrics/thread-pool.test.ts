@@ -2,7 +2,7 @@ import { Registry } from 'prom-client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { createMetrics } from '../../src/metrics/index.ts'
 
-test('the wait for the thread pool is exported while it lasts', async () => {
+test('exports a thread pool wait that is still in progress', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'performance'] })
   onTestFinished(() => void vi.useRealTimers())
   const registry = new Registry()

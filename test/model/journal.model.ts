@@ -15,7 +15,7 @@ const append = (bytes: number): LogOp => ({ kind: 'append', entries: [Buffer.all
 const segmentSize = fc.constantFrom(4096, 16_384, 65_536)
 const steps = <T>(step: fc.Arbitrary<T>, maxLength: number) => fc.array(step, { maxLength, size: 'max' })
 
-test('a read returns the latest write, whatever was read before', () => {
+test('a read returns the latest write, regardless of earlier reads', () => {
   const step = fc.record({
     kind: fc.constantFrom('append', 'append', 'truncate', 'replace', 'trim', 'seek', 'readOn', 'readOn'),
     count: fc.integer({ min: 1, max: 3 }),
@@ -174,7 +174,7 @@ test('a discarded commit never reappears, even if recovery itself fails', async 
       let flushes = 0
       disk.onCall = ({ syscall }) =>
         syscall === 'fsync' && flushes++ === failingFlush ? { kind: 'error', code: 'EIO' } : undefined
-      await Promise.allSettled([(async () => open().abandon())()])
+      await Promise.allSettled([(async () => open().simulateCrash())()])
       disk = disk.kill()
       const log = open()
       const recovered = texts(log)

@@ -1,7 +1,7 @@
 /** A model of the snapshot store: a list of snapshots, newest first. */
 import { buffer } from 'node:stream/consumers'
 import type { Subject } from '../../conformance/src/core/subject.ts'
-import { bytesOf, nameOf, valueName } from '../../conformance/src/subjects/values.ts'
+import { identifyValue, valueName, valueToBytes } from '../../conformance/src/subjects/values.ts'
 import { SnapshotStore } from '../../src/raft/index.ts'
 
 interface Snapshot {
@@ -17,7 +17,7 @@ type Call =
 const secondHalf = (bytes: Uint8Array): string => Buffer.from(bytes.subarray(bytes.length >> 1)).toString()
 
 export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
-  blank: [],
+  initial: [],
   next(snapshots, draw, number) {
     const kind = draw.weighted({
       create: 6,
@@ -35,9 +35,9 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
     return { kind: kind === 'abort' ? kind : 'create', index: number, value: valueName(draw, number) }
   },
   apply(snapshots, call) {
-    const result = (state: readonly Snapshot[], done?: unknown) => ({
+    const result = (state: readonly Snapshot[], returned?: unknown) => ({
       state,
-      answer: { done },
+      result: { returned },
       isDurable: state.length !== snapshots.length,
     })
     switch (call.kind) {
@@ -48,7 +48,7 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
       case 'latestUsable':
         return result(snapshots, snapshots[0]?.index)
       case 'readPart':
-        return result(snapshots, secondHalf(bytesOf(call.value)))
+        return result(snapshots, secondHalf(valueToBytes(call.value)))
       case 'abort':
         return result(snapshots)
       default:
@@ -59,7 +59,7 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
     }
   },
   // A failed call may have happened, and `retain` may have removed any subset.
-  halfway(snapshots, call) {
+  partialStates(snapshots, call) {
     if (call.kind !== 'retain') return [snapshots]
     return snapshots
       .slice(call.count)
@@ -68,7 +68,8 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
         [snapshots.slice(0, call.count)],
       )
   },
-  facts: (snapshots) => Object.fromEntries(snapshots.map(({ index, value }) => [`snapshot ${index}`, value])),
+  observe: (snapshots) =>
+    Object.fromEntries(snapshots.map(({ index, value }) => [`snapshot ${index}`, value])),
   open(directory, failpoints, environment) {
     const store = SnapshotStore.open(directory, { failpoints, fileSystem: environment?.fileSystem })
     let hasFailed = false
@@ -78,18 +79,18 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
           hasFailed = true
           throw error
         }),
-      async look() {
+      async observe() {
         // Snapshots become durable independently, but the oracle tracks one sequence of states. Reopening
         // after a failure resolves the ones in doubt.
         if (hasFailed) throw new Error('The store must be reopened')
         for (const { error } of store.unusable()) throw error
-        const facts: Record<string, string> = {}
+        const observed: Record<string, string> = {}
         for (const { id, index } of store.list())
-          facts[`snapshot ${index}`] = nameOf(await buffer(store.open(id)))
-        return facts
+          observed[`snapshot ${index}`] = identifyValue(await buffer(store.open(id)))
+        return observed
       },
       close: () => store.close(),
-      abandon: () => store.close(),
+      simulateCrash: () => store.close(),
     }
   },
 }
@@ -101,7 +102,7 @@ async function perform(store: SnapshotStore, call: Call): Promise<unknown> {
     for (const { error } of unusable) throw error
     return info?.index
   }
-  const bytes = bytesOf(call.value)
+  const bytes = valueToBytes(call.value)
   const half = bytes.length >> 1
   if (call.kind === 'create' || call.kind === 'abort') {
     const writer = store.create({ index: call.index, term: 1 })
@@ -113,5 +114,5 @@ async function perform(store: SnapshotStore, call: Call): Promise<unknown> {
   await using file = store.openFile(id)
   if (call.kind === 'readPart') return Buffer.from(await file.read(half, bytes.length - half)).toString()
   await store.remove(id)
-  return nameOf(await file.read(0, bytes.length))
+  return identifyValue(await file.read(0, bytes.length))
 }

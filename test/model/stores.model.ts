@@ -1,10 +1,10 @@
 /** Compares each store with its model under crashes, I/O errors, full disks and corruption. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { calm, seeded } from '../../conformance/src/core/draw.ts'
-import { drawing } from '../../conformance/src/core/life.ts'
+import { seeded, withoutFault } from '../../conformance/src/core/draw.ts'
+import { drawScript } from '../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
-import { live } from '../../conformance/src/faults/in-process.ts'
+import { runInProcess } from '../../conformance/src/faults/in-process.ts'
 import { runOnSimulatedDisk } from '../../conformance/src/simulated/simulated-run.ts'
 import fileStateMachine from '../../conformance/src/stores/file-state-machine.ts'
 import lmdbLog from '../../conformance/src/stores/lmdb-log.ts'
@@ -37,12 +37,12 @@ test.each(
 )('the %s matches its model on a simulated disk', async (_, { subject, runs, rare = [] }) => {
   const totals = new Map<string, number>()
   const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
-    const { finding, trace, coverage } = await runOnSimulatedDisk(
+    const { violation, trace, coverage } = await runOnSimulatedDisk(
       subject as AnySubject,
       runSeed,
       steps.map(seeded),
     )
-    if (finding !== undefined) throw new Error([finding.text, ...trace].join('\n'))
+    if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
     for (const [name, count] of Object.entries(coverage)) totals.set(name, (totals.get(name) ?? 0) + count)
   })
   await fc.assert(property, propertyParameters(runs))
@@ -51,12 +51,12 @@ test.each(
 
 test.each(Object.entries(lmdbLog.subjects))('LMDB matches the %s model on real files', async (_, subject) => {
   const property = fc.asyncProperty(history, async (steps) => {
-    const sources = steps.map((step) => calm(seeded(step)))
-    const { finding, told } = await live(
+    const sources = steps.map((step) => withoutFault(seeded(step)))
+    const { violation, trace } = await runInProcess(
       subject,
-      drawing(subject, (at) => sources[at]),
+      drawScript(subject, (at) => sources[at]),
     )
-    if (finding !== undefined) throw new Error([finding.text, ...told].join('\n'))
+    if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
   })
   await fc.assert(property, propertyParameters(15))
 })

@@ -61,7 +61,8 @@ export class TestedNode {
     this.#machine = hasState
       ? new FileStateMachine(`${root}/${layout.state}`, { ...options, create: true, snapshots })
       : undefined
-    if (this.#storage instanceof RaftStorage) this.#storage.state = this.#machine
+    if (this.#storage instanceof RaftStorage && this.#machine !== undefined)
+      this.#storage.attachStateMachine(this.#machine)
   }
 
   static async create(fileSystem: FileSystem, root: string, shape: NodeShape): Promise<TestedNode> {
@@ -118,7 +119,7 @@ export class TestedNode {
     this.#covered = index
   }
 
-  /** Starts as an engine would, checks all data that the node considers committed, and returns its amount. */
+  /** Starts the node as an engine would, verifies all committed data, and returns the commit index. */
   async start(): Promise<number> {
     const [storage, machine] = [this.#storage, this.#machine]
     const replicated = this.#replicatedLog()

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../conformance/src/core/draw.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
 import { createBackup, restoreBackup, salvageStores } from '../../src/cli/copy-stores.ts'
-import { exitCodeOf, exitCodes } from '../../src/cli/exit-codes.ts'
+import { exitCodeForError, exitCodes } from '../../src/cli/exit-codes.ts'
 import { truncateLog } from '../../src/cli/truncate.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { decorate, type FileSystem, makeDirectoryDurable, Path, readFileSync } from '../../src/files/index.ts'
@@ -37,7 +37,7 @@ async function buildNode(
 
 const start = async (disk: SimulatedDisk, root: string, shape: NodeShape) =>
   new TestedNode(disk, root, shape, false).start()
-const defectsIn = async (root: Path) => (await verifyStores(root)).flatMap(({ defects }) => defects)
+const verifyErrors = async (root: Path) => (await verifyStores(root)).flatMap(({ errors }) => errors)
 
 function filesIn(directory: Path): Path[] {
   return directory
@@ -87,7 +87,7 @@ test('a backup of busy nodes restores everything that was committed before it be
     const committed = nodes.map(({ count }) => count)
     await createBackup(at(racingWith(nodes, disk, seeded(seed)), '/node'), at(disk, '/backup'))
     const afterBackup = disk.crash()
-    expect(await defectsIn(at(racingWith(nodes, disk, seeded(~seed)), '/node'))).toEqual([])
+    expect(await verifyErrors(at(racingWith(nodes, disk, seeded(~seed)), '/node'))).toEqual([])
     disk = afterBackup
     mountVolumes()
     await restoreBackup(at(disk, '/backup'), at(disk, '/new'))
@@ -121,7 +121,7 @@ test('a backup or restore that is interrupted is either complete or unusable', a
       const succeeds = (work: Promise<unknown>) =>
         work.then(
           () => true,
-          (error) => void expect(exitCodeOf(error), error.stack).not.toBe(exitCodes.ourBug),
+          (error) => void expect(exitCodeForError(error), error.stack).not.toBe(exitCodes.internalError),
         )
       if (
         (await succeeds(createBackup(at(disk, '/node'), at(disk, '/backup')))) &&
@@ -147,21 +147,21 @@ test('restore rejects a backup with any missing, truncated or altered file', asy
     const random = seeded(seed)
     await buildNode(original, '/node', shape, steps)
     await createBackup(at(original, '/node'), at(original, '/backup'))
-    expect(await defectsIn(at(original, '/backup'))).toEqual([])
-    for (const harm of ['remove', 'truncate', 'flip']) {
+    expect(await verifyErrors(at(original, '/backup'))).toEqual([])
+    for (const corruption of ['remove', 'truncate', 'flip']) {
       const disk = original.kill()
       const path = pick(
         filesIn(at(disk, '/backup')).filter((file) => file.stat()?.size),
         random,
       )
       const offset = random(path.stat()?.size ?? 0)
-      if (harm === 'remove') path.unlink()
-      else if (harm === 'flip') disk.flipBit(path.absolute, offset)
+      if (corruption === 'remove') path.unlink()
+      else if (corruption === 'flip') disk.flipBit(path.absolute, offset)
       else path.withFile('write', (file) => file.truncateSync(offset))
       await expect(restoreBackup(at(disk, '/backup'), at(disk, '/new'))).rejects.toMatchObject({
         reason: 'corrupt',
       })
-      expect(await defectsIn(at(disk, '/backup'))).not.toEqual([])
+      expect(await verifyErrors(at(disk, '/backup'))).not.toEqual([])
       expect(at(disk, '/').names().sort()).toEqual(['backup', 'node'])
     }
   })
@@ -169,60 +169,67 @@ test('restore rejects a backup with any missing, truncated or altered file', asy
 })
 
 test('salvage accounts for every entry of a corrupt log, and restore and truncate yield a node that starts', async () => {
-  const harms = fc.constantFrom('record', 'record', 'header', 'badSector', 'missingFile', 'missingTail')
-  const property = fc.asyncProperty(seed, nodeShape, history, harms, async (seed, shape, steps, harm) => {
-    const disk = new SimulatedDisk({ seed })
-    const random = seeded(seed)
-    // The final appends span several segments, so that one intact baseline remains.
-    const node = await buildNode(disk, '/node', shape, [
-      ...steps.filter((step) => step !== 'largeValue'),
-      ...(harm === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
-    ])
-    const entries = [...node.log.entries()]
-    await node.close()
-    await disk.idle()
-    const directory = at(disk, `/node/${shape.layout.log}`)
-    const segments = directory
-      .names()
-      .filter((name) => name.startsWith('segment-'))
-      .sort()
-      .map((name) => directory.join(name))
-    const used = segments.filter(
-      (path) => readFileSync(path).readUInt32LE(32) === Number(path.absolute.slice(-10)),
-    )
-    const victim = pick(used.slice(-2), random)
-    if (harm === 'record' || harm === 'header')
-      disk.flipBit(victim.absolute, random(harm === 'header' ? 64 : 4096))
-    if (harm === 'missingFile') victim.unlink()
-    if (harm === 'missingTail') for (const path of segments.slice(segments.indexOf(victim))) path.unlink()
-    if (harm === 'badSector')
-      disk.onCall = ({ syscall, path }) =>
-        syscall === (seed % 2 === 0 ? 'read' : 'open') && path === victim.absolute
-          ? { kind: 'error', code: 'EIO' }
-          : undefined
+  const corruptions = fc.constantFrom('record', 'record', 'header', 'badSector', 'missingFile', 'missingTail')
+  const property = fc.asyncProperty(
+    seed,
+    nodeShape,
+    history,
+    corruptions,
+    async (seed, shape, steps, corruption) => {
+      const disk = new SimulatedDisk({ seed })
+      const random = seeded(seed)
+      // The final appends span several segments, so that one segment checkpoint remains intact.
+      const node = await buildNode(disk, '/node', shape, [
+        ...steps.filter((step) => step !== 'largeValue'),
+        ...(corruption === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
+      ])
+      const entries = [...node.log.entries()]
+      await node.close()
+      await disk.idle()
+      const directory = at(disk, `/node/${shape.layout.log}`)
+      const segments = directory
+        .names()
+        .filter((name) => name.startsWith('segment-'))
+        .sort()
+        .map((name) => directory.join(name))
+      const used = segments.filter(
+        (path) => readFileSync(path).readUInt32LE(32) === Number(path.absolute.slice(-10)),
+      )
+      const victim = pick(used.slice(-2), random)
+      if (corruption === 'record' || corruption === 'header')
+        disk.flipBit(victim.absolute, random(corruption === 'header' ? 64 : 4096))
+      if (corruption === 'missingFile') victim.unlink()
+      if (corruption === 'missingTail')
+        for (const path of segments.slice(segments.indexOf(victim))) path.unlink()
+      if (corruption === 'badSector')
+        disk.onCall = ({ syscall, path }) =>
+          syscall === (seed % 2 === 0 ? 'read' : 'open') && path === victim.absolute
+            ? { kind: 'error', code: 'EIO' }
+            : undefined
 
-    const { lost } = await salvageStores(at(disk, '/node'), at(disk, '/salvaged'))
-    const isCorrupt = (await defectsIn(at(disk, '/node'))).length > 0
-    expect(lost.length > 0).toBe(isCorrupt)
-    const report = lost.join('\n')
-    const ranges = [...report.matchAll(/entr(?:y|ies) (\d+)(?: to (\d+))? (?:is|are) lost/g)].map(
-      ([, from, to = from]) => [Number(from), Number(to)] as const,
-    )
-    using copy = openLogView(`/salvaged/${shape.layout.log}`, { fileSystem: disk })
-    const uncertainFrom = Number(/from entry (\d+) on/.exec(report)?.[1] ?? Number.POSITIVE_INFINITY)
-    for (const { index, value } of entries) {
-      const found = copy.get(index)
-      if (ranges.some(([from, to]) => from <= index && index <= to)) expect(found).toBeUndefined()
-      // The lost commit may have replaced the one uncommitted entry before it.
-      else if (index < uncertainFrom - 1 || harm === 'header')
-        expect(found && Buffer.compare(found, value), report).toBe(0)
-    }
+      const { lost } = await salvageStores(at(disk, '/node'), at(disk, '/salvaged'))
+      const isCorrupt = (await verifyErrors(at(disk, '/node'))).length > 0
+      expect(lost.length > 0).toBe(isCorrupt)
+      const report = lost.join('\n')
+      const ranges = [...report.matchAll(/entr(?:y|ies) (\d+)(?: to (\d+))? (?:is|are) lost/g)].map(
+        ([, from, to = from]) => [Number(from), Number(to)] as const,
+      )
+      using copy = openLogView(`/salvaged/${shape.layout.log}`, { fileSystem: disk })
+      const uncertainFrom = Number(/from entry (\d+) on/.exec(report)?.[1] ?? Number.POSITIVE_INFINITY)
+      for (const { index, value } of entries) {
+        const found = copy.get(index)
+        if (ranges.some(([from, to]) => from <= index && index <= to)) expect(found).toBeUndefined()
+        // The lost commit may have replaced the one uncommitted entry before it.
+        else if (index < uncertainFrom - 1 || corruption === 'header')
+          expect(found && Buffer.compare(found, value), report).toBe(0)
+      }
 
-    await restoreBackup(at(disk, '/salvaged'), at(disk, '/new'))
-    const restored = await start(disk.crash(), '/new', shape)
-    if (!isCorrupt) return
-    await truncateLog(at(disk, '/node'))
-    expect(await start(disk.crash(), '/node', shape)).toBe(restored)
-  })
+      await restoreBackup(at(disk, '/salvaged'), at(disk, '/new'))
+      const restored = await start(disk.crash(), '/new', shape)
+      if (!isCorrupt) return
+      await truncateLog(at(disk, '/node'))
+      expect(await start(disk.crash(), '/node', shape)).toBe(restored)
+    },
+  )
   await fc.assert(property, propertyParameters(60))
 })

@@ -1,19 +1,19 @@
-/** A node of the real OmniPaxos, compiled from `engines/omnipaxos`, on a `PaxosStorage`. */
+/** Runs a real OmniPaxos node, compiled from `engines/omnipaxos`, on a `PaxosStorage`. */
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import type { PaxosStorage } from '../../src/paxos/index.ts'
 
 const target = 'wasm32-unknown-unknown'
 
-/** `undefined` where it cannot be built: that takes Rust's cargo, and its target for WebAssembly. */
+/** Builds the WebAssembly module. Returns `undefined` if cargo or the wasm32 target is not installed. */
 export function buildOmniPaxos(): object | undefined {
   const folder = `${process.cwd()}/node_modules/.cache/omnipaxos`
-  const words = ['build', '--release', '--target', target, '--target-dir', folder]
+  const args = ['build', '--release', '--target', target, '--target-dir', folder]
   try {
-    execFileSync('cargo', words, { cwd: 'engines/omnipaxos', stdio: 'pipe' })
+    execFileSync('cargo', args, { cwd: 'engines/omnipaxos', stdio: 'pipe' })
   } catch (error) {
     const { code, stderr = '' } = error as { readonly code?: string; readonly stderr?: Buffer | string }
-    // Rust's words for a target that is not installed.
+    // rustc prints this message when the target is not installed.
     if (code === 'ENOENT' || String(stderr).includes("can't find crate for `core`")) return undefined
     throw error
   }
@@ -30,7 +30,7 @@ interface Exports {
   propose(): void
 }
 
-/** As far as it is used here: Node's types do not have it. */
+/** Minimal WebAssembly typings, because `@types/node` does not provide them. */
 const { WebAssembly } = globalThis as unknown as {
   readonly WebAssembly: {
     readonly Module: new (bytes: Uint8Array) => object
@@ -51,9 +51,9 @@ export class OmniPaxosNode {
       Buffer.from(this.#exports.memory.buffer, at, length).toString()
     const host = {
       storage: (at: number, length: number): number => {
-        const [name, words] = JSON.parse(text(at, length)) as [keyof PaxosStorage<string>, unknown[]]
-        const call = storage[name] as (...words: unknown[]) => unknown
-        return this.#give(call.apply(storage, words) ?? null)
+        const [name, args] = JSON.parse(text(at, length)) as [keyof PaxosStorage<string>, unknown[]]
+        const call = storage[name] as (...args: unknown[]) => unknown
+        return this.#writeInput(call.apply(storage, args) ?? null)
       },
       send: (to: number, at: number, length: number) => send(to, text(at, length)),
     }
@@ -65,22 +65,22 @@ export class OmniPaxosNode {
     this.#exports.tick()
   }
 
-  /** Node `pid` has started again. */
+  /** Notifies the engine that peer `pid` has restarted. */
   reconnected(pid: number): void {
     this.#exports.reconnected(pid)
   }
 
   receive(message: string): void {
-    this.#give(JSON.parse(message))
+    this.#writeInput(JSON.parse(message))
     this.#exports.receive()
   }
 
   propose(command: string): void {
-    this.#give(command)
+    this.#writeInput(command)
     this.#exports.propose()
   }
 
-  #give(value: unknown): number {
+  #writeInput(value: unknown): number {
     const bytes = Buffer.from(JSON.stringify(value))
     const at = this.#exports.reserve(bytes.length)
     new Uint8Array(this.#exports.memory.buffer).set(bytes, at)

@@ -1,4 +1,7 @@
-/** The contract of `PaxosStorage`, as the real engine takes it. Without snapshots: with them, OmniPaxos itself loses decided entries. */
+/**
+ * Tests `PaxosStorage` under the real OmniPaxos engine. Snapshots are disabled, because OmniPaxos itself
+ * loses decided entries when they are used.
+ */
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { createRandom, type Random } from '../../failpoints/random.ts'
@@ -11,22 +14,22 @@ import { buildOmniPaxos, OmniPaxosNode } from './omnipaxos-node.ts'
 const module = buildOmniPaxos()
 const pids = [1, 2, 3]
 
-interface Letter {
+interface Message {
   readonly to: number
   readonly text: string
 }
 
 class Cluster {
-  readonly #home = temporaryDirectory()
+  readonly #directory = temporaryDirectory()
   readonly #nodes = new Map<number, { storage: PaxosStorage<string>; engine: OmniPaxosNode }>()
-  #letters: Letter[] = []
-  /** What leaves when it is durable. */
-  #outgoing: Letter[] = []
-  /** Every entry that any node has called decided. */
+  #inFlight: Message[] = []
+  /** Messages held back until the current batch is durable. */
+  #outgoing: Message[] = []
+  /** Longest decided prefix reported by any node. */
   readonly decided: string[] = []
 
   start(pid: number): void {
-    const log = openLog(join(this.#home, `${pid}`), { create: true })
+    const log = openLog(join(this.#directory, `${pid}`), { create: true })
     const storage = new PaxosStorage<string>(log)
     const send = (to: number, text: string) => this.#outgoing.push({ to, text })
     const engine = new OmniPaxosNode(module as object, { pid, nodes: pids.length }, storage, send)
@@ -34,22 +37,22 @@ class Cluster {
     this.#nodes.set(pid, { storage, engine })
   }
 
-  /** As SIGKILL would. What was sent to it is lost. */
+  /** Simulates SIGKILL and drops the messages addressed to the node. */
   kill(pid: number): void {
-    this.#nodes.get(pid)?.storage.log.abandon()
+    this.#nodes.get(pid)?.storage.log.simulateCrash()
     this.#nodes.delete(pid)
-    this.#letters = this.#letters.filter(({ to }) => to !== pid)
+    this.#inFlight = this.#inFlight.filter(({ to }) => to !== pid)
   }
 
-  /** A node gets its messages, and `command`. With `isKilled` it dies before all that is durable. */
-  async turn(pid: number, command?: string, isKilled = false): Promise<void> {
+  /** Delivers messages, ticks, and proposes `command`. If `isKilled`, kills the node before the flush. */
+  async step(pid: number, command?: string, isKilled = false): Promise<void> {
     const node = this.#nodes.get(pid)
     if (node === undefined) return
     const { storage, engine } = node
-    const inbox = this.#letters.filter(({ to }) => to === pid)
-    this.#letters = this.#letters.filter(({ to }) => to !== pid)
+    const inbox = this.#inFlight.filter(({ to }) => to === pid)
+    this.#inFlight = this.#inFlight.filter(({ to }) => to !== pid)
     this.#outgoing = []
-    const handled = storage.gather(() => {
+    const handled = storage.batch(() => {
       for (const { text } of inbox) engine.receive(text)
       engine.tick()
       if (command !== undefined) engine.propose(command)
@@ -60,7 +63,7 @@ class Cluster {
       return
     }
     await handled
-    this.#letters.push(...this.#outgoing.filter(({ to }) => this.#nodes.has(to)))
+    this.#inFlight.push(...this.#outgoing.filter(({ to }) => this.#nodes.has(to)))
     this.#compare(storage)
   }
 
@@ -86,9 +89,9 @@ class Cluster {
   }
 }
 
-async function storm(cluster: Cluster, random: Random): Promise<number> {
+async function runFaultPhase(cluster: Cluster, random: Random): Promise<number> {
   let kills = 0
-  for (let turn = 0; turn < 600; turn++) {
+  for (let step = 0; step < 600; step++) {
     const pid = pids[Math.floor(random() * pids.length)] as number
     if (cluster.isDown(pid)) {
       if (random() < 0.2) cluster.start(pid)
@@ -96,12 +99,12 @@ async function storm(cluster: Cluster, random: Random): Promise<number> {
     }
     const isKilled = random() < 0.05
     if (isKilled) kills += 1
-    await cluster.turn(pid, `${turn}`, isKilled)
+    await cluster.step(pid, `${step}`, isKilled)
   }
   return kills
 }
 
-const name = 'OmniPaxos on PaxosStorage loses nothing that it has decided, however often nodes are killed'
+const name = 'OmniPaxos on PaxosStorage keeps all decided entries across repeated crashes'
 
 if (module === undefined) test.skip(`${name}: needs cargo and \`rustup target add wasm32-unknown-unknown\``)
 else
@@ -112,12 +115,13 @@ else
       onTestFinished(() => pids.forEach((pid) => void cluster.kill(pid)))
       for (const pid of pids) cluster.start(pid)
       try {
-        expect(await storm(cluster, createRandom(run, 'omnipaxos'))).toBeGreaterThan(5)
+        expect(await runFaultPhase(cluster, createRandom(run, 'omnipaxos'))).toBeGreaterThan(5)
         for (const pid of pids) if (cluster.isDown(pid)) cluster.start(pid)
-        for (let turn = 0; !cluster.has('last'); turn++) {
-          if (turn === 1000) throw new Error('The nodes do not agree, also when they are left alone')
-          // It may be proposed to a node that knows no leader yet.
-          for (const pid of pids) await cluster.turn(pid, turn % 100 === 0 ? 'last' : undefined)
+        for (let step = 0; !cluster.has('last'); step++) {
+          if (step === 1000)
+            throw new Error('The nodes did not converge within 1000 steps after faults stopped')
+          // Repeat the proposal, because a node may not know the leader yet.
+          for (const pid of pids) await cluster.step(pid, step % 100 === 0 ? 'last' : undefined)
         }
         expect(cluster.decided.length).toBeGreaterThan(50)
       } catch (error) {

@@ -1,4 +1,4 @@
-/** What Paxos storage accepts, an engine can start from: calls that may break the rules of Paxos, cut anywhere. */
+/** Checks that Paxos storage stays recoverable under random crashes and calls, including invalid calls. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -8,12 +8,12 @@ import { type Ballot, type PaxosOp, PaxosStorage } from '../../src/paxos/index.t
 import { propertyParameters } from '../property-parameters.ts'
 
 type Op = PaxosOp<string, string>
-/** Places and rounds are drawn near those that are stored, so that most of the calls are right. */
+/** A generated call. Indexes and rounds are relative to the stored values, so that most calls are valid. */
 interface Draw {
   readonly kind: Op['kind'] | 'sync' | 'crash'
   readonly back: number
   readonly entries: readonly string[]
-  readonly isGathered: boolean
+  readonly isBatched: boolean
 }
 
 const draw: fc.Arbitrary<Draw> = fc.record({
@@ -24,10 +24,10 @@ const draw: fc.Arbitrary<Draw> = fc.record({
   ),
   back: fc.integer({ min: -2, max: 4 }),
   entries: fc.array(fc.constantFrom('a', 'b'), { maxLength: 3 }),
-  isGathered: fc.boolean(),
+  isBatched: fc.boolean(),
 })
 
-function opsOf(storage: PaxosStorage<string, string>, { kind, back, entries }: Draw): readonly Op[] {
+function toOperations(storage: PaxosStorage<string, string>, { kind, back, entries }: Draw): readonly Op[] {
   const index = Math.max(0, storage.log.nextIndex - back)
   const ballot: Ballot = { configId: 1, n: (storage.getPromise()?.n ?? 2) - back, priority: 0, pid: 1 }
   switch (kind) {
@@ -47,13 +47,13 @@ function opsOf(storage: PaxosStorage<string, string>, { kind, back, entries }: D
     case 'setSnapshot':
       return [{ kind, snapshot: 's' }]
     case 'trim':
-      // An engine does the two together, and never moves the floor down.
+      // Engines trim and compact together, and never lower the compacted index.
       return [
         { kind, upTo: index },
         { kind: 'setCompactedIdx', index: Math.max(index, storage.getCompactedIdx()) },
       ]
     default:
-      // The snapshot of a leader, and its log behind it.
+      // Synchronize with a leader: install its snapshot and the entries after it.
       return [
         { kind: 'setAcceptedRound', ballot },
         { kind: 'setDecidedIdx', index: index + back },
@@ -65,7 +65,7 @@ function opsOf(storage: PaxosStorage<string, string>, { kind, back, entries }: D
   }
 }
 
-/** What every engine reads first, and what has to be right of it. */
+/** Simulates engine startup and checks the invariants that it relies on. */
 function startEngine(storage: PaxosStorage<string, string>): void {
   const [promise, round] = [storage.getPromise(), storage.getAcceptedRound()]
   if (round !== undefined) expect(promise?.n).toBeGreaterThanOrEqual(round.n)
@@ -74,9 +74,9 @@ function startEngine(storage: PaxosStorage<string, string>): void {
   expect(entries).toHaveLength(storage.getLogLen())
   const accepted = floor + entries.length + (storage.getStopsign() === undefined ? 0 : 1)
   expect(storage.getDecidedIdx()).toBeLessThanOrEqual(accepted)
-  // A stop sign that is decided ends it.
+  // No entries may follow a decided stop sign.
   if (storage.getDecidedIdx() > floor + entries.length) return
-  // It leads in a round of its own.
+  // Become leader in a new round and decide an entry.
   const ballot = { configId: 1, n: (promise?.n ?? 0) + 1, priority: 0, pid: 2 }
   storage.setPromise(ballot)
   storage.setAcceptedRound(ballot)
@@ -84,9 +84,9 @@ function startEngine(storage: PaxosStorage<string, string>): void {
   storage.setDecidedIdx(storage.appendEntry('d') + storage.getCompactedIdx())
 }
 
-test('an engine can start from every history of accepted calls, wherever that is cut', () => {
+test('an engine can start after a crash at any point in any history of accepted calls', () => {
   let [calls, accepted] = [0, 0]
-  const property = fc.property(fc.array(draw, { maxLength: 30 }), fc.nat({ max: 9 }), (draws, lost) => {
+  const property = fc.property(fc.array(draw, { maxLength: 30 }), fc.nat({ max: 9 }), (draws, flushDraw) => {
     let log = new MemoryLog()
     let storage = new PaxosStorage<string, string>(log)
     const crash = (steps: number): void => {
@@ -98,19 +98,18 @@ test('an engine can start from every history of accepted calls, wherever that is
     for (const each of draws) {
       calls += 1
       try {
-        const ops = opsOf(storage, each)
+        const ops = toOperations(storage, each)
         if (each.kind === 'crash') crash(each.back + 2)
-        else if (each.isGathered)
-          void storage.gather(() => storage.writeAtomically(ops)).catch(() => undefined)
+        else if (each.isBatched) void storage.batch(() => storage.writeAtomically(ops)).catch(() => undefined)
         else storage.writeAtomically(ops)
         accepted += 1
       } catch (error) {
         assert(error instanceof HoldfastError, error as Error)
       }
     }
-    crash(lost)
+    crash(flushDraw)
   })
   fc.assert(property, propertyParameters(1000))
-  // Else the property would say little.
+  // The property would be vacuous if nearly all calls were rejected.
   expect(accepted / calls).toBeGreaterThan(0.5)
 })

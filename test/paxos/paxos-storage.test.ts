@@ -3,12 +3,12 @@ import { FailpointRegistry } from '../../failpoints/index.ts'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../src/log/index.ts'
 import { type Ballot, PaxosStorage } from '../../src/paxos/index.ts'
-import { HardStateStore, RaftLog } from '../../src/raft/index.ts'
+import { RaftLog } from '../../src/raft/index.ts'
 
 const round = (n: number): Ballot => ({ configId: 1, n, priority: 0, pid: 1 })
 const stopsign = { nextConfig: { configurationId: 2, nodes: [1, 2] } }
 
-/** Five entries, of which three are decided, in round 2. */
+/** Creates a store in round 2 with five entries, three of them decided. */
 function storageWith(log: LogStore = new MemoryLog()): PaxosStorage<string> {
   const storage = new PaxosStorage<string>(log)
   storage.setPromise(round(2))
@@ -18,45 +18,45 @@ function storageWith(log: LogStore = new MemoryLog()): PaxosStorage<string> {
   return storage
 }
 
-test('a log has one engine, whatever was written first', () => {
+test('rejects a log written by another engine', () => {
   const paxosLog = new MemoryLog()
   new PaxosStorage(paxosLog).setPromise(round(2))
-  expect(() => new RaftLog(paxosLog)).toThrow(/it is of a Paxos node/)
+  expect(() => new RaftLog(paxosLog)).toThrow(/it belongs to a Paxos node/)
   const raftLog = new MemoryLog()
-  new HardStateStore(new RaftLog(raftLog)).save({ currentTerm: 1, votedFor: 'a' })
-  expect(() => new PaxosStorage(raftLog)).toThrow(/it is of a Raft node/)
+  new RaftLog(raftLog).hardState.save({ currentTerm: 1, votedFor: 'a' })
+  expect(() => new PaxosStorage(raftLog)).toThrow(/it belongs to a Raft node/)
 })
 
 test.each<[string, (storage: PaxosStorage<string>) => void, RegExp]>([
   [
-    'goes back behind its promise',
+    'lowers the promise',
     (storage) => storage.setPromise(round(1)),
     /promise round .* n 1 .* after round .* n 2/,
   ],
   [
-    'accepts in an earlier round than before',
+    'lowers the accepted round',
     (storage) => storage.setAcceptedRound(round(1)),
     /accept round .* n 1 .* after round .* n 2/,
   ],
   [
-    'accepts in a round that it has not promised',
+    'accepts in a round that was not promised',
     (storage) => storage.setAcceptedRound(round(3)),
     /in round .* n 3 .* highest round promised is .* n 2/,
   ],
   [
     'replaces a decided entry',
     (storage) => storage.appendOnPrefix(2, ['x']),
-    /from index 2 on .* before index 3 is decided/,
+    /at or above index 2 .* before index 3 is decided/,
   ],
   [
-    'takes the leader’s decided index for its own',
+    'decides past the accepted index',
     (storage) => storage.setDecidedIdx(6),
-    /decided index 6 .* accepted everything before 5/,
+    /decided index 6 .* accepted index is 5/,
   ],
-])('an engine that %s is told so, and nothing has changed', (_, slip, said) => {
+])('rejects a call that %s, leaving the state unchanged', (_, violate, message) => {
   const storage = storageWith()
-  expect(() => slip(storage)).toThrow(InvalidArgumentError)
-  expect(() => slip(storage)).toThrow(said)
+  expect(() => violate(storage)).toThrow(InvalidArgumentError)
+  expect(() => violate(storage)).toThrow(message)
   expect([storage.getPromise(), storage.getAcceptedRound(), storage.getDecidedIdx()]).toEqual([
     round(2),
     round(2),
@@ -75,7 +75,7 @@ test('a stop sign counts as accepted', () => {
   expect(storage.getDecidedIdx()).toBe(6)
 })
 
-test('what a leader sends to synchronize a log is one step, whatever its order', () => {
+test('validates an atomic log synchronization against its final state', () => {
   const storage = storageWith()
   storage.setPromise(round(4))
   storage.writeAtomically([
@@ -90,7 +90,7 @@ test('what a leader sends to synchronize a log is one step, whatever its order',
   expect(storage.getSuffix(7)).toEqual(['h', 'i'])
 })
 
-/** A log that is on disk when it is told to be, and counts what makes a caller wait for it. */
+/** Creates a log whose asynchronous writes are completed manually, and counts its blocking commits. */
 function slowLog() {
   const log = new MemoryLog()
   const { commit } = log
@@ -107,16 +107,16 @@ function slowLog() {
   return { log, flushes, commits: () => commits }
 }
 
-test('gather() waits for no write, and resolves when all of them are durable', async () => {
+test('batch() does not block on writes, and resolves once all of them are durable', async () => {
   const { log, flushes, commits } = slowLog()
   const storage = storageWith(log)
   const before = commits()
   let isDurable = false
-  const gathered = storage.gather(() => {
+  const batched = storage.batch(() => {
     for (let n = 0; n < 100; n++) storage.appendEntry(`${n}`)
     return storage.getLogLen()
   })
-  void gathered.then(() => {
+  void batched.then(() => {
     isDurable = true
   })
   expect([commits() - before, flushes.length, storage.getLogLen()]).toEqual([0, 100, 105])
@@ -124,29 +124,29 @@ test('gather() waits for no write, and resolves when all of them are durable', a
   await new Promise((resolve) => setImmediate(resolve))
   expect(isDurable).toBe(false)
   flushes[0]?.()
-  expect(await gathered).toBe(105)
+  expect(await batched).toBe(105)
   storage.appendEntry('durable when it returns')
   expect(commits() - before).toBe(1)
 })
 
-test('gather() stops an engine at the first write that the log refuses, and says why', async () => {
+test('batch() stops at the first failed write and rejects with its error', async () => {
   const failpoints = new FailpointRegistry()
   const storage = storageWith(new MemoryLog({ failpoints }))
   failpoints.arm('log.commit.before', '1*off->1*return(EROFS)')
   const entries: string[] = []
-  const gathered = storage.gather(() => {
+  const batched = storage.batch(() => {
     for (const entry of ['f', 'g', 'h']) {
       storage.appendOnPrefix(5, [entry])
       entries.push(entry)
     }
   })
-  await expect(gathered).rejects.toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', reason: 'read_only' })
+  await expect(batched).rejects.toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', reason: 'read_only' })
   expect(entries).toEqual(['f'])
   expect(storage.getSuffix(5)).toEqual(['f'])
 })
 
-test('gather() rejects with what the engine throws', async () => {
+test('batch() rejects with the error thrown by the callback', async () => {
   const storage = storageWith()
-  const gathered = storage.gather(() => storage.setPromise(round(1)))
-  await expect(gathered).rejects.toBeInstanceOf(InvalidArgumentError)
+  const batched = storage.batch(() => storage.setPromise(round(1)))
+  await expect(batched).rejects.toBeInstanceOf(InvalidArgumentError)
 })

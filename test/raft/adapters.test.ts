@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../../src/base/index.ts'
 import { asDEngineStorage, asEtcdRaftStorage, entryOverheadBytes } from '../../src/raft/index.ts'
-import { commands, MemoryNode, nodeWith, publish } from './node-directory.ts'
+import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
 describe('asEtcdRaftStorage()', () => {
-  const nobody = { membership: undefined }
+  const noMembership = { membership: undefined }
 
-  test('of fresh storage has zeroes for what was never saved, and a membership that is never absent', async () => {
+  test('returns zero values and an empty membership for a new store', async () => {
     const node = new MemoryNode()
     const etcd = asEtcdRaftStorage(node, await node.recover())
     expect(etcd.initialState()).toEqual({
@@ -20,9 +20,12 @@ describe('asEtcdRaftStorage()', () => {
     })
   })
 
-  test('gives the saved hard state, and the membership at the applied index by confState', async () => {
+  test('returns the saved hard state and the decoded membership at the applied index', async () => {
     const node = nodeWith([1, 4], 2)
-    node.state = { durableApplied: () => ({ index: 1, term: 1 }), membership: () => ({ bytes: text('1,2') }) }
+    node.attachStateMachine({
+      durableApplied: () => ({ index: 1, term: 1 }),
+      membership: () => ({ bytes: text('1,2') }),
+    })
     await publish(node, { index: 2, term: 4, membership: text('1,2,3') }, 'the state')
     const confState = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes)
     const etcd = asEtcdRaftStorage(node, await node.recover(), { confState })
@@ -34,21 +37,21 @@ describe('asEtcdRaftStorage()', () => {
     expect(Buffer.concat(chunks).toString()).toBe('the state')
   })
 
-  test('snapshot() is not there yet while the newest does not name the newest member', async () => {
+  test('snapshot() throws while the newest snapshot predates the last membership change', async () => {
     const node = nodeWith([1, 1])
     let changedAt = 2
-    const etcd = asEtcdRaftStorage(node, nobody, { membershipIndex: () => changedAt })
+    const etcd = asEtcdRaftStorage(node, noMembership, { membershipIndex: () => changedAt })
     await publish(node, { index: 1, term: 1 })
     expect(() => etcd.snapshot()).toThrow(UnavailableError)
     changedAt = 1
     expect(etcd.snapshot().metadata.index).toBe(1)
   })
 
-  test('term() and entries() are compacted from the boundary down, and unavailable beyond the end', async () => {
+  test('term() and entries() throw for compacted and unavailable indexes', async () => {
     const node = nodeWith([1, 2, 3, 4, 5])
     await publish(node, { index: 3, term: 3 })
     node.log.purge({ index: 3, term: 3 })
-    const etcd = asEtcdRaftStorage(node, nobody)
+    const etcd = asEtcdRaftStorage(node, noMembership)
     expect([etcd.firstIndex(), etcd.lastIndex(), etcd.term(3), etcd.term(5)]).toEqual([4, 5, 3, 5])
     expect(() => etcd.term(2)).toThrow(CompactedError)
     expect(() => etcd.term(6)).toThrow(UnavailableError)
@@ -57,8 +60,8 @@ describe('asEtcdRaftStorage()', () => {
     expect(etcd.entries(4, 6).map(({ term }) => term)).toEqual([4, 5])
   })
 
-  test('entries() of at most maxSize bytes are at least one', () => {
-    const etcd = asEtcdRaftStorage(nodeWith([3, 4, 5, 6]), nobody)
+  test('entries() respects maxSize but returns at least one entry', () => {
+    const etcd = asEtcdRaftStorage(nodeWith([3, 4, 5, 6]), noMembership)
     const size = entryOverheadBytes + 1
     const counts = [0, size, 2 * size + size / 2, 3 * size - 1, 3 * size, undefined].map(
       (maxSize) => etcd.entries(2, 5, maxSize).length,
@@ -68,7 +71,7 @@ describe('asEtcdRaftStorage()', () => {
 })
 
 describe('asDEngineStorage()', () => {
-  test('answers as a fresh store does', () => {
+  test('returns empty results for a new store', () => {
     const engine = asDEngineStorage(new MemoryNode())
     expect([engine.lastIndex(), engine.loadPurgeBoundary(), engine.loadHardState()]).toEqual([
       0,
@@ -86,7 +89,7 @@ describe('asDEngineStorage()', () => {
     expect(engine.lastIndex()).toBe(0)
   })
 
-  test('getEntries() includes both ends, and is cut to what is there', async () => {
+  test('getEntries() clamps an inclusive range to the available entries', async () => {
     const node = nodeWith([1, 1, 1, 1, 1])
     const engine = asDEngineStorage(node)
     await publish(node, { index: 2, term: 1 })
@@ -105,7 +108,7 @@ describe('asDEngineStorage()', () => {
     expect(() => engine.getEntries(-1, 3)).toThrow(InvalidArgumentError)
   })
 
-  test('truncate() and replaceRange() drop what follows, also where the terms are the same', () => {
+  test('truncate() and replaceRange() remove the suffix even if the terms match', () => {
     const engine = asDEngineStorage(nodeWith([1, 1, 1, 1, 1]))
     engine.truncate(5)
     expect(engine.lastIndex()).toBe(4)
@@ -124,7 +127,7 @@ describe('asDEngineStorage()', () => {
     expect([engine.lastIndex(), engine.loadPurgeBoundary()]).toEqual([3, { index: 3, term: 3 }])
   })
 
-  test('reset() drops a log of which nothing is committed, and keeps the hard state', () => {
+  test('reset() clears only an uncommitted log, and keeps the hard state', () => {
     const engine = asDEngineStorage(nodeWith([1, 2]))
     engine.reset()
     expect([engine.lastIndex(), engine.loadHardState()]).toEqual([0, { currentTerm: 2, votedFor: 1 }])

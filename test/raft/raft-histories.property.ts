@@ -1,11 +1,10 @@
-/** What Raft storage accepts, it can recover: calls of an engine that may do anything, cut anywhere. */
+/** Checks that Raft storage stays recoverable under random crashes and calls, including invalid calls. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { HoldfastError } from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import {
-  HardStateStore,
   type LogId,
   MemorySnapshotStore,
   type RaftEntry,
@@ -13,57 +12,57 @@ import {
   RaftStorage,
 } from '../../src/raft/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
-import { publish } from './node-directory.ts'
+import { publish } from './fixtures.ts'
 
-/** Places and terms are drawn near those that the log has, so that half of the calls are right. */
+/** A generated call. Indexes and terms are relative to the log, so that about half of the calls are valid. */
 type Call =
-  | { readonly kind: 'save'; readonly isSync: boolean; readonly parts: Parts }
+  | { readonly kind: 'save'; readonly isSync: boolean; readonly saveDraw: SaveDraw }
   | { readonly kind: 'replaceSuffix'; readonly back: number; readonly terms: readonly number[] }
   | { readonly kind: 'truncate'; readonly back: number }
-  | { readonly kind: 'purge' | 'install' | 'publish'; readonly place: Place }
+  | { readonly kind: 'purge' | 'install' | 'publish'; readonly position: Position }
   | { readonly kind: 'retain'; readonly count: number }
   | { readonly kind: 'flush' }
-  /** The process dies; as many of the last steps are lost as a disk may lose. */
-  | { readonly kind: 'crash'; readonly lost: number }
+  /** Power failure. The log is flushed first if `flushDraw` is even. */
+  | { readonly kind: 'crash'; readonly flushDraw: number }
 
-interface Parts {
+interface SaveDraw {
   readonly hardState:
     | { readonly term: number; readonly vote: number; readonly commitBack: number | undefined }
     | undefined
-  readonly snapshot: Place | undefined
+  readonly snapshot: Position | undefined
   readonly entries: { readonly back: number; readonly terms: readonly number[] }
 }
 
-interface Place {
-  /** From the end of the log; below 0 beyond it. */
+interface Position {
+  /** Distance back from the last index. Negative values are past the end of the log. */
   readonly back: number
-  /** Added to the term that the log has there. */
+  /** Offset from the log's term at that index. */
   readonly term: number
 }
 
 const optional = <V>(value: fc.Arbitrary<V>): fc.Arbitrary<V | undefined> =>
   fc.option(value, { nil: undefined })
 const back = fc.integer({ min: -2, max: 5 })
-const place = fc.record({ back, term: fc.constantFrom(0, 0, 0, 1, -1) })
+const position = fc.record({ back, term: fc.constantFrom(0, 0, 0, 1, -1) })
 const terms = fc.array(fc.constantFrom(0, 0, 0, 1), { maxLength: 3 })
-const parts = fc.record({
+const saveDraw = fc.record({
   hardState: optional(
     fc.record({ term: fc.constantFrom(0, 1, 2, -1), vote: fc.nat({ max: 2 }), commitBack: optional(back) }),
   ),
-  snapshot: fc.option(place, { nil: undefined, freq: 5 }),
+  snapshot: fc.option(position, { nil: undefined, freq: 5 }),
   entries: fc.record({ back: fc.constantFrom(-1, -1, -1, 0, 1, 2, 3), terms }),
 })
 const call: fc.Arbitrary<Call> = fc.oneof(
-  { weight: 8, arbitrary: fc.record({ kind: fc.constant('save' as const), isSync: fc.boolean(), parts }) },
+  { weight: 8, arbitrary: fc.record({ kind: fc.constant('save' as const), isSync: fc.boolean(), saveDraw }) },
   fc.record({ kind: fc.constant('replaceSuffix' as const), back, terms }),
   fc.record({ kind: fc.constant('truncate' as const), back }),
   {
     weight: 5,
-    arbitrary: fc.record({ kind: fc.constantFrom('purge', 'install', 'publish' as const), place }),
+    arbitrary: fc.record({ kind: fc.constantFrom('purge', 'install', 'publish' as const), position }),
   },
   fc.record({ kind: fc.constant('retain' as const), count: fc.integer({ min: 1, max: 2 }) }),
   fc.constant<Call>({ kind: 'flush' }),
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant('crash' as const), lost: fc.nat({ max: 9 }) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('crash' as const), flushDraw: fc.nat({ max: 9 }) }) },
 )
 
 class History {
@@ -72,9 +71,9 @@ class History {
   storage = new RaftStorage(this)
   accepted = 0
 
-  async make(call: Call): Promise<void> {
+  async run(call: Call): Promise<void> {
     if (call.kind === 'crash') {
-      await this.#crash(call.lost)
+      await this.#crash(call.flushDraw)
       return
     }
     try {
@@ -83,18 +82,18 @@ class History {
     } catch (error) {
       assert(error instanceof HoldfastError, String(error))
     }
-    // What the storage remembers of its log is what another finds there.
+    // The cached state must match the state that a new instance loads from the same log.
     const found = new RaftLog(this.log)
     expect(this.storage.log.lastLogId).toEqual(found.lastLogId)
     expect(this.storage.log.purgeBoundary).toEqual(found.purgeBoundary)
-    expect(this.storage.hardState.load()).toEqual(new HardStateStore(found).load())
+    expect(this.storage.hardState.load()).toEqual(found.hardState.load())
   }
 
   async #perform(call: Exclude<Call, { kind: 'crash' }>): Promise<void> {
     const { log } = this.storage
     switch (call.kind) {
       case 'save': {
-        const changes = this.#changes(call.parts)
+        const changes = this.#changes(call.saveDraw)
         if (call.isSync) this.storage.saveSync(changes)
         // Leave the write in flight. A rejected one fails at once.
         else await Promise.race([this.storage.save(changes), Promise.resolve().then(() => undefined)])
@@ -109,13 +108,13 @@ class History {
         log.truncate(log.lastIndex - call.back)
         return
       case 'purge':
-        log.purge(this.#idOf(call.place))
+        log.purge(this.#resolvePosition(call.position))
         return
       case 'install':
-        log.installSnapshot(this.#idOf(call.place))
+        log.installSnapshot(this.#resolvePosition(call.position))
         return
       case 'publish':
-        await publish(this.storage, this.#idOf(call.place))
+        await publish(this.storage, this.#resolvePosition(call.position))
         return
       case 'retain':
         await this.snapshots.retain(call.count)
@@ -128,7 +127,7 @@ class History {
     }
   }
 
-  #changes({ hardState, snapshot, entries }: Parts) {
+  #changes({ hardState, snapshot, entries }: SaveDraw) {
     const { log } = this.storage
     const { currentTerm = 0, votedFor = undefined } = this.storage.hardState.load() ?? {}
     const { term = 0, vote = 0, commitBack } = hardState ?? {}
@@ -138,28 +137,28 @@ class History {
         votedFor: vote === 0 && term === 0 ? votedFor : vote || undefined,
         commit: commitBack === undefined ? undefined : Math.max(0, log.lastIndex - commitBack),
       },
-      snapshot: snapshot && this.#idOf(snapshot),
+      snapshot: snapshot && this.#resolvePosition(snapshot),
       entries: this.#entries(log.lastIndex - entries.back, entries.terms),
     }
   }
 
   #entries(from: number, steps: readonly number[]): RaftEntry[] {
-    let { term } = this.#idOf({ back: this.storage.log.lastIndex - from + 1, term: 0 })
+    let { term } = this.#resolvePosition({ back: this.storage.log.lastIndex - from + 1, term: 0 })
     return steps.map((step, at) => {
       term += step
       return { index: from + at, term, kind: 'command', data: new Uint8Array() }
     })
   }
 
-  #idOf({ back, term }: Place): LogId {
+  #resolvePosition({ back, term }: Position): LogId {
     const { log } = this.storage
     const index = Math.max(0, log.lastIndex - back)
     const near = Math.min(Math.max(index, log.purgeBoundary.index), log.lastIndex)
     return { index, term: log.term(near) + term }
   }
 
-  async #crash(lost: number): Promise<void> {
-    if (lost % 2 === 0) this.log.flush()
+  async #crash(flushDraw: number): Promise<void> {
+    if (flushDraw % 2 === 0) this.log.flush()
     this.log = this.log.crash()
     this.snapshots = this.snapshots.crash()
     this.storage = new RaftStorage(this)
@@ -167,7 +166,7 @@ class History {
   }
 }
 
-/** What every engine does first, and what it needs to be right for that. */
+/** Simulates engine startup and checks the invariants that it relies on. */
 async function startEngine(storage: RaftStorage): Promise<void> {
   const { hardState, applied, lastLogId, purgeBoundary, snapshot } = await storage.recover()
   const { currentTerm = 0, commit = 0 } = hardState ?? {}
@@ -184,7 +183,7 @@ async function startEngine(storage: RaftStorage): Promise<void> {
     term = entry.term
   }
   expect(term).toBe(lastLogId.term)
-  // It stands for election, wins it, commits the first entry of its term, and with it everything before.
+  // Win an election and commit a no-op in the new term, which also commits all earlier entries.
   const next = { index: lastLogId.index + 1, term: currentTerm + 1 }
   storage.saveSync({ hardState: { currentTerm: next.term, votedFor: 1 } })
   storage.log.append([{ ...next, kind: 'noop', data: new Uint8Array() }])
@@ -192,22 +191,22 @@ async function startEngine(storage: RaftStorage): Promise<void> {
   expect(storage.log.match(next)).toEqual({ kind: 'same' })
 }
 
-test('an engine can start from every history of accepted calls, wherever that is cut', async () => {
+test('an engine can start after a crash at any point in any history of accepted calls', async () => {
   let [calls, accepted] = [0, 0]
   await fc.assert(
     fc.asyncProperty(
       fc.array(call, { minLength: 1, maxLength: 30 }),
       fc.nat({ max: 9 }),
-      async (made, lost) => {
+      async (drawnCalls, flushDraw) => {
         const history = new History()
-        for (const each of made) await history.make(each)
-        await history.make({ kind: 'crash', lost })
-        calls += made.length
+        for (const each of drawnCalls) await history.run(each)
+        await history.run({ kind: 'crash', flushDraw })
+        calls += drawnCalls.length
         accepted += history.accepted
       },
     ),
     propertyParameters(500),
   )
-  // Else the property would say little.
+  // The property would be vacuous if nearly all calls were rejected.
   expect(accepted / calls).toBeGreaterThan(0.25)
 })

@@ -16,26 +16,26 @@ import {
 import { openLog } from '../../src/log/index.ts'
 import { RaftStorage, type RaftStorageOptions } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { commands, MemoryNode, nodeWith, publish } from './node-directory.ts'
+import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
-function opened(directory: string, options: RaftStorageOptions<Uint8Array> = {}): RaftStorage {
+function openStorage(directory: string, options: RaftStorageOptions<Uint8Array> = {}): RaftStorage {
   const storage = RaftStorage.open(directory, { create: true, ...options })
-  onTestFinished(() => storage.abandon())
+  onTestFinished(() => storage.simulateCrash())
   return storage
 }
 
 const first = { currentTerm: 1, votedFor: 'me' }
 
 describe('RaftStorage.open()', () => {
-  test('keeps log, hard state and snapshots in one directory, across reopening', async () => {
+  test('persists the log, hard state and snapshots in one directory', async () => {
     const directory = join(temporaryDirectory(), 'node')
-    const node = opened(directory)
+    const node = openStorage(directory)
     node.saveSync({ hardState: { currentTerm: 2, votedFor: 'me' }, entries: commands(1, [1, 2, 2]) })
     const info = await publish(node, { index: 2, term: 2, membership: Uint8Array.of(7) })
     node.log.purge({ index: 2, term: 2 })
     node.close()
     expect(readdirSync(directory)).toContain('snapshots')
-    expect(await opened(directory, { create: false }).recover()).toEqual({
+    expect(await openStorage(directory, { create: false }).recover()).toEqual({
       hardState: { currentTerm: 2, votedFor: 'me', commit: 2 },
       lastLogId: { index: 3, term: 2 },
       purgeBoundary: { index: 2, term: 2 },
@@ -46,30 +46,30 @@ describe('RaftStorage.open()', () => {
     })
   })
 
-  test('creates storage only when it is told to, or where a log was created', () => {
+  test('requires an existing log by default', () => {
     const directory = temporaryDirectory()
     expect(() => RaftStorage.open(directory)).toThrow(LogNotFoundError)
     openLog(directory, { create: true }).close()
     RaftStorage.open(directory).close()
   })
 
-  test('refuses a second owner, and lets one in after close()', () => {
+  test('rejects a second owner until the first one closes', () => {
     const directory = temporaryDirectory()
-    const node = opened(directory)
+    const node = openStorage(directory)
     expect(() => RaftStorage.open(directory)).toThrow(LogLockedError)
     node.close()
     node.close()
-    opened(directory)
+    openStorage(directory)
   })
 
-  test('gives up the log when the snapshots do not open', () => {
+  test('releases the lock if the snapshot store fails to open', () => {
     const directory = temporaryDirectory()
     writeFileSync(join(directory, 'snapshots'), 'a file where a directory should be')
     expect(() => RaftStorage.open(directory, { create: true })).toThrow()
     openLog(directory).close()
   })
 
-  test('gives up the log when another engine has written it', () => {
+  test('releases the lock if the log was written by another engine', () => {
     const directory = temporaryDirectory()
     const log = openLog(directory, { create: true })
     log.commit([{ kind: 'append', entries: [new Uint8Array(3)] }])
@@ -78,23 +78,23 @@ describe('RaftStorage.open()', () => {
     openLog(directory).close()
   })
 
-  test.each([undefined, '', 5])('refuses %j for a directory', (directory) => {
+  test.each([undefined, '', 5])('rejects the invalid directory %j', (directory) => {
     expect(() => RaftStorage.open(directory as string)).toThrow(InvalidArgumentError)
   })
 
-  test('passes name, failpoints and observer on to each part', () => {
+  test('passes the name, failpoints and observer to each component', () => {
     const failpoints = new FailpointRegistry()
-    const told: string[] = []
-    const observer = { onWrite: (event: { log: string; operation: string }) => told.push(event.operation) }
-    const node = opened(temporaryDirectory(), { name: 'node-7', failpoints, observer })
+    const events: string[] = []
+    const observer = { onWrite: (event: { log: string; operation: string }) => events.push(event.operation) }
+    const node = openStorage(temporaryDirectory(), { name: 'node-7', failpoints, observer })
     expect(node.log.name).toBe('node-7')
     node.saveSync({ hardState: first, entries: commands(1, [1]) })
-    expect(told).toEqual(['save'])
+    expect(events).toEqual(['save'])
     const sites = failpoints.sites().map(({ name }) => name)
     expect(sites).toEqual(expect.arrayContaining(['log.commit.before', 'raft.append', 'snapshot.create']))
   })
 
-  test('takes values instead of bytes by a codec', () => {
+  test('encodes entry data with a custom codec', () => {
     const codec = {
       encode: (value: { n: number }) => new TextEncoder().encode(String(value.n)),
       decode: (bytes: Uint8Array) => ({ n: Number(new TextDecoder().decode(bytes)) }),
@@ -106,7 +106,7 @@ describe('RaftStorage.open()', () => {
 })
 
 describe('save()', () => {
-  test('is visible at once, and durable when it resolves', async () => {
+  test('is visible immediately and durable when it resolves', async () => {
     const node = new MemoryNode()
     const saved = node.save({ hardState: first, entries: commands(1, [1, 1]) })
     expect([node.log.lastIndex, node.hardState.load()]).toEqual([2, first])
@@ -115,14 +115,14 @@ describe('save()', () => {
     expect(node.crash().log.lastIndex).toBe(2)
   })
 
-  test('stores hard state, snapshot and the entries behind it in one commit', async () => {
+  test('stores the hard state, snapshot position and entries in one commit', async () => {
     const writes: number[] = []
     const node = new MemoryNode()
     await publish(node, { index: 9, term: 3 })
-    const { commit } = node.log.log
-    node.log.log.commit = (ops, operation) => {
+    const { commit } = node.logStore
+    node.logStore.commit = (ops, operation) => {
       writes.push(ops.length)
-      commit.call(node.log.log, ops, operation)
+      commit.call(node.logStore, ops, operation)
     }
     const hardState = { currentTerm: 4, votedFor: 2, commit: 10 }
     node.saveSync({ hardState, snapshot: { index: 9, term: 3 }, entries: commands(10, [3, 4]) })
@@ -132,7 +132,7 @@ describe('save()', () => {
     expect(node.crash().hardState.load()).toEqual(hardState)
   })
 
-  test('rejects what saveSync() throws, and leaves nothing', async () => {
+  test('rejects invalid changes like saveSync(), without writing anything', async () => {
     const node = nodeWith([1, 1])
     const changes = { hardState: { currentTerm: 1, votedFor: 9 }, entries: commands(3, [1]) }
     await expect(node.save(changes)).rejects.toMatchObject({ code: 'HOLDFAST_HARD_STATE_REGRESSION' })
@@ -140,9 +140,9 @@ describe('save()', () => {
     expect(node.log.lastIndex).toBe(2)
   })
 
-  test('of what is there already is not done before that is durable', async () => {
+  test('flushes a repeated write while the original is still in flight', async () => {
     const node = new MemoryNode()
-    const { log } = node.log
+    const log = node.logStore
     let flush = (): void => undefined
     const operations: string[] = []
     log.write = (ops) => {
@@ -165,10 +165,10 @@ describe('save()', () => {
     expect(operations).toHaveLength(1)
   })
 
-  test('holds up no purge, which waits for no disk either', async () => {
+  test('does not make a concurrent purge wait for a flush', async () => {
     const node = nodeWith([1, 1, 1])
     await publish(node, { index: 2, term: 1 })
-    const commit = vi.spyOn(node.log.log, 'commit')
+    const commit = vi.spyOn(node.logStore, 'commit')
     const saving = node.save({ entries: commands(4, [1]) })
     node.log.purge({ index: 2, term: 1 })
     node.log.purge({ index: 2, term: 1 })
@@ -177,29 +177,29 @@ describe('save()', () => {
     await saving
   })
 
-  test('rejects with the failure that has poisoned the log, and leaves no other rejection behind', async () => {
+  test('rejects with the error that poisoned the log, without an unhandled rejection', async () => {
     const failpoints = new FailpointRegistry({ seed: 1 })
-    const storage = opened(temporaryDirectory(), { failpoints })
+    const storage = openStorage(temporaryDirectory(), { failpoints })
     failpoints.arm('log.commit.before', () => ({ value: 'EIO' }))
     await expect(storage.save({ hardState: first })).rejects.toBeInstanceOf(WriteFailedError)
   })
 })
 
-describe('close() and abandon()', () => {
-  test('close() makes durable what was deferred, and a crash drops it', async () => {
+describe('close() and simulateCrash()', () => {
+  test('close() flushes deferred writes, and simulateCrash() drops them', async () => {
     const directory = temporaryDirectory()
-    const node = opened(directory)
+    const node = openStorage(directory)
     node.saveSync({ hardState: first, entries: commands(1, [1, 1, 1]) })
     await publish(node, { index: 2, term: 1 })
     node.log.purge({ index: 1, term: 1 })
     node.close()
-    const next = opened(directory)
+    const next = openStorage(directory)
     next.log.purge({ index: 2, term: 1 })
-    next.abandon()
-    expect(opened(directory).log.purgeBoundary).toEqual({ index: 1, term: 1 })
+    next.simulateCrash()
+    expect(openStorage(directory).log.purgeBoundary).toEqual({ index: 1, term: 1 })
   })
 
-  test('refuse everything afterwards', async () => {
+  test('all operations fail after close()', async () => {
     const node = nodeWith([1])
     node.close()
     expect(() => node.log.append([])).toThrow(LogClosedError)
@@ -209,9 +209,9 @@ describe('close() and abandon()', () => {
     await expect(node.recover()).rejects.toThrow(LogClosedError)
   })
 
-  test('close() closes the log also when its flush fails', async () => {
+  test('close() closes both stores even if the flush fails', async () => {
     const failpoints = new FailpointRegistry()
-    const node = opened(temporaryDirectory(), { failpoints })
+    const node = openStorage(temporaryDirectory(), { failpoints })
     node.saveSync({ hardState: first, entries: commands(1, [1]) })
     node.hardState.save({ ...first, commit: 1 })
     using _armed = failpoints.arm('log.close', 'return(ENOSPC)')
@@ -222,7 +222,7 @@ describe('close() and abandon()', () => {
 })
 
 describe('recover()', () => {
-  test('finds nothing in fresh storage, and writes nothing', async () => {
+  test('returns an empty state for a new store without writing', async () => {
     const node = new MemoryNode()
     expect(await node.recover()).toEqual({
       hardState: undefined,
@@ -233,48 +233,48 @@ describe('recover()', () => {
       snapshot: undefined,
       unusable: [],
     })
-    expect(node.log.log.nextIndex).toBe(0)
+    expect(node.logStore.nextIndex).toBe(0)
   })
 
-  test('begins with the newest snapshot that can be used, and names newer ones', async () => {
+  test('selects the newest usable snapshot and reports newer unusable ones', async () => {
     const directory = temporaryDirectory()
-    const node = opened(directory)
+    const node = openStorage(directory)
     node.saveSync({ hardState: first, entries: commands(1, [1, 1, 1]) })
     const older = await publish(node, { index: 1, term: 1 })
     const newer = await publish(node, { index: 2, term: 1 })
-    damage(join(directory, 'snapshots', newer.id))
+    corruptSnapshot(join(directory, 'snapshots', newer.id))
     expect(await node.recover()).toMatchObject({ snapshot: older, unusable: [{ id: newer.id }] })
   })
 
-  test('begins with the log alone when no snapshot can be used and none is needed', async () => {
+  test('recovers from an unpurged log if no snapshot is usable', async () => {
     const directory = temporaryDirectory()
-    const node = opened(directory)
+    const node = openStorage(directory)
     node.saveSync({ hardState: first, entries: commands(1, [1, 1]) })
-    damage(join(directory, 'snapshots', (await publish(node, { index: 2, term: 1 })).id))
+    corruptSnapshot(join(directory, 'snapshots', (await publish(node, { index: 2, term: 1 })).id))
     expect(await node.recover()).toMatchObject({ applied: { index: 0, term: 0 }, snapshot: undefined })
   })
 
-  test('refuses a log that begins after what any snapshot has, names those that are damaged, and stays usable', async () => {
+  test('rejects a gap before the log, lists the corrupt snapshots, and can be retried', async () => {
     const directory = temporaryDirectory()
-    const node = opened(directory)
+    const node = openStorage(directory)
     node.saveSync({ hardState: first, entries: commands(1, [1, 1, 1]) })
     const { id } = await publish(node, { index: 2, term: 1 })
     node.log.purge({ index: 2, term: 1 })
-    damage(join(directory, 'snapshots', id))
-    const refused = node.recover()
-    await expect(refused).rejects.toMatchObject({ code: 'HOLDFAST_REPLICA_MISMATCH', kind: 'gap', index: 1 })
-    await expect(refused).rejects.toThrow(`the log begins after 2`)
-    await expect(refused).rejects.toThrow(id)
+    corruptSnapshot(join(directory, 'snapshots', id))
+    const recovery = node.recover()
+    await expect(recovery).rejects.toMatchObject({ code: 'HOLDFAST_REPLICA_MISMATCH', kind: 'gap', index: 1 })
+    await expect(recovery).rejects.toThrow(`the log begins after 2`)
+    await expect(recovery).rejects.toThrow(id)
     const newer = await publish(node, { index: 3, term: 1 })
     expect(await node.recover()).toMatchObject({ snapshot: newer, unusable: [] })
   })
 
-  test('needs no snapshot where a durable state reaches the log, and reads none', async () => {
+  test('reads no snapshot if the state machine has reached the purge boundary', async () => {
     const node = nodeWith([1, 1, 2], 3)
     await publish(node, { index: 3, term: 2 })
-    node.snapshots.verify = () => expect.fail('a snapshot is read')
+    node.snapshots.verify = () => expect.fail('unexpected snapshot read')
     const membership = { bytes: Uint8Array.of(5) }
-    node.state = { durableApplied: () => ({ index: 2, term: 1 }), membership: () => membership }
+    node.attachStateMachine({ durableApplied: () => ({ index: 2, term: 1 }), membership: () => membership })
     node.log.purge({ index: 2, term: 1 })
     expect(await node.recover()).toMatchObject({
       applied: { index: 2, term: 1 },
@@ -283,31 +283,31 @@ describe('recover()', () => {
     })
   })
 
-  test('begins with a snapshot where the durable state ends before the log', async () => {
+  test('selects a snapshot if the state machine lags the purge boundary', async () => {
     const node = nodeWith([1, 1, 2], 3)
     const info = await publish(node, { index: 3, term: 2 })
     node.log.purge({ index: 2, term: 1 })
-    node.state = { durableApplied: () => ({ index: 1, term: 1 }) }
+    node.attachStateMachine({ durableApplied: () => ({ index: 1, term: 1 }) })
     expect(await node.recover()).toMatchObject({ applied: { index: 3, term: 2 }, snapshot: info })
   })
 
   test.each([
     ['term', { index: 2, term: 2 }],
     ['ahead', { index: 4, term: 1 }],
-  ])('refuses a durable state that contradicts the log: %s', async (kind, applied) => {
+  ])('rejects a state machine that conflicts with the log: %s', async (kind, applied) => {
     const node = nodeWith([1, 1, 1])
-    node.state = { durableApplied: () => applied }
+    node.attachStateMachine({ durableApplied: () => applied })
     await expect(node.recover()).rejects.toMatchObject({ kind })
   })
 
-  test('tells the log of a snapshot that a durable state was installed from before a crash', async () => {
+  test('completes an installation interrupted after the state machine was restored', async () => {
     const node = nodeWith([1, 1])
     await publish(node, { index: 9, term: 1 })
-    node.state = { durableApplied: () => ({ index: 9, term: 1 }) }
+    node.attachStateMachine({ durableApplied: () => ({ index: 9, term: 1 }) })
     expect(await node.recover()).toMatchObject({ snapshot: undefined, lastLogId: { index: 9, term: 1 } })
   })
 
-  test('tells the log of a leader’s snapshot that it was not told of before a crash', async () => {
+  test('completes an installation interrupted after the snapshot was published', async () => {
     const beyond = nodeWith([1, 1])
     await publish(beyond, { index: 7, term: 1 })
     const found = await beyond.recover()
@@ -319,15 +319,15 @@ describe('recover()', () => {
   })
 
   test.each([
-    ['of a term that was not taken on', { index: 9, term: 5 }],
-    ['that contradicts what is committed', { index: 2, term: 2 }],
-  ])('passes over a snapshot %s', async (_, meta) => {
+    ['whose term exceeds the saved term', { index: 9, term: 5 }],
+    ['that conflicts with a committed entry', { index: 2, term: 2 }],
+  ])('skips a snapshot %s', async (_, meta) => {
     const node = nodeWith([1, 1, 2], 3)
     await publish(node, meta)
     expect(await node.recover()).toMatchObject({ snapshot: undefined, lastLogId: { index: 3, term: 2 } })
   })
 
-  test('answers the greatest commit index that anything proves', async () => {
+  test('raises the commit index to the snapshot index', async () => {
     const node = nodeWith([1, 1, 1])
     await publish(node, { index: 2, term: 1 })
     expect((await node.crash().recover()).hardState).toEqual({ currentTerm: 1, votedFor: 1, commit: 2 })
@@ -335,7 +335,7 @@ describe('recover()', () => {
 })
 
 describe('createSnapshot()', () => {
-  test('begins a snapshot of an entry that the log has, also at the boundary', async () => {
+  test('accepts an entry in the log or at the purge boundary', async () => {
     const node = nodeWith([1, 1, 2])
     await publish(node, { index: 1, term: 1 })
     node.log.purge({ index: 1, term: 1 })
@@ -349,7 +349,7 @@ describe('createSnapshot()', () => {
     }
   })
 
-  test('refuses a term that contradicts the log, an index beyond its end, and one that was purged', async () => {
+  test('rejects a mismatched term, an out-of-range index and invalid metadata', async () => {
     const node = nodeWith([1, 1, 2])
     await publish(node, { index: 2, term: 1 })
     node.log.purge({ index: 2, term: 1 })
@@ -362,25 +362,25 @@ describe('createSnapshot()', () => {
   })
 })
 
-describe('a snapshot that is not there', () => {
-  test('nothing is purged for it', () => {
+describe('purge safety', () => {
+  test('rejects the installation of an unpublished snapshot', () => {
     const node = nodeWith([1])
     expect(() => node.saveSync({ snapshot: { index: 5, term: 1 } })).toThrow(PurgeRefusedError)
     expect(node.log.purgeBoundary).toEqual({ index: 0, term: 0 })
   })
 
-  test('purge() goes no further than a snapshot or a durable state', async () => {
+  test('rejects a purge that neither a snapshot nor the state machine covers', async () => {
     const node = nodeWith([1, 1, 1, 1])
     await publish(node, { index: 2, term: 1 })
     expect(() => node.log.purge({ index: 3, term: 1 })).toThrow(PurgeRefusedError)
-    node.state = { durableApplied: () => ({ index: 3, term: 1 }) }
+    node.attachStateMachine({ durableApplied: () => ({ index: 3, term: 1 }) })
     node.log.purge({ index: 3, term: 1 })
     expect(() => node.log.purge({ index: 4, term: 1 })).toThrow(PurgeRefusedError)
   })
 })
 
 /** Changes one byte of a snapshot's data. */
-function damage(directory: string): void {
+function corruptSnapshot(directory: string): void {
   mkdirSync(directory, { recursive: true })
   const name = join(directory, 'data')
   const bytes = readFileSync(name)

@@ -1,31 +1,31 @@
-/** Bugs that would lose data, planted into the code that is simulated: a simulation has to find each of them. */
+/** Plants safety bugs in the cluster code and checks that the simulation detects each one. */
 import { expect, onTestFinished } from 'vitest'
+import { LogWriter } from '../../src/cluster/log-writer.ts'
 import { Reads } from '../../src/cluster/reads.ts'
-import { Saver } from '../../src/cluster/saver.ts'
 import { Sessions } from '../../src/cluster/sessions.ts'
-import { EtcdRaftStarter } from '../../src/engines/index.ts'
+import { EtcdRaftFactory } from '../../src/engines/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
-import { type Play, play } from '../../src/simulation/play.ts'
-import { tellStory } from '../../src/simulation/story.ts'
+import { generateSchedule } from '../../src/simulation/fault-schedule.ts'
+import { runSchedule, type ScheduleResult } from '../../src/simulation/simulator.ts'
 import { Puts } from '../cluster/test-cluster.ts'
 import { engineTest } from '../engines/engine-test.ts'
 
-/** Puts what `make` makes of a method in its place, until the test ends. */
-function replace<T, K extends keyof T>(prototype: T, name: K, make: (method: T[K]) => T[K]): void {
+/** Replaces a method with `wrap(method)` until the current test ends. */
+function replace<T, K extends keyof T>(prototype: T, name: K, wrap: (method: T[K]) => T[K]): void {
   const method = prototype[name]
-  prototype[name] = make(method)
+  prototype[name] = wrap(method)
   onTestFinished(() => {
     prototype[name] = method
   })
 }
 
 const bugs: Record<string, () => void> = {
-  'messages leave before their save is durable': () =>
+  'messages are sent before the write is durable': () =>
     replace(
-      Saver.prototype,
+      LogWriter.prototype,
       'save',
       (save) =>
-        function (this: Saver, changes, done) {
+        function (this: LogWriter, changes, done) {
           process.nextTick(done)
           save.call(this, changes, () => undefined)
         },
@@ -44,25 +44,25 @@ const bugs: Record<string, () => void> = {
     ),
   'the vote is not saved': () =>
     replace(
-      Saver.prototype,
+      LogWriter.prototype,
       'save',
       (save) =>
-        function (this: Saver, { hardState, ...changes }, done) {
-          const forgotten = hardState && { ...hardState, votedFor: undefined }
-          save.call(this, { ...changes, hardState: forgotten }, done)
+        function (this: LogWriter, { hardState, ...changes }, done) {
+          const withoutVote = hardState && { ...hardState, votedFor: undefined }
+          save.call(this, { ...changes, hardState: withoutVote }, done)
         },
     ),
-  'a proposal is applied as often as it is in the log': () =>
+  'proposals are not deduplicated': () =>
     replace(
       Sessions.prototype,
-      'judge',
-      (judge) =>
+      'check',
+      (check) =>
         function (this: Sessions, proposal) {
-          judge.call(this, proposal)
+          check.call(this, proposal)
           return { kind: 'new' }
         },
     ),
-  'a read does not ask for a read index': () =>
+  'reads skip ReadIndex': () =>
     replace(
       Reads.prototype,
       'add',
@@ -72,12 +72,12 @@ const bugs: Record<string, () => void> = {
     ),
 }
 
-/** Plays one story after the other, always the same ones, until one fails. */
-async function firstFailure(): Promise<Play['failure']> {
-  const engines = [1, 2, 3].map(() => new EtcdRaftStarter())
+/** Runs a fixed sequence of seeds and returns the first failure. */
+async function firstFailure(): Promise<ScheduleResult['failure']> {
+  const engines = [1, 2, 3].map(() => new EtcdRaftFactory())
   const commands = (random: () => number) => ({ key: 'a', value: 'x'.repeat(random() * 200) })
   for (let seed = 1; seed < 500; seed++) {
-    const { failure } = await play(tellStory(seed, { members: 3, commands }), {
+    const { failure } = await runSchedule(generateSchedule(seed, { members: 3, commands }), {
       machine: () => new Puts(),
       engines,
     })
@@ -86,7 +86,7 @@ async function firstFailure(): Promise<Play['failure']> {
   return undefined
 }
 
-engineTest.each(Object.entries(bugs))('it is found that %s', async (_, plant) => {
+engineTest.each(Object.entries(bugs))('detects that %s', async (_, plant) => {
   plant()
   expect(await firstFailure()).toBeDefined()
 })

@@ -1,4 +1,4 @@
-/** Mistakes in a state machine, as a user would make them. */
+/** Checks that `simulate` detects typical bugs in application state machines. */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -14,17 +14,17 @@ const commands = (random: () => number): Put => ({
   value: 'x'.repeat(random() * 5000),
 })
 
-const mistakes: Record<string, readonly [machine: () => Puts, said: RegExp]> = {
-  'apply depends on chance': [
+const bugs: Record<string, readonly [machine: () => Puts, expected: RegExp]> = {
+  'apply is nondeterministic': [
     () =>
       new (class extends Puts {
         override apply(put: Put): number {
           return super.apply(put) + Math.random()
         }
       })(),
-    /command \d+ returned [\d.]+ on member \d, and [\d.]+ on member \d: does `apply` depend/,
+    /command \d+ returned [\d.]+ on member \d but [\d.]+ on member \d\. Check that `apply` is deterministic/,
   ],
-  'load restores less than save was given': [
+  'load restores only part of the state': [
     () =>
       new (class extends Puts {
         override async load(data: AsyncIterable<Uint8Array>): Promise<void> {
@@ -32,7 +32,7 @@ const mistakes: Record<string, readonly [machine: () => Puts, said: RegExp]> = {
           this.values.clear()
         }
       })(),
-    /`save` gives different bytes: does `load` restore everything/,
+    /`save` returned different bytes\. Check that `load` restores the entire state/,
   ],
   'apply throws': [
     () =>
@@ -42,24 +42,24 @@ const mistakes: Record<string, readonly [machine: () => Puts, said: RegExp]> = {
           return super.apply(put)
         }
       })(),
-    /member \d has stopped: The state machine has thrown at entry \d+: no sevens/,
+    /member \d stopped: State machine threw at index \d+: no sevens/,
   ],
 }
 
-engineTest.each(Object.entries(mistakes))('%s: the shortest story tells it', async (_, [machine, said]) => {
+engineTest.each(Object.entries(bugs))('reports a minimized trace when %s', async (_, [machine, expected]) => {
   const error = (await caught(simulate({ machine, commands, seed: 1, seeds: 50 }))) as SimulationError
-  expect(error.message).toMatch(said)
+  expect(error.message).toMatch(expected)
   expect(error.message.split('\n').length).toBeLessThan(15)
 })
 
-engineTest('a seed makes the same story again', async () => {
-  const [machine] = mistakes['apply throws'] as readonly [() => Puts, RegExp]
-  const told = async (): Promise<unknown> =>
+engineTest('the same seed reproduces the same trace', async () => {
+  const [machine] = bugs['apply throws'] as readonly [() => Puts, RegExp]
+  const failureMessage = async (): Promise<unknown> =>
     ((await caught(simulate({ machine, commands, seed: 3, seeds: 50 }))) as SimulationError).message
-  expect(await told()).toBe(await told())
+  expect(await failureMessage()).toBe(await failureMessage())
 })
 
-engineTest('the example of the document runs', () => {
+engineTest('the simulation example in docs/cluster.md runs', () => {
   const [, code = ''] =
     /^```ts stock\.test\.ts\n(.*?)^```$/ms.exec(readFileSync('docs/cluster.md', 'utf8')) ?? []
   const cwd = temporaryDirectory()

@@ -1,14 +1,14 @@
-/** Runs the programs in `children/`, and looks at what one that was killed has left. */
+/** Runs the programs in `children/` and verifies the store after they are killed. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { SnapshotStore } from '../../src/snapshots/index.ts'
-import { readWhole } from './snapshots.ts'
+import { readAll } from './fixtures.ts'
 
-/** A line of `write-snapshots.mjs`. */
-export interface Said {
-  readonly begun?: string
+/** A JSON line printed by a child program. */
+export interface ChildMessage {
+  readonly started?: string
   readonly acked?: string
   readonly removing?: readonly string[]
   readonly removed?: true
@@ -17,93 +17,94 @@ export interface Said {
   readonly [field: string]: unknown
 }
 
-export const programOf = (child: string): string =>
-  fileURLToPath(new URL(`children/${child}.mjs`, import.meta.url))
+const childPath = (child: string): string => fileURLToPath(new URL(`children/${child}.mjs`, import.meta.url))
 
-export interface Ended {
-  readonly said: readonly Said[]
+export interface ChildResult {
+  readonly messages: readonly ChildMessage[]
   readonly status: number | null
   readonly signal: NodeJS.Signals | null
 }
 
-/** Runs a program to its end, `under` another command if there is one. */
+/** Runs a child program to completion. `wrapper` is an optional command prefix, such as strace. */
 export function runToEnd(
   child: string,
   args: readonly (string | number)[],
-  { failpoints = '', under = [] as readonly string[] } = {},
-): Ended {
-  const [command = '', ...words] = [...under, process.execPath, programOf(child), ...args.map(String)]
+  { failpoints = '', wrapper = [] as readonly string[] } = {},
+): ChildResult {
+  const [command = '', ...commandArgs] = [...wrapper, process.execPath, childPath(child), ...args.map(String)]
   const env = { ...process.env, FAILPOINTS: failpoints, FAILPOINTS_SEED: '1' }
-  const { stdout, status, signal, error } = spawnSync(command, words, {
+  const { stdout, status, signal, error } = spawnSync(command, commandArgs, {
     encoding: 'utf8',
     env,
     timeout: 60_000,
   })
   if (error !== undefined) throw error
-  return { said: parseLines(stdout), status, signal }
+  return { messages: parseLines(stdout), status, signal }
 }
 
-/** Kills a program `delayMs` after it has said its line number `lines`, unless it ends before. */
+/** Runs a child program and kills it `delayMs` after it has printed `lines` lines, unless it exits first. */
 export function runAndKill(
   child: string,
   args: readonly (string | number)[],
   { lines, delayMs }: { readonly lines: number; readonly delayMs: number },
-): Promise<Ended> {
-  const running = spawn(process.execPath, [programOf(child), ...args.map(String)], {
+): Promise<ChildResult> {
+  const running = spawn(process.execPath, [childPath(child), ...args.map(String)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   let text = ''
-  let isDue = false
+  let isKillScheduled = false
   running.stdout.setEncoding('utf8').on('data', (part: string) => {
     text += part
-    if (isDue || text.split('\n').length <= lines) return
-    isDue = true
+    if (isKillScheduled || text.split('\n').length <= lines) return
+    isKillScheduled = true
     setTimeout(() => running.kill('SIGKILL'), delayMs)
   })
   return new Promise((resolve, reject) => {
     running.once('error', reject)
-    running.once('close', (status, signal) => resolve({ said: parseLines(text), status, signal }))
+    running.once('close', (status, signal) => resolve({ messages: parseLines(text), status, signal }))
   })
 }
 
-function parseLines(text: string): Said[] {
-  const whole = text.slice(0, text.lastIndexOf('\n') + 1)
-  return whole
+function parseLines(text: string): ChildMessage[] {
+  const completeLines = text.slice(0, text.lastIndexOf('\n') + 1)
+  return completeLines
     .split('\n')
     .filter(Boolean)
     .map((line) => JSON.parse(line))
 }
 
 /**
- * What must hold of a directory after `write-snapshots.mjs` was killed: what was acked and not being removed is there, what is
- * there was begun and is whole, and nothing else is left.
+ * Verifies a store after `write-snapshots.mjs` was killed:
+ * - Every acknowledged snapshot exists, unless its removal had started.
+ * - Every listed snapshot was started by the child, is intact, and was not removed.
+ * - No temporary files remain, and the store is writable.
  */
 export async function assertRecovered(
   directory: string,
-  said: readonly Said[],
+  messages: readonly ChildMessage[],
   bytes: number,
 ): Promise<void> {
-  const begun = said.flatMap((line) => line.begun ?? [])
-  const acked = said.flatMap((line) => line.acked ?? [])
-  const removing = said.flatMap((line) => line.removing ?? [])
-  const isRemovalDone = (at: number): boolean => said[at + 1]?.removed === true
-  const removed = said.flatMap((line, at) => (isRemovalDone(at) ? (line.removing ?? []) : []))
+  const started = messages.flatMap((line) => line.started ?? [])
+  const acked = messages.flatMap((line) => line.acked ?? [])
+  const removing = messages.flatMap((line) => line.removing ?? [])
+  const isRemovalDone = (at: number): boolean => messages[at + 1]?.removed === true
+  const removed = messages.flatMap((line, at) => (isRemovalDone(at) ? (line.removing ?? []) : []))
   using store = SnapshotStore.open(directory)
   const listed = store.list().map(({ id }) => id)
   assert.deepStrictEqual(
     readdirSync(directory).sort().reverse(),
     listed,
-    'something is left that is no snapshot',
+    'the directory contains entries other than published snapshots',
   )
   assert.deepStrictEqual(store.unusable(), [])
   for (const id of acked) {
-    assert(listed.includes(id) || removing.includes(id), `${id} was acked and is lost`)
+    assert(listed.includes(id) || removing.includes(id), `acknowledged snapshot ${id} was lost`)
   }
   for (const { id, index, membership } of store.list()) {
-    assert(begun.includes(id), `${id} was never begun`)
-    assert(!removed.includes(id), `${id} was removed and is there`)
+    assert(started.includes(id), `snapshot ${id} is a phantom write`)
+    assert(!removed.includes(id), `removed snapshot ${id} was resurrected`)
     assert.deepStrictEqual(Buffer.from(membership ?? []), Buffer.from(`members at ${index}`))
-    assert((await readWhole(store, id)).equals(Buffer.alloc(bytes, index)), `${id} holds other data`)
+    assert((await readAll(store, id)).equals(Buffer.alloc(bytes, index)), `snapshot ${id} has the wrong data`)
   }
   await assertWritable(store)
 }

@@ -10,7 +10,7 @@ async function storeWith(data: string) {
   return { store, info: await writer.finish() }
 }
 
-test('openFile() reads pieces in any order, also after the snapshot was removed', async () => {
+test('openFile() supports random access even after the snapshot is removed', async () => {
   const { store, info } = await storeWith('abcdefgh')
   const file = store.openFile(info.id)
   await store.remove(info.id)
@@ -21,7 +21,7 @@ test('openFile() reads pieces in any order, also after the snapshot was removed'
   await expect(file.read(0, 1)).rejects.toMatchObject({ kind: 'closed' })
 })
 
-test('openFile() says where the data end, and the snapshot no longer counts as usable', async () => {
+test('openFile() reports a read past the end as incomplete', async () => {
   const { store, info } = await storeWith('abc')
   const file = store.openFile(info.id)
   await expect(file.read(2, 5)).rejects.toMatchObject({ kind: 'incomplete', snapshot: info.id })
@@ -29,11 +29,11 @@ test('openFile() says where the data end, and the snapshot no longer counts as u
   const writer = store.create({ index: 2, term: 1 })
   writer.end('d')
   await writer.finish()
-  // One is kept beside the damaged one, which does not count.
+  // The new snapshot is kept, and the one marked corrupt is removed.
   expect(await store.retain(1)).toBe(1)
 })
 
-test('openFile() refuses what is not there', async () => {
+test('openFile() rejects an unknown ID', async () => {
   const { store } = await storeWith('abc')
   expect(() => store.openFile('x')).toThrow(expect.objectContaining({ kind: 'notFound' }))
 })

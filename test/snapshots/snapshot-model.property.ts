@@ -1,4 +1,4 @@
-/** Any sequence of creating, finishing, aborting, crashing, retaining and removing, against a naive list. */
+/** Model-based test that compares the snapshot store with a plain list under random operations. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,13 +8,13 @@ import { test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { SnapshotStore, type SnapshotWriter } from '../../src/snapshots/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
-import { readWhole } from './snapshots.ts'
+import { readAll } from './fixtures.ts'
 
-interface Kept {
+interface ModelSnapshot {
   readonly id: string
   readonly index: number
   readonly term: number
-  /** Which of all that were ever begun. */
+  /** Creation sequence number. */
   readonly order: number
   readonly data: Buffer
 }
@@ -52,13 +52,13 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ kind: fc.constantFrom('crash' as const, 'close' as const) }),
 )
 
-/** A store, and beside it a list of what should be in it. */
-class Pair {
+/** Applies each step to both a real store and the model. */
+class Harness {
   readonly #directory: string
   readonly #failpoints = new FailpointRegistry({ seed: 1 })
   #store: SnapshotStore
-  #begun: { readonly writer: SnapshotWriter; readonly kept: Kept }[] = []
-  #kept: Kept[] = []
+  #started: { readonly writer: SnapshotWriter; readonly snapshot: ModelSnapshot }[] = []
+  #published: ModelSnapshot[] = []
   #order = 0
 
   constructor(directory: string) {
@@ -71,34 +71,34 @@ class Pair {
       case 'begin':
         return this.#begin(step)
       case 'finish':
-        return this.#withBegun(step.nth, async ({ writer, kept }) => {
-          assert.equal((await writer.finish()).id, kept.id)
-          this.#kept.push(kept)
+        return this.#withStarted(step.nth, async ({ writer, snapshot }) => {
+          assert.equal((await writer.finish()).id, snapshot.id)
+          this.#published.push(snapshot)
         })
       case 'failToFinish':
-        return this.#withBegun(step.nth, async ({ writer }) => {
+        return this.#withStarted(step.nth, async ({ writer }) => {
           using _armed = this.#failpoints.arm(`snapshot.finish.${step.site}`, `return(${step.errno})`)
           await assert.rejects(writer.finish(), { name: 'WriteFailedError' })
         })
       case 'abort':
-        return this.#withBegun(step.nth, ({ writer }) => writer.abort())
+        return this.#withStarted(step.nth, ({ writer }) => writer.abort())
       case 'remove': {
-        const [chosen] = this.#kept.slice(step.nth % Math.max(1, this.#kept.length))
+        const [chosen] = this.#published.slice(step.nth % Math.max(1, this.#published.length))
         if (chosen === undefined) return
         await this.#store.remove(chosen.id)
-        this.#kept = this.#kept.filter((each) => each !== chosen)
+        this.#published = this.#published.filter((each) => each !== chosen)
         return
       }
       case 'retain': {
         const newest = this.#sorted().slice(0, step.count)
-        assert.equal(await this.#store.retain(step.count), this.#kept.length - newest.length)
-        this.#kept = newest
+        assert.equal(await this.#store.retain(step.count), this.#published.length - newest.length)
+        this.#published = newest
         return
       }
       case 'crash':
       case 'close':
         if (step.kind === 'close') this.#store.close()
-        this.#begun = []
+        this.#started = []
         this.#store = SnapshotStore.open(this.#directory, { failpoints: this.#failpoints })
         return
       default:
@@ -106,20 +106,23 @@ class Pair {
     }
   }
 
-  /** The view, and then the names in the directory, which the view may hide. */
+  /** Compares the model with `list()` and with the directory, because `list()` can hide leftover files. */
   check(): void {
-    const wanted = this.#sorted()
+    const expected = this.#sorted()
     assert.deepStrictEqual(
       this.#store.list().map(({ id, index, term, bytes }) => ({ id, index, term, bytes })),
-      wanted.map(({ id, index, term, data }) => ({ id, index, term, bytes: data.length })),
+      expected.map(({ id, index, term, data }) => ({ id, index, term, bytes: data.length })),
     )
-    const names = [...wanted.map(({ id }) => id), ...this.#begun.map(({ kept }) => `${kept.id}.staging`)]
+    const names = [
+      ...expected.map(({ id }) => id),
+      ...this.#started.map(({ snapshot }) => `${snapshot.id}.staging`),
+    ]
     assert.deepStrictEqual(readdirSync(this.#directory).sort(), names.sort())
     assert.deepStrictEqual(this.#store.unusable(), [])
   }
 
   async checkData(): Promise<void> {
-    for (const { id, data } of this.#kept) assert((await readWhole(this.#store, id)).equals(data))
+    for (const { id, data } of this.#published) assert((await readAll(this.#store, id)).equals(data))
     assert.equal((await this.#store.latestUsable()).info?.id, this.#sorted()[0]?.id)
     this.#store.close()
   }
@@ -129,33 +132,33 @@ class Pair {
     const data = Buffer.alloc(bytes, order)
     const writer = this.#store.create({ index, term })
     writer.write(data)
-    this.#begun.push({ writer, kept: { id: writer.id, index, term, order, data } })
+    this.#started.push({ writer, snapshot: { id: writer.id, index, term, order, data } })
   }
 
-  async #withBegun(
+  async #withStarted(
     nth: number,
-    perform: (begun: { writer: SnapshotWriter; kept: Kept }) => Promise<void>,
+    perform: (started: { writer: SnapshotWriter; snapshot: ModelSnapshot }) => Promise<void>,
   ): Promise<void> {
-    const [chosen] = this.#begun.splice(nth % Math.max(1, this.#begun.length), 1)
+    const [chosen] = this.#started.splice(nth % Math.max(1, this.#started.length), 1)
     if (chosen !== undefined) await perform(chosen)
   }
 
-  #sorted(): Kept[] {
-    return this.#kept.toSorted((a, b) => b.index - a.index || b.term - a.term || b.order - a.order)
+  #sorted(): ModelSnapshot[] {
+    return this.#published.toSorted((a, b) => b.index - a.index || b.term - a.term || b.order - a.order)
   }
 }
 
-test('a store of snapshots is what a list of the finished ones would be', async () => {
+test('the store matches the model after any sequence of operations', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
       const directory = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
       try {
-        const pair = new Pair(directory)
+        const harness = new Harness(directory)
         for (const each of steps) {
-          await pair.perform(each)
-          pair.check()
+          await harness.perform(each)
+          harness.check()
         }
-        await pair.checkData()
+        await harness.checkData()
       } finally {
         rmSync(directory, { recursive: true, force: true })
       }

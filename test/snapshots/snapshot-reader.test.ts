@@ -1,4 +1,4 @@
-/** How a snapshot is read: in a stream, to a checked end. */
+/** Tests streaming reads and checksum verification. */
 import { once } from 'node:events'
 import { truncateSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
@@ -7,14 +7,14 @@ import { pipeline } from 'node:stream/promises'
 import { describe, expect, test } from 'vitest'
 import { SnapshotError } from '../../src/base/index.ts'
 import {
-  createRig,
-  fileOf,
+  createFixture,
+  createPattern,
   openStore,
-  patternOf,
+  readAll,
   readUntilError,
-  readWhole,
+  snapshotFilePath,
   writeSnapshot,
-} from './snapshots.ts'
+} from './fixtures.ts'
 
 const chunkBytes = 256 * 1024
 
@@ -27,16 +27,16 @@ async function flipBit(path: string, at: number): Promise<void> {
 
 describe('open()', () => {
   test.each([0, 1, chunkBytes - 1, chunkBytes, chunkBytes + 1, 3 * chunkBytes])(
-    'hands over the %i bytes that were written',
+    'reads back a snapshot of %i bytes',
     async (bytes) => {
       const store = openStore()
-      const data = patternOf(bytes)
+      const data = createPattern(bytes)
       const { id } = await writeSnapshot(store, {}, data)
-      expect(Buffer.compare(await readWhole(store, id), data)).toBe(0)
+      expect(Buffer.compare(await readAll(store, id), data)).toBe(0)
     },
   )
 
-  test('says which snapshot it reads', async () => {
+  test('exposes the snapshot metadata', async () => {
     const store = openStore()
     const info = await writeSnapshot(store)
     const reader = store.open(info.id)
@@ -44,9 +44,9 @@ describe('open()', () => {
     reader.destroy()
   })
 
-  test('goes on when the snapshot is removed meanwhile', async () => {
+  test('continues reading after the snapshot is removed', async () => {
     const store = openStore()
-    const data = patternOf(5 * chunkBytes)
+    const data = createPattern(5 * chunkBytes)
     const { id } = await writeSnapshot(store, {}, data)
     const chunks: Uint8Array[] = []
     for await (const chunk of store.open(id)) {
@@ -57,31 +57,31 @@ describe('open()', () => {
     expect(store.list()).toStrictEqual([])
   })
 
-  test('may be used as a Web stream', async () => {
+  test('works as a Web stream', async () => {
     const store = openStore()
-    const data = patternOf(3 * chunkBytes)
+    const data = createPattern(3 * chunkBytes)
     const { id } = await writeSnapshot(store, {}, data)
     const chunks: Uint8Array[] = []
     for await (const chunk of Readable.toWeb(store.open(id))) chunks.push(chunk)
     expect(Buffer.compare(Buffer.concat(chunks), data)).toBe(0)
   })
 
-  test('reads no further than the consumer can take', async () => {
-    const { store, failpoints, directory } = createRig()
+  test('respects backpressure', async () => {
+    const { store, failpoints, directory } = createFixture()
     const { id } = await writeSnapshot(store, {}, Buffer.alloc(40 * chunkBytes))
     using reads = failpoints.arm('snapshot.read', 'off')
     const reader = store.open(id)
     await once(reader, 'readable')
-    // Long enough for another reader to read everything.
+    // Wait as long as a second reader takes to read the entire snapshot.
     await openStore({ directory }).verify(id)
-    // Two chunks fill the stream, and one is under way.
+    // Two chunks fill the stream's buffer, and another is in flight.
     expect(reads.hits).toBeLessThanOrEqual(4)
     reader.destroy()
   })
 
-  test('tells the observer when it was read to its end, and not when it was not', async () => {
-    const { store, observer } = createRig()
-    const { id } = await writeSnapshot(store, {}, patternOf(3 * chunkBytes))
+  test('notifies the observer only after a complete read', async () => {
+    const { store, observer } = createFixture()
+    const { id } = await writeSnapshot(store, {}, createPattern(3 * chunkBytes))
     observer.done.length = 0
     for await (const _chunk of store.open(id)) break
     expect(observer.done).toStrictEqual([])
@@ -91,13 +91,13 @@ describe('open()', () => {
   })
 })
 
-describe('a damaged snapshot', () => {
+describe('reading a corrupt snapshot', () => {
   test.each([0, 1, chunkBytes, 2 * chunkBytes - 1, 2 * chunkBytes, 3 * chunkBytes - 1])(
-    'with a flipped bit at %i fails before its last chunk is handed over',
+    'fails before the last chunk after a bit flip at offset %i',
     async (at) => {
-      const { store, directory, observer } = createRig()
-      const { id } = await writeSnapshot(store, {}, patternOf(3 * chunkBytes))
-      await flipBit(fileOf(directory, id, 'data'), at)
+      const { store, directory, observer } = createFixture()
+      const { id } = await writeSnapshot(store, {}, createPattern(3 * chunkBytes))
+      await flipBit(snapshotFilePath(directory, id, 'data'), at)
       const { data, error } = await readUntilError(store, id)
       expect(data.length).toBeLessThanOrEqual(2 * chunkBytes)
       expect(error).toBeInstanceOf(SnapshotError)
@@ -107,38 +107,38 @@ describe('a damaged snapshot', () => {
     },
   )
 
-  test('of a single chunk hands over nothing', async () => {
-    const { store, directory } = createRig()
+  test('emits no data if the snapshot is a single chunk', async () => {
+    const { store, directory } = createFixture()
     const { id } = await writeSnapshot(store)
-    await flipBit(fileOf(directory, id, 'data'), 3)
+    await flipBit(snapshotFilePath(directory, id, 'data'), 3)
     expect((await readUntilError(store, id)).data).toStrictEqual(Buffer.alloc(0))
   })
 
   test('makes a pipeline fail', async () => {
-    const { store, directory } = createRig()
-    const { id } = await writeSnapshot(store, {}, patternOf(2 * chunkBytes))
-    await flipBit(fileOf(directory, id, 'data'), 5)
+    const { store, directory } = createFixture()
+    const { id } = await writeSnapshot(store, {}, createPattern(2 * chunkBytes))
+    await flipBit(snapshotFilePath(directory, id, 'data'), 5)
     const sink = new Writable({ write: (_chunk, _encoding, done) => done() })
     await expect(pipeline(store.open(id), sink)).rejects.toMatchObject({ kind: 'corrupt' })
     expect(sink.writableFinished).toBe(false)
   })
 
-  test('that is cut short while it is read is incomplete', async () => {
-    const { store, directory } = createRig()
-    const { id } = await writeSnapshot(store, {}, patternOf(8 * chunkBytes))
+  test('reports truncation during the read as incomplete', async () => {
+    const { store, directory } = createFixture()
+    const { id } = await writeSnapshot(store, {}, createPattern(8 * chunkBytes))
     const reader = store.open(id)
-    truncateSync(fileOf(directory, id, 'data'), 3 * chunkBytes + 5)
+    truncateSync(snapshotFilePath(directory, id, 'data'), 3 * chunkBytes + 5)
     const reading = (async () => {
       for await (const _chunk of reader);
     })()
     await expect(reading).rejects.toMatchObject({ kind: 'incomplete' })
   })
 
-  test('that grows while it is read is corrupt', async () => {
-    const { store, directory } = createRig()
+  test('reports growth during the read as corrupt', async () => {
+    const { store, directory } = createFixture()
     const { id } = await writeSnapshot(store)
     const reader = store.open(id)
-    writeFileSync(fileOf(directory, id, 'data'), 'more', { flag: 'a' })
+    writeFileSync(snapshotFilePath(directory, id, 'data'), 'more', { flag: 'a' })
     const reading = (async () => {
       for await (const _chunk of reader);
     })()
@@ -146,26 +146,29 @@ describe('a damaged snapshot', () => {
   })
 })
 
-describe.each(['snapshot.open', 'snapshot.read'] as const)('a failure at %s', (site) => {
-  test.each(['return', 'return(EIO)', 'throw(no)'])('by %s is reported as corrupt', async (actions) => {
-    const { store, failpoints, observer } = createRig()
-    const { id } = await writeSnapshot(store)
-    failpoints.arm(site, `1*${actions}`)
-    await expect(store.verify(id)).rejects.toMatchObject({ kind: 'corrupt', snapshot: id })
-    expect(observer.failed).toHaveLength(1)
-    await store.verify(id)
-  })
+describe.each(['snapshot.open', 'snapshot.read'] as const)('failpoint %s', (site) => {
+  test.each(['return', 'return(EIO)', 'throw(no)'])(
+    'reports the action %s as corruption',
+    async (actions) => {
+      const { store, failpoints, observer } = createFixture()
+      const { id } = await writeSnapshot(store)
+      failpoints.arm(site, `1*${actions}`)
+      await expect(store.verify(id)).rejects.toMatchObject({ kind: 'corrupt', snapshot: id })
+      expect(observer.failed).toHaveLength(1)
+      await store.verify(id)
+    },
+  )
 })
 
 describe('latestUsable()', () => {
-  test('offers the next older snapshot, and reports every one that is damaged', async () => {
-    const { store, directory } = createRig()
+  test('falls back to an older snapshot and reports each corrupt one', async () => {
+    const { store, directory } = createFixture()
     const oldest = await writeSnapshot(store, { index: 1 })
     const usable = await writeSnapshot(store, { index: 2 })
     const flipped = await writeSnapshot(store, { index: 3 })
     const without = await writeSnapshot(store, { index: 4 })
-    await flipBit(fileOf(directory, flipped.id, 'data'), 0)
-    await flipBit(fileOf(directory, without.id, 'metadata'), 9)
+    await flipBit(snapshotFilePath(directory, flipped.id, 'data'), 0)
+    await flipBit(snapshotFilePath(directory, without.id, 'metadata'), 9)
     const { info, unusable } = await store.latestUsable()
     expect(info).toStrictEqual(usable)
     expect(unusable).toMatchObject([
@@ -176,8 +179,8 @@ describe('latestUsable()', () => {
     expect(store.unusable()).toMatchObject([{ id: without.id }])
   })
 
-  test('finds none when all are damaged', async () => {
-    const { store, failpoints } = createRig()
+  test('returns no snapshot if all are corrupt', async () => {
+    const { store, failpoints } = createFixture()
     await writeSnapshot(store, { index: 1 })
     await writeSnapshot(store, { index: 2 })
     failpoints.arm('snapshot.read', 'return')
@@ -186,8 +189,8 @@ describe('latestUsable()', () => {
     expect(unusable).toHaveLength(2)
   })
 
-  test('does not take for damaged what could not be looked at', async () => {
-    const { store, failpoints } = createRig()
+  test('rethrows EMFILE instead of reporting corruption', async () => {
+    const { store, failpoints } = createFixture()
     await writeSnapshot(store)
     failpoints.arm('snapshot.read', () => {
       throw Object.assign(new Error('too many open files'), { code: 'EMFILE' })
@@ -195,8 +198,8 @@ describe('latestUsable()', () => {
     await expect(store.latestUsable()).rejects.toMatchObject({ code: 'EMFILE' })
   })
 
-  test('passes over a snapshot that is removed while it looks', async () => {
-    const { store, failpoints } = createRig()
+  test('skips a snapshot that is removed concurrently', async () => {
+    const { store, failpoints } = createFixture()
     const older = await writeSnapshot(store, { index: 1 })
     const newer = await writeSnapshot(store, { index: 2 })
     failpoints.arm('snapshot.read', () => {
@@ -208,13 +211,13 @@ describe('latestUsable()', () => {
   })
 })
 
-describe('an AbortSignal', () => {
-  test('ends reading with an AbortError, which is no damage', async () => {
-    const { store, observer } = createRig()
-    const { id } = await writeSnapshot(store, {}, patternOf(8 * chunkBytes))
-    const ending = new AbortController()
+describe('cancellation', () => {
+  test('fails the read with an AbortError without reporting corruption', async () => {
+    const { store, observer } = createFixture()
+    const { id } = await writeSnapshot(store, {}, createPattern(8 * chunkBytes))
+    const controller = new AbortController()
     const reading = (async () => {
-      for await (const _chunk of store.open(id, { signal: ending.signal })) ending.abort()
+      for await (const _chunk of store.open(id, { signal: controller.signal })) controller.abort()
     })()
     await expect(reading).rejects.toMatchObject({ name: 'AbortError' })
     expect(observer.failed).toStrictEqual([])
@@ -222,22 +225,22 @@ describe('an AbortSignal', () => {
     await store.verify(id)
   })
 
-  test('ends verify() and latestUsable()', async () => {
+  test('aborts verify() and latestUsable()', async () => {
     const store = openStore()
-    const { id } = await writeSnapshot(store, {}, patternOf(8 * chunkBytes))
+    const { id } = await writeSnapshot(store, {}, createPattern(8 * chunkBytes))
     for (const start of [
       (signal: AbortSignal) => store.verify(id, { signal }),
       (signal: AbortSignal) => store.latestUsable({ signal }),
     ]) {
-      const ending = new AbortController()
-      const ended = expect(start(ending.signal)).rejects.toMatchObject({ name: 'AbortError' })
-      ending.abort()
+      const controller = new AbortController()
+      const ended = expect(start(controller.signal)).rejects.toMatchObject({ name: 'AbortError' })
+      controller.abort()
       await ended
     }
   })
 
-  test('is no damage, whatever the read that was under way finds', async () => {
-    const { store, failpoints, observer } = createRig()
+  test('ignores the failure of an in-flight read after the stream is destroyed', async () => {
+    const { store, failpoints, observer } = createFixture()
     const { id } = await writeSnapshot(store)
     const reader = store.open(id)
     failpoints.arm('snapshot.read', () => {
@@ -249,7 +252,7 @@ describe('an AbortSignal', () => {
     expect([observer.failed, observer.corrupt]).toStrictEqual([[], []])
   })
 
-  test('that was aborted before opens nothing', async () => {
+  test('rejects if the signal is already aborted', async () => {
     const store = openStore()
     const { id } = await writeSnapshot(store)
     await expect(store.verify(id, { signal: AbortSignal.abort() })).rejects.toMatchObject({

@@ -1,14 +1,14 @@
-/** What is listed, in which order, what is kept, and what is refused. */
+/** Tests listing, retention, removal, argument validation and closing. */
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { InvalidArgumentError, SnapshotError, WriteFailedError } from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { MemorySnapshotStore, membershipBytesMax, SnapshotStore } from '../../src/snapshots/index.ts'
+import { MemorySnapshotStore, maxMembershipBytes, SnapshotStore } from '../../src/snapshots/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'
-import { createRig, fileOf, openStore, readWhole, writeSnapshot } from './snapshots.ts'
+import { createFixture, openStore, readAll, snapshotFilePath, writeSnapshot } from './fixtures.ts'
 
 const ids = (store: SnapshotStore): string[] => store.list().map(({ id }) => id)
 
@@ -20,20 +20,20 @@ describe('a new store', () => {
     expect(await store.latestUsable()).toStrictEqual({ info: undefined, unusable: [] })
   })
 
-  test('makes its directory, parents included', async () => {
+  test('creates its directory and missing parents', async () => {
     const directory = join(temporaryDirectory(), 'node', 'snapshots')
     await writeSnapshot(openStore({ directory }))
     expect(readdirSync(directory)).toHaveLength(1)
   })
 
-  test('is refused where a file is', () => {
+  test('rejects a path that is a file', () => {
     const directory = join(temporaryDirectory(), 'file')
     writeFileSync(directory, '')
     expect(errorOf(() => SnapshotStore.open(directory))).toBeInstanceOf(InvalidArgumentError)
   })
 })
 
-test('a snapshot that its owner removes while a tool looks is not listed', async () => {
+test('view() omits a snapshot that the owner removes concurrently', async () => {
   const disk = new SimulatedDisk()
   const owner = new MemorySnapshotStore({}, disk)
   const { id } = await writeSnapshot(owner)
@@ -46,7 +46,7 @@ test('a snapshot that its owner removes while a tool looks is not listed', async
 })
 
 describe('a finished snapshot', () => {
-  test('is listed with what was said of it, its size and its SHA-256', async () => {
+  test('is listed with its metadata, size and SHA-256', async () => {
     const store = openStore()
     const membership = Uint8Array.of(1, 2, 3)
     const before = Date.now()
@@ -59,23 +59,23 @@ describe('a finished snapshot', () => {
   })
 
   test('is the same after reopening', async () => {
-    const { store, directory } = createRig()
+    const { store, directory } = createFixture()
     const info = await writeSnapshot(store, { index: 7, term: 3, membership: new Uint8Array(0) }, 'hello')
     store.close()
     const reopened = openStore({ directory })
     expect(reopened.list()).toStrictEqual([info])
-    expect(await readWhole(reopened, info.id)).toStrictEqual(Buffer.from('hello'))
+    expect(await readAll(reopened, info.id)).toStrictEqual(Buffer.from('hello'))
     expect(await reopened.latestUsable()).toStrictEqual({ info, unusable: [] })
   })
 
-  test('without membership has none, and with an empty one an empty one', async () => {
+  test('distinguishes an absent membership from an empty one', async () => {
     const store = openStore()
     await writeSnapshot(store, { index: 1 })
     await writeSnapshot(store, { index: 2, membership: new Uint8Array(0) })
     expect(store.list().map(({ membership }) => membership)).toStrictEqual([new Uint8Array(0), undefined])
   })
 
-  test('keeps the membership that create() was given, though the caller reuses its bytes', async () => {
+  test('keeps its membership if the caller reuses the buffer', async () => {
     const store = openStore()
     const membership = Uint8Array.of(1, 2, 3)
     const writer = store.create({ index: 1, term: 1, membership })
@@ -84,13 +84,13 @@ describe('a finished snapshot', () => {
     expect(store.list()[0]?.membership).toStrictEqual(Uint8Array.of(1, 2, 3))
   })
 
-  test('may be empty, and of index 0 and term 0', async () => {
+  test('may be empty, with index 0 and term 0', async () => {
     const store = openStore()
     const { id } = await writeSnapshot(store, { index: 0, term: 0 }, '')
-    expect(await readWhole(store, id)).toStrictEqual(Buffer.alloc(0))
+    expect(await readAll(store, id)).toStrictEqual(Buffer.alloc(0))
   })
 
-  test('may be of the greatest index and term', async () => {
+  test('may have the maximum index and term', async () => {
     const store = openStore()
     const greatest = { index: Number.MAX_SAFE_INTEGER, term: Number.MAX_SAFE_INTEGER }
     await writeSnapshot(store, greatest)
@@ -101,7 +101,7 @@ describe('a finished snapshot', () => {
 describe('list()', () => {
   test('is ordered by index, then term, then creation, newest first', async () => {
     const store = openStore()
-    const wanted: string[] = []
+    const expected: string[] = []
     for (const [index, term] of [
       [1, 9],
       [2, 1],
@@ -110,39 +110,39 @@ describe('list()', () => {
       [10, 2],
       [200, 1],
     ] as const) {
-      wanted.unshift((await writeSnapshot(store, { index, term })).id)
+      expected.unshift((await writeSnapshot(store, { index, term })).id)
     }
-    expect(ids(store)).toStrictEqual(wanted)
-    expect([...wanted].sort().reverse()).toStrictEqual(wanted)
+    expect(ids(store)).toStrictEqual(expected)
+    expect([...expected].sort().reverse()).toStrictEqual(expected)
   })
 
-  test('has an older snapshot behind a newer one, whichever was written first', async () => {
+  test('orders by index regardless of write order', async () => {
     const store = openStore()
     for (const index of [100, 90, 80]) await writeSnapshot(store, { index })
     expect(store.list().map(({ index }) => index)).toStrictEqual([100, 90, 80])
   })
 
-  test('keeps both of two snapshots of the same index and term, the later one first', async () => {
+  test('lists snapshots with the same index and term, latest first', async () => {
     const store = openStore()
     const first = await writeSnapshot(store, {}, 'first')
     const second = await writeSnapshot(store, {}, 'second')
     expect(ids(store)).toStrictEqual([second.id, first.id])
-    expect(await readWhole(store, first.id)).toStrictEqual(Buffer.from('first'))
-    expect(await readWhole(store, second.id)).toStrictEqual(Buffer.from('second'))
+    expect(await readAll(store, first.id)).toStrictEqual(Buffer.from('first'))
+    expect(await readAll(store, second.id)).toStrictEqual(Buffer.from('second'))
   })
 
-  test('has the later snapshot first also after the clock went back', async () => {
-    const { store, directory } = createRig()
+  test('preserves creation order after the clock moves backward', async () => {
+    const { store, directory } = createFixture()
     const { id } = await writeSnapshot(store)
-    const [index = '', term = '', , chance = ''] = id.split('-')
-    const future = [index, term, String(Date.now() + 1e9).padStart(16, '0'), chance].join('-')
+    const [index = '', term = '', , suffix = ''] = id.split('-')
+    const future = [index, term, String(Date.now() + 1e9).padStart(16, '0'), suffix].join('-')
     mkdirSync(join(directory, future))
     const later = await writeSnapshot(openStore({ directory }))
     expect(readdirSync(directory).sort().at(-1)).toBe(later.id)
   })
 
-  test('leaves out what is still being written, and what another put into the directory', async () => {
-    const { store, directory, names } = createRig()
+  test('omits unfinished snapshots and unrelated files', async () => {
+    const { store, directory, names } = createFixture()
     mkdirSync(join(directory, 'lost+found'))
     writeFileSync(join(directory, 'README'), '')
     const { id } = await writeSnapshot(store)
@@ -152,8 +152,8 @@ describe('list()', () => {
     expect(names()).toHaveLength(5)
   })
 
-  test('is empty when somebody removed the directory, and create() makes it again', async () => {
-    const { store, directory } = createRig()
+  test('is empty after the directory is deleted, until create() recreates it', async () => {
+    const { store, directory } = createFixture()
     rmSync(directory, { recursive: true })
     expect(store.list()).toStrictEqual([])
     const { id } = await writeSnapshot(store)
@@ -162,8 +162,8 @@ describe('list()', () => {
 })
 
 describe('open()', () => {
-  test('clears away what was left of writing and of removing', async () => {
-    const { store, directory, names } = createRig()
+  test('cleans up interrupted writes and removals', async () => {
+    const { store, directory, names } = createFixture()
     const { id } = await writeSnapshot(store)
     const writer = store.create({ index: 2, term: 1 })
     writer.write('half of it')
@@ -172,8 +172,8 @@ describe('open()', () => {
     expect(names()).toStrictEqual([id])
   })
 
-  test('leaves everything alone that is not ours, also inside of what is', async () => {
-    const { store, directory, names } = createRig()
+  test('preserves unrelated files, even inside a staging directory', async () => {
+    const { store, directory, names } = createFixture()
     const { id } = await writeSnapshot(store)
     mkdirSync(join(directory, `${id}.staging`))
     writeFileSync(join(directory, `${id}.staging`, 'notes'), 'mine')
@@ -187,8 +187,8 @@ describe('open()', () => {
     expect(readFileSync(join(directory, `${id}.removed`), 'utf8')).toBe('a file')
   })
 
-  test('twice changes nothing', async () => {
-    const { store, directory } = createRig()
+  test('is idempotent', async () => {
+    const { store, directory } = createFixture()
     await writeSnapshot(store)
     const list = openStore({ directory }).list()
     expect(openStore({ directory }).list()).toStrictEqual(list)
@@ -197,8 +197,8 @@ describe('open()', () => {
 })
 
 describe('retain()', () => {
-  test('counts a snapshot again that could be read after it could not', async () => {
-    const { store, failpoints } = createRig()
+  test('counts a snapshot that passes verification after a transient read error', async () => {
+    const { store, failpoints } = createFixture()
     await writeSnapshot(store)
     const newer = await writeSnapshot(store)
     failpoints.arm('snapshot.read', '1*return(EIO)')
@@ -208,8 +208,8 @@ describe('retain()', () => {
     expect(ids(store)).toStrictEqual([newer.id])
   })
 
-  test('keeps the newest, says how many it removed, and leaves nothing of them', async () => {
-    const { store, names } = createRig()
+  test('deletes all but the newest snapshots and returns the number removed', async () => {
+    const { store, names } = createFixture()
     for (const index of [3, 1, 4, 2]) await writeSnapshot(store, { index })
     expect(await store.retain(2)).toBe(2)
     expect(store.list().map(({ index }) => index)).toStrictEqual([4, 3])
@@ -217,13 +217,13 @@ describe('retain()', () => {
     expect(await store.retain(2)).toBe(0)
   })
 
-  test('does not count a snapshot that is known to be damaged, until enough good ones are newer', async () => {
-    const { store, directory } = createRig()
+  test('does not count corrupt snapshots, and removes them once enough newer ones exist', async () => {
+    const { store, directory } = createFixture()
     const good = await writeSnapshot(store, { index: 1 })
-    const damaged = await writeSnapshot(store, { index: 2 })
+    const corrupt = await writeSnapshot(store, { index: 2 })
     const short = await writeSnapshot(store, { index: 3 })
-    writeFileSync(fileOf(directory, damaged.id, 'data'), 'SOME DATA')
-    writeFileSync(fileOf(directory, short.id, 'metadata'), '')
+    writeFileSync(snapshotFilePath(directory, corrupt.id, 'data'), 'SOME DATA')
+    writeFileSync(snapshotFilePath(directory, short.id, 'metadata'), '')
     expect((await store.latestUsable()).info).toStrictEqual(good)
     expect(await store.retain(1)).toBe(0)
     const newest = await writeSnapshot(store, { index: 4 })
@@ -240,14 +240,14 @@ describe('retain()', () => {
     expect(store.list()).toHaveLength(2)
   })
 
-  test.each([0, -1, 1.5, Number.NaN])('of %d is refused', async (count) => {
+  test.each([0, -1, 1.5, Number.NaN])('rejects a count of %d', async (count) => {
     await expect(openStore().retain(count)).rejects.toBeInstanceOf(InvalidArgumentError)
   })
 })
 
 describe('remove()', () => {
-  test('removes that one, and tells of it', async () => {
-    const { store, names, observer } = createRig()
+  test('removes only the given snapshot and notifies the observer', async () => {
+    const { store, names, observer } = createFixture()
     const { id } = await writeSnapshot(store, {}, 'twelve bytes')
     const other = await writeSnapshot(store)
     await store.remove(id)
@@ -260,32 +260,32 @@ describe('remove()', () => {
     })
   })
 
-  test('removes an unusable one too', async () => {
-    const { store, directory, names } = createRig()
+  test('removes an unusable snapshot', async () => {
+    const { store, directory, names } = createFixture()
     const { id } = await writeSnapshot(store)
-    rmSync(fileOf(directory, id, 'metadata'))
+    rmSync(snapshotFilePath(directory, id, 'metadata'))
     await store.remove(id)
     expect(names()).toStrictEqual([])
   })
 
-  test('that fails leaves the snapshot where it is', async () => {
-    const { store, failpoints, observer } = createRig()
+  test('leaves the snapshot intact on failure', async () => {
+    const { store, failpoints, observer } = createFixture()
     const { id } = await writeSnapshot(store)
     failpoints.arm('snapshot.remove', '1*return(EIO)')
-    const error = await store.remove(id).catch((thrown: unknown) => thrown)
+    const error = await store.remove(id).catch((caught: unknown) => caught)
     expect(error).toBeInstanceOf(WriteFailedError)
     expect(error).toMatchObject({ reason: 'io', inDoubt: false, log: 'orders' })
     expect(observer.failed).toMatchObject([{ operation: 'remove', reason: 'io', error }])
-    expect(await readWhole(store, id)).toStrictEqual(Buffer.from('some data'))
+    expect(await readAll(store, id)).toStrictEqual(Buffer.from('some data'))
     await store.remove(id)
     expect(store.list()).toStrictEqual([])
   })
 })
 
-describe('an id that is of no snapshot', () => {
-  const strangers = ['', '.', '..', '../x', 'x', '0'.repeat(59), `${'0000000000000001-'.repeat(3)}00000000`]
+describe('an unknown snapshot ID', () => {
+  const unknownIds = ['', '.', '..', '../x', 'x', '0'.repeat(59), `${'0000000000000001-'.repeat(3)}00000000`]
 
-  test.each(strangers)('%j is not found by open(), verify() and remove()', async (id) => {
+  test.each(unknownIds)('%j is not found by open(), verify() and remove()', async (id) => {
     const store = openStore()
     const notFound = { name: 'SnapshotError', kind: 'notFound', snapshot: id }
     expect(errorOf(() => store.open(id))).toMatchObject(notFound)
@@ -293,15 +293,15 @@ describe('an id that is of no snapshot', () => {
       await expect(later).rejects.toMatchObject(notFound)
   })
 
-  test.each([undefined, null, 5, {}])('%j, which is no text, is not found either', async (id) => {
+  test.each([undefined, null, 5, {}])('%j (not a string) is not found', async (id) => {
     const store = openStore()
     const notFound = { code: 'HOLDFAST_SNAPSHOT', kind: 'notFound' }
     expect(errorOf(() => store.open(id as string))).toMatchObject(notFound)
     await expect(store.remove(id as string)).rejects.toMatchObject(notFound)
   })
 
-  test('reaches no other directory of the same shape', async () => {
-    const { store, directory } = createRig()
+  test('cannot escape the store directory by path traversal', async () => {
+    const { store, directory } = createFixture()
     const { id } = await writeSnapshot(store)
     const inner = openStore({ directory: join(directory, 'inner') })
     await expect(inner.remove(`../${id}`)).rejects.toMatchObject({ kind: 'notFound' })
@@ -309,33 +309,33 @@ describe('an id that is of no snapshot', () => {
   })
 })
 
-describe('create() refuses', () => {
+describe('create()', () => {
   const good = { index: 1, term: 1 }
   test.each([
     ['index', { ...good, index: -1 }],
     ['index', { ...good, index: 2 ** 53 }],
     ['term', { ...good, term: 0.5 }],
     ['membership', { ...good, membership: 'a' as unknown as Uint8Array }],
-    ['membership', { ...good, membership: new Uint8Array(membershipBytesMax + 1) }],
+    ['membership', { ...good, membership: new Uint8Array(maxMembershipBytes + 1) }],
     ['meta', undefined as unknown as typeof good],
-  ])('a bad %s', (argument, meta) => {
-    const { store, names } = createRig()
+  ])('rejects an invalid %s', (argument, meta) => {
+    const { store, names } = createFixture()
     const error = errorOf(() => store.create(meta))
     expect(error).toBeInstanceOf(InvalidArgumentError)
     expect(error).toMatchObject({ argument })
     expect(names()).toStrictEqual([])
   })
 
-  test('nothing of the greatest membership', async () => {
+  test('accepts a membership of the maximum size', async () => {
     const store = openStore()
-    const membership = new Uint8Array(membershipBytesMax).fill(7)
+    const membership = new Uint8Array(maxMembershipBytes).fill(7)
     await writeSnapshot(store, { membership })
     expect(Buffer.compare(store.list()[0]?.membership ?? Buffer.alloc(0), membership)).toBe(0)
   })
 })
 
 describe('a closed store', () => {
-  test('refuses everything, and closes twice', async () => {
+  test('rejects every operation except close()', async () => {
     const store = openStore()
     const { id } = await writeSnapshot(store)
     store.close()
@@ -355,8 +355,8 @@ describe('a closed store', () => {
       await expect(later).rejects.toMatchObject({ kind: 'closed' })
   })
 
-  test('has aborted what was being written, before close() returns', async () => {
-    const { store, names } = createRig()
+  test('aborts open writers before close() returns', async () => {
+    const { store, names } = createFixture()
     const writer = store.create({ index: 1, term: 1 })
     writer.write('half of it')
     const ended = store.create({ index: 2, term: 1 })
@@ -368,7 +368,7 @@ describe('a closed store', () => {
     expect(names()).toStrictEqual([])
   })
 
-  test('fails what is being read', async () => {
+  test('fails open readers', async () => {
     const store = openStore()
     const { id } = await writeSnapshot(store, {}, Buffer.alloc(3_000_000))
     const reading = (async () => {
@@ -377,7 +377,7 @@ describe('a closed store', () => {
     await expect(reading).rejects.toMatchObject({ kind: 'closed' })
   })
 
-  test('does not end the process for a stream that nobody reads', async () => {
+  test('does not emit an unhandled error on an unused reader', async () => {
     const store = openStore()
     const { id } = await writeSnapshot(store)
     const reader = store.open(id)
@@ -387,7 +387,7 @@ describe('a closed store', () => {
     expect(reader.destroyed).toBe(true)
   })
 
-  test('is what `using` leaves', () => {
+  test('results from leaving a `using` block', () => {
     const directory = temporaryDirectory()
     let kept: SnapshotStore | undefined
     {

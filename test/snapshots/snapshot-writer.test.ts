@@ -1,4 +1,4 @@
-/** How a snapshot is written, finished, given up, and refused by the disk. */
+/** Tests writing, publishing and aborting snapshots, including write failures. */
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,14 +8,14 @@ import { ReadableStream } from 'node:stream/web'
 import { describe, expect, test } from 'vitest'
 import { SnapshotError, WriteFailedError } from '../../src/base/index.ts'
 import { type SnapshotSite, snapshotSites } from '../../src/snapshots/index.ts'
-import { createRig, openStore, patternOf, readWhole, writeSnapshot } from './snapshots.ts'
+import { createFixture, createPattern, openStore, readAll, writeSnapshot } from './fixtures.ts'
 
 const first = { index: 1, term: 1 }
 
 describe('writing', () => {
-  test('by a pipeline stores every byte, and nothing is listed before finish()', async () => {
+  test('stores data from a pipeline, and lists nothing before finish()', async () => {
     const store = openStore()
-    const data = patternOf(3_000_001)
+    const data = createPattern(3_000_001)
     const writer = store.create(first)
     await pipeline(
       Readable.from([data.subarray(0, 7), data.subarray(7, 2_000_000), data.subarray(2_000_000)]),
@@ -25,12 +25,12 @@ describe('writing', () => {
     const info = await writer.finish()
     expect(info.bytes).toBe(data.length)
     expect(info.id).toBe(writer.id)
-    expect(Buffer.compare(await readWhole(store, info.id), data)).toBe(0)
+    expect(Buffer.compare(await readAll(store, info.id), data)).toBe(0)
   })
 
-  test('by a Web stream stores every byte', async () => {
+  test('stores data from a Web stream', async () => {
     const store = openStore()
-    const data = patternOf(200_000)
+    const data = createPattern(200_000)
     const writer = store.create(first)
     const chunks = [data.subarray(0, 100_000), data.subarray(100_000)]
     const source = new ReadableStream<Uint8Array>({
@@ -42,29 +42,27 @@ describe('writing', () => {
     })
     await source.pipeTo(Writable.toWeb(writer))
     const { id } = await writer.finish()
-    expect(Buffer.compare(await readWhole(store, id), data)).toBe(0)
+    expect(Buffer.compare(await readAll(store, id), data)).toBe(0)
   })
 
-  test('by many small writes without waiting stores them in order', async () => {
+  test('preserves the order of many small queued writes', async () => {
     const store = openStore()
     const writer = store.create(first)
     for (let at = 0; at < 3000; at++) writer.write(`${at} `)
     const { id } = await writer.finish()
-    expect(String(await readWhole(store, id))).toBe(
-      Array.from({ length: 3000 }, (_, at) => `${at} `).join(''),
-    )
+    expect(String(await readAll(store, id))).toBe(Array.from({ length: 3000 }, (_, at) => `${at} `).join(''))
   })
 
-  test('by write() and end() goes on while empty chunks come', async () => {
+  test('accepts empty chunks', async () => {
     const store = openStore()
     const writer = store.create(first)
     for (const chunk of ['', 'a', '', 'b', '']) writer.write(chunk)
     writer.end('')
     const { id } = await writer.finish()
-    expect(String(await readWhole(store, id))).toBe('ab')
+    expect(String(await readAll(store, id))).toBe('ab')
   })
 
-  test('tells the caller to wait when a MiB waits for the disk, and to go on when it does not', async () => {
+  test('applies backpressure at 1 MiB and emits drain', async () => {
     const writer = openStore().create(first)
     const chunk = Buffer.alloc(64 * 1024)
     let accepted = 1
@@ -75,23 +73,25 @@ describe('writing', () => {
     await writer.abort()
   })
 
-  test('two at once keeps them apart', async () => {
+  test('keeps concurrent snapshots separate', async () => {
     const store = openStore()
     const writers = [store.create(first), store.create(first)]
-    for (let turn = 0; turn < 200; turn++) {
-      for (const [at, writer] of writers.entries()) writer.write(`${at}${turn};`)
+    for (let iteration = 0; iteration < 200; iteration++) {
+      for (const [at, writer] of writers.entries()) writer.write(`${at}${iteration};`)
     }
     const infos = await Promise.all(writers.map((writer) => writer.finish()))
-    const texts = await Promise.all(infos.map(async ({ id }) => String(await readWhole(store, id))))
-    const expected = [0, 1].map((at) => Array.from({ length: 200 }, (_, turn) => `${at}${turn};`).join(''))
+    const texts = await Promise.all(infos.map(async ({ id }) => String(await readAll(store, id))))
+    const expected = [0, 1].map((at) =>
+      Array.from({ length: 200 }, (_, iteration) => `${at}${iteration};`).join(''),
+    )
     expect(texts).toStrictEqual(expected)
     expect(store.list()).toHaveLength(2)
   })
 })
 
 describe('finish()', () => {
-  test('tells the observer what was done, how much, and how long it took', async () => {
-    const { store, observer } = createRig()
+  test('reports the operation, size and duration to the observer', async () => {
+    const { store, observer } = createFixture()
     const { id } = await writeSnapshot(store, first, 'hello')
     const writer = store.create(first, { operation: 'install' })
     writer.write('from a leader')
@@ -104,17 +104,17 @@ describe('finish()', () => {
     expect(observer.failed).toStrictEqual([])
   })
 
-  test('twice gives the same answer', async () => {
+  test('is idempotent', async () => {
     const store = openStore()
     const writer = store.create(first)
-    const [one, other] = await Promise.all([writer.finish(), writer.finish()])
-    expect(other).toBe(one)
-    expect(await writer.finish()).toBe(one)
+    const [info, repeated] = await Promise.all([writer.finish(), writer.finish()])
+    expect(repeated).toBe(info)
+    expect(await writer.finish()).toBe(info)
     expect(store.list()).toHaveLength(1)
   })
 
-  test('of a stream that was destroyed with an error says so, and keeps the error', async () => {
-    const { store, names, observer } = createRig()
+  test('rejects with the original error as the cause if the stream was destroyed', async () => {
+    const { store, names, observer } = createFixture()
     const cause = new Error('the state machine stopped')
     const writer = store.create(first)
     const source = Readable.from(
@@ -124,7 +124,7 @@ describe('finish()', () => {
       })(),
     )
     await expect(pipeline(source, writer)).rejects.toBe(cause)
-    const error = await writer.finish().catch((thrown: unknown) => thrown)
+    const error = await writer.finish().catch((caught: unknown) => caught)
     expect(error).toBeInstanceOf(SnapshotError)
     expect(error).toMatchObject({ kind: 'closed', snapshot: writer.id, cause })
     expect(names()).toStrictEqual([])
@@ -133,8 +133,8 @@ describe('finish()', () => {
 })
 
 describe('abort()', () => {
-  test('in the middle leaves nothing, and finish() is refused', async () => {
-    const { store, names, observer } = createRig()
+  test('deletes a partial snapshot and makes finish() reject', async () => {
+    const { store, names, observer } = createFixture()
     const writer = store.create(first)
     writer.write(Buffer.alloc(500_000))
     writer.write(Buffer.alloc(500_000))
@@ -148,8 +148,8 @@ describe('abort()', () => {
     expect(store.list()).toHaveLength(1)
   })
 
-  test('while finish() syncs leaves nothing', async () => {
-    const { store, names } = createRig()
+  test('deletes the snapshot while finish() is flushing', async () => {
+    const { store, names } = createFixture()
     const writer = store.create(first)
     writer.end('data')
     const finishing = writer.finish()
@@ -158,8 +158,8 @@ describe('abort()', () => {
     expect(names()).toStrictEqual([])
   })
 
-  test('at the last moment publishes nothing, also when the staging directory cannot be removed', async () => {
-    const { store, directory, names, failpoints } = createRig()
+  test('prevents publication just before the rename, even if cleanup is incomplete', async () => {
+    const { store, directory, names, failpoints } = createFixture()
     const writer = store.create(first)
     writeFileSync(join(directory, `${writer.id}.staging`, 'notes'), "another's")
     failpoints.arm('snapshot.finish.before_publish', () => void writer.abort())
@@ -167,7 +167,7 @@ describe('abort()', () => {
     expect(names()).toStrictEqual([`${writer.id}.staging`])
   })
 
-  test('after finish() does nothing', async () => {
+  test('has no effect after finish()', async () => {
     const store = openStore()
     const writer = store.create(first)
     const info = await writer.finish()
@@ -175,8 +175,8 @@ describe('abort()', () => {
     expect(store.list()).toStrictEqual([info])
   })
 
-  test('is what `await using` leaves of a snapshot that is not finished', async () => {
-    const { store, names } = createRig()
+  test('runs when an unfinished writer leaves an `await using` block', async () => {
+    const { store, names } = createFixture()
     {
       await using writer = store.create(first)
       writer.write('data')
@@ -184,19 +184,19 @@ describe('abort()', () => {
     expect(names()).toStrictEqual([])
   })
 
-  test('by the signal of a pipeline leaves nothing', async () => {
-    const { store, names } = createRig()
+  test('deletes the snapshot when its pipeline is aborted', async () => {
+    const { store, names } = createFixture()
     const writer = store.create(first)
-    const ending = new AbortController()
+    const controller = new AbortController()
     const endless = Readable.from(
       (async function* () {
-        for (let turn = 0; ; turn++) {
-          if (turn === 20) ending.abort()
+        for (let iteration = 0; ; iteration++) {
+          if (iteration === 20) controller.abort()
           yield Buffer.alloc(1000)
         }
       })(),
     )
-    await expect(pipeline(endless, writer, { signal: ending.signal })).rejects.toThrow(/abort/)
+    await expect(pipeline(endless, writer, { signal: controller.signal })).rejects.toThrow(/abort/)
     await writer.abort()
     expect(names()).toStrictEqual([])
   })
@@ -205,35 +205,35 @@ describe('abort()', () => {
     const store = openStore()
     const count = () => readdirSync('/proc/self/fd').length
     const before = count()
-    for (let turn = 0; turn < 20; turn++) {
+    for (let iteration = 0; iteration < 20; iteration++) {
       const writer = store.create(first)
       writer.write('data')
-      if (turn % 2 === 0) await writer.abort()
+      if (iteration % 2 === 0) await writer.abort()
       else await store.verify((await writer.finish()).id)
     }
-    // Another test's own, in this process, may come and go.
+    // Allow for descriptors opened by other tests in this process.
     expect(count()).toBeLessThan(before + 10)
   })
 })
 
-/** The sites that a snapshot passes on its way. */
-const sitesOfWriting = snapshotSites
+/** Failpoints on the write path. */
+const writeSites = snapshotSites
   .map(({ name }) => name)
   .filter((name) => /create|write|finish/.test(name)) satisfies SnapshotSite[]
 
-describe.each(sitesOfWriting)('a failure at %s', (site) => {
+describe.each(writeSites)('failpoint %s', (site) => {
   test.each([
     ['return(ENOSPC)', 'no_space'],
     ['return(EIO)', 'io'],
     ['return', 'injected'],
     ['throw(no)', 'injected'],
   ] as const)(
-    'by %s leaves nothing visible or behind, is told, and the store stays usable',
+    '%s discards the snapshot, notifies the observer and leaves the store usable',
     async (actions, reason) => {
-      const { store, names, failpoints, observer } = createRig()
+      const { store, names, failpoints, observer } = createFixture()
       const older = await writeSnapshot(store)
       using _armed = failpoints.arm(site, `1*${actions}`)
-      const error = await failureOf(() => writeSnapshot(store, { index: 2 }))
+      const error = await captureRejection(() => writeSnapshot(store, { index: 2 }))
       expect(error).toBeInstanceOf(WriteFailedError)
       expect(error).toMatchObject({ reason, log: 'orders', operation: 'create a snapshot', inDoubt: false })
       expect(names()).toStrictEqual([older.id])
@@ -247,29 +247,29 @@ describe.each(sitesOfWriting)('a failure at %s', (site) => {
   )
 })
 
-async function failureOf(call: () => Promise<unknown>): Promise<unknown> {
+async function captureRejection(call: () => Promise<unknown>): Promise<unknown> {
   try {
     await call()
   } catch (error) {
     return error
   }
-  throw new Error('It did not fail')
+  throw new Error('Expected the call to fail')
 }
 
-describe('a write that fails in the middle', () => {
+describe('a mid-stream write failure', () => {
   test('fails a pipeline with the same error as finish()', async () => {
-    const { store, failpoints, names } = createRig()
+    const { store, failpoints, names } = createFixture()
     failpoints.arm('snapshot.write', '2*off->return(ENOSPC)')
     const writer = store.create(first)
     const chunks = Array.from({ length: 30 }, () => Buffer.alloc(300_000))
-    const error = await failureOf(() => pipeline(Readable.from(chunks), writer))
+    const error = await captureRejection(() => pipeline(Readable.from(chunks), writer))
     expect(error).toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', reason: 'no_space' })
-    expect(await failureOf(() => writer.finish())).toBe(error)
+    expect(await captureRejection(() => writer.finish())).toBe(error)
     expect(names()).toStrictEqual([])
   })
 
-  test('does not end the process of one who waits for finish() alone', async () => {
-    const { store, failpoints, names, observer } = createRig()
+  test('rejects finish() without requiring an error listener', async () => {
+    const { store, failpoints, names, observer } = createFixture()
     failpoints.arm('snapshot.write', 'return(ENOSPC)')
     const writer = store.create(first)
     writer.write('data')
@@ -279,8 +279,8 @@ describe('a write that fails in the middle', () => {
     expect(observer.failed).toHaveLength(1)
   })
 
-  test('leaves the other snapshot that is being written alone', async () => {
-    const { store, failpoints } = createRig()
+  test('does not affect a concurrent snapshot', async () => {
+    const { store, failpoints } = createFixture()
     const writer = store.create(first)
     writer.write('a')
     await new Promise((resolve) => writer.write('b', resolve))
@@ -288,13 +288,13 @@ describe('a write that fails in the middle', () => {
     await expect(writeSnapshot(store)).rejects.toMatchObject({ reason: 'no_space' })
     writer.write('c')
     const { id } = await writer.finish()
-    expect(String(await readWhole(store, id))).toBe('abc')
+    expect(String(await readAll(store, id))).toBe('abc')
   })
 })
 
 describe('publishing', () => {
-  test('shows nothing between the rename and the sync of the directory', async () => {
-    const { store, failpoints, names } = createRig()
+  test('hides the snapshot between the rename and the directory flush', async () => {
+    const { store, failpoints, names } = createFixture()
     const seen: unknown[] = []
     failpoints.arm('snapshot.finish.after_publish', () => void seen.push(names(), store.list()))
     const { id } = await writeSnapshot(store)
@@ -302,11 +302,11 @@ describe('publishing', () => {
     expect(store.list()).toHaveLength(1)
   })
 
-  test('that cannot even be taken back shows nothing either, and the next open has it whole', async () => {
-    const { store, failpoints, directory } = createRig()
+  test('hides the snapshot if the rollback fails, and finds it intact on reopen', async () => {
+    const { store, failpoints, directory } = createFixture()
     const writer = store.create(first)
     failpoints.arm('snapshot.finish.after_publish', () => {
-      // In the way of the name that it is to be taken back to.
+      // Make the rollback fail by placing a non-empty directory at its rename target.
       mkdirSync(join(directory, `${writer.id}.removed`, 'in the way'), { recursive: true })
       return { value: 'EIO' }
     })
@@ -316,12 +316,12 @@ describe('publishing', () => {
     expect(() => store.open(writer.id)).toThrow(SnapshotError)
     await expect(store.remove(writer.id)).rejects.toBeInstanceOf(SnapshotError)
     const reopened = openStore({ directory })
-    expect(String(await readWhole(reopened, writer.id))).toBe('data')
+    expect(String(await readAll(reopened, writer.id))).toBe('data')
   })
 })
 
-test('every site is hit by writing, reading and removing one snapshot', async () => {
-  const { store, failpoints } = createRig()
+test('writing, reading and removing a snapshot hits every failpoint', async () => {
+  const { store, failpoints } = createFixture()
   failpoints.countHits(true)
   const { id } = await writeSnapshot(store)
   await store.verify(id)

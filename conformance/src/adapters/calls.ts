@@ -1,23 +1,22 @@
 /**
- * How the calls of a kind of storage are written down, once. The types of adapters, the line protocol and its page are made of these
- * tables. All that goes in and out is JSON.
+ * A call table declares the methods of a storage kind. Adapter types, the line protocol and its documentation
+ * are all derived from these tables. All parameters and results are JSON.
  */
 import type { Awaitable } from '../core/subject.ts'
 
-/** What a field holds, by the word that the tables use for it. */
+/** The TypeScript type for each field type name used in call tables. */
 interface Fields {
-  /** An integer >= 0. */
+  /** A non-negative integer. */
   index: number
-  /** The same, or 0 where the field is missing. */
+  /** An optional non-negative integer. Default: 0. */
   'index?': number
   text: string
   texts: readonly string[]
-  /** Values by their keys. */
   values: Readonly<Record<string, string>>
-  entries: readonly RaftEntry[]
-  /** `null` for none. */
+  entries: readonly AdapterRaftEntry[]
+  /** A ballot, or `null` if unset. */
   ballot: Ballot | null
-  /** The number of a server, or `null` for none. */
+  /** A server ID, or `null` if unset. */
   server: number | null
 }
 
@@ -28,7 +27,7 @@ interface Ballot {
   readonly pid: number
 }
 
-export interface RaftEntry {
+export interface AdapterRaftEntry {
   readonly index: number
   readonly term: number
   readonly data: string
@@ -36,37 +35,37 @@ export interface RaftEntry {
 
 export interface CallTable {
   readonly [name: string]: {
-    /** What it does, as a sentence. */
-    readonly does: string
-    readonly takes?: Readonly<Record<string, keyof Fields>>
-    /** What it answers. Default: nothing. */
-    readonly gives?: Readonly<Record<string, keyof Fields>>
-    /** Storage that lacks it is not asked for it. */
+    /** The text shown in docs/line-protocol.md. */
+    readonly description: string
+    readonly params?: Readonly<Record<string, keyof Fields>>
+    /** The fields of the result. Default: none. */
+    readonly returns?: Readonly<Record<string, keyof Fields>>
+    /** Whether adapters may omit the method, in which case histories do not use it. */
     readonly isOptional?: true
   }
 }
 
-type Unsure<F> = { [N in keyof F]: F[N] extends `${string}?` ? N : never }[keyof F]
-export type Plain<F> = {
-  readonly [N in Exclude<keyof F, Unsure<F>>]: F[N] extends keyof Fields ? Fields[F[N]] : never
+type OptionalFields<F> = { [N in keyof F]: F[N] extends `${string}?` ? N : never }[keyof F]
+export type FieldValues<F> = {
+  readonly [N in Exclude<keyof F, OptionalFields<F>>]: F[N] extends keyof Fields ? Fields[F[N]] : never
 } & {
-  readonly [N in Unsure<F>]?: F[N] extends keyof Fields ? Fields[F[N]] : never
+  readonly [N in OptionalFields<F>]?: F[N] extends keyof Fields ? Fields[F[N]] : never
 }
 type Method<H, C> = (
   storage: H,
-  given: C extends { readonly takes: infer F } ? Plain<F> : unknown,
-) => Awaitable<C extends { readonly gives: infer F } ? Plain<F> : unknown>
+  args: C extends { readonly params: infer F } ? FieldValues<F> : unknown,
+) => Awaitable<C extends { readonly returns: infer F } ? FieldValues<F> : unknown>
 type Optional<T> = { [N in keyof T]: T[N] extends { readonly isOptional: true } ? N : never }[keyof T]
 
-/** The functions that an adapter has for a table. `H`: what its `open` returns. */
+/** The adapter methods for call table `T`. `H` is the handle returned by `open`. */
 export type Methods<T, H> = { readonly [N in Exclude<keyof T, Optional<T>>]: Method<H, T[N]> } & {
   readonly [N in Optional<T>]?: Method<H, T[N]>
 }
 
-/** What a call asks of the storage: the name of a function, and what it is given. Several are asked without waiting for each other. */
-export type Asked = readonly (readonly [
+/** The adapter invocations that make up one model call. They start in order and run concurrently. */
+export type Invocations = readonly (readonly [
   name: string,
-  given: Readonly<Record<string, unknown>>,
-  /** Of the event loop, since the one before was asked: a flush may be under way by then. Default 0. */
-  turns?: number,
+  args: Readonly<Record<string, unknown>>,
+  /** Event loop ticks to wait after the previous invocation, so that a flush can start. Default: 0. */
+  ticks?: number,
 ])[]

@@ -1,4 +1,4 @@
-/** The adapter of the command in this module's own URL: see `commandUrl`. */
+/** The adapter for the command encoded in this module's URL. See `commandUrl`. */
 import type { Adapter } from '../core/adapter.ts'
 import { commandAdapter } from './command.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Storage in any language: a process that reads calls from its standard input and answers on its standard output, a line of JSON each, in
- * order. The page docs/line-protocol.md says what it is asked.
+ * Adapts a store written in any language. Its process reads requests from stdin and replies in order on
+ * stdout, one JSON object per line. See docs/line-protocol.md.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -8,44 +8,44 @@ import type { Adapter, Guarantees } from '../core/adapter.ts'
 import { AdapterError } from './adapter-error.ts'
 import { type Definition, defineAdapter, storageKinds } from './define-adapter.ts'
 
-/** What a storage says of itself. */
+/** The reply to the `hello` handshake. */
 interface Hello extends Guarantees, Pick<Definition<unknown>, 'name' | 'kind' | 'isAtomic'> {
-  /** The optional calls that it knows. */
+  /** The optional calls that the store supports. */
   readonly calls?: readonly string[]
 }
 
 type Reply = Readonly<Record<string, unknown>>
 
-const lastWordsLength = 500
+const maxStderrLength = 500
 
 class StorageCommand {
   readonly #command: string
   readonly #child: ChildProcess
   readonly #replies: AsyncIterator<string>
-  readonly #ended: Promise<unknown>
-  #lastWords = ''
+  readonly #exited: Promise<unknown>
+  #stderrTail = ''
 
   constructor(command: string) {
     this.#command = command
-    // The shell splits the words, and gives its place to the storage: so a signal ends that.
+    // `exec` replaces the shell, so that signals reach the store's process.
     this.#child = spawn('/bin/sh', ['-c', `exec ${command}`], { stdio: 'pipe' })
-    this.#ended = new Promise((resolve) => this.#child.once('close', resolve))
-    // A storage that has ended is told by its missing answer.
+    this.#exited = new Promise((resolve) => this.#child.once('close', resolve))
+    // Ignore write errors from a dead child. `request` reports the missing reply.
     this.#child.stdin?.on('error', () => undefined)
     this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.#lastWords = (this.#lastWords + text).slice(-lastWordsLength)
+      this.#stderrTail = (this.#stderrTail + text).slice(-maxStderrLength)
     })
     if (this.#child.stdout === null) throw new AdapterError(`${command} has no standard output`)
     this.#replies = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
   }
 
-  async ask(call: string, given: Reply = {}): Promise<Reply> {
-    this.#child.stdin?.write(`${JSON.stringify({ call, ...given })}\n`)
+  async request(call: string, args: Reply = {}): Promise<Reply> {
+    this.#child.stdin?.write(`${JSON.stringify({ call, ...args })}\n`)
     const { value } = await this.#replies.next()
     if (value === undefined) {
-      await this.#ended
+      await this.#exited
       throw new AdapterError(
-        `"${this.#command}" ended instead of answering ${call}: ${this.#lastWords.trim()}`,
+        `Command "${this.#command}" exited before replying to ${call}: ${this.#stderrTail.trim()}`,
       )
     }
     const { error, ...reply } = parse(value, call)
@@ -55,7 +55,7 @@ class StorageCommand {
 
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL')
-    await this.#ended
+    await this.#exited
   }
 }
 
@@ -64,15 +64,18 @@ function parse(line: string, call: string): Reply {
     const reply: unknown = JSON.parse(line)
     if (typeof reply === 'object' && reply !== null) return reply as Reply
   } catch {
-    // Told below, with what it said.
+    // Reported below, together with the offending line.
   }
-  throw new AdapterError(`The answer to ${call} is no JSON object: ${line.slice(0, 200)}`)
+  throw new AdapterError(`Invalid reply to ${call}: expected a JSON object, got ${line.slice(0, 200)}`)
 }
 
-/** The URL of an adapter's module, which other processes load too: it holds the command, and what that has said of itself. */
+/**
+ * Performs the handshake and returns an adapter module URL. The URL encodes the command and its `hello`
+ * reply, so that child processes can load the same adapter.
+ */
 export async function commandUrl(command: string): Promise<string> {
   const storage = new StorageCommand(command)
-  const hello = await storage.ask('hello').finally(() => storage.kill())
+  const hello = await storage.request('hello').finally(() => storage.kill())
   const url = new URL('./command-adapter.js', import.meta.url)
   url.search = String(new URLSearchParams({ command, hello: JSON.stringify(hello) }))
   return url.href
@@ -82,27 +85,27 @@ export function commandAdapter(search: URLSearchParams): Adapter {
   const command = search.get('command') ?? ''
   const { calls = [], ...hello } = JSON.parse(search.get('hello') ?? '{}') as Hello
   const table = storageKinds[hello.kind]?.calls ?? {}
-  const asked = Object.keys(table).filter(
+  const supported = Object.keys(table).filter(
     (name) => table[name]?.isOptional === undefined || calls.includes(name),
   )
-  const functions = asked.map((name) => [
+  const functions = supported.map((name) => [
     name,
-    (storage: StorageCommand, given: Reply) => storage.ask(name, given),
+    (storage: StorageCommand, args: Reply) => storage.request(name, args),
   ])
-  // Closed, and free for the next directory: many a program takes long to start.
-  const resting: StorageCommand[] = []
+  // Reuse processes after `close`, because some programs are slow to start.
+  const idleProcesses: StorageCommand[] = []
   return defineAdapter({
     ...hello,
     ...Object.fromEntries(functions),
     async open(directory: string) {
-      const storage = resting.pop() ?? new StorageCommand(command)
-      await storage.ask('open', { directory })
+      const storage = idleProcesses.pop() ?? new StorageCommand(command)
+      await storage.request('open', { directory })
       return storage
     },
     async close(storage: StorageCommand) {
-      await storage.ask('close')
-      resting.push(storage)
+      await storage.request('close')
+      idleProcesses.push(storage)
     },
-    abandon: (storage: StorageCommand) => storage.kill(),
+    simulateCrash: (storage: StorageCommand) => storage.kill(),
   })
 }

@@ -1,17 +1,17 @@
-/** How somebody else's storage is handed in. */
+/** Builds adapters for third-party stores. */
 import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
-import { afterSeconds } from '../core/patience.ts'
 import type { AnySubject, Awaitable } from '../core/subject.ts'
+import { startWatchdog } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
 import type { CallTable, Methods } from './calls.ts'
-import { keyValue, type keyValueCalls } from './key-value.ts'
+import { type keyValueCalls, keyValueKind } from './key-value.ts'
 import type { StorageKind } from './kind.ts'
-import { log, type logCalls } from './log.ts'
-import { paxos, type paxosCalls } from './paxos.ts'
-import { raft, type raftCalls } from './raft.ts'
+import { type logCalls, logKind } from './log.ts'
+import { type paxosCalls, paxosKind } from './paxos.ts'
+import { type raftCalls, raftKind } from './raft.ts'
 
 interface Tables {
   log: typeof logCalls
@@ -20,32 +20,35 @@ interface Tables {
   paxos: typeof paxosCalls
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: each kind has states and calls of its own.
+// biome-ignore lint/suspicious/noExplicitAny: each kind has its own state and call types.
 export const storageKinds: Readonly<Record<keyof Tables, StorageKind<any, any>>> = {
-  log,
-  'key-value': keyValue,
-  raft,
-  paxos,
+  log: logKind,
+  'key-value': keyValueKind,
+  raft: raftKind,
+  paxos: paxosKind,
 }
 
-interface Storage<H> extends Guarantees {
-  /** As reports call the storage. */
+interface BaseDefinition<H> extends Guarantees {
+  /** The store's name in reports. */
   readonly name: string
-  /** Opens the storage in `directory`, which exists and may be empty. Called again after each crash. */
+  /** Opens the store in `directory`, which exists and may be empty. Called again after each crash. */
   open(directory: string): Awaitable<H>
   close?(storage: H): Awaitable<unknown>
   /**
-   * Lets go of the storage as SIGKILL would: nothing more is written, and its locks are free. Without it, the storage is closed where it
-   * should crash in this process; kills and the loss of power are not affected.
+   * Releases the store's locks without writing anything more, as SIGKILL would. If omitted, in-process
+   * crashes call `close` instead. Real kills and power failures are not affected.
    */
-  abandon?(storage: H): Awaitable<unknown>
-  /** Whether a crash in the middle of a call leaves all of it or nothing. Default `false`: it may have added or removed some entries of a log. */
+  simulateCrash?(storage: H): Awaitable<unknown>
+  /**
+   * Whether each call is crash-atomic. Default: `false`, so an interrupted call may have appended or removed
+   * only some of its log entries.
+   */
   readonly isAtomic?: boolean
 }
 
-/** Storage of one of the kinds, with the functions that its kind is asked for. `H`: what `open` returns. */
+/** A store's kind, guarantees and methods. `H` is the handle returned by `open`. */
 export type Definition<H> = {
-  readonly [K in keyof Tables]: { readonly kind: K } & Storage<H> & Methods<Tables[K], H>
+  readonly [K in keyof Tables]: { readonly kind: K } & BaseDefinition<H> & Methods<Tables[K], H>
 }[keyof Tables]
 
 const ownKeys = [
@@ -53,63 +56,66 @@ const ownKeys = [
   'kind',
   'open',
   'close',
-  'abandon',
+  'simulateCrash',
   'isAtomic',
   'syncsOnOpen',
-  'detectsDamage',
+  'detectsCorruption',
   'needsJournal',
   'volatileFiles',
 ]
 
-/** A call that takes longer hangs. */
-const callSecondsMax = 30
+const callTimeoutSeconds = 30
 
 /**
- * Makes somebody else's storage ready for the crash tests. It is the default export of a module, which the processes that are killed load too.
- * Every change has to be on disk when the promise of its function resolves; that is what is tested.
- * @throws {AdapterError} a function is missing, or one has a name that its kind of storage does not know
+ * Creates an adapter for a store. Make it the default export of a module, so that child processes can load
+ * it.
+ *
+ * Methods may be synchronous or asynchronous, and time out after 30 seconds. The tests verify that a change
+ * is durable when its method completes. Only `purge` and `setDecidedIdx` may be deferred until the next
+ * write.
+ *
+ * @throws {AdapterError} If the kind or a property is unknown, or a required method is missing.
  */
 export function defineAdapter<H>(definition: Definition<H>): Adapter {
   const { name, kind, isAtomic = false } = definition
-  const { syncsOnOpen, detectsDamage, needsJournal, volatileFiles } = definition
-  const { calls, model, ask, stateOf } = kindOf(kind)
-  const functions = definition as unknown as Readonly<
-    Record<string, (storage: H, given?: unknown) => unknown>
-  >
+  const { syncsOnOpen, detectsCorruption, needsJournal, volatileFiles } = definition
+  const { calls, model, toInvocations, toState } = findKind(kind)
+  const functions = definition as unknown as Readonly<Record<string, (storage: H, args?: unknown) => unknown>>
   checkNames(functions, calls)
-  const call = (storage: H, method: string, given: unknown = {}) =>
-    inTime(method, () => functions[method]?.(storage, given))
-  const made = model({ has: (method) => functions[method] !== undefined, isAtomic })
+  const call = (storage: H, method: string, args: unknown = {}) =>
+    withTimeout(method, () => functions[method]?.(storage, args))
+  const storeModel = model({ has: (method) => functions[method] !== undefined, isAtomic })
   const subject: AnySubject = {
-    ...made,
+    ...storeModel,
     async open(directory) {
       makeDirectory(directory)
-      const storage = await inTime('open', () => definition.open(directory))
+      const storage = await withTimeout('open', () => definition.open(directory))
       return {
-        async perform(asked: unknown) {
-          const answers: Promise<unknown>[] = []
-          for (const [method, given, turns = 0] of ask(asked)) {
-            for (let turn = 0; turn < turns; turn++) await setImmediate()
-            const answer = call(storage, method, given)
-            // It may fail before all are asked. Then that is told below.
-            answer.catch(() => undefined)
-            answers.push(answer)
+        async perform(modelCall: unknown) {
+          const results: Promise<unknown>[] = []
+          for (const [method, args, ticks = 0] of toInvocations(modelCall)) {
+            for (let tick = 0; tick < ticks; tick++) await setImmediate()
+            const result = call(storage, method, args)
+            // Avoid an unhandled rejection while later invocations start. `Promise.all` reports the error.
+            result.catch(() => undefined)
+            results.push(result)
           }
-          await Promise.all(answers)
+          await Promise.all(results)
         },
-        look: async () => made.facts(stateOf((await call(storage, 'read')) as never)),
+        observe: async () => storeModel.observe(toState((await call(storage, 'read')) as never)),
         close: () => call(storage, 'close'),
-        abandon: () => call(storage, definition.abandon === undefined ? 'close' : 'abandon'),
+        simulateCrash: () =>
+          call(storage, definition.simulateCrash === undefined ? 'close' : 'simulateCrash'),
       }
     },
   }
   return {
     ...{ name, subjects: { [kind]: subject } },
-    ...{ syncsOnOpen, detectsDamage, needsJournal, volatileFiles },
+    ...{ syncsOnOpen, detectsCorruption, needsJournal, volatileFiles },
   }
 }
 
-/** Its name is in the directory above, and may not be on disk yet, also when a process that was killed had made it. */
+/** Creates the directory durably. Always syncs the parent, because a killed process may not have done so. */
 function makeDirectory(directory: string): void {
   mkdirSync(directory, { recursive: true })
   const parent = openSync(dirname(directory), 'r')
@@ -117,38 +123,38 @@ function makeDirectory(directory: string): void {
   closeSync(parent)
 }
 
-function kindOf(kind: string): StorageKind<unknown, unknown> {
+function findKind(kind: string): StorageKind<unknown, unknown> {
   const found: StorageKind<unknown, unknown> | undefined = storageKinds[kind as keyof Tables]
   if (found === undefined)
-    throw new AdapterError(`There is no kind "${kind}": it is one of ${list(Object.keys(storageKinds))}`)
+    throw new AdapterError(`Unknown kind "${kind}": expected one of ${list(Object.keys(storageKinds))}`)
   return found
 }
 
 function checkNames(definition: Readonly<Record<string, unknown>>, calls: CallTable): void {
   const { name, kind } = definition
-  const needed = ['open', ...Object.keys(calls).filter((one) => calls[one]?.isOptional === undefined)]
-  const missing = needed.filter((one) => typeof definition[one] !== 'function')
+  const required = ['open', ...Object.keys(calls).filter((method) => calls[method]?.isOptional === undefined)]
+  const missing = required.filter((method) => typeof definition[method] !== 'function')
   if (missing.length > 0)
-    throw new AdapterError(`The adapter "${name}" of kind ${kind} needs a function for ${list(missing)}`)
+    throw new AdapterError(`Adapter "${name}" of kind ${kind} is missing required methods: ${list(missing)}`)
   const known = [...ownKeys, ...Object.keys(calls)]
-  const odd = Object.keys(definition).find((key) => !known.includes(key))
-  if (odd !== undefined)
+  const unknownKey = Object.keys(definition).find((key) => !known.includes(key))
+  if (unknownKey !== undefined)
     throw new AdapterError(
-      `The adapter "${name}" has "${odd}", which kind ${kind} does not know: it knows ${list(known)}`,
+      `Adapter "${name}" of kind ${kind} has unknown property "${unknownKey}": expected one of ${list(known)}`,
     )
 }
 
 const list = (names: readonly string[]): string => names.join(', ')
 
-/** What `body` answers. What it throws has its message in its name, by which reports call it. */
-async function inTime<T>(method: string, body: () => Awaitable<T>): Promise<T> {
+/** Runs `body` with a timeout. Appends an error's message to its name, because reports show only the name. */
+async function withTimeout<T>(method: string, body: () => Awaitable<T>): Promise<T> {
   let stop: (() => void) | undefined
-  const hangs = new Promise<never>((_, reject) => {
-    const error = new AdapterError(`${method}() has not ended within ${callSecondsMax} s`)
-    stop = afterSeconds(callSecondsMax, () => reject(error))
+  const timeout = new Promise<never>((_, reject) => {
+    const error = new AdapterError(`${method}() timed out after ${callTimeoutSeconds} s`)
+    stop = startWatchdog(callTimeoutSeconds, () => reject(error))
   })
   try {
-    return await Promise.race([body(), hangs])
+    return await Promise.race([body(), timeout])
   } catch (error) {
     const { name, message } = error instanceof Error ? error : new Error(String(error))
     throw Object.assign(new Error(message, { cause: error }), { name: `${name}: ${message}` })

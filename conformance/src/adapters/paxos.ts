@@ -1,34 +1,46 @@
-/** What one node of Multi-Paxos keeps, by the names that OmniPaxos has for it. */
-import type { CallTable, Plain } from './calls.ts'
-import { changed, firstOnes, nameOfText, newValue, partlyCut, type StorageKind, textOf } from './kind.ts'
+/** Call table and model for the persistent state of a Multi-Paxos node. Names follow OmniPaxos. */
+import type { CallTable, FieldValues } from './calls.ts'
+import {
+  drawNonEmptyValue,
+  durableWrite,
+  identifyText,
+  partialTruncations,
+  properPrefixes,
+  type StorageKind,
+  valueToText,
+} from './kind.ts'
 
 export const paxosCalls = {
-  appendEntries: { does: 'Adds `entries` at the end, in their order.', takes: { entries: 'texts' } },
+  appendEntries: { description: 'Appends `entries` in order.', params: { entries: 'texts' } },
   appendOnPrefix: {
-    does: 'Replaces every entry from index `from` on by `entries`.',
-    takes: { from: 'index', entries: 'texts' },
+    description: 'Replaces all entries at or after index `from` with `entries`.',
+    params: { from: 'index', entries: 'texts' },
   },
-  setPromise: { does: 'Keeps the ballot that was promised.', takes: { ballot: 'ballot' } },
-  setAcceptedRound: { does: 'Keeps the ballot that was accepted last.', takes: { ballot: 'ballot' } },
+  setPromise: { description: 'Stores the promised ballot.', params: { ballot: 'ballot' } },
+  setAcceptedRound: {
+    description: 'Stores the most recently accepted ballot.',
+    params: { ballot: 'ballot' },
+  },
   setDecidedIdx: {
-    does: 'Keeps how many entries are decided. May be on disk later, with the next change.',
-    takes: { index: 'index' },
+    description: 'Stores the number of decided entries. Durability may be deferred until the next write.',
+    params: { index: 'index' },
   },
   trim: {
-    does: 'Removes every entry below index `upTo`. The others keep their indexes, and there is at least one.',
-    takes: { upTo: 'index' },
+    description:
+      'Removes all entries before index `upTo`. At least one entry remains, and indexes do not change.',
+    params: { upTo: 'index' },
     isOptional: true,
   },
   read: {
-    does: 'Everything that is there: `null` is a ballot that was never set.',
-    gives: {
+    description: 'Returns the entire state. A ballot that was never set is `null`.',
+    returns: {
       ...{ entries: 'texts', firstIndex: 'index?', decidedIdx: 'index' },
       ...{ promise: 'ballot', acceptedRound: 'ballot' },
     },
   },
 } as const satisfies CallTable
 
-type Ballot = Plain<typeof paxosCalls.setPromise.takes>['ballot']
+type Ballot = FieldValues<typeof paxosCalls.setPromise.params>['ballot']
 
 interface State {
   readonly promise: Ballot
@@ -45,31 +57,31 @@ type Call =
   | { readonly kind: 'setDecidedIdx'; readonly index: number }
   | { readonly kind: 'trim'; readonly upTo: number }
 
-const endOf = ({ first, entries }: State): number => first + entries.length
+const endIndex = ({ first, entries }: State): number => first + entries.length
 
-/** `added` in the place of everything from `from` on. */
-const written = (state: State, from: number, added: readonly string[]): State => ({
+/** Replaces the entries at or after index `from` with `added`. */
+const withSuffix = (state: State, from: number, added: readonly string[]): State => ({
   ...state,
   entries: [...state.entries.slice(0, from - state.first), ...added],
 })
 
-export const paxos: StorageKind<State, Call> = {
+export const paxosKind: StorageKind<State, Call> = {
   calls: paxosCalls,
   model: ({ has, isAtomic }) => ({
-    blank: { promise: null, acceptedRound: null, decidedIdx: 0, first: 0, entries: [] },
-    next(state, draw, number) {
+    initial: { promise: null, acceptedRound: null, decidedIdx: 0, first: 0, entries: [] },
+    next(state, draw, stepId) {
       const { first, entries, decidedIdx } = state
       const kind = draw.weighted({
         ...{ appendEntries: 6, setPromise: 3, setAcceptedRound: 2, appendOnPrefix: 3, setDecidedIdx: 2 },
         ...{ trim: has('trim') && entries.length > 0 ? 2 : 0 },
       })
-      const end = endOf(state)
-      // Rounds only rise. A new node may hear of one that no longer has 32 bits.
+      const end = endIndex(state)
+      // Rounds only increase. Occasionally start above 2^32 to catch integer truncation.
       const rounds = [state.promise, state.acceptedRound].flatMap((ballot) => ballot?.n ?? [])
       const lastRound = rounds.length > 0 ? Math.max(...rounds) : draw.below(8) === 7 ? 2 ** 32 : 0
       const ballot = { configId: 1, n: lastRound + 1, priority: 0, pid: draw.between(1, 3) }
-      const more = draw.list(2, (at) => newValue(draw, number, at + 1))
-      const added = [newValue(draw, number), ...more]
+      const more = draw.list(2, (at) => drawNonEmptyValue(draw, stepId, at + 1))
+      const added = [drawNonEmptyValue(draw, stepId), ...more]
       if (kind === 'appendEntries') return { kind, entries: added }
       if (kind === 'setDecidedIdx')
         return { kind, index: draw.between(decidedIdx, Math.max(decidedIdx, end)) }
@@ -80,17 +92,17 @@ export const paxos: StorageKind<State, Call> = {
     apply(state, call) {
       switch (call.kind) {
         case 'appendEntries':
-          return changed(written(state, endOf(state), call.entries))
+          return durableWrite(withSuffix(state, endIndex(state), call.entries))
         case 'appendOnPrefix':
-          return changed(written(state, call.from, call.entries))
+          return durableWrite(withSuffix(state, call.from, call.entries))
         case 'setPromise':
-          return changed({ ...state, promise: call.ballot })
+          return durableWrite({ ...state, promise: call.ballot })
         case 'setAcceptedRound':
-          return changed({ ...state, acceptedRound: call.ballot })
+          return durableWrite({ ...state, acceptedRound: call.ballot })
         case 'setDecidedIdx':
-          return { ...changed({ ...state, decidedIdx: call.index }), isDurable: false }
+          return { ...durableWrite({ ...state, decidedIdx: call.index }), isDurable: false }
         case 'trim':
-          return changed({
+          return durableWrite({
             ...state,
             first: call.upTo,
             entries: state.entries.slice(call.upTo - state.first),
@@ -99,27 +111,27 @@ export const paxos: StorageKind<State, Call> = {
           return call satisfies never
       }
     },
-    facts: (state) => ({
-      ...{ promise: sayBallot(state.promise), 'accepted round': sayBallot(state.acceptedRound) },
+    observe: (state) => ({
+      ...{ promise: formatBallot(state.promise), 'accepted round': formatBallot(state.acceptedRound) },
       ...Object.fromEntries(state.entries.map((name, at) => [`entry ${state.first + at}`, name])),
       ...{ 'decided index': state.decidedIdx, firstIndex: state.first },
     }),
-    halfway(state, call) {
+    partialStates(state, call) {
       if (isAtomic || !('entries' in call)) return []
-      const from = call.kind === 'appendOnPrefix' ? call.from : endOf(state)
+      const from = call.kind === 'appendOnPrefix' ? call.from : endIndex(state)
       return [
-        ...partlyCut(state.entries, from - state.first).map((entries) => ({ ...state, entries })),
-        ...[[], ...firstOnes(call.entries)].map((some) => written(state, from, some)),
+        ...partialTruncations(state.entries, from - state.first).map((entries) => ({ ...state, entries })),
+        ...[[], ...properPrefixes(call.entries)].map((partial) => withSuffix(state, from, partial)),
       ]
     },
   }),
-  ask: ({ kind, ...given }) => [
-    [kind, 'entries' in given ? { ...given, entries: given.entries.map(textOf) } : given],
+  toInvocations: ({ kind, ...args }) => [
+    [kind, 'entries' in args ? { ...args, entries: args.entries.map(valueToText) } : args],
   ],
-  stateOf({ entries, firstIndex = 0, ...others }: Plain<typeof paxosCalls.read.gives>) {
-    return { ...others, first: firstIndex, entries: entries.map(nameOfText) }
+  toState({ entries, firstIndex = 0, ...others }: FieldValues<typeof paxosCalls.read.returns>) {
+    return { ...others, first: firstIndex, entries: entries.map(identifyText) }
   },
 }
 
-const sayBallot = (ballot: Ballot): string =>
+const formatBallot = (ballot: Ballot): string =>
   ballot === null ? 'none' : `${ballot.n} of ${ballot.pid} in configuration ${ballot.configId}`

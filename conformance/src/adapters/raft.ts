@@ -1,27 +1,41 @@
-/** What one Raft node keeps: its log, its term and its vote. */
-import type { CallTable, Plain, RaftEntry } from './calls.ts'
-import { changed, firstOnes, nameOfText, newValue, partlyCut, type StorageKind, textOf } from './kind.ts'
+/** Call table and model for the persistent state of a Raft node: its log, term and vote. */
+import type { AdapterRaftEntry, CallTable, FieldValues } from './calls.ts'
+import {
+  drawNonEmptyValue,
+  durableWrite,
+  identifyText,
+  partialTruncations,
+  properPrefixes,
+  type StorageKind,
+  valueToText,
+} from './kind.ts'
 
 export const raftCalls = {
   append: {
-    does: 'Writes `entries`, which follow each other. Where the first has the index of one that is there, that one and all behind it are replaced.',
-    takes: { entries: 'entries' },
+    description:
+      'Writes consecutive `entries`, replacing any existing entries at or after the index of the first.',
+    params: { entries: 'entries' },
   },
-  save: { does: 'Keeps term and vote.', takes: { currentTerm: 'index', votedFor: 'server' } },
+  save: { description: 'Stores the term and vote.', params: { currentTerm: 'index', votedFor: 'server' } },
   saveWith: {
-    does: 'As `save` and `append` in one step: a crash leaves both or neither.',
-    takes: { currentTerm: 'index', votedFor: 'server', entries: 'entries' },
+    description: 'Performs `save` and `append` atomically.',
+    params: { currentTerm: 'index', votedFor: 'server', entries: 'entries' },
     isOptional: true,
   },
-  truncate: { does: 'Removes every entry from index `from` on.', takes: { from: 'index' }, isOptional: true },
+  truncate: {
+    description: 'Removes all entries at or after index `from`.',
+    params: { from: 'index' },
+    isOptional: true,
+  },
   purge: {
-    does: 'Removes every entry up to the one with `index` and `term`, which a snapshot covers. May be on disk later, with the next change.',
-    takes: { index: 'index', term: 'index' },
+    description:
+      'Removes all entries up to and including `index`, which a snapshot covers. Durability may be deferred until the next write.',
+    params: { index: 'index', term: 'index' },
     isOptional: true,
   },
   read: {
-    does: 'Everything that is there: all `entries`, `currentTerm` and `votedFor`, and `index` and `term` of the last entry that was purged.',
-    gives: {
+    description: 'Returns all entries, the term, the vote, and the index and term of the last purged entry.',
+    returns: {
       ...{ entries: 'entries', currentTerm: 'index', votedFor: 'server' },
       ...{ purgedIndex: 'index?', purgedTerm: 'index?' },
     },
@@ -32,53 +46,57 @@ interface State {
   readonly currentTerm: number
   readonly votedFor: number | null
   /** Index and term of the last entry that was purged. */
-  readonly purged: Place
-  /** With names for data. */
-  readonly entries: readonly RaftEntry[]
+  readonly purged: EntryId
+  /** Entries whose `data` is a value name rather than the value itself. */
+  readonly entries: readonly AdapterRaftEntry[]
 }
 
-type Place = Pick<RaftEntry, 'index' | 'term'>
+type EntryId = Pick<AdapterRaftEntry, 'index' | 'term'>
 type Vote = Pick<State, 'currentTerm' | 'votedFor'>
 
 type Call =
-  | { readonly kind: 'append'; readonly entries: readonly RaftEntry[] }
+  | { readonly kind: 'append'; readonly entries: readonly AdapterRaftEntry[] }
   | ({ readonly kind: 'save' } & Vote)
-  | ({ readonly kind: 'saveWith'; readonly entries: readonly RaftEntry[] } & Vote)
+  | ({ readonly kind: 'saveWith'; readonly entries: readonly AdapterRaftEntry[] } & Vote)
   | { readonly kind: 'truncate'; readonly from: number }
-  | ({ readonly kind: 'purge' } & Place)
+  | ({ readonly kind: 'purge' } & EntryId)
 
-const lastOf = ({ entries, purged }: State): Place => entries.at(-1) ?? purged
+const lastEntryId = ({ entries, purged }: State): EntryId => entries.at(-1) ?? purged
 
-/** The entries before the first of `added`, and then these. */
-function written(state: State, added: readonly RaftEntry[]): State {
+/** Replaces the log suffix starting at the first index in `added`. */
+function withSuffix(state: State, added: readonly AdapterRaftEntry[]): State {
   const [first] = added
   if (first === undefined) return state
   return { ...state, entries: [...state.entries.filter(({ index }) => index < first.index), ...added] }
 }
 
-export const raft: StorageKind<State, Call> = {
+export const raftKind: StorageKind<State, Call> = {
   calls: raftCalls,
   model: ({ has, isAtomic }) => ({
-    blank: { currentTerm: 0, votedFor: null, purged: { index: 0, term: 0 }, entries: [] },
-    next(state, draw, number) {
+    initial: { currentTerm: 0, votedFor: null, purged: { index: 0, term: 0 }, entries: [] },
+    next(state, draw, stepId) {
       const { currentTerm, votedFor, entries } = state
-      const last = lastOf(state).index
+      const last = lastEntryId(state).index
       const kind = draw.weighted({
         ...{ append: 6, save: 4, saveWith: has('saveWith') ? 3 : 0 },
         ...{ truncate: has('truncate') ? 1 : 0, purge: has('purge') ? 2 : 0 },
       })
       const newEntries = (term: number) => {
-        // At the end, or over what an earlier leader wrote.
+        // Append at the end, or overwrite entries from an earlier term.
         const from = draw.backFrom(last + 1, entries.filter((entry) => entry.term < term).length)
-        const isOver = entries.some((entry) => entry.index === from && entry.term < term)
-        const first = isOver ? from : last + 1
+        const overwrites = entries.some((entry) => entry.index === from && entry.term < term)
+        const first = overwrites ? from : last + 1
         const more = draw.list(2, (at) => at + 1)
-        return [0, ...more].map((at) => ({ index: first + at, term, data: newValue(draw, number, at) }))
+        return [0, ...more].map((at) => ({
+          index: first + at,
+          term,
+          data: drawNonEmptyValue(draw, stepId, at),
+        }))
       }
       if (kind === 'saveWith')
         return { kind, currentTerm: currentTerm + 1, votedFor: null, entries: newEntries(currentTerm + 1) }
       if (currentTerm === 0) {
-        // A new node may hear of a term that no longer has 32 bits.
+        // Occasionally start above 2^32 to catch integer truncation.
         const first = draw.below(8) === 7 ? 2 ** 32 + 5 : 1
         return { kind: 'save', currentTerm: first, votedFor: draw.between(1, 3) }
       }
@@ -94,53 +112,60 @@ export const raft: StorageKind<State, Call> = {
       return { kind, index, term }
     },
     apply(state, call) {
-      if (call.kind === 'append') return changed(written(state, call.entries))
+      if (call.kind === 'append') return durableWrite(withSuffix(state, call.entries))
       if (call.kind === 'truncate')
-        return changed({ ...state, entries: state.entries.filter(({ index }) => index < call.from) })
+        return durableWrite({ ...state, entries: state.entries.filter(({ index }) => index < call.from) })
       if (call.kind === 'purge') {
         const { index, term } = call
         const entries = state.entries.filter((entry) => entry.index > index)
-        return { ...changed({ ...state, purged: { index, term }, entries }), isDurable: false }
+        return { ...durableWrite({ ...state, purged: { index, term }, entries }), isDurable: false }
       }
       const { currentTerm, votedFor } = call
-      return changed({ ...written(state, call.kind === 'save' ? [] : call.entries), currentTerm, votedFor })
+      return durableWrite({
+        ...withSuffix(state, call.kind === 'save' ? [] : call.entries),
+        currentTerm,
+        votedFor,
+      })
     },
-    facts: ({ currentTerm, votedFor, purged, entries }) => ({
+    observe: ({ currentTerm, votedFor, purged, entries }) => ({
       vote: `${votedFor ?? 'none'} in term ${currentTerm}`,
       purged: `${purged.index} of term ${purged.term}`,
       ...Object.fromEntries(
         entries.map(({ index, term, data }) => [`entry ${index}`, `${data} of term ${term}`]),
       ),
     }),
-    halfway(state, call) {
+    partialStates(state, call) {
       if (isAtomic || (call.kind !== 'append' && call.kind !== 'truncate')) return []
       const from = call.kind === 'truncate' ? call.from : (call.entries[0]?.index ?? 0)
       const kept = state.entries.filter(({ index }) => index < from)
-      const cut = partlyCut(state.entries, kept.length).map((entries) => ({ ...state, entries }))
-      if (call.kind === 'truncate') return cut
+      const truncated = partialTruncations(state.entries, kept.length).map((entries) => ({
+        ...state,
+        entries,
+      }))
+      if (call.kind === 'truncate') return truncated
       return [
-        ...cut,
+        ...truncated,
         { ...state, entries: kept },
-        ...firstOnes(call.entries).map((some) => written(state, some)),
+        ...properPrefixes(call.entries).map((partial) => withSuffix(state, partial)),
       ]
     },
   }),
-  ask: ({ kind, ...given }) => [
+  toInvocations: ({ kind, ...args }) => [
     [
       kind,
-      'entries' in given
-        ? { ...given, entries: given.entries.map((entry) => ({ ...entry, data: textOf(entry.data) })) }
-        : given,
+      'entries' in args
+        ? { ...args, entries: args.entries.map((entry) => ({ ...entry, data: valueToText(entry.data) })) }
+        : args,
     ],
   ],
-  stateOf: ({
+  toState: ({
     entries,
     currentTerm,
     votedFor,
     purgedIndex = 0,
     purgedTerm = 0,
-  }: Plain<typeof raftCalls.read.gives>) => ({
+  }: FieldValues<typeof raftCalls.read.returns>) => ({
     ...{ currentTerm, votedFor, purged: { index: purgedIndex, term: purgedTerm } },
-    entries: entries.map(({ index, term, data }) => ({ index, term, data: nameOfText(data) })),
+    entries: entries.map(({ index, term, data }) => ({ index, term, data: identifyText(data) })),
   }),
 }

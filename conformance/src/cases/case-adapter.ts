@@ -1,9 +1,9 @@
 /**
- * An adapter for storage whose engine makes the calls of named cases, so that every ending can try them. Its URL says which storage:
- * `case-adapter.js?on=file:///...`.
+ * Wraps an adapter so that it generates the calls of named cases, which lets fault modes replay them. The URL
+ * selects the wrapped adapter: `case-adapter.js?on=file:///...`.
  */
 import { type Adapter, type Kind, loadAdapter } from '../core/adapter.ts'
-import { making } from './case.ts'
+import { withCases } from './case.ts'
 import { histories } from './histories.ts'
 
 const storage = await loadAdapter(new URL(import.meta.url).searchParams.get('on') ?? '')
@@ -13,7 +13,7 @@ const adapter: Adapter = {
   subjects: Object.fromEntries(
     Object.entries(storage.subjects).map(([kind, subject]) => [
       kind,
-      making(subject, histories[kind as Kind] ?? []),
+      withCases(subject, histories[kind as Kind] ?? []),
     ]),
   ),
 }

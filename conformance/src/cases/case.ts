@@ -1,78 +1,93 @@
 /**
- * A rule that storage keeps, and the calls that show it. After each call the model says what is to be seen, as in any history; a case says
- * it by itself where a rule is easily got wrong, so that storage and model cannot be wrong alike.
+ * A named case is a rule and a hand-written history that demonstrates it. The model checks every call as
+ * usual. Cases add explicit expectations for subtle rules, to catch bugs that the store and the model share.
  */
-import type { Move } from '../core/judge.ts'
-import type { Answer, AnySubject, Facts } from '../core/subject.ts'
+import type { Action } from '../core/oracle.ts'
+import type { AnySubject, CallResult, ObservedState } from '../core/subject.ts'
 
 export interface NamedCase {
-  /** Stable: `LOG-APPEND-002`. A number that is missing was dropped, and is not used again. */
+  /** A stable ID such as `LOG-APPEND-002`. The IDs of deleted cases are never reused. */
   readonly id: string
   readonly rule: string
-  readonly steps: readonly Step<unknown>[]
+  readonly steps: readonly CaseStep<unknown>[]
 }
 
-/** A call, or what makes it for what the storage shows now; or what happens to the storage: see {@link Move}. */
-export type Step<C> = C | Spoken<C> | ((facts: Facts) => C | Spoken<C>) | Exclude<Move['kind'], 'call'>
+/** A call or expectation, a function that builds one from the current state, or another {@link Action}. */
+type CaseStep<C> =
+  | C
+  | Expectation<C>
+  | ((observed: ObservedState) => C | Expectation<C>)
+  | Exclude<Action['kind'], 'call'>
 
-/** A call with its answer, in the case's own words. */
-interface Answered<C> {
+/** A call with an explicit expected result, which overrides the model's. */
+interface ResultExpectation<C> {
   readonly call: C
-  readonly answer: Answer
+  readonly result: CallResult
 }
 
-/** Some of the facts that the storage has to show now. `undefined`: it has none of this name. */
-interface Shown {
-  readonly shows: Readonly<Record<string, string | number | undefined>>
+/** A subset of the expected state. A value of `undefined` means that the key must be absent. */
+interface StateExpectation {
+  readonly expectedState: Readonly<Record<string, string | number | undefined>>
 }
 
-type Spoken<C> = Answered<C> | Shown
+type Expectation<C> = ResultExpectation<C> | StateExpectation
 
-/** The call throws this, and changes nothing. */
-export const refused = <C>(error: string, call: C): Answered<C> => ({ call, answer: { threw: error } })
-export const answers = <C>(done: unknown, call: C): Answered<C> => ({ call, answer: { done } })
-export const shows = (facts: Shown['shows']): Shown => ({ shows: facts })
+/** Expects the call to throw the named error and change nothing. */
+export const expectError = <C>(error: string, call: C): ResultExpectation<C> => ({
+  call,
+  result: { threw: error },
+})
+export const expectResult = <C>(returned: unknown, call: C): ResultExpectation<C> => ({
+  call,
+  result: { returned },
+})
+export const expectState = (observed: StateExpectation['expectedState']): StateExpectation => ({
+  expectedState: observed,
+})
 
-/** Cases by their ids: the rule, and then the steps. */
-export type CaseTable<C> = Readonly<Record<string, readonly [rule: string, ...steps: Step<C>[]]>>
+/** Each case's rule and steps, keyed by case ID. */
+type CaseTable<C> = Readonly<Record<string, readonly [rule: string, ...steps: CaseStep<C>[]]>>
 
-export const casesIn = <C>(table: CaseTable<C>): NamedCase[] =>
+export const defineCases = <C>(table: CaseTable<C>): NamedCase[] =>
   Object.entries(table).map(([id, [rule, ...steps]]) => ({ id, rule, steps }))
 
-/** The subject, whose engine makes the calls of the case that is drawn, one in each step. */
-export function making(subject: AnySubject, cases: readonly NamedCase[]): AnySubject {
+/** Wraps a subject so that each step draws a case index and executes the corresponding step of that case. */
+export function withCases(subject: AnySubject, cases: readonly NamedCase[]): AnySubject {
   return {
     ...subject,
-    next(state, draw, number) {
-      const step = cases[draw.below(cases.length)]?.steps[number - 1]
-      return typeof step === 'function' ? step(subject.facts(state)) : step
+    next(state, draw, stepId) {
+      const step = cases[draw.below(cases.length)]?.steps[stepId - 1]
+      return typeof step === 'function' ? step(subject.observe(state)) : step
     },
     apply(state, call) {
-      if (isShown(call)) return { state, answer: { done: call.shows }, isDurable: false }
-      if (!isAnswered(call)) return subject.apply(state, call)
-      const { answer } = call
-      return 'threw' in answer
-        ? { state, answer, isDurable: false }
-        : { ...subject.apply(state, call.call), answer }
+      if (expectsState(call)) return { state, result: { returned: call.expectedState }, isDurable: false }
+      if (!expectsResult(call)) return subject.apply(state, call)
+      const { result } = call
+      return 'threw' in result
+        ? { state, result, isDurable: false }
+        : { ...subject.apply(state, call.call), result }
     },
     async open(directory, failpoints) {
       const storage = await subject.open(directory, failpoints)
       return {
-        look: () => storage.look(),
+        observe: () => storage.observe(),
         ...(storage.durable && { durable: () => storage.durable?.() ?? 0 }),
         close: () => storage.close(),
-        abandon: () => storage.abandon(),
+        simulateCrash: () => storage.simulateCrash(),
         async perform(call) {
-          if (isShown(call)) return partOf(await storage.look(), call.shows)
-          return storage.perform(isAnswered(call) ? call.call : call)
+          if (expectsState(call)) return pickKeys(await storage.observe(), call.expectedState)
+          return storage.perform(expectsResult(call) ? call.call : call)
         },
       }
     },
   }
 }
 
-const isShown = (call: object): call is Shown => 'shows' in call
-const isAnswered = (call: object): call is Answered<unknown> => 'answer' in call
+const expectsState = (call: object): call is StateExpectation => 'expectedState' in call
+const expectsResult = (call: object): call is ResultExpectation<unknown> => 'result' in call
 
-const partOf = (facts: Facts, wanted: Shown['shows']): Shown['shows'] =>
-  Object.fromEntries(Object.keys(wanted).map((name) => [name, facts[name]]))
+const pickKeys = (
+  observed: ObservedState,
+  expected: StateExpectation['expectedState'],
+): StateExpectation['expectedState'] =>
+  Object.fromEntries(Object.keys(expected).map((name) => [name, observed[name]]))

@@ -1,4 +1,4 @@
-/** Every case that is a history, by its kind of storage. */
+/** All history-based cases, keyed by storage kind. */
 import type { Kind } from '../core/adapter.ts'
 import type { NamedCase } from './case.ts'
 import { logCases } from './log.ts'

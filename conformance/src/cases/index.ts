@@ -1,26 +1,26 @@
 /**
- * Named cases: the rules of Holdfast's storage, each with an id that stays, shown by a short history or by a few lines of code. They are for
- * whoever writes a store for Holdfast's port, and say in reports what exactly it gets wrong.
+ * Named cases specify the contracts of Holdfast's store interfaces. Each has a stable ID and is checked by a
+ * short history or a function, so that a report can name the exact rule that an implementation violates.
  */
 import type { Kind } from '../core/adapter.ts'
-import { abandon } from '../faults/in-process.ts'
-import type { Ending, Trial } from '../faults/index.ts'
-import { Bench } from './bench.ts'
+import { inProcessMode } from '../faults/in-process.ts'
+import type { FaultMode, Trial } from '../faults/index.ts'
+import { Fixture } from './fixture.ts'
 import { histories } from './histories.ts'
-import { type OpenPort, ports } from './ports.ts'
+import { logRules } from './log-rules.ts'
 import { type Rule, rules } from './rules.ts'
-import { specialRules } from './special.ts'
+import { runHistoryCase } from './run-history.ts'
 import { stateMachineRules } from './state-machine-rules.ts'
-import { tryHistory } from './try-history.ts'
+import { type OpenBackingStore, storeApis } from './store-apis.ts'
 
 export interface Case {
   readonly id: string
   readonly kind: Kind
   readonly rule: string
-  /** Whether its storage dies: then it is worth trying in other endings too. */
+  /** Whether the history contains a crash, which makes it worth running in other fault modes too. */
   readonly hasCrash: boolean
-  /** `adapterUrl`: of a store for Holdfast's port. Default ending: storage is given up in this process. */
-  try(adapterUrl: string, ending?: Ending): Promise<Trial>
+  /** Runs the case against an adapter that passes {@link supportsCases}. The default mode is `in-process`. */
+  run(adapterUrl: string, mode?: FaultMode): Promise<Trial>
 }
 
 export const cases: readonly Case[] = [
@@ -29,35 +29,35 @@ export const cases: readonly Case[] = [
       const kind = name as Kind
       return {
         ...{ id, kind, rule, hasCrash: steps.includes('crash') },
-        try: (adapterUrl: string, ending = abandon) => tryHistory({ kind, adapterUrl }, at, ending),
+        run: (adapterUrl: string, mode = inProcessMode) => runHistoryCase({ kind, adapterUrl }, at, mode),
       }
     }),
   ),
-  ...[...rules, ...specialRules, ...stateMachineRules].flatMap((rule) =>
+  ...[...rules, ...logRules, ...stateMachineRules].flatMap((rule) =>
     Object.entries(rule.ids).map(([kind, id]) => ({
-      ...{ id, kind: kind as keyof typeof ports, rule: rule.rule, hasCrash: false },
-      try: (adapterUrl: string) => tryRule(rule, kind as keyof typeof ports, adapterUrl),
+      ...{ id, kind: kind as keyof typeof storeApis, rule: rule.rule, hasCrash: false },
+      run: (adapterUrl: string) => runRule(rule, kind as keyof typeof storeApis, adapterUrl),
     })),
   ),
 ].sort((a, b) => (a.id < b.id ? -1 : 1))
 
-/** A line for each case. */
+/** Formats each case's ID and rule on one line. */
 export const listCases = (): string => cases.map(({ id, rule }) => `${id.padEnd(18)} ${rule}`).join('\n')
 
-/** Whether the module at `adapterUrl` is a store for Holdfast's port: only of those do cases say anything. */
-export const hasPort = async (adapterUrl: string): Promise<boolean> =>
+/** Checks whether the adapter module exports the `open` function that named cases require. */
+export const supportsCases = async (adapterUrl: string): Promise<boolean> =>
   typeof ((await import(adapterUrl)) as { readonly open?: unknown }).open === 'function'
 
-async function tryRule(rule: Rule, kind: keyof typeof ports, adapterUrl: string): Promise<Trial> {
-  const { open } = (await import(adapterUrl)) as { readonly open: OpenPort }
-  const bench = new Bench(ports[kind], open)
-  const trial = { steps: [], end: [], told: [], counts: {} }
+async function runRule(rule: Rule, kind: keyof typeof storeApis, adapterUrl: string): Promise<Trial> {
+  const { open } = (await import(adapterUrl)) as { readonly open: OpenBackingStore }
+  const fixture = new Fixture(storeApis[kind], open)
+  const trial = { steps: [], faultParams: [], trace: [], counts: {} }
   try {
-    await rule.try(bench)
-    return { ...trial, finding: undefined }
+    await rule.run(fixture)
+    return { ...trial, violation: undefined }
   } catch (error) {
-    return { ...trial, finding: { rule: 'answer', text: (error as Error).message } }
+    return { ...trial, violation: { rule: 'wrong-result', text: (error as Error).message } }
   } finally {
-    bench.end()
+    fixture.dispose()
   }
 }

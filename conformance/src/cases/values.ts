@@ -1,7 +1,7 @@
-/** Names of values for cases: see `subjects/values.ts`. */
+/** Value names for hand-written cases. See `subjects/values.ts`. */
 
-/** Each of 16 bytes, unless its name says otherwise: `a:5000`. */
-export const named = (names: readonly string[]): string[] =>
+/** Adds the default size of 16 bytes to non-empty names that lack one: `a` becomes `a:16`. */
+export const withDefaultSize = (names: readonly string[]): string[] =>
   names.map((name) => (name === '' || name.includes(':') ? name : `${name}:16`))
 
 export const numbered = (count: number): string[] => Array.from({ length: count }, (_, at) => `e${at}`)

@@ -1,34 +1,44 @@
-/** How storage is handed to the crash tests: as the default export of a module, which child processes load too. */
+/**
+ * An adapter connects a store to the crash tests. It is the default export of a module, so that child
+ * processes can load it by URL.
+ */
 import type { AnySubject } from './subject.ts'
 
-export const kinds = ['log', 'key-value', 'paxos', 'raft', 'state-machine'] as const
+const kinds = ['log', 'key-value', 'paxos', 'raft', 'state-machine'] as const
 
 export type Kind = (typeof kinds)[number]
 
-/** What storage guarantees after a crash, and what it relies on. */
+/** The store's crash guarantees and its assumptions about the file system. */
 export interface Guarantees {
   /**
-   * Whether everything that the storage shows when it is opened is on disk, also when a process was killed before it had synced that, or its
-   * sync had failed. A Raft node needs it: it answers others by what it shows. Most storage does not do it. Default `false`.
+   * Whether all data visible after opening is durable, even if the previous process was killed before syncing
+   * it or its fsync failed. A Raft node needs this because it answers peers based on the recovered state.
+   * Most stores do not guarantee it. Default: `false`.
    */
   readonly syncsOnOpen?: boolean | undefined
-  /** Whether the storage refuses damaged files with an error, and never shows what is in them. Default `false`: its files are not damaged. */
-  readonly detectsDamage?: boolean | undefined
   /**
-   * Whether the storage relies on a file system that keeps names in their order, as ext4, XFS and Btrfs do. Default `false`: it syncs
-   * the directory of each file that it creates or renames.
+   * Whether the store reports corrupt files with an error and never returns corrupt data. Default: `false`,
+   * which skips the `corruption` fault mode.
+   */
+  readonly detectsCorruption?: boolean | undefined
+  /**
+   * Whether the store needs a file system that persists directory operations in order, such as ext4, XFS or
+   * Btrfs. Default: `false`, so the store must fsync the parent directory after creating or renaming a file.
    */
   readonly needsJournal?: boolean | undefined
-  /** Names of files whose content does not matter after a loss of power, as a lock's. Default: none. */
+  /** Names of files that need not survive a power failure, such as lock files. Default: none. */
   readonly volatileFiles?: readonly string[] | undefined
 }
 
 export interface Adapter extends Guarantees {
-  /** As reports call the storage. */
+  /** The store's name in reports. */
   readonly name: string
-  /** The kinds of storage that it can be tested as. */
+  /** One subject for each storage interface that the store implements. */
   readonly subjects: Readonly<Partial<Record<Kind, AnySubject>>>
-  /** Storage in memory says `false`: no process of it is killed. Default true. */
+  /**
+   * Whether the data outlives the process. `false` skips fault modes that use child processes. Default:
+   * `true`.
+   */
   readonly survivesProcess?: boolean | undefined
   /**
    * Whether the store performs all its I/O through the `fileSystem` that it is opened with. Default: false.
@@ -36,7 +46,7 @@ export interface Adapter extends Guarantees {
   readonly acceptsFileSystem?: boolean | undefined
 }
 
-/** `adapterUrl`: of the adapter's module. */
+/** Imports the module at `adapterUrl` and returns its default export. */
 export async function loadAdapter(adapterUrl: string): Promise<Adapter> {
   return ((await import(adapterUrl)) as { readonly default: Adapter }).default
 }
@@ -44,6 +54,6 @@ export async function loadAdapter(adapterUrl: string): Promise<Adapter> {
 export async function loadSubject(kind: Kind, adapterUrl: string): Promise<AnySubject> {
   const adapter = await loadAdapter(adapterUrl)
   const subject = adapter.subjects[kind]
-  if (subject === undefined) throw new Error(`"${adapter.name}" is no storage of kind ${kind}`)
+  if (subject === undefined) throw new Error(`Adapter "${adapter.name}" does not support kind ${kind}`)
   return subject
 }

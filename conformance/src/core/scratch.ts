@@ -1,14 +1,14 @@
-/** Directories that storage is put in for a moment: in memory, where there is room, as nothing there waits for a disk. */
+/** Temporary directories for stores under test. Uses tmpfs if it has enough space, to avoid disk latency. */
 import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-const memory = '/dev/shm'
-const roomMin = 2 ** 29
+const tmpfsPath = '/dev/shm'
+const minFreeBytes = 2 ** 29
 
-/** Makes an empty one, and removes it when `body` is done. */
-export async function inScratch<T>(body: (directory: string) => Promise<T>): Promise<T> {
-  const directory = mkdtempSync(join(hasRoom() ? memory : tmpdir(), 'holdfast-'))
+/** Runs `body` with an empty temporary directory, then removes the directory. */
+export async function withScratchDirectory<T>(body: (directory: string) => Promise<T>): Promise<T> {
+  const directory = mkdtempSync(join(hasTmpfsSpace() ? tmpfsPath : tmpdir(), 'holdfast-'))
   try {
     return await body(directory)
   } finally {
@@ -16,8 +16,8 @@ export async function inScratch<T>(body: (directory: string) => Promise<T>): Pro
   }
 }
 
-function hasRoom(): boolean {
-  if (!existsSync(memory)) return false
-  const { bavail, bsize } = statfsSync(memory)
-  return bavail * bsize > roomMin
+function hasTmpfsSpace(): boolean {
+  if (!existsSync(tmpfsPath)) return false
+  const { bavail, bsize } = statfsSync(tmpfsPath)
+  return bavail * bsize > minFreeBytes
 }

@@ -1,82 +1,82 @@
 /**
- * The process in which storage lives while it is killed, recorded or made to fail. It lets storage live through one history after the
- * other, as standard input orders, and says on descriptor 3 all that happens before it goes on: the kernel keeps what was said.
+ * Entry point of the child process that hosts a store. Reads one run request per line from stdin and writes
+ * events to file descriptor 3. The writes are synchronous, so no event is lost when the process is killed.
  */
 import { writevSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { type Kind, loadSubject } from '../core/adapter.ts'
-import { recorded, type Step } from '../core/draw.ts'
-import type { Event } from '../core/judge.ts'
-import { drawing, Life, type LifeOptions } from '../core/life.ts'
+import { recorded, type StepChoices } from '../core/draw.ts'
+import type { Event } from '../core/oracle.ts'
+import { drawScript, Run, type RunOptions } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 
-export interface Order extends Pick<LifeOptions, 'start' | 'from' | 'isUnderFaults'> {
+export interface RunRequest extends Pick<RunOptions, 'start' | 'from' | 'hasExternalFaults'> {
   readonly directory: string
-  readonly steps: readonly Step[]
-  /** Whether the process dies where the history says so. Default: the storage is given up, and opened again. */
-  readonly isKilled?: boolean
+  readonly steps: readonly StepChoices[]
+  /** Whether crashes in the history kill the process. Default: simulate them and reopen the store. */
+  readonly killsOnCrash?: boolean
 }
 
-/** What is said: every event, and at the end how often each step has hit a failpoint. */
-export type Said =
+/** A message to the parent. `finished` ends a run and carries the failpoint hit count of each step. */
+export type ChildMessage =
   | Event
-  | { readonly kind: 'lived'; readonly hits: readonly number[] }
-  /** By the storage, when it was opened or looked at. */
+  | { readonly kind: 'finished'; readonly hits: readonly number[] }
+  /** The store threw while opening, executing a call or being read. */
   | { readonly kind: 'threw'; readonly name: string; readonly message: string }
 
-// Storage may write its pid into a lock, and be opened on its disk while this process is still there. It has to find that its owner is
-// dead: no process has a pid so high.
+// A store may write its PID to a lock file, and a copy of its files may be recovered while this process is
+// still running. Use a PID above the kernel's maximum so that recovery considers the lock stale.
 Object.defineProperty(process, 'pid', { value: 2 ** 22 + process.pid })
 
 const [kind, adapterUrl = ''] = process.argv.slice(2)
 const subject = await loadSubject(kind as Kind, adapterUrl)
 
-function say(said: Said): void {
-  // A call that returned nothing has returned all the same.
-  const text = JSON.stringify(said, (key, value) => (key === 'done' ? (value ?? null) : value))
-  // Of two parts, so that it is no call that is made to fail.
+function send(message: ChildMessage): void {
+  // Encode an `undefined` return value as `null`, because JSON would drop the key.
+  const text = JSON.stringify(message, (key, value) => (key === 'returned' ? (value ?? null) : value))
+  // Two buffers force a `writev` system call, into which `io-errors` never injects faults.
   writevSync(3, [Buffer.from(text), Buffer.from('\n')])
 }
 
-/** With the processes that the storage has started: they are of the same group. */
+/** Kills the process group, which includes any processes that the store has spawned. */
 function kill(): never {
   process.kill(0, 'SIGKILL')
-  throw new Error('It cannot be killed')
+  throw new Error('The process survived SIGKILL')
 }
 
-/** Says what is thrown, as events tell no more than the name. */
-async function telling<T>(body: () => T | PromiseLike<T>): Promise<T> {
+/** Sends any error from `body` to the parent and rethrows it. Events carry only the error's name. */
+async function reportErrors<T>(body: () => T | PromiseLike<T>): Promise<T> {
   try {
     return await body()
   } catch (error) {
     const { name, message } = error as Error
-    say({ kind: 'threw', name, message })
+    send({ kind: 'threw', name, message })
     throw error
   }
 }
 
-const tellingSubject: AnySubject = {
+const reportingSubject: AnySubject = {
   ...subject,
   open: (directory, failpoints) =>
-    telling(async () => {
+    reportErrors(async () => {
       const storage = await subject.open(directory, failpoints)
       return {
-        perform: (call) => telling(() => storage.perform(call)),
-        look: () => telling(() => storage.look()),
+        perform: (call) => reportErrors(() => storage.perform(call)),
+        observe: () => reportErrors(() => storage.observe()),
         ...(storage.durable && { durable: () => storage.durable?.() ?? 0 }),
         close: () => storage.close(),
-        abandon: () => storage.abandon(),
+        simulateCrash: () => storage.simulateCrash(),
       }
     }),
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { directory, steps, from = 0, isKilled = false, ...options } = JSON.parse(line) as Order
-  const die = isKilled ? kill : undefined
-  const life = new Life(tellingSubject, directory, { ...options, from, onEvent: say, die })
-  const stepAt = (at: number): Step | undefined => steps[at - from]
-  const { hits } = await life.run(drawing(subject, (at) => stepAt(at) && recorded(stepAt(at) ?? [])))
-  say({ kind: 'lived', hits })
+  const { directory, steps, from = 0, killsOnCrash = false, ...options } = JSON.parse(line) as RunRequest
+  const onCrash = killsOnCrash ? kill : undefined
+  const run = new Run(reportingSubject, directory, { ...options, from, onEvent: send, kill: onCrash })
+  const stepAt = (at: number): StepChoices | undefined => steps[at - from]
+  const { hits } = await run.execute(drawScript(subject, (at) => stepAt(at) && recorded(stepAt(at) ?? [])))
+  send({ kind: 'finished', hits })
 }
-// Storage may have left something that would go on.
+// Exit explicitly, because the store may have leaked timers or handles.
 process.exit()

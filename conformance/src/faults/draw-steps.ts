@@ -1,27 +1,27 @@
-/** Draws a history without any storage: what the model says of each step is what storage should do. */
-import { calm, type Step, seeded } from '../core/draw.ts'
-import { drawing } from '../core/life.ts'
+/** Generates a fault-free history from the model alone, without opening a store. */
+import { type StepChoices, seeded, withoutFault } from '../core/draw.ts'
+import { drawScript } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 
-export interface DrawStepsOptions {
+interface DrawStepsOptions {
   readonly seed: number
   readonly length: number
-  /** The state that the storage is in. Default: blank. */
+  /** The initial model state. Default: an empty store. */
   readonly start?: unknown
   /** The position of the first step. Default 0. */
   readonly from?: number
 }
 
-export function drawSteps(subject: AnySubject, options: DrawStepsOptions): Step[] {
-  const { seed, length, start = subject.blank, from = 0 } = options
+export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepChoices[] {
+  const { seed, length, start = subject.initial, from = 0 } = options
   const source = seeded(seed)
-  const script = drawing(subject, () => calm(source))
-  const steps: Step[] = []
+  const script = drawScript(subject, () => withoutFault(source))
+  const steps: StepChoices[] = []
   let state = start
   while (steps.length < length) {
-    const move = script(state, from + steps.length)
-    steps.push(move?.numbers ?? [])
-    if (move?.kind === 'call') state = subject.apply(state, move.call).state
+    const action = script(state, from + steps.length)
+    steps.push(action?.choices ?? [])
+    if (action?.kind === 'call') state = subject.apply(state, action.call).state
   }
   return steps
 }

@@ -1,72 +1,83 @@
-/** Two endings in this process: storage is given up and opened again between its calls; and the same at every hit of every failpoint. */
+/**
+ * Fault modes that need no child process. `in-process` simulates crashes between calls. `failpoints` also
+ * injects a crash or an error at every failpoint hit.
+ */
 import { join } from 'node:path'
 import { loadSubject } from '../core/adapter.ts'
-import { calm, type Step, seeded } from '../core/draw.ts'
-import { drawing, faultsAt, Life, type Lived, replaying, type Script } from '../core/life.ts'
-import { inScratch } from '../core/scratch.ts'
+import { type StepChoices, seeded, withoutFault } from '../core/draw.ts'
+import { drawScript, listFaultChoices, Run, type RunResult, replayScript, type Script } from '../core/run.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
-import type { Ending, Trial } from './ending.ts'
+import type { FaultMode, Trial } from './fault-mode.ts'
 
-/** Lets new storage live through a history. */
-export const live = (subject: AnySubject, script: Script): Promise<Lived> =>
-  inScratch((directory) => new Life(subject, join(directory, 'store')).run(script))
+/** Runs a script against a new store in a temporary directory. */
+export const runInProcess = (subject: AnySubject, script: Script): Promise<RunResult> =>
+  withScratchDirectory((directory) => new Run(subject, join(directory, 'store')).execute(script))
 
-export function abandoned(subject: AnySubject, seed: number, length: number): Promise<Lived> {
+function runRandomHistory(subject: AnySubject, seed: number, length: number): Promise<RunResult> {
   const source = seeded(seed)
-  return live(
+  return runInProcess(
     subject,
-    drawing(subject, (at) => (at < length ? calm(source) : undefined)),
+    drawScript(subject, (at) => (at < length ? withoutFault(source) : undefined)),
   )
 }
 
-export const again = (subject: AnySubject, steps: readonly Step[]): Promise<Lived> =>
-  live(subject, replaying(subject, steps))
+const replayHistory = (subject: AnySubject, steps: readonly StepChoices[]): Promise<RunResult> =>
+  runInProcess(subject, replayScript(subject, steps))
 
-/** One history without a fault, and then with each fault that it can have. What comes after a fault is done as well: it has to be lived with. */
-export async function* swept(subject: AnySubject, seed: number, length: number): AsyncGenerator<Lived> {
-  const whole = await abandoned(subject, seed, length)
-  yield whole
-  for (const [at, hits] of whole.hits.entries())
-    for (const fault of faultsAt(hits)) yield await again(subject, withFault(whole.steps, at, fault))
+/**
+ * Runs a history without failpoint faults, then once for each fault at each hit. Every run continues past its
+ * fault, to check that the store remains usable.
+ */
+async function* sweepFailpoints(
+  subject: AnySubject,
+  seed: number,
+  length: number,
+): AsyncGenerator<RunResult> {
+  const baseline = await runRandomHistory(subject, seed, length)
+  yield baseline
+  for (const [at, hits] of baseline.hits.entries())
+    for (const fault of listFaultChoices(hits))
+      yield await replayHistory(subject, withFault(baseline.steps, at, fault))
 }
 
-function withFault(steps: readonly Step[], at: number, fault: number): Step[] {
+function withFault(steps: readonly StepChoices[], at: number, fault: number): StepChoices[] {
   return steps.with(at, [fault, ...(steps[at] ?? []).slice(1)])
 }
 
-const trialOf = ({ finding, steps, told }: Lived): Trial => ({
-  ...{ finding, steps, told, end: [] },
+const toTrial = ({ violation, steps, trace }: RunResult): Trial => ({
+  ...{ violation, steps, trace, faultParams: [] },
   counts: { steps: steps.length },
 })
 
-const shared: Pick<Ending, 'whyNot' | 'again'> = {
-  whyNot: async () => undefined,
-  again: async ({ kind, adapterUrl }, steps) =>
-    trialOf(await again(await loadSubject(kind, adapterUrl), steps)),
+const shared: Pick<FaultMode, 'skipReason' | 'replay'> = {
+  skipReason: async () => undefined,
+  replay: async ({ kind, adapterUrl }, steps) =>
+    toTrial(await replayHistory(await loadSubject(kind, adapterUrl), steps)),
 }
 
-export const abandon: Ending = {
+export const inProcessMode: FaultMode = {
   ...shared,
-  name: 'abandon',
+  name: 'in-process',
   async *trials({ kind, adapterUrl }, seed, signal) {
     const subject = await loadSubject(kind, adapterUrl)
-    for (let at = 0; !signal.aborted; at++) yield trialOf(await abandoned(subject, seed + at, 30))
+    for (let at = 0; !signal.aborted; at++) yield toTrial(await runRandomHistory(subject, seed + at, 30))
   },
 }
 
-export const sweep: Ending = {
+export const failpointsMode: FaultMode = {
   ...shared,
-  name: 'sweep',
-  async whyNot({ kind, adapterUrl }) {
-    const { hits } = await abandoned(await loadSubject(kind, adapterUrl), 1, 8)
-    return hits.some((count) => count > 0) ? undefined : 'the storage has no failpoints'
+  name: 'failpoints',
+  async skipReason({ kind, adapterUrl }) {
+    const { hits } = await runRandomHistory(await loadSubject(kind, adapterUrl), 1, 8)
+    return hits.some((count) => count > 0) ? undefined : 'the store has no failpoints'
   },
   async *trials({ kind, adapterUrl }, seed, signal) {
     const subject = await loadSubject(kind, adapterUrl)
     for (let at = 0; !signal.aborted; at++)
-      for await (const lived of swept(subject, seed + at, 16)) {
+      for await (const result of sweepFailpoints(subject, seed + at, 16)) {
         if (signal.aborted) return
-        yield trialOf(lived)
+        yield toTrial(result)
       }
   },
 }

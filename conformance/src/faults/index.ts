@@ -1,22 +1,22 @@
-/** Every ending. A new one is a file in this folder, and a word here. */
+/** Registry of fault modes. To add one, create a file in this folder and list it here. */
 
-import { damagedFiles } from './damaged-files.ts'
-import type { Ending } from './ending.ts'
-import { failingCalls } from './failing-calls.ts'
-import { abandon, sweep } from './in-process.ts'
-import { killed } from './kill.ts'
-import { powerLoss } from './power-loss.ts'
-import { simulatedDisk } from './simulated-disk.ts'
+import { corruptionMode } from './corruption.ts'
+import type { FaultMode } from './fault-mode.ts'
+import { failpointsMode, inProcessMode } from './in-process.ts'
+import { ioErrorsMode } from './io-errors.ts'
+import { killMode } from './kill.ts'
+import { powerLossMode } from './power-loss.ts'
+import { simulatedDiskMode } from './simulated-disk.ts'
 
-export { CannotTryError, type Ending, type Target, type Trial } from './ending.ts'
+export { type FaultMode, SkipError, type Target, type Trial } from './fault-mode.ts'
 
-/** What finds most in the least time comes first. */
-export const endings: readonly Ending[] = [
-  simulatedDisk,
-  powerLoss,
-  abandon,
-  sweep,
-  killed,
-  failingCalls,
-  damagedFiles,
+/** All fault modes, starting with those that find bugs fastest. */
+export const faultModes: readonly FaultMode[] = [
+  simulatedDiskMode,
+  powerLossMode,
+  inProcessMode,
+  failpointsMode,
+  killMode,
+  ioErrorsMode,
+  corruptionMode,
 ]

@@ -1,106 +1,118 @@
-/** The process is killed, for real, and the next one goes on from what is left. */
+/** Kills the store's process with SIGKILL. A new process recovers the store and continues the history. */
 import { join } from 'node:path'
 import { loadSubject } from '../core/adapter.ts'
-import { type Step, seeded } from '../core/draw.ts'
-import { type Event, Judge } from '../core/judge.ts'
-import { numbersOf } from '../core/life.ts'
-import { inScratch } from '../core/scratch.ts'
-import { tell } from '../core/tell.ts'
+import { type StepChoices, seeded } from '../core/draw.ts'
+import { formatEvents } from '../core/format-events.ts'
+import { type Event, Oracle } from '../core/oracle.ts'
+import { choicesForAction } from '../core/run.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
+import { storeName } from './check-recovery.ts'
+import { CoverageSampler } from './coverage-sampler.ts'
 import { drawSteps } from './draw-steps.ts'
-import type { Ending, Target, Trial } from './ending.ts'
-import { Rarest } from './rarest.ts'
-import { StorageProcess, whyNotKilled } from './storage-process.ts'
-import { storeName } from './try-disk.ts'
+import type { FaultMode, Target, Trial } from './fault-mode.ts'
+import { childProcessSkipReason, StorageProcess } from './storage-process.ts'
 
-/** In one history: at failpoints, and right after a call. */
-const deaths = { inside: 1, after: 2 }
-/** Many calls cost less than one more process. */
-const stepsMax = 30
+const killsPerHistory = { atFailpoints: 1, afterCalls: 2 }
+/** Histories are long because calls are much cheaper than starting a process. */
+const maxSteps = 30
 
 /**
- * Processes die where the steps say so. `clock`: a step in which the process is killed from here as well, wherever it is by then.
+ * Runs a history whose crashes kill the child process.
+ *
+ * @param killAt A step during which the parent also sends SIGKILL. The exact crash point depends on timing.
  */
-async function kill(target: Target, steps: readonly Step[], clock?: number): Promise<Trial> {
-  const judge = new Judge(await loadSubject(target.kind, target.adapterUrl))
-  let done = 0
+async function runWithKills(target: Target, steps: readonly StepChoices[], killAt?: number): Promise<Trial> {
+  const oracle = new Oracle(await loadSubject(target.kind, target.adapterUrl))
+  let nextStep = 0
   let kills = 0
-  await inScratch(async (root) => {
-    for (let isOver = false; !isOver && judge.finding === undefined; ) {
-      const process = StorageProcess.take(target)
-      // The next one starts meanwhile.
-      StorageProcess.take(target).rest()
-      const hear = (event: Event): void => {
-        judge.witness(event)
-        if (event.kind !== 'begun') return
-        done = event.at + 1
-        if (event.at === clock) process.kill()
+  await withScratchDirectory(async (root) => {
+    for (let isFinished = false; !isFinished && oracle.violation === undefined; ) {
+      const process = StorageProcess.acquire(target)
+      // Start the replacement process in advance.
+      StorageProcess.acquire(target).release()
+      const onEvent = (event: Event): void => {
+        oracle.record(event)
+        if (event.kind !== 'started') return
+        nextStep = event.at + 1
+        if (event.at === killAt) process.kill()
       }
-      const life = { start: judge.now, from: done, steps: steps.slice(done), isKilled: true }
-      if ((await process.live({ ...life, directory: join(root, storeName) }, hear)) !== undefined) {
-        process.rest()
-        // Otherwise it came back with the call that was cut short, and the next round goes on from there.
-        isOver = done === steps.length
+      const request = {
+        start: oracle.state,
+        from: nextStep,
+        steps: steps.slice(nextStep),
+        killsOnCrash: true,
+      }
+      if ((await process.run({ ...request, directory: join(root, storeName) }, onEvent)) !== undefined) {
+        process.release()
+        // Continue with another run if any steps remain.
+        isFinished = nextStep === steps.length
         continue
       }
-      const { by, how } = await process.ended
-      if (by !== 'kill') judge.witness({ kind: 'unusable', text: `its process ${how}` })
+      const { cause, description } = await process.exited
+      if (cause !== 'kill') oracle.record({ kind: 'unusable', text: `the process ${description}` })
       kills += 1
     }
   })
   return {
-    finding: judge.finding,
+    violation: oracle.violation,
     steps,
-    end: clock === undefined ? [] : [clock],
-    told: tell(judge.events),
+    faultParams: killAt === undefined ? [] : [killAt],
+    trace: formatEvents(oracle.events),
     counts: { kills },
   }
 }
 
-/** The history with some deaths in it: at failpoints, where the storage has some, and right after calls. */
-async function withDeaths(target: Target, steps: readonly Step[], rarest: Rarest): Promise<readonly Step[]> {
+/** Adds kills to a history, both at failpoints (if the store has any) and immediately after calls. */
+async function addKills(
+  target: Target,
+  steps: readonly StepChoices[],
+  sampler: CoverageSampler,
+): Promise<readonly StepChoices[]> {
   const calls: string[] = []
-  const hits = await inScratch(async (root) => {
-    const process = StorageProcess.take(target)
-    const hits = await process.live({ directory: join(root, storeName), steps }, (event) => {
-      if (event.kind === 'begun') calls.push(JSON.stringify(event.move.call ?? event.move.kind))
+  const hits = await withScratchDirectory(async (root) => {
+    const process = StorageProcess.acquire(target)
+    const hits = await process.run({ directory: join(root, storeName), steps }, (event) => {
+      if (event.kind === 'started') calls.push(JSON.stringify(event.action.call ?? event.action.kind))
     })
-    if (hits !== undefined) process.rest()
+    if (hits !== undefined) process.release()
     return hits ?? []
   })
-  const words = calls.map(wordsIn)
-  const inside = hits.flatMap((count, at) =>
-    Array.from({ length: count }, (_, hit) => [`${hit} ${words[at]}`, { at, hit }] as const),
+  const signatures = calls.map(callSignature)
+  const atFailpoints = hits.flatMap((count, at) =>
+    Array.from({ length: count }, (_, hit) => [`${hit} ${signatures[at]}`, { at, hit }] as const),
   )
   const faults = new Map(
-    rarest.choose(new Map(inside), deaths.inside).map(({ at, hit }) => [at, 1 + 3 * hit]),
+    sampler
+      .choose(new Map(atFailpoints), killsPerHistory.atFailpoints)
+      .map(({ at, hit }) => [at, 1 + 3 * hit]),
   )
-  const after = new Map(words.map((word, at) => [`after ${word}`, at]))
-  const last = new Set(rarest.choose(after, deaths.after))
+  const afterCalls = new Map(signatures.map((signature, at) => [`after ${signature}`, at]))
+  const last = new Set(sampler.choose(afterCalls, killsPerHistory.afterCalls))
   return steps
     .slice(0, Math.max(...faults.keys(), ...last) + 1)
     .flatMap((step, at) => [
       [faults.get(at) ?? 0, ...step.slice(1)],
-      ...(last.has(at) ? [numbersOf('crash')] : []),
+      ...(last.has(at) ? [choicesForAction('crash')] : []),
     ])
 }
 
-/** What kind of call it is, and what it is made of, whatever its values. */
-function wordsIn(call: string): string {
+/** Reduces a serialized call to the kinds of operation it contains, ignoring their arguments. */
+function callSignature(call: string): string {
   return [...new Set(call.match(/"kind":"\w+"/g) ?? [call])].join()
 }
 
-export const killed: Ending = {
+export const killMode: FaultMode = {
   name: 'kill',
-  whyNot: whyNotKilled,
+  skipReason: childProcessSkipReason,
   async *trials(target, seed, signal) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
-    const rarest = new Rarest()
+    const sampler = new CoverageSampler()
     const draw = seeded(seed)
     for (let at = 0; !signal.aborted; at++) {
-      const steps = drawSteps(subject, { seed: seed + at, length: stepsMax })
-      if (at % 4 === 3) yield await kill(target, steps, draw(steps.length))
-      else yield await kill(target, await withDeaths(target, steps, rarest))
+      const steps = drawSteps(subject, { seed: seed + at, length: maxSteps })
+      if (at % 4 === 3) yield await runWithKills(target, steps, draw(steps.length))
+      else yield await runWithKills(target, await addKills(target, steps, sampler))
     }
   },
-  again: (target, steps, [clock]) => kill(target, steps, clock),
+  replay: (target, steps, [killAt]) => runWithKills(target, steps, killAt),
 }

@@ -1,101 +1,122 @@
 /**
- * The power goes, at any moment. What a disk may hold then is worked out from the system calls of the
- * storage, see `holdfast/disk`.
+ * Simulates power failures. The possible crash states are derived by replaying the store's system calls into
+ * the disk model from `holdfast/disk`.
  */
 
 import { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
-import { type Step, seeded } from '../core/draw.ts'
-import type { Event } from '../core/judge.ts'
-import { inScratch } from '../core/scratch.ts'
+import { type StepChoices, seeded } from '../core/draw.ts'
+import type { Event } from '../core/oracle.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
+import { firstStepAfterRecovery } from './check-recovery.ts'
+import { CoverageSampler } from './coverage-sampler.ts'
 import { drawSteps } from './draw-steps.ts'
-import type { Ending, Target, Trial } from './ending.ts'
-import { kindOf, type Loss, PoweredLife, tellFailure } from './powered-life.ts'
-import { Rarest } from './rarest.ts'
-import { whyNotRecorded } from './recorder.ts'
-import { stepsAfter } from './try-disk.ts'
+import type { FaultMode, Target, Trial } from './fault-mode.ts'
+import { type CrashState, classifyCrashState, formatPowerLossTrace, PowerLossRun } from './power-loss-run.ts'
+import { straceSkipReason } from './recorder.ts'
 
-/** Storage is opened again on so many of the disks that one history has left. */
-const restartsMax = 8
+/** The number of crash states per history from which a second run is started. */
+const maxRestarts = 8
 
-/** As the end of a trial: it was not the first process that lost too much. */
+/** The fault parameter that marks a trial as a second run. */
 const restarted = 1
 
-interface Effort {
-  /** What was tried, so that the rest comes first. */
-  readonly tried: Rarest
-  readonly restarted: Rarest
+interface Sampling {
+  /** Samplers shared across histories, so that untested kinds of crash state take priority. */
+  readonly crashSampler: CoverageSampler
+  readonly restartSampler: CoverageSampler
   readonly signal?: AbortSignal
 }
 
 /**
- * The storage loses its power at each moment of a history. Then other processes open what was left, one after the other, and lose the power in
- * their turn: after a loss of power, or after a kill, when they find what was not synced, show it, and may not lose it any more. Each yields a
- * trial.
+ * Simulates a power failure at each crash point of a history. Then restarts the store from a sample of the
+ * crash states and does the same again, to test crashes during and after recovery. Yields one trial per run.
+ *
+ * With `syncsOnOpen`, it also restarts after a kill: unsynced data that recovery exposes must then be
+ * durable.
  */
-async function* lose(target: Target, steps: readonly Step[], effort: Effort): AsyncGenerator<Trial> {
+async function* runWithPowerFailures(
+  target: Target,
+  steps: readonly StepChoices[],
+  sampling: Sampling,
+): AsyncGenerator<Trial> {
   const { volatileFiles = [], syncsOnOpen = false, needsJournal } = await loadAdapter(target.adapterUrl)
   const subject = await loadSubject(target.kind, target.adapterUrl)
-  const shown = new Map<string, Promise<Event>>()
+  const recoveries = new Map<string, Promise<Event>>()
   const options = {
     ...{
       target,
       subject,
-      shown,
-      rarest: effort.tried,
-      signal: effort.signal,
+      recoveries,
+      sampler: sampling.crashSampler,
+      signal: sampling.signal,
       volatileFiles: new Set(volatileFiles),
     },
-    ...{ draw: seeded(steps.length), disksPerMoment: 12 },
+    ...{ draw: seeded(steps.length), statesPerCrashPoint: 12 },
   }
-  let disks = 0
-  const trialOf = ({ failure }: PoweredLife, end: readonly number[]): Trial => {
-    const counts = { disks: shown.size - disks }
-    disks = shown.size
-    return { finding: failure?.finding, steps, end, told: tellFailure(failure), counts }
+  let counted = 0
+  const toTrial = ({ failure }: PowerLossRun, phase: readonly number[]): Trial => {
+    const counts = { 'crash states': recoveries.size - counted }
+    counted = recoveries.size
+    return {
+      violation: failure?.violation,
+      steps,
+      faultParams: phase,
+      trace: formatPowerLossTrace(failure),
+      counts,
+    }
   }
-  const life = new PoweredLife(options)
-  await inScratch((root) => life.run(root, { steps }, DiskState.empty(needsJournal)))
-  yield trialOf(life, [])
-  const losses = byKind(life.losses.filter((loss) => syncsOnOpen || !isKill(loss)))
-  for (const loss of effort.restarted.choose(losses, restartsMax)) {
-    const judge = loss.judge.copy()
-    judge.witness((await shown.get(loss.hash)) as Event)
-    const order = { seed: 1, length: 3, start: judge.now, from: stepsAfter }
-    const next = new PoweredLife({ ...options, disksPerMoment: 6 }, loss.judge.copy())
-    const history = { ...order, steps: drawSteps(subject, order) }
-    await inScratch((root) => next.run(root, history, isKill(loss) ? loss.disk : loss.left))
-    yield trialOf(next, [restarted])
+  const run = new PowerLossRun(options)
+  await withScratchDirectory((root) => run.execute(root, { steps }, DiskState.empty(needsJournal)))
+  yield toTrial(run, [])
+  const crashStates = byKind(run.crashStates.filter((crash) => syncsOnOpen || !isKill(crash)))
+  for (const crash of sampling.restartSampler.choose(crashStates, maxRestarts)) {
+    const oracle = crash.oracle.copy()
+    oracle.record((await recoveries.get(crash.hash)) as Event)
+    const request = { seed: 1, length: 3, start: oracle.state, from: firstStepAfterRecovery }
+    const next = new PowerLossRun({ ...options, statesPerCrashPoint: 6 }, crash.oracle.copy())
+    const history = { ...request, steps: drawSteps(subject, request) }
+    await withScratchDirectory((root) =>
+      next.execute(root, history, isKill(crash) ? crash.disk : crash.diskAfter),
+    )
+    yield toTrial(next, [restarted])
   }
 }
 
-/** Everything is there that was not synced, as after a kill. */
-function isKill({ disk, survivors }: Loss): boolean {
+/** Checks whether every unsynced change survived, as it does when only the process is killed. */
+function isKill({ disk, survivors }: CrashState): boolean {
   return disk.pending().every(({ number }) => survivors.get(number) === 'whole')
 }
 
-/** One of each kind, by the calls that were lost and those that were not. */
-function byKind(losses: readonly Loss[]): Map<string, Loss> {
-  const kinds = new Map(losses.map((loss) => [kindOf(loss), loss]))
-  // Everything was synced.
+/** Picks one crash state for each combination of lost and persisted system calls. */
+function byKind(crashStates: readonly CrashState[]): Map<string, CrashState> {
+  const kinds = new Map(crashStates.map((crash) => [classifyCrashState(crash), crash]))
+  // Skip states with no unsynced changes.
   kinds.delete('')
   return kinds
 }
 
-export const powerLoss: Ending = {
+export const powerLossMode: FaultMode = {
   name: 'power-loss',
-  whyNot: whyNotRecorded,
+  skipReason: straceSkipReason,
   async *trials(target, seed, signal) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
-    const effort = { tried: new Rarest(), restarted: new Rarest(), signal }
+    const sampling = { crashSampler: new CoverageSampler(), restartSampler: new CoverageSampler(), signal }
     for (let at = 0; !signal.aborted; at++)
-      yield* lose(target, drawSteps(subject, { seed: seed + at, length: 6 + 3 * at }), effort)
+      yield* runWithPowerFailures(
+        target,
+        drawSteps(subject, { seed: seed + at, length: 6 + 3 * at }),
+        sampling,
+      )
   },
-  async again(target, steps, [end]) {
+  async replay(target, steps, [phase]) {
     let last: Trial | undefined
-    for await (const trial of lose(target, steps, { tried: new Rarest(), restarted: new Rarest() })) {
+    for await (const trial of runWithPowerFailures(target, steps, {
+      crashSampler: new CoverageSampler(),
+      restartSampler: new CoverageSampler(),
+    })) {
       last = trial
-      if (trial.finding !== undefined || end !== restarted) break
+      if (trial.violation !== undefined || phase !== restarted) break
     }
     return last as Trial
   },

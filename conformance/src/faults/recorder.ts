@@ -1,113 +1,114 @@
-/** Lets storage live under strace, so that at each moment it is known what is on the disk. */
+/** Runs a store under strace and reconstructs the disk state after each system call. */
 
 import { spawnSync } from 'node:child_process'
 import { realpathSync } from 'node:fs'
 import { dirname, relative } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
-import type { Event } from '../core/judge.ts'
+import type { Event } from '../core/oracle.ts'
 import { loadDisk } from '../trace/disk-image.ts'
-import { Follower, followedCalls } from '../trace/follower.ts'
-import { bytesIn, CallReader, shownPathIn, type TracedCall } from '../trace/traced-call.ts'
-import type { Order, Said } from './child.ts'
-import { CannotTryError, type Target } from './ending.ts'
-import { type End, StorageProcess, whyNotKilled } from './storage-process.ts'
+import { replayedSyscalls, SyscallReplayer } from '../trace/syscall-replayer.ts'
+import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
+import type { ChildMessage, RunRequest } from './child.ts'
+import { SkipError, type Target } from './fault-mode.ts'
+import { childProcessSkipReason, type ProcessExit, StorageProcess } from './storage-process.ts'
 
-/** A longer write is not recorded whole. */
-const writeBytesMax = 16 * 2 ** 20
+/** strace truncates the data of longer writes. */
+const maxWriteBytes = 16 * 2 ** 20
 
-export type Recorded =
-  /** A loss of power may have another outcome than before. */
-  | { readonly kind: 'moment'; readonly disk: DiskState }
+type Recorded =
+  /** The set of possible crash states has changed. */
+  | { readonly kind: 'crash-point'; readonly disk: DiskState }
   | { readonly kind: 'event'; readonly event: Event }
-  /** A call that strace made to fail. */
+  /** A system call failed with an injected error. */
   | { readonly kind: 'failed'; readonly call: string }
-  /** The process did. */
-  | { readonly kind: 'died'; readonly end: End }
+  /** The process exited before finishing the history. */
+  | { readonly kind: 'exited'; readonly exit: ProcessExit }
 
 const straceCommand: readonly string[] = [
-  ...['strace', '-f', '-y', '-xx', '-qq', '-s', String(writeBytesMax), '--seccomp-bpf', '-e', 'signal=none'],
-  ...['-e', `trace=${followedCalls.map((name) => `?${name}`)}`],
+  ...['strace', '-f', '-y', '-xx', '-qq', '-s', String(maxWriteBytes), '--seccomp-bpf', '-e', 'signal=none'],
+  ...['-e', `trace=${replayedSyscalls.map((name) => `?${name}`)}`],
 ]
 
-/** As {@link Ending.whyNot}. */
-export async function whyNotRecorded(target: Target): Promise<string | undefined> {
-  const whyNot = await whyNotKilled(target)
-  if (whyNot !== undefined) return whyNot
-  if (process.platform !== 'linux') return `strace needs Linux, and this is ${process.platform}`
+/** Implements {@link FaultMode.skipReason} for modes that need strace. */
+export async function straceSkipReason(target: Target): Promise<string | undefined> {
+  const skipReason = await childProcessSkipReason(target)
+  if (skipReason !== undefined) return skipReason
+  if (process.platform !== 'linux') return `strace requires Linux, but the platform is ${process.platform}`
   const { error, status } = spawnSync('strace', ['-qq', '-o', '/dev/null', 'true'], { stdio: 'ignore' })
   if (error !== undefined) return 'strace is not installed'
-  return status === 0 ? undefined : 'strace may not trace processes here'
+  return status === 0 ? undefined : 'strace is not permitted to trace processes'
 }
 
 export interface RecordingOptions {
   readonly target: Target
   readonly volatileFiles: ReadonlySet<string>
-  readonly order: Order
-  /** What is in the directory that holds the storage's own. */
+  readonly request: RunRequest
+  /** The initial contents of the store's parent directory. */
   readonly disk: DiskState
-  /** More arguments of strace. */
+  /** Extra arguments for strace. */
   readonly strace?: readonly string[]
-  /** By these it shows only some of the calls: then nothing is known of the disk. */
+  /** Whether the extra arguments filter the trace, in which case the disk state is not reconstructed. */
   readonly isPartial?: boolean
-  /** What a shell does in the process before the storage is there: `ulimit -f 8`. */
+  /** A shell command to run in the child process before Node starts, such as `ulimit -f 8`. */
   readonly shell?: string | undefined
 }
 
 /**
- * Lets storage live through a history.
- * @throws {CannotTryError} it writes to its files in a way that strace does not show
+ * Runs a history and yields its events and crash points in order.
+ *
+ * @throws {SkipError} If the store modifies its files in a way that strace cannot see.
  */
-export async function* record(options: RecordingOptions): AsyncGenerator<Recorded> {
-  const { target, volatileFiles, order, disk, strace = [], isPartial = false, shell } = options
+export async function* recordRun(options: RecordingOptions): AsyncGenerator<Recorded> {
+  const { target, volatileFiles, request, disk, strace = [], isPartial = false, shell } = options
   const inShell = shell === undefined ? [] : ['sh', '-c', `${shell}; exec "$0" "$@"`]
-  const process = StorageProcess.take(target, [
+  const process = StorageProcess.acquire(target, [
     ...[...straceCommand, ...strace],
-    // What Node calls a pipe is a socket, which strace cannot open by its name.
+    // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
     ...['-o', '|exec cat >&4', ...inShell],
   ])
-  const root = realpathSync(dirname(order.directory))
-  const follower = new Follower({ root, disk, volatileFiles })
+  const root = realpathSync(dirname(request.directory))
+  const replayer = new SyscallReplayer({ root, disk, volatileFiles })
   const calls = new CallReader()
-  let hasLived = false
+  let isFinished = false
   let hasFailed = false
   try {
-    process.order(order)
-    while (!hasLived) {
-      const line = await process.next()
-      if (line === undefined) return yield { kind: 'died', end: await process.ended }
-      const call = calls.take(line)
+    process.send(request)
+    while (!isFinished) {
+      const line = await process.readLine()
+      if (line === undefined) return yield { kind: 'exited', exit: await process.exited }
+      const call = calls.parse(line)
       if (call === undefined) continue
-      const said = saidBy(call)
-      if (said?.kind === 'lived') hasLived = true
-      else if (said !== undefined && said.kind !== 'threw') yield { kind: 'event', event: said }
+      const message = decodeChildMessage(call)
+      if (message?.kind === 'finished') isFinished = true
+      else if (message !== undefined && message.kind !== 'threw') yield { kind: 'event', event: message }
       else if (/\(INJECTED\)$| -1 EFBIG /.test(line.slice(-80))) {
-        // Where `shell` has set a limit, it is for one failure.
+        // Lift the file size limit set by `shell` after it has caused one failure.
         if (!line.endsWith('(INJECTED)'))
           spawnSync('prlimit', ['--fsize=unlimited', '--pid', String(call.thread)])
         hasFailed = true
-        yield { kind: 'failed', call: sayCall(call, root) }
+        yield { kind: 'failed', call: formatSyscall(call, root) }
       }
-      for (const moment of isPartial ? [] : follower.take(call)) yield { kind: 'moment', disk: moment }
+      for (const state of isPartial ? [] : replayer.apply(call)) yield { kind: 'crash-point', disk: state }
     }
   } finally {
-    // Whoever has seen enough leaves it in the middle of a history. Calls that are to fail are counted from the start of a process.
-    if (hasLived && strace.length === 0) process.rest()
+    // Reuse the process only if it finished and injects no errors: strace counts invocations from startup.
+    if (isFinished && strace.length === 0) process.release()
     else process.kill()
   }
-  // Storage that could not be opened may still be closed, whenever its garbage is collected.
-  if (!isPartial && !hasFailed && loadDisk(root, volatileFiles).hash() !== follower.disk.hash())
-    throw new CannotTryError('strace does not show all that it writes: it may use mapped memory or io_uring')
+  // Skip validation after an I/O error, because garbage collection may close a half-opened store at any time.
+  if (!isPartial && !hasFailed && loadDisk(root, volatileFiles).hash() !== replayer.disk.hash())
+    throw new SkipError('strace missed some writes: the store may use mmap or io_uring')
 }
 
-const sayCall = ({ name, args }: TracedCall, root: string): string =>
-  `${name} ${relative(root, shownPathIn(args[0]) ?? root)}`.trim()
+const formatSyscall = ({ name, args }: TracedCall, root: string): string =>
+  `${name} ${relative(root, parseDescriptorPath(args[0]) ?? root)}`.trim()
 
-/** What the process says itself, see `child.ts`. */
-function saidBy({ name, args, result }: TracedCall): Said | undefined {
-  const isSaid =
+/** Decodes the message if this system call is the child's write to descriptor 3. See `child.ts`. */
+function decodeChildMessage({ name, args, result }: TracedCall): ChildMessage | undefined {
+  const isMessage =
     name === 'writev' &&
     result !== undefined &&
     args[0]?.startsWith('3<') &&
-    shownPathIn(args[0]) === '/dev/null'
-  return isSaid ? (JSON.parse(bytesIn(args[1]).toString()) as Said) : undefined
+    parseDescriptorPath(args[0]) === '/dev/null'
+  return isMessage ? (JSON.parse(parseTracedBytes(args[1]).toString()) as ChildMessage) : undefined
 }

@@ -4,19 +4,19 @@
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { recorded, seeded } from '../core/draw.ts'
 import { runOnSimulatedDisk, type SimulationResult } from '../simulated/simulated-run.ts'
-import type { Ending, Trial } from './ending.ts'
+import type { FaultMode, Trial } from './fault-mode.ts'
 
 const stepsPerHistory = 50
 
-function trialOf({ finding, steps, trace, coverage }: SimulationResult, seed: number): Trial {
+function toTrial({ violation, steps, trace, coverage }: SimulationResult, seed: number): Trial {
   const counts = { 'crash states': coverage.crashStates, 'I/O errors': coverage.ioErrors }
-  return { finding, steps, told: trace, end: [seed], counts }
+  return { violation, steps, trace, faultParams: [seed], counts }
 }
 
-export const simulatedDisk: Ending = {
+export const simulatedDiskMode: FaultMode = {
   name: 'simulated-disk',
   weight: 5,
-  async whyNot({ adapterUrl }) {
+  async skipReason({ adapterUrl }) {
     return (await loadAdapter(adapterUrl)).acceptsFileSystem
       ? undefined
       : "the store does not use Holdfast's FileSystem"
@@ -27,11 +27,11 @@ export const simulatedDisk: Ending = {
     while (!signal.aborted) {
       const runSeed = seeds(2 ** 32)
       const sources = Array.from({ length: stepsPerHistory }, () => seeded(seeds(2 ** 32)))
-      yield trialOf(await runOnSimulatedDisk(subject, runSeed, sources), runSeed)
+      yield toTrial(await runOnSimulatedDisk(subject, runSeed, sources), runSeed)
     }
   },
-  async again({ kind, adapterUrl }, steps, [seed = 0]) {
-    return trialOf(
+  async replay({ kind, adapterUrl }, steps, [seed = 0]) {
+    return toTrial(
       await runOnSimulatedDisk(await loadSubject(kind, adapterUrl), seed, steps.map(recorded)),
       seed,
     )

@@ -1,93 +1,99 @@
-/** Processes that storage lives in, see `child.ts`. To start one is what takes long, so that each is used again until it dies. */
+/** A pool of child processes that host stores (see `child.ts`). They are reused because startup is slow. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { loadAdapter } from '../core/adapter.ts'
-import type { Event } from '../core/judge.ts'
-import { afterSeconds } from '../core/patience.ts'
-import type { Order, Said } from './child.ts'
-import type { Target } from './ending.ts'
+import type { Event } from '../core/oracle.ts'
+import { startWatchdog } from '../core/watchdog.ts'
+import type { ChildMessage, RunRequest } from './child.ts'
+import type { Target } from './fault-mode.ts'
 
-/** A process that says nothing for so long hangs. Where much else is going on, one takes half of that to start. */
-const silenceSecondsMax = 60
-const lastWordsLength = 300
+/** A process with no output for this long is considered hung. Under load, startup can take half of it. */
+const hangTimeoutSeconds = 60
+const maxStderrLength = 300
 
-/** As {@link Ending.whyNot}: storage in memory ends with its process. */
-export async function whyNotKilled({ adapterUrl }: Target): Promise<string | undefined> {
-  return (await loadAdapter(adapterUrl)).survivesProcess === false ? 'the storage is in memory' : undefined
+/** Implements {@link FaultMode.skipReason} for modes that need the data to outlive a process. */
+export async function childProcessSkipReason({ adapterUrl }: Target): Promise<string | undefined> {
+  return (await loadAdapter(adapterUrl)).survivesProcess === false ? 'the store is in-memory' : undefined
 }
 
-/** Those that wait for an order, by their command. They end with this process. */
-const resting = new Map<string, StorageProcess[]>()
+/** Idle processes, keyed by command line. They exit when the parent does. */
+const idleProcesses = new Map<string, StorageProcess[]>()
 
-export interface End {
-  /** It hangs, and was killed, when it says nothing for too long. */
-  readonly by: 'kill' | 'itself' | 'silence'
-  /** In words that fit after "its process". */
-  readonly how: string
+export interface ProcessExit {
+  /** The cause of the exit. `timeout` means that the watchdog killed a hung process. */
+  readonly cause: 'kill' | 'exit' | 'timeout'
+  /** A phrase that completes "the process ...". */
+  readonly description: string
 }
 
-/** What the storage threw just before an event, which led to it. */
-export type Thrown = Pick<Error, 'name' | 'message'>
+/** An error that the store threw immediately before an event. */
+export type ErrorSummary = Pick<Error, 'name' | 'message'>
 
 export class StorageProcess {
   readonly #command: string
   readonly #child: ChildProcess
   readonly #lines: AsyncGenerator<string>
-  readonly ended: Promise<End>
-  #lastWords = ''
-  #isSilent = false
+  readonly exited: Promise<ProcessExit>
+  #stderrTail = ''
+  #hasTimedOut = false
 
-  /** `under`: a command in front of it, which writes to descriptor 4 what it sees of the process, what that says included. */
-  static take({ kind, adapterUrl }: Target, under: readonly string[] = []): StorageProcess {
+  /**
+   * Returns an idle process, or spawns one.
+   *
+   * @param wrapper A tracer command to run the child under. It must write its trace, which includes the
+   *   child's messages, to file descriptor 4.
+   */
+  static acquire({ kind, adapterUrl }: Target, wrapper: readonly string[] = []): StorageProcess {
     const program = fileURLToPath(new URL('./child.js', import.meta.url))
-    const command = [...under, process.execPath, program, kind, adapterUrl]
-    const rested = resting.get(command.join(' '))?.pop()
-    if (rested === undefined) return new StorageProcess(command, under.length > 0)
-    rested.#keepWaiting(true)
-    return rested
+    const command = [...wrapper, process.execPath, program, kind, adapterUrl]
+    const idle = idleProcesses.get(command.join(' '))?.pop()
+    if (idle === undefined) return new StorageProcess(command, wrapper.length > 0)
+    idle.#setReferenced(true)
+    return idle
   }
 
-  private constructor([command = '', ...words]: readonly string[], isUnder: boolean) {
-    this.#command = [command, ...words].join(' ')
-    const nowhere = openSync('/dev/null', 'w')
-    this.#child = spawn(command, words, {
-      stdio: ['pipe', 'ignore', 'pipe', isUnder ? nowhere : 'pipe', isUnder ? 'pipe' : 'ignore'],
-      // One signal ends it, with the processes that it has started.
+  private constructor([command = '', ...args]: readonly string[], isWrapped: boolean) {
+    this.#command = [command, ...args].join(' ')
+    const devNull = openSync('/dev/null', 'w')
+    this.#child = spawn(command, args, {
+      stdio: ['pipe', 'ignore', 'pipe', isWrapped ? devNull : 'pipe', isWrapped ? 'pipe' : 'ignore'],
+      // Create a process group, so that one signal also kills the child's descendants.
       detached: true,
-      // libuv would write through io_uring where it may, and of that no trace shows anything.
+      // Disable io_uring in libuv, because strace cannot see its writes.
       env: { ...process.env, FAILPOINTS: '', UV_USE_IO_URING: '0' },
     })
-    closeSync(nowhere)
-    // It may be dead when it is written to: `ended` tells it.
+    closeSync(devNull)
+    // Ignore write errors from a dead child. `exited` reports the cause.
     this.#child.stdin?.on('error', () => undefined)
     this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.#lastWords = (this.#lastWords + text).slice(-lastWordsLength)
+      this.#stderrTail = (this.#stderrTail + text).slice(-maxStderrLength)
     })
-    this.ended = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       this.#child.once('error', ({ message }) =>
-        resolve({ by: 'itself', how: `could not start: ${message}` }),
+        resolve({ cause: 'exit', description: `could not start: ${message}` }),
       )
       this.#child.once('close', (code, signal) => {
-        const said = this.#lastWords.trim()
-        const how = `ended with ${signal ?? `exit code ${code}`}${said && `; the last it said was: ${said}`}`
-        if (this.#isSilent) resolve({ by: 'silence', how: `said nothing for ${silenceSecondsMax} s` })
-        else resolve({ by: signal === 'SIGKILL' ? 'kill' : 'itself', how })
+        const stderr = this.#stderrTail.trim()
+        const description = `exited with ${signal ?? `code ${code}`}${stderr && `; stderr: ${stderr}`}`
+        if (this.#hasTimedOut)
+          resolve({ cause: 'timeout', description: `produced no output for ${hangTimeoutSeconds} s` })
+        else resolve({ cause: signal === 'SIGKILL' ? 'kill' : 'exit', description })
       })
     })
-    this.#lines = linesOf(this.#child.stdio[isUnder ? 4 : 3] as Readable)
+    this.#lines = readLines(this.#child.stdio[isWrapped ? 4 : 3] as Readable)
   }
 
-  order(order: Order): void {
-    this.#child.stdin?.write(`${JSON.stringify(order)}\n`)
+  send(request: RunRequest): void {
+    this.#child.stdin?.write(`${JSON.stringify(request)}\n`)
   }
 
-  /** What it says next, or the command in front of it. `undefined`: it has ended. */
-  async next(): Promise<string | undefined> {
-    const stop = afterSeconds(silenceSecondsMax, () => {
-      this.#isSilent = true
+  /** Reads the next line from the child or its wrapper. Returns `undefined` once the process has exited. */
+  async readLine(): Promise<string | undefined> {
+    const stop = startWatchdog(hangTimeoutSeconds, () => {
+      this.#hasTimedOut = true
       this.kill()
     })
     const { value } = await this.#lines.next()
@@ -95,36 +101,36 @@ export class StorageProcess {
     return value
   }
 
-  /** Lets storage live through a history. Returns how often each step has hit a failpoint; `undefined`: the process has ended. */
-  async live(
-    order: Order,
-    hear: (event: Event, thrown: Thrown | undefined) => void,
+  /** Runs a history. Returns the failpoint hit count of each step, or `undefined` if the process exited. */
+  async run(
+    request: RunRequest,
+    onEvent: (event: Event, error: ErrorSummary | undefined) => void,
   ): Promise<readonly number[] | undefined> {
-    this.order(order)
-    let thrown: Thrown | undefined
-    for (let line = await this.next(); line !== undefined; line = await this.next()) {
-      const said = JSON.parse(line) as Said
-      if (said.kind === 'lived') return said.hits
-      if (said.kind !== 'threw') hear(said, thrown)
-      thrown = said.kind === 'threw' ? said : undefined
+    this.send(request)
+    let error: ErrorSummary | undefined
+    for (let line = await this.readLine(); line !== undefined; line = await this.readLine()) {
+      const message = JSON.parse(line) as ChildMessage
+      if (message.kind === 'finished') return message.hits
+      if (message.kind !== 'threw') onEvent(message, error)
+      error = message.kind === 'threw' ? message : undefined
     }
     return undefined
   }
 
-  /** It has done what it was ordered to, and is free for the next who takes one. */
-  rest(): void {
-    this.#keepWaiting(false)
-    resting.set(this.#command, [...(resting.get(this.#command) ?? []), this])
+  /** Returns the process to the pool. */
+  release(): void {
+    this.#setReferenced(false)
+    idleProcesses.set(this.#command, [...(idleProcesses.get(this.#command) ?? []), this])
   }
 
-  /** Whether this process goes on for as long as that one lives. */
-  #keepWaiting(isWaiting: boolean): void {
-    const how = isWaiting ? 'ref' : 'unref'
-    this.#child[how]()
-    for (const stream of this.#child.stdio) (stream as Socket | null)?.[how]()
+  /** Sets whether the child keeps the parent's event loop alive. */
+  #setReferenced(isReferenced: boolean): void {
+    const method = isReferenced ? 'ref' : 'unref'
+    this.#child[method]()
+    for (const stream of this.#child.stdio) (stream as Socket | null)?.[method]()
   }
 
-  /** Ends it, with the processes that it has started. */
+  /** Kills the child's process group. Idempotent. */
   kill(): void {
     const { pid, exitCode, signalCode } = this.#child
     if (pid === undefined || exitCode !== null || signalCode !== null) return
@@ -136,14 +142,16 @@ export class StorageProcess {
   }
 }
 
-/** Those that were ended. One may be many megabytes long: its parts are joined once. */
-async function* linesOf(stream: Readable): AsyncGenerator<string> {
-  let parts: string[] = []
+/**
+ * Yields newline-terminated lines. Chunks are joined only at a newline, because a line can be megabytes long.
+ */
+async function* readLines(stream: Readable): AsyncGenerator<string> {
+  let chunks: string[] = []
   for await (const chunk of stream.setEncoding('latin1') as AsyncIterable<string>) {
-    parts.push(chunk)
+    chunks.push(chunk)
     if (!chunk.includes('\n')) continue
-    const lines = parts.join('').split('\n')
-    parts = [lines.pop() ?? '']
+    const lines = chunks.join('').split('\n')
+    chunks = [lines.pop() ?? '']
     yield* lines
   }
 }

@@ -1,5 +1,7 @@
 const entities: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' }
 
-/** For text and attributes of XML and HTML. Neither has a place for control characters. */
+/** Escapes XML or HTML text and attribute values. Drops control characters other than tab and newline. */
 export const escapeMarkup = (text: string): string =>
-  text.replaceAll(/[^\P{Cc}\n\t]/gu, '').replaceAll(/[&<>"]/g, (one) => entities[one] ?? one)
+  text
+    .replaceAll(/[^\P{Cc}\n\t]/gu, '')
+    .replaceAll(/[&<>"]/g, (character) => entities[character] ?? character)

@@ -1,8 +1,8 @@
-/** One page, without scripts and without anything to load. */
+/** A self-contained HTML report with no scripts or external resources. */
 import { escapeMarkup } from './escape-markup.ts'
-import type { Writer } from './row.ts'
-import { sum } from './text.ts'
-import { tellFailure } from './verdict.ts'
+import { formatTestFailure } from './failure.ts'
+import type { ReportWriter } from './test-result.ts'
+import { formatTotals } from './text.ts'
 
 const style = `
 :root { color-scheme: light dark }
@@ -12,25 +12,25 @@ th, td { text-align: left; padding: .25rem .75rem .25rem 0; border-bottom: 1px s
 .failed, .fixed { font-weight: bold; color: #c22 }
 pre { background: #8882; padding: 1rem; white-space: pre-wrap }`
 
-export const writeHtml: Writer = (rows, host) => {
+export const writeHtml: ReportWriter = (results, host) => {
   const cells = (values: readonly string[]): string =>
     values.map((value) => `<td>${escapeMarkup(value)}</td>`).join('')
-  const lines = rows.map(({ storage, id, outcome, why, counts, seconds }) => {
-    const done = Object.entries(counts).map(([name, count]) => `${count} ${name}`)
-    return `<tr><td class="${outcome}">${outcome}</td>${cells([storage, id, why ?? done.join(', '), `${seconds.toFixed(1)} s`])}</tr>`
+  const lines = results.map(({ storage, id, outcome, reason, counts, seconds }) => {
+    const counters = Object.entries(counts).map(([name, count]) => `${count} ${name}`)
+    return `<tr><td class="${outcome}">${outcome}</td>${cells([storage, id, reason ?? counters.join(', '), `${seconds.toFixed(1)} s`])}</tr>`
   })
-  const failures = rows.filter(({ failure }) => failure !== undefined)
+  const failures = results.filter(({ failure }) => failure !== undefined)
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
-<title>Crash tests: ${escapeMarkup(sum(rows, host))}</title>
+<title>Crash tests: ${escapeMarkup(formatTotals(results, host))}</title>
 <style>${style}</style>
 <h1>Crash tests</h1>
-<p>${escapeMarkup(sum(rows, host))}</p>
-${failures.map((row) => `<pre>${escapeMarkup(tellFailure(row))}</pre>`).join('\n')}
+<p>${escapeMarkup(formatTotals(results, host))}</p>
+${failures.map((result) => `<pre>${escapeMarkup(formatTestFailure(result))}</pre>`).join('\n')}
 <table>
-<tr><th>Outcome</th><th>Storage</th><th>Tried</th><th></th><th>Time</th></tr>
+<tr><th>Outcome</th><th>Store</th><th>Test</th><th>Details</th><th>Time</th></tr>
 ${lines.join('\n')}
 </table>
 <p>${escapeMarkup(

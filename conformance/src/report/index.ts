@@ -1,15 +1,21 @@
-/** What a run has found, for people and for programs. */
+/** Formats test results for terminals and report files. */
 import { writeHtml } from './html.ts'
 import { writeJunit } from './junit.ts'
-import type { Writer } from './row.ts'
+import type { ReportWriter } from './test-result.ts'
 
-export { type Failure, type Host, isBad, type Row, type Writer } from './row.ts'
-export { rowLine, sum, summarizeModes } from './text.ts'
-export { tellFailure } from './verdict.ts'
+export { formatTestFailure } from './failure.ts'
+export {
+  failsRun,
+  type HostInfo,
+  type ReportWriter,
+  type TestFailure,
+  type TestResult,
+} from './test-result.ts'
+export { formatResultLine, formatTotals, summarizeModes } from './text.ts'
 
-/** Reports that are written to a file, by their names. */
-export const writers: Readonly<Record<'junit' | 'json' | 'html', Writer>> = {
+/** Report writers, keyed by their command-line option. */
+export const writers: Readonly<Record<'junit' | 'json' | 'html', ReportWriter>> = {
   junit: writeJunit,
-  json: (rows, host) => `${JSON.stringify({ schema: 2, host, rows }, undefined, 2)}\n`,
+  json: (results, host) => `${JSON.stringify({ schema: 3, host, results }, undefined, 2)}\n`,
   html: writeHtml,
 }

@@ -1,26 +1,27 @@
-/** For continuous integration: one test case for each row. */
+/** A JUnit XML report with one test case per result. */
 
 import { escapeMarkup } from './escape-markup.ts'
-import { isBad, type Writer } from './row.ts'
-import { tellFailure } from './verdict.ts'
+import { formatTestFailure } from './failure.ts'
+import { failsRun, type ReportWriter } from './test-result.ts'
 
-export const writeJunit: Writer = (rows, host) => {
-  const cases = rows.map((row) => {
-    const skipped = row.outcome === 'not tried' || row.outcome === 'known'
-    const inside = isBad(row)
-      ? `<failure message="${escapeMarkup(row.failure?.finding.text ?? row.why ?? '')}">${escapeMarkup(tellFailure(row))}</failure>`
+export const writeJunit: ReportWriter = (results, host) => {
+  const cases = results.map((result) => {
+    const skipped = result.outcome === 'skipped' || result.outcome === 'known'
+    const body = failsRun(result)
+      ? `<failure message="${escapeMarkup(result.failure?.violation.text ?? result.reason ?? '')}">${escapeMarkup(formatTestFailure(result))}</failure>`
       : skipped
-        ? `<skipped message="${escapeMarkup(row.why ?? '')}"/>`
+        ? `<skipped message="${escapeMarkup(result.reason ?? '')}"/>`
         : ''
-    return `  <testcase classname="${escapeMarkup(row.storage)}" name="${escapeMarkup(row.id)}" time="${row.seconds.toFixed(3)}">${inside}</testcase>`
+    return `  <testcase classname="${escapeMarkup(result.storage)}" name="${escapeMarkup(result.id)}" time="${result.seconds.toFixed(3)}">${body}</testcase>`
   })
   const properties = Object.entries(host).map(
     ([name, value]) => `    <property name="${escapeMarkup(name)}" value="${escapeMarkup(value)}"/>`,
   )
-  const count = (matches: (row: (typeof rows)[number]) => boolean): number => rows.filter(matches).length
+  const count = (matches: (result: (typeof results)[number]) => boolean): number =>
+    results.filter(matches).length
   return [
     '<?xml version="1.0" encoding="UTF-8"?>',
-    `<testsuite name="holdfast-conformance" tests="${rows.length}" failures="${count(isBad)}" skipped="${count(({ outcome }) => outcome === 'not tried' || outcome === 'known')}">`,
+    `<testsuite name="holdfast-conformance" tests="${results.length}" failures="${count(failsRun)}" skipped="${count(({ outcome }) => outcome === 'skipped' || outcome === 'known')}">`,
     ...['  <properties>', ...properties, '  </properties>'],
     ...cases,
     '</testsuite>\n',

@@ -1,11 +1,15 @@
-/** Tells a broken adapter from broken storage, before anything is tested. */
+/** Smoke-tests an adapter up front, so that its errors are not reported as bugs in the store. */
 import { join } from 'node:path'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { AdapterError } from '../adapters/index.ts'
 import { type Adapter, loadAdapter } from '../core/adapter.ts'
-import { inScratch } from '../core/scratch.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
 
-/** Opens new storage, looks at it, and closes it. @throws {AdapterError} that cannot be done */
+/**
+ * Loads the adapter, then creates, reads and closes a store of each kind.
+ *
+ * @throws {AdapterError} If any of these steps fails.
+ */
 export async function checkAdapter(adapterUrl: string): Promise<void> {
   const adapter = await loadAdapter(adapterUrl).catch((error: Error) => {
     throw new AdapterError(`Cannot load the adapter: ${error.message}`, { cause: error })
@@ -14,14 +18,14 @@ export async function checkAdapter(adapterUrl: string): Promise<void> {
     throw new AdapterError(`${adapterUrl} exports no adapter: write "export default defineAdapter({ ... })"`)
   try {
     for (const subject of Object.values(adapter.subjects))
-      await inScratch(async (root) => {
+      await withScratchDirectory(async (root) => {
         const storage = await subject.open(join(root, 'store'), new FailpointRegistry({ seed: 0 }))
-        await storage.look()
+        await storage.observe()
         await storage.close()
       })
   } catch (error) {
-    const what = `New storage of "${adapter.name}" cannot be opened, read and closed`
-    throw new AdapterError(`${what}: ${(error as Error).message}`, { cause: error })
+    const summary = `Adapter "${adapter.name}" failed to open, read and close an empty store`
+    throw new AdapterError(`${summary}: ${(error as Error).message}`, { cause: error })
   }
 }
 

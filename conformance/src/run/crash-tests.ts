@@ -1,45 +1,47 @@
-/** The crash tests as tests of any runner. */
-import { endings } from '../faults/index.ts'
-import { tellFailure } from '../report/index.ts'
-import { rowOf, targetsOf } from './run.ts'
+/** Exposes the crash tests to test runners such as `node:test` and Vitest. */
+import { faultModes } from '../faults/index.ts'
+import { formatTestFailure } from '../report/index.ts'
+import { loadTargets, runJob } from './run.ts'
 
 export interface CrashTest {
-  /** The ending, and the kind of storage: `kill log`. */
+  /** The fault mode and storage kind, such as `kill log`. */
   readonly name: string
-  /** Why it cannot be tried here. */
+  /** The reason to skip the test, or `undefined` if it can run. */
   readonly skip: string | undefined
-  /** Rejects when something is lost; the message is the report. */
+  /** Runs the test. On a violation, rejects with the failure report as the error message. */
   readonly run: () => Promise<void>
 }
 
 export interface CrashTestOptions {
-  /** Names of endings. Default: all. */
-  readonly endings?: readonly string[] | undefined
-  /** For each test. Default 5. What is found takes up to 15 more, to make it short. */
+  /** Names of the fault modes to run. Default: all. */
+  readonly faultModes?: readonly string[] | undefined
+  /** The time budget per test. Shrinking a failure takes up to 15 seconds more. Default: 5. */
   readonly seconds?: number | undefined
-  /** Which histories to begin with, from 0 to 2^32 - 1. Default 1: the same ones in each run. */
+  /** The seed for generating histories, from 0 to 2^32 - 1. Default: 1. */
   readonly seed?: number | undefined
 }
 
 /**
- * A test for each way to end a storage. `adapterUrl`: of a module that exports its adapter by default. Processes that are killed load it too.
+ * Creates one test for each fault mode and each storage kind that the adapter supports.
+ *
+ * @param adapterUrl The URL of a module whose default export is the adapter. Child processes import it too.
  */
 export async function crashTests(
   adapterUrl: URL | string,
   options: CrashTestOptions = {},
 ): Promise<CrashTest[]> {
   const { seconds = 5, seed = 1 } = options
-  const chosen = endings.filter(({ name }) => options.endings?.includes(name) ?? true)
-  const targets = await targetsOf([String(adapterUrl)])
-  const jobs = targets.flatMap((target) => chosen.map((ending) => ({ ...target, ending })))
+  const chosen = faultModes.filter(({ name }) => options.faultModes?.includes(name) ?? true)
+  const targets = await loadTargets([String(adapterUrl)])
+  const jobs = targets.flatMap((target) => chosen.map((mode) => ({ ...target, mode })))
   const replayCommand = (token: string): string => `npx holdfast-conformance ${adapterUrl} --replay ${token}`
   return Promise.all(
     jobs.map(async (job) => ({
-      name: `${job.ending.name} ${job.kind}`,
-      skip: await job.ending.whyNot(job),
+      name: `${job.mode.name} ${job.kind}`,
+      skip: await job.mode.skipReason(job),
       async run() {
-        const row = await rowOf(job, { seed, replayCommand }, seconds)
-        if (row.failure !== undefined) throw new Error(tellFailure(row))
+        const result = await runJob(job, { seed, replayCommand }, seconds)
+        if (result.failure !== undefined) throw new Error(formatTestFailure(result))
       },
     })),
   )

@@ -1,65 +1,69 @@
-/** The words of the command line. */
+/** Command-line parsing and help text. */
 import { parseArgs } from 'node:util'
 
-/** The command was used wrongly. The message says what to do. */
-export class UsageError extends Error {}
+/** Invalid command-line usage. Results in exit code 2. */
+export class CommandLineError extends Error {}
 
-export const help = `holdfast-conformance [ADAPTER] [options]
-holdfast-conformance list   the named cases, each with its rule
+export const help = `Usage: holdfast-conformance [ADAPTER] [options]
+       holdfast-conformance list
 
-Crashes a storage in every way it can, and tells what it lost. ADAPTER is a module that exports defineAdapter({ ... }) by default.
-Without one, the stores of Holdfast are tested.
+Injects crashes and disk faults into a store and checks the recovered data. ADAPTER is a module whose
+default export is defineAdapter({ ... }). Without it, Holdfast's own stores are tested.
+"list" prints the named cases and their rules.
 
-  --command COMMAND   storage that speaks the line protocol, instead of ADAPTER: 'python3 store.py'
-  --ending NAME       only this way to end it; may be given again: ENDINGS
-  --kind KIND         only as this kind of storage; may be given again
-  --seconds N         how long to look for something wrong (45)
-  --seed N            which histories to begin with (drawn; it is printed)
-  --replay TOKEN      one failure again, by the token that its report has
-  --known FILE        failures that are known: a JSON object, { "kill log": "why, or a link" }
-  --junit, --json, --html FILE   write a report as well
+  --command COMMAND   test a line protocol program instead of ADAPTER, such as 'python3 store.py'
+  --fault MODE        run only this fault mode (repeatable):
+                      FAULT_MODES
+  --kind KIND         test only this storage kind (repeatable)
+  --seconds N         total time budget, excluding shrinking (default: 45)
+  --seed N            seed for generating histories (default: random, printed in the summary)
+  --replay TOKEN      reproduce a failure from the token in its report
+  --known FILE        JSON file of known failures, such as { "kill log": "reason or link" }
+  --junit FILE        write a JUnit XML report
+  --json FILE         write a JSON report
+  --html FILE         write an HTML report
 
-Exit codes: 0 all held, 1 something failed, 2 used wrongly, 3 what was asked for could not be tried.
+Exit codes: 0 passed, 1 failed, 2 usage error, 3 the requested tests could not run.
 `
 
 export type Options = ReturnType<typeof parseOptions>
 
-/** @throws {UsageError} */
-export function parseOptions(words: readonly string[]) {
-  const { values, positionals } = parse(words)
+/** @throws {CommandLineError} If the arguments are invalid. */
+export function parseOptions(args: readonly string[]) {
+  const { values, positionals } = parse(args)
   if (positionals.length > 1)
-    throw new UsageError(`One adapter at a time, and not ${positionals.join(' and ')}`)
+    throw new CommandLineError(`Expected at most one adapter, got ${positionals.join(' and ')}`)
   if (positionals.length > 0 && values.command !== undefined)
-    throw new UsageError('Give an adapter or a --command, not both')
+    throw new CommandLineError('Specify either an adapter or --command, not both')
   return {
     ...values,
     adapter: positionals[0],
-    seconds: numberIn('seconds', values.seconds, 45),
-    seed: numberIn('seed', values.seed, Math.floor(Math.random() * 2 ** 32)),
+    seconds: parseIntegerOption('seconds', values.seconds, 45),
+    seed: parseIntegerOption('seed', values.seed, Math.floor(Math.random() * 2 ** 32)),
   }
 }
 
-function parse(words: readonly string[]) {
+function parse(args: readonly string[]) {
   const text = { type: 'string' } as const
   try {
     return parseArgs({
-      args: [...words],
+      args: [...args],
       allowPositionals: true,
       options: {
         ...{ command: text, seconds: text, seed: text, replay: text, known: text },
         ...{ junit: text, json: text, html: text },
-        ending: { type: 'string', multiple: true },
+        fault: { type: 'string', multiple: true },
         kind: { type: 'string', multiple: true },
         help: { type: 'boolean', default: false },
       },
     })
   } catch (error) {
-    throw new UsageError((error as Error).message)
+    throw new CommandLineError((error as Error).message)
   }
 }
 
-function numberIn(name: string, text: string | undefined, otherwise: number): number {
-  const number = Number(text ?? otherwise)
+function parseIntegerOption(name: string, text: string | undefined, fallback: number): number {
+  const number = Number(text ?? fallback)
   if (Number.isSafeInteger(number) && number >= 0) return number
-  throw new UsageError(`--${name} is an integer of 0 or more, and not ${text}`)
+  throw new CommandLineError(`Invalid --${name} "${text}": expected a non-negative integer`)
 }

@@ -1,38 +1,38 @@
-/** Tries every case and every ending on every kind of storage that an adapter has, in the time that is given. */
-import { type Case, cases, hasPort } from '../cases/index.ts'
+/** Runs the fault modes and named cases against each target, dividing the time budget among the modes. */
+import { type Case, cases, supportsCases } from '../cases/index.ts'
 import { loadAdapter } from '../core/adapter.ts'
-import type { Ending, Target, Trial } from '../faults/index.ts'
-import type { Row } from '../report/index.ts'
+import type { FaultMode, Target, Trial } from '../faults/index.ts'
+import type { TestResult } from '../report/index.ts'
+import { searchForViolation } from './search.ts'
 import { formatToken } from './token.ts'
-import { tryEnding } from './try-ending.ts'
 
-export interface RowOptions {
-  /** An integer from 0 to 2^32 - 1. The same seed tries the same histories. */
+interface JobOptions {
+  /** An integer from 0 to 2^32 - 1. The same seed generates the same histories. */
   readonly seed: number
-  /** The command that runs a token again. */
+  /** Builds the shell command that replays a token. */
   readonly replayCommand: (token: string) => string
-  /** Told what has failed, some seconds before its row is there. */
-  readonly onFound?: ((id: string) => void) | undefined
+  /** Called with the test ID as soon as a violation is found, before shrinking. */
+  readonly onViolation?: ((id: string) => void) | undefined
 }
 
-export interface RunOptions extends RowOptions {
-  /** For all of it. What is found is made short in addition. */
+interface SuiteOptions extends JobOptions {
+  /** The total time budget, excluding shrinking. */
   readonly seconds: number
-  /** Told as soon as there is one. */
-  readonly onRow: (row: Row) => void
+  /** Called as each test finishes. */
+  readonly onResult: (result: TestResult) => void
 }
 
-/** An ending to try on one kind of storage. */
-export interface Job extends Target {
-  readonly ending: Ending
+/** A fault mode paired with a target. */
+interface Job extends Target {
+  readonly mode: FaultMode
 }
 
-/** So much is tried at the same time: much of it waits for disks and for processes that start. */
-const lanes = 2
+/** Jobs overlap because they spend much of their time waiting for I/O and process startup. */
+const concurrency = 2
 const shrinkSeconds = 15
 
-/** What there is to try on the adapters at these URLs, `kinds` alone if they are given. */
-export async function targetsOf(
+/** Lists a target for each adapter and storage kind, optionally restricted to `kinds`. */
+export async function loadTargets(
   adapterUrls: readonly string[],
   kinds?: readonly string[],
 ): Promise<Target[]> {
@@ -44,76 +44,87 @@ export async function targetsOf(
     .filter(({ kind }) => kinds?.includes(kind) ?? true)
 }
 
-export async function run(
+export async function runFaultModes(
   targets: readonly Target[],
-  endings: readonly Ending[],
-  options: RunOptions,
+  faultModes: readonly FaultMode[],
+  options: SuiteOptions,
 ): Promise<void> {
-  // What finds most in the least time comes first, on all kinds.
-  const jobs = endings.flatMap((ending) => targets.map((target): Job => ({ ...target, ending })))
+  // Order by mode, so that the most effective mode runs on every target first.
+  const jobs = faultModes.flatMap((mode) => targets.map((target): Job => ({ ...target, mode })))
   const endsAt = performance.now() + options.seconds * 1000
   const work = async (): Promise<void> => {
     for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
-      // What others did not use is for those that are left.
-      const left = (endsAt - performance.now()) / 1000
-      const own = lanes * (job.ending.weight ?? 1)
-      const total = jobs.reduce((sum, { ending }) => sum + (ending.weight ?? 1), own)
-      options.onRow(await rowOf(job, options, Math.max(1, (left * own) / total)))
+      // Divide the remaining time by weight, so that later jobs inherit any unused time.
+      const remainingSeconds = (endsAt - performance.now()) / 1000
+      const share = concurrency * (job.mode.weight ?? 1)
+      const total = jobs.reduce((sum, { mode }) => sum + (mode.weight ?? 1), share)
+      options.onResult(await runJob(job, options, Math.max(1, (remainingSeconds * share) / total)))
     }
   }
-  await Promise.all(Array.from({ length: lanes }, work))
+  await Promise.all(Array.from({ length: concurrency }, work))
 }
 
-/** The named cases: of Holdfast's own storage, and of stores that are made for its port. */
+/** Runs the named cases against targets that implement Holdfast's own store interfaces. */
 export async function runCases(
   targets: readonly Target[],
-  { replayCommand, onRow }: RunOptions,
+  { replayCommand, onResult }: SuiteOptions,
 ): Promise<void> {
   for (const target of targets)
-    if (await hasPort(target.adapterUrl))
-      for (const one of cases.filter(({ kind }) => kind === target.kind))
-        onRow(await rowOfCase(one, target, replayCommand))
+    if (await supportsCases(target.adapterUrl))
+      for (const testCase of cases.filter(({ kind }) => kind === target.kind))
+        onResult(await runCase(testCase, target, replayCommand))
 }
 
-export async function rowOfCase(
-  one: Case,
+export async function runCase(
+  testCase: Case,
   target: Target,
-  replayCommand: RowOptions['replayCommand'],
-): Promise<Row> {
+  replayCommand: JobOptions['replayCommand'],
+): Promise<TestResult> {
   const startedAt = performance.now()
-  const trial = await one.try(target.adapterUrl)
-  return await rowOfTrial(one.id, target, { trial, startedAt, replay: replayCommand(one.id), rule: one.rule })
+  const trial = await testCase.run(target.adapterUrl)
+  return await toTestResult(testCase.id, target, {
+    trial,
+    startedAt,
+    replay: replayCommand(testCase.id),
+    rule: testCase.rule,
+  })
 }
 
-export async function rowOf(
+export async function runJob(
   job: Job,
-  { seed, replayCommand, onFound }: RowOptions,
+  { seed, replayCommand, onViolation }: JobOptions,
   seconds: number,
-): Promise<Row> {
-  const { ending, kind } = job
-  const id = `${ending.name} ${kind}`
+): Promise<TestResult> {
+  const { mode, kind } = job
+  const id = `${mode.name} ${kind}`
   const startedAt = performance.now()
-  const effort = { seed, seconds, shrinkSeconds, onFound: () => onFound?.(id) }
-  const { counts, whyNot, failing } = await tryEnding(ending, job, effort)
+  const searchOptions = { seed, seconds, shrinkSeconds, onViolation: () => onViolation?.(id) }
+  const { counts, skipReason, failing } = await searchForViolation(mode, job, searchOptions)
   const replay = replayCommand(
-    failing === undefined ? '' : formatToken({ ...failing, ending: ending.name, kind }),
+    failing === undefined ? '' : formatToken({ ...failing, mode: mode.name, kind }),
   )
-  const row = await rowOfTrial(id, job, { trial: failing, startedAt, replay })
-  return whyNot === undefined ? { ...row, counts } : { ...row, counts, outcome: 'not tried', why: whyNot }
+  const result = await toTestResult(id, job, { trial: failing, startedAt, replay })
+  return skipReason === undefined
+    ? { ...result, counts }
+    : { ...result, counts, outcome: 'skipped', reason: skipReason }
 }
 
-interface Told {
+interface TrialReport {
   readonly trial: Trial | undefined
   readonly replay: string
   readonly rule?: string
   readonly startedAt?: number
 }
 
-export async function rowOfTrial(id: string, { adapterUrl }: Target, told: Told): Promise<Row> {
-  const { trial, startedAt = performance.now(), ...rest } = told
+export async function toTestResult(
+  id: string,
+  { adapterUrl }: Target,
+  report: TrialReport,
+): Promise<TestResult> {
+  const { trial, startedAt = performance.now(), ...rest } = report
   const { name: storage } = await loadAdapter(adapterUrl)
-  const row = { id, storage, counts: {}, seconds: (performance.now() - startedAt) / 1000 }
-  return trial?.finding === undefined
-    ? { ...row, outcome: 'held' }
-    : { ...row, outcome: 'failed', failure: { finding: trial.finding, told: trial.told, ...rest } }
+  const result = { id, storage, counts: {}, seconds: (performance.now() - startedAt) / 1000 }
+  return trial?.violation === undefined
+    ? { ...result, outcome: 'passed' }
+    : { ...result, outcome: 'failed', failure: { violation: trial.violation, trace: trial.trace, ...rest } }
 }

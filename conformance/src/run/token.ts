@@ -1,31 +1,36 @@
-/** `kill:log:0.0.5,,1`: a failure as one word. The ending, the kind of storage, the steps, and the end where a history has many. */
+/** A replay token encodes a failure as `mode:kind:steps[:faultParams]`, for example `kill:log:0.0.5,,1`. */
 import type { Kind } from '../core/adapter.ts'
-import type { Step } from '../core/draw.ts'
+import type { StepChoices } from '../core/draw.ts'
 
-export interface Replay {
-  readonly ending: string
+interface Replay {
+  readonly mode: string
   readonly kind: Kind
-  readonly steps: readonly Step[]
-  readonly end: readonly number[]
+  readonly steps: readonly StepChoices[]
+  readonly faultParams: readonly number[]
 }
 
-export function formatToken({ ending, kind, steps, end }: Replay): string {
-  return [ending, kind, formatSteps(steps), ...(end.length > 0 ? [formatSteps([end])] : [])].join(':')
+export function formatToken({ mode, kind, steps, faultParams }: Replay): string {
+  return [
+    mode,
+    kind,
+    formatSteps(steps),
+    ...(faultParams.length > 0 ? [formatSteps([faultParams])] : []),
+  ].join(':')
 }
 
-/** `undefined`: it is none. */
+/** Returns `undefined` if the token is malformed. */
 export function parseToken(token: string): Replay | undefined {
   if (!/^[a-z-]+:[a-z-]+:[0-9a-z.,]*(:[0-9a-z.]+)?$/.test(token)) return undefined
-  const [ending = '', kind = '', steps = '', end = ''] = token.split(':')
-  return { ending, kind: kind as Kind, steps: parseSteps(steps), end: parseSteps(end)[0] ?? [] }
+  const [mode = '', kind = '', steps = '', faultParams = ''] = token.split(':')
+  return { mode, kind: kind as Kind, steps: parseSteps(steps), faultParams: parseSteps(faultParams)[0] ?? [] }
 }
 
-/** `0.0.5,,0.0.5,1`: the numbers of each step, in base 36. */
-function formatSteps(steps: readonly Step[]): string {
+/** Encodes choices in base 36, with dots between choices and commas between steps. */
+function formatSteps(steps: readonly StepChoices[]): string {
   return steps.map((step) => step.map((number) => number.toString(36)).join('.')).join(',')
 }
 
-function parseSteps(text: string): Step[] {
+function parseSteps(text: string): StepChoices[] {
   return text
     .split(',')
     .map((step) => (step === '' ? [] : step.split('.').map((digits) => Number.parseInt(digits, 36))))

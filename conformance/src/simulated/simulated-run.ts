@@ -6,11 +6,11 @@
 import { setImmediate } from 'node:timers/promises'
 import { type DiskCall, type DiskFault, SimulatedDisk } from 'holdfast/disk'
 import { FailpointRegistry } from 'holdfast/failpoints'
-import { Draw, type Source, type Step, seeded } from '../core/draw.ts'
-import { type Event, type Finding, Judge, type Shown } from '../core/judge.ts'
-import { attempt } from '../core/life.ts'
-import { type Answer, type AnySubject, Pending, type Storage } from '../core/subject.ts'
-import { sayCall } from '../core/tell.ts'
+import { Draw, type Source, type StepChoices, seeded } from '../core/draw.ts'
+import { formatModelCall } from '../core/format-events.ts'
+import { type Event, type Observation, Oracle, type Violation } from '../core/oracle.ts'
+import { attempt } from '../core/run.ts'
+import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from '../core/subject.ts'
 import { drawFault, drawSwarm, type Swarm } from './swarm.ts'
 
 const directory = '/node/store'
@@ -43,11 +43,11 @@ const noCoverage = {
   detectedCorruptions: 0,
 }
 
-export type Coverage = typeof noCoverage
+type Coverage = typeof noCoverage
 
 export interface SimulationResult {
-  readonly finding: Finding | undefined
-  readonly steps: readonly Step[]
+  readonly violation: Violation | undefined
+  readonly steps: readonly StepChoices[]
   readonly trace: readonly string[]
   readonly coverage: Coverage
 }
@@ -64,7 +64,7 @@ export function runOnSimulatedDisk(
 interface CrashPoint {
   /** The disk with its page cache intact. */
   readonly disk: SimulatedDisk
-  readonly judge: Judge
+  readonly oracle: Oracle
   readonly where: string
 }
 
@@ -79,9 +79,9 @@ class SimulatedRun {
   readonly #writes: DiskCall[] = []
   #random: Source
   #disk: SimulatedDisk
-  #judge: Judge
-  #store: Storage<unknown> | undefined
-  #finding: Finding | undefined
+  #oracle: Oracle
+  #store: StoreDriver<unknown> | undefined
+  #violation: Violation | undefined
   #unchecked: CrashPoint[] = []
   /** The crash points of the previous step. */
   #recent: CrashPoint[] = []
@@ -99,11 +99,11 @@ class SimulatedRun {
     this.#swarm = drawSwarm(seed)
     this.#random = seeded(~seed)
     this.#disk = new SimulatedDisk({ seed, delayTicks: this.#swarm.delayTicks })
-    this.#judge = new Judge(subject)
+    this.#oracle = new Oracle(subject)
   }
 
   async run(sources: readonly Source[]): Promise<SimulationResult> {
-    const steps: Step[] = []
+    const steps: StepChoices[] = []
     this.#injectsFaults = this.#random(4) === 0
     await this.#open()
     for (const source of sources) {
@@ -112,15 +112,15 @@ class SimulatedRun {
       // Checks let writes in flight complete, so they wait until there are none.
       if (this.#pending.size > 0) this.#unchecked = this.#recent.splice(0)
       await this.#checkAll(this.#recent)
-      if (this.#finding !== undefined || this.#isAmbiguous) break
+      if (this.#violation !== undefined || this.#isAmbiguous) break
       const draw = new Draw(source)
-      steps.push(draw.made)
+      steps.push(draw.choices)
       await this.#step(draw, steps.length)
     }
     this.#injectsFaults = false
     await this.#checkAll([...this.#unchecked, this.#crashPoint('at the end')])
-    await this.#abandon()
-    return { finding: this.#finding, steps, trace: this.#trace, coverage: this.#coverage }
+    await this.#simulateCrash()
+    return { violation: this.#violation, steps, trace: this.#trace, coverage: this.#coverage }
   }
 
   async #step(draw: Draw, at: number): Promise<void> {
@@ -130,7 +130,7 @@ class SimulatedRun {
     if (kind === 'call') return await this.#call(at, draw)
     if (kind === 'crash') return await this.#crash()
     this.#note(kind)
-    if (kind === 'turn') await setImmediate()
+    if (kind === 'tick') await setImmediate()
     else if (kind === 'wait') await Promise.all(this.#pending)
     else if (kind === 'reopen') await this.#reopen()
     else if (kind === 'idle') await this.#idleAndCorrupt()
@@ -148,46 +148,48 @@ class SimulatedRun {
   }
 
   async #call(at: number, draw: Draw): Promise<void> {
-    let call = this.#subject.next(this.#judge.now, draw, at)
-    for (let tries = 0; tries < 3 && !this.#swarm.allowsCall(call.kind); tries++)
-      call = this.#subject.next(this.#judge.now, draw, at)
-    this.#note(sayCall(call))
+    let call = this.#subject.next(this.#oracle.state, draw, at)
+    for (let attempts = 0; attempts < 3 && !this.#swarm.allowsCall(call.kind); attempts++)
+      call = this.#subject.next(this.#oracle.state, draw, at)
+    this.#note(formatModelCall(call))
     if (this.#pending.size > 0) this.#coverage.overlappingCalls += 1
-    const isAtomic = (this.#subject.halfway?.(this.#judge.now, call) ?? []).length === 0
-    this.#witness({ kind: 'begun', at, move: { kind: 'call', call, numbers: [] } })
-    let answer: Answer = await this.#attempt(() => this.#store?.perform(call))
+    const isAtomic = (this.#subject.partialStates?.(this.#oracle.state, call) ?? []).length === 0
+    this.#record({ kind: 'started', at, action: { kind: 'call', call, choices: [] } })
+    let result: CallResult = await this.#attempt(() => this.#store?.perform(call))
     const { durable } =
-      'done' in answer && answer.done instanceof Pending ? answer.done : { durable: undefined }
+      'returned' in result && result.returned instanceof PendingResult
+        ? result.returned
+        : { durable: undefined }
     const outcome = durable && this.#attempt(() => durable)
     // A write that is rejected outright settles within the current microtask queue.
     if (outcome)
-      answer = await Promise.race([
+      result = await Promise.race([
         outcome,
-        new Promise<Answer>((resolve) => process.nextTick(resolve, { isPending: true })),
+        new Promise<CallResult>((resolve) => process.nextTick(resolve, { isPending: true })),
       ])
-    if ('threw' in answer) {
+    if ('threw' in result) {
       this.#note(`  threw ${this.#lastError?.message}`)
       if (this.#isFull && this.#lastError?.reason === 'no_space') this.#coverage.fullDiskRejections += 1
-      if (!isAtomic) answer = { threw: answer.threw }
+      if (!isAtomic) result = { threw: result.threw }
     }
-    const isUnobserved = !this.#swarm.isObserved && !('threw' in answer && this.#isFaulted)
-    const shown = isUnobserved ? undefined : await this.#look(this.#store)
-    this.#witness({ kind: 'ended', answer, isFaulted: this.#isFaulted, isUnobserved, ...shown })
-    if (outcome && 'isPending' in answer) this.#track(at, outcome)
-    if (!isUnobserved && shown === undefined) await this.#reopen()
+    const isUnobserved = !this.#swarm.isObserved && !('threw' in result && this.#isFaulted)
+    const observation = isUnobserved ? undefined : await this.#observe(this.#store)
+    this.#record({ kind: 'ended', result, isFaulted: this.#isFaulted, isUnobserved, ...observation })
+    if (outcome && 'isPending' in result) this.#track(at, outcome)
+    if (!isUnobserved && observation === undefined) await this.#reopen()
   }
 
-  #track(at: number, outcome: Promise<Answer>): void {
-    const settled = outcome.then((answer) => {
+  #track(at: number, outcome: Promise<CallResult>): void {
+    const settled = outcome.then((result) => {
       if (this.#pending.delete(settled))
-        this.#witness({ kind: 'settled', at, answer, isFaulted: this.#isFaulted })
+        this.#record({ kind: 'settled', at, result, isFaulted: this.#isFaulted })
     })
     this.#pending.add(settled)
   }
 
   async #reopen(): Promise<void> {
-    const answer = await this.#attempt(() => this.#store?.close())
-    if (!this.#isFaulted) this.#witness('done' in answer ? { kind: 'closed' } : this.#unusable('close'))
+    const result = await this.#attempt(() => this.#store?.close())
+    if (!this.#isFaulted) this.#record('returned' in result ? { kind: 'closed' } : this.#unusable('close'))
     await Promise.all(this.#pending)
     // A poisoned store keeps its lock until its last write completes.
     if (this.#isFaulted) await this.#disk.idle()
@@ -196,37 +198,37 @@ class SimulatedRun {
 
   async #crash(): Promise<void> {
     const points = [...this.#recent, ...this.#unchecked, this.#crashPoint('between calls')]
-    const { disk, judge, where } = points[this.#random(points.length)] as CrashPoint
+    const { disk, oracle, where } = points[this.#random(points.length)] as CrashPoint
     const isKill = this.#random(2) === 0
     this.#note(`${isKill ? 'kill' : 'power failure'} ${where}, then restart`)
     if (isKill) this.#coverage.kills += 1
-    await this.#abandon()
+    await this.#simulateCrash()
     this.#disk = isKill ? disk.kill() : disk.crash()
-    this.#judge = judge.copy()
+    this.#oracle = oracle.copy()
     for (const path of this.#strayFiles)
       if (this.#disk.statSync(path) === undefined) this.#strayFiles.delete(path)
     await this.#open()
   }
 
-  async #abandon(): Promise<void> {
+  async #simulateCrash(): Promise<void> {
     this.#disk.onCall = undefined
     this.#pending.clear()
-    await this.#attempt(() => this.#store?.abandon())
+    await this.#attempt(() => this.#store?.simulateCrash())
   }
 
   /** Retries under faults a few times. Without them, opening must succeed, even on a full disk. */
   async #open(): Promise<void> {
     this.#disk.onCall = (call) => this.#onCall(call)
     this.#store = undefined
-    for (let tries = 1; this.#store === undefined; tries++) {
-      this.#injectsFaults &&= tries <= 3
+    for (let attempts = 1; this.#store === undefined; attempts++) {
+      this.#injectsFaults &&= attempts <= 3
       this.#isFaulted = false
       this.#store = await this.#openOn(this.#disk)
-      const shown = await this.#look(this.#store)
-      if (shown !== undefined) this.#witness({ kind: 'opened', ...shown })
-      else if (!this.#isFaulted) return this.#witness(this.#unusable('open'))
+      const observation = await this.#observe(this.#store)
+      if (observation !== undefined) this.#record({ kind: 'opened', ...observation })
+      else if (!this.#isFaulted) return this.#record(this.#unusable('open'))
       else {
-        await this.#store?.abandon()
+        await this.#store?.simulateCrash()
         this.#store = undefined
         await this.#disk.idle()
       }
@@ -234,7 +236,7 @@ class SimulatedRun {
     this.#isFaulted ||= this.#isFull
     for (const path of this.#strayFiles)
       if (this.#disk.kill().statSync(path) === undefined)
-        this.#finding ??= { rule: 'lost', text: `it deleted ${path}, which it did not create` }
+        this.#violation ??= { rule: 'lost', text: `the store deleted ${path}, which it did not create` }
   }
 
   #onCall(call: DiskCall): DiskFault | undefined {
@@ -256,28 +258,28 @@ class SimulatedRun {
   #crashPoint(where: string): CrashPoint {
     return {
       disk: this.#disk.kill(),
-      judge: this.#judge.copy(),
+      oracle: this.#oracle.copy(),
       where: `${where} (after line ${this.#trace.length})`,
     }
   }
 
   async #checkAll(points: readonly CrashPoint[]): Promise<void> {
-    for (const { disk, judge, where } of points)
-      await this.#check(disk.crash(), judge, `power failure ${where}`)
+    for (const { disk, oracle, where } of points)
+      await this.#check(disk.crash(), oracle, `power failure ${where}`)
   }
 
-  async #check(disk: SimulatedDisk, before: Judge, description: string, isCorrupt = false): Promise<void> {
-    if (this.#finding !== undefined) return
+  async #check(disk: SimulatedDisk, before: Oracle, description: string, isCorrupt = false): Promise<void> {
+    if (this.#violation !== undefined) return
     this.#coverage.crashStates += 1
     const store = await this.#openOn(disk)
-    const shown = await this.#look(store)
-    await store?.abandon()
-    const judge = before.copy()
-    if (shown !== undefined) judge.witness({ kind: 'opened', ...shown })
+    const observation = await this.#observe(store)
+    await store?.simulateCrash()
+    const oracle = before.copy()
+    if (observation !== undefined) oracle.record({ kind: 'opened', ...observation })
     else if (isCorrupt && this.#lastError?.reason === 'corrupt') this.#coverage.detectedCorruptions += 1
-    else judge.witness(this.#unusable('recovery'))
-    this.#finding ??= judge.finding
-    if (this.#finding !== undefined) this.#trace.push(description)
+    else oracle.record(this.#unusable('recovery'))
+    this.#violation ??= oracle.violation
+    if (this.#violation !== undefined) this.#trace.push(description)
   }
 
   /** After an idle period, a flipped bit must be reported or be harmless, even in the last commit. */
@@ -297,7 +299,7 @@ class SimulatedRun {
       disk.flipBit(path, offset, this.#random(8))
       await this.#check(
         disk,
-        this.#judge,
+        this.#oracle,
         `power failure, then a bit flips in byte ${offset} of ${path}`,
         true,
       )
@@ -310,53 +312,53 @@ class SimulatedRun {
     this.#strayFiles.add(`${directory}/${name}`)
   }
 
-  async #openOn(fileSystem: SimulatedDisk): Promise<Storage<unknown> | undefined> {
+  async #openOn(fileSystem: SimulatedDisk): Promise<StoreDriver<unknown> | undefined> {
     const environment = { fileSystem, segmentBytes: this.#swarm.segmentBytes }
-    const answer = await this.#attempt(() => this.#subject.open(directory, this.#failpoints, environment))
-    return 'done' in answer ? (answer.done as Storage<unknown>) : undefined
+    const result = await this.#attempt(() => this.#subject.open(directory, this.#failpoints, environment))
+    return 'returned' in result ? (result.returned as StoreDriver<unknown>) : undefined
   }
 
   /** Reads the entire store, without faults. Returns `undefined` if that fails. */
-  async #look(store: Storage<unknown> | undefined): Promise<Shown | undefined> {
+  async #observe(store: StoreDriver<unknown> | undefined): Promise<Observation | undefined> {
     const injectsFaults = this.#injectsFaults
     this.#injectsFaults = false
-    const answer = await this.#attempt(
-      async () => store && { facts: await store.look(), durable: await store.durable?.() },
+    const result = await this.#attempt(
+      async () => store && { observed: await store.observe(), durable: await store.durable?.() },
     )
     this.#injectsFaults = injectsFaults
-    const shown = 'done' in answer ? (answer.done as Shown | undefined) : undefined
-    if (shown) this.#callsPerCrashPoint = 3 + Math.floor(Object.keys(shown.facts).length / 30)
-    return shown
+    const observation = 'returned' in result ? (result.returned as Observation | undefined) : undefined
+    if (observation) this.#callsPerCrashPoint = 3 + Math.floor(Object.keys(observation.observed).length / 30)
+    return observation
   }
 
   async #attempt(body: () => unknown): ReturnType<typeof attempt> {
-    const answer = await attempt(async () => {
+    const result = await attempt(async () => {
       try {
         return await body()
       } catch (error) {
         this.#lastError = error as Error
         for (let cause = error; cause instanceof Error; cause = cause.cause)
           if (programmingErrors.includes(cause.name))
-            this.#finding ??= { rule: 'unusable', text: `${cause.stack}` }
+            this.#violation ??= { rule: 'unusable', text: `${cause.stack}` }
         throw error
       }
     })
-    if ('threw' in answer && answer.threw === 'HangError')
-      this.#finding ??= { rule: 'unusable', text: 'a call never completed' }
-    return answer
+    if ('threw' in result && result.threw === 'HangError')
+      this.#violation ??= { rule: 'unusable', text: 'a call never completed' }
+    return result
   }
 
   #unusable(operation: string): Event {
     return { kind: 'unusable', text: `${operation} failed: ${this.#lastError}` }
   }
 
-  #witness(event: Event): void {
-    this.#judge.witness(event)
-    this.#isAmbiguous ||= 'facts' in event && this.#judge.isAmbiguous()
-    this.#finding ??= this.#judge.finding
+  #record(event: Event): void {
+    this.#oracle.record(event)
+    this.#isAmbiguous ||= 'observed' in event && this.#oracle.isAmbiguous()
+    this.#violation ??= this.#oracle.violation
   }
 
   #note(line: string): void {
-    if (this.#finding === undefined) this.#trace.push(line)
+    if (this.#violation === undefined) this.#trace.push(line)
   }
 }

@@ -21,7 +21,7 @@ export function drawSwarm(seed: number) {
     failingCalls: draw.pick(['none', 'none', 'fsync', 'fsync', 'any'] as const),
     weights: {
       call: 40,
-      turn: draw.pick([2, 20]),
+      tick: draw.pick([2, 20]),
       wait: maybe(2),
       idle: maybe(2),
       reopen: maybe(2),

@@ -1,4 +1,4 @@
-/** The state machine in memory, with a log and checkpoints on files. */
+/** Adapter for the in-memory state machine backed by a write-ahead log and checkpoint files. */
 
 import { FileStateMachine } from 'holdfast/kv'
 import type { Adapter } from '../core/adapter.ts'

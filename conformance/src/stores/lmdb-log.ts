@@ -1,4 +1,4 @@
-/** A log in LMDB, which has no checksums of its pages. */
+/** Adapter for the LMDB log. It cannot detect all corruption because LMDB has no page checksums. */
 import { openLmdbLog } from 'holdfast/lmdb'
 import type { Adapter } from '../core/adapter.ts'
 import { logAdapter } from '../subjects/index.ts'
@@ -9,6 +9,6 @@ export const open: OpenLog = (directory, options) => openLmdbLog(directory, { ..
 const adapter: Adapter = {
   ...logAdapter('lmdb-log', open),
   volatileFiles: ['lock.mdb'],
-  detectsDamage: false,
+  detectsCorruption: false,
 }
 export default adapter

@@ -1,4 +1,4 @@
-/** The state machine in LMDB, which has no checksums of its pages. */
+/** Adapter for the LMDB state machine. It cannot detect all corruption because LMDB has no page checksums. */
 import { LmdbStateMachine } from 'holdfast/kv'
 import type { Adapter } from '../core/adapter.ts'
 import { stateMachineAdapter } from '../subjects/index.ts'
@@ -10,6 +10,6 @@ export const open: CreateStateMachine = (directory, options) =>
 const adapter: Adapter = {
   ...stateMachineAdapter('lmdb-state-machine', open, { hasNative: true }),
   volatileFiles: ['lock.mdb'],
-  detectsDamage: false,
+  detectsCorruption: false,
 }
 export default adapter

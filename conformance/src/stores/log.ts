@@ -1,11 +1,11 @@
-/** The default log, on files. */
+/** Adapter for the default file-based log. */
 
 import { openLog } from 'holdfast'
 import type { Adapter } from '../core/adapter.ts'
 import { logAdapter } from '../subjects/index.ts'
 import type { OpenLog } from '../subjects/log.ts'
 
-/** Small files: then a log soon lies in several, and little time goes into filling them. */
+/** Small segments roll over often and are quick to preallocate. */
 export const segmentBytes = 65_536
 
 export const open: OpenLog = (directory, options) =>

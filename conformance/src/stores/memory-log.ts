@@ -1,4 +1,4 @@
-/** The log in memory, which keeps what was committed for the next one that is opened in the same directory. */
+/** Adapter for the in-memory log. Each directory maps to a simulated disk, so commits survive reopening. */
 
 import { MemoryLog } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'

@@ -1,8 +1,8 @@
-/** What a log is, said as naively as can be. Values are names: see `values.ts`. */
-import type { Facts } from '../core/subject.ts'
-import { eachName, sizeOf } from './values.ts'
+/** A naive reference model of a log. Values are represented by their names (see `values.ts`). */
+import type { ObservedState } from '../core/subject.ts'
+import { expandNames, valueSize } from './values.ts'
 
-/** The log's own operations. */
+/** The model's counterpart of `LogOp`. */
 export type Op =
   | { readonly kind: 'append'; readonly entries: readonly string[] }
   | { readonly kind: 'replaceSuffix'; readonly from: number; readonly entries: readonly string[] }
@@ -11,23 +11,24 @@ export type Op =
   | { readonly kind: 'setMeta'; readonly key: string; readonly value: string }
   | { readonly kind: 'deleteMeta'; readonly key: string }
 
-export interface LogState {
-  /** In the order of their indexes. There may be a hole between two: where the floor was beyond the end. */
+export interface ModelLog {
+  /** Entries in index order. Compacting beyond the end can leave a gap between two of them. */
   readonly entries: readonly { readonly index: number; readonly value: string }[]
   readonly meta: Readonly<Record<string, string>>
-  /** The lowest index not trimmed, and that after the last entry; the same when there is none. */
+  /** `[first, end)` is the range of untrimmed indexes. `floor` is the compacted index. */
   readonly first: number
   readonly end: number
   readonly floor: number
 }
 
-export const blankLog: LogState = { entries: [], meta: {}, first: 0, end: 0, floor: 0 }
+export const emptyModelLog: ModelLog = { entries: [], meta: {}, first: 0, end: 0, floor: 0 }
 
-export const nextIndexOf = ({ end, floor }: LogState): number => Math.max(end, floor)
-export const firstIndexOf = (log: LogState): number => (log.first === log.end ? nextIndexOf(log) : log.first)
+export const modelNextIndex = ({ end, floor }: ModelLog): number => Math.max(end, floor)
+export const modelFirstIndex = (log: ModelLog): number =>
+  log.first === log.end ? modelNextIndex(log) : log.first
 
-/** The state after `ops`, or the name of the error by which all of them are refused. */
-export function applyOps(log: LogState, ops: readonly Op[]): LogState | string {
+/** Returns the state after `ops`, or the name of the error that rejects the entire batch. */
+export function applyOps(log: ModelLog, ops: readonly Op[]): ModelLog | string {
   let state = log
   for (const op of ops) {
     const next = applyOp(state, op)
@@ -37,13 +38,13 @@ export function applyOps(log: LogState, ops: readonly Op[]): LogState | string {
   return state
 }
 
-function applyOp(log: LogState, op: Op): LogState | string {
-  const next = nextIndexOf(log)
+function applyOp(log: ModelLog, op: Op): ModelLog | string {
+  const next = modelNextIndex(log)
   switch (op.kind) {
     case 'append':
       return append(log, next, op.entries)
     case 'replaceSuffix': {
-      if (op.from < firstIndexOf(log) || op.from < log.floor) return 'CompactedError'
+      if (op.from < modelFirstIndex(log) || op.from < log.floor) return 'CompactedError'
       if (op.from > next) return op.entries.length > 0 ? 'LogGapError' : log
       const kept = { ...log, entries: log.entries.filter(({ index }) => index < op.from), end: op.from }
       return append(op.from < next ? kept : log, op.from, op.entries)
@@ -65,16 +66,19 @@ function applyOp(log: LogState, op: Op): LogState | string {
   }
 }
 
-function append(log: LogState, from: number, names: readonly string[]): LogState {
-  const added = eachName(names).map((value, at) => ({ index: from + at, value }))
+function append(log: ModelLog, from: number, names: readonly string[]): ModelLog {
+  const added = expandNames(names).map((value, at) => ({ index: from + at, value }))
   if (added.length === 0) return log
   const first = log.first === log.end ? from : log.first
   return { ...log, entries: [...log.entries, ...added], first, end: from + added.length }
 }
 
-/** The entries of `[from, to)`, or none when one is missing; of these, as many as there is room for, and one at least. */
+/**
+ * Returns the entries in `[from, to)`, or an empty array if any is missing. Stops before exceeding
+ * `maxBytes`, but always includes the first entry.
+ */
 export function readLog(
-  log: LogState,
+  log: ModelLog,
   from: number,
   to: number,
   maxBytes = Number.POSITIVE_INFINITY,
@@ -82,24 +86,24 @@ export function readLog(
   const found = log.entries.filter(({ index }) => index >= from && index < to).map(({ value }) => value)
   if (found.length < to - from) return []
   let bytes = 0
-  const room = found.findIndex((name, at) => {
-    bytes += sizeOf(name)
+  const cutoff = found.findIndex((name, at) => {
+    bytes += valueSize(name)
     return bytes > maxBytes && at > 0
   })
-  return room < 0 ? found : found.slice(0, room)
+  return cutoff < 0 ? found : found.slice(0, cutoff)
 }
 
-export function logFacts(log: LogState): Facts {
+export function observeModelLog(log: ModelLog): ObservedState {
   return {
-    ...{ firstIndex: firstIndexOf(log), nextIndex: nextIndexOf(log), compactedIndex: log.floor },
+    ...{ firstIndex: modelFirstIndex(log), nextIndex: modelNextIndex(log), compactedIndex: log.floor },
     ...Object.fromEntries(log.entries.map(({ index, value }) => [`entry ${index}`, value])),
     ...log.meta,
   }
 }
 
-/** Whether `state` has every entry that `now` has below `durable`: a log that says so much is on disk comes back with it. */
-export function keepsEntries(state: LogState, now: LogState, durable: number): boolean {
-  if (durable > nextIndexOf(now)) return false
+/** Checks that `state` contains every entry that `current` has below the durable index. */
+export function hasDurableEntries(state: ModelLog, current: ModelLog, durable: number): boolean {
+  if (durable > modelNextIndex(current)) return false
   const values = new Map(state.entries.map(({ index, value }) => [index, value]))
-  return now.entries.every(({ index, value }) => index >= durable || values.get(index) === value)
+  return current.entries.every(({ index, value }) => index >= durable || values.get(index) === value)
 }

@@ -1,66 +1,66 @@
-/** A log of Holdfast's port, called in every way that the port has. */
+/** Model and driver for the `LogStore` interface. */
 import type { AuditFinding, DeferrableOp, LogOp, LogStore } from 'holdfast'
 import type { FailpointRegistry } from 'holdfast/failpoints'
 import type { Draw } from '../core/draw.ts'
 import {
-  type Applied,
   type Environment,
-  type Facts,
   type Model,
-  Pending,
-  type Storage,
+  type ObservedState,
+  PendingResult,
+  type StoreDriver,
   type Subject,
+  type Transition,
 } from '../core/subject.ts'
 import {
   applyOps,
-  blankLog,
-  firstIndexOf,
-  keepsEntries,
-  type LogState,
-  logFacts,
-  nextIndexOf,
+  emptyModelLog,
+  hasDurableEntries,
+  type ModelLog,
+  modelFirstIndex,
+  modelNextIndex,
   type Op,
+  observeModelLog,
   readLog,
 } from './log-state.ts'
-import { bytesOf, eachName, manyValues, nameOf, overwrite, valueName } from './values.ts'
+import { expandNames, identifyValue, overwrite, valueName, valueRange, valueToBytes } from './values.ts'
 
-export type { LogState, Op } from './log-state.ts'
+export type { ModelLog, Op } from './log-state.ts'
 
-export type Call =
+export type LogCall =
   | { readonly kind: 'commit' | 'write' | 'defer'; readonly ops: readonly Op[] }
   | { readonly kind: 'read'; readonly from: number; readonly to: number; readonly maxBytes?: number }
   | { readonly kind: 'get'; readonly index: number }
   | { readonly kind: 'entries'; readonly from: number; readonly to: number }
   | { readonly kind: 'flush' }
   | { readonly kind: 'stats' }
-  /** Somebody else tries to open the log. */
+  /** Attempts a second open while the log is locked. */
   | { readonly kind: 'openAgain' }
 
-/** Opens a log in `directory`, and creates it where nothing is. */
+/** Opens or creates a log in `directory`. */
 export type OpenLog = (
   directory: string,
   options: Environment & { readonly failpoints: FailpointRegistry },
 ) => LogStore
 
-/** Mostly near the end; now and then anywhere, or beyond. */
-export function placeIn(log: LogState, draw: Draw): number {
-  const [first, next] = [firstIndexOf(log), nextIndexOf(log)]
+/** Draws an index that is usually near the end of the log, and occasionally anywhere in it or past it. */
+export function drawIndex(log: ModelLog, draw: Draw): number {
+  const [first, next] = [modelFirstIndex(log), modelNextIndex(log)]
   const where = draw.weighted({ near: 9, anywhere: 2, beyond: 1 })
   if (where === 'anywhere') return draw.between(first, next)
   return where === 'near' ? Math.max(0, draw.backFrom(next, 4)) : next + 1 + draw.below(3)
 }
 
-/** A new log may begin where indexes no longer have 32 bits, or with more entries than a cache holds. */
-export function beginningOf(log: LogState, draw: Draw, number: number): Op[] {
-  if (nextIndexOf(log) > 0) return []
-  const how = draw.weighted({ plain: 70, far: 9, many: 1 })
-  if (how === 'far') return [{ kind: 'compact', index: 2 ** 32 - 3 }]
-  return how === 'many' ? [{ kind: 'append', entries: [manyValues(number, 3_000, 100)] }] : []
+/** Occasionally starts a new log just below index 2^32, or with enough entries to overflow a cache. */
+export function drawInitialOps(log: ModelLog, draw: Draw, stepId: number): Op[] {
+  if (modelNextIndex(log) > 0) return []
+  const scenario = draw.weighted({ plain: 70, far: 9, many: 1 })
+  if (scenario === 'far') return [{ kind: 'compact', index: 2 ** 32 - 3 }]
+  return scenario === 'many' ? [{ kind: 'append', entries: [valueRange(stepId, 3_000, 100)] }] : []
 }
 
-export function shrinkingOp(log: LogState, draw: Draw): Op {
-  const [first, next] = [firstIndexOf(log), nextIndexOf(log)]
-  // A floor beyond the end leaves a hole before the next entry.
+export function drawTrimOrCompact(log: ModelLog, draw: Draw): Op {
+  const [first, next] = [modelFirstIndex(log), modelNextIndex(log)]
+  // Compacting beyond the end leaves a gap before the next entry.
   if (draw.below(6) === 5) return { kind: 'compact', index: next + 1 + draw.below(2) }
   const index = Math.max(0, draw.backFrom(next + 1, next - first + 2))
   return draw.below(3) < 2 ? { kind: 'trim', upTo: index } : { kind: 'compact', index }
@@ -68,25 +68,25 @@ export function shrinkingOp(log: LogState, draw: Draw): Op {
 
 const keys = ['a', 'b'] as const
 
-function nextOp(log: LogState, draw: Draw, number: number, isDeferred: boolean): Op {
-  const entries = () => draw.list(3, (at) => valueName(draw, number, at))
-  const more = isDeferred ? 0 : 1
-  const kind = draw.weighted({ append: 6 * more, meta: 3, shrink: 3, replace: 4 * more })
+function nextOp(log: ModelLog, draw: Draw, stepId: number, isDeferred: boolean): Op {
+  const entries = () => draw.list(3, (at) => valueName(draw, stepId, at))
+  const appendWeight = isDeferred ? 0 : 1
+  const kind = draw.weighted({ append: 6 * appendWeight, meta: 3, shrink: 3, replace: 4 * appendWeight })
   if (kind === 'append') return { kind, entries: entries() }
-  if (kind === 'replace') return { kind: 'replaceSuffix', from: placeIn(log, draw), entries: entries() }
-  if (kind === 'shrink') return shrinkingOp(log, draw)
+  if (kind === 'replace') return { kind: 'replaceSuffix', from: drawIndex(log, draw), entries: entries() }
+  if (kind === 'shrink') return drawTrimOrCompact(log, draw)
   const key = draw.pick(keys)
   return draw.below(5) === 4
     ? { kind: 'deleteMeta', key }
-    : { kind: 'setMeta', key, value: valueName(draw, number, 9) }
+    : { kind: 'setMeta', key, value: valueName(draw, stepId, 9) }
 }
 
-export function logModel(): Model<LogState, Call> {
+function logModel(): Model<ModelLog, LogCall> {
   return {
-    blank: blankLog,
-    next(log, draw, number): Call {
-      const beginning = beginningOf(log, draw, number)
-      if (beginning.length > 0) return { kind: 'commit', ops: beginning }
+    initial: emptyModelLog,
+    next(log, draw, stepId): LogCall {
+      const initial = drawInitialOps(log, draw, stepId)
+      if (initial.length > 0) return { kind: 'commit', ops: initial }
       const kind = draw.weighted({
         commit: 6,
         write: 4,
@@ -101,50 +101,52 @@ export function logModel(): Model<LogState, Call> {
       if (kind === 'flush' || kind === 'openAgain' || kind === 'stats') return { kind }
       // The newest entries, as an apply loop reads them.
       if (kind === 'entries')
-        return { kind, from: Math.max(0, draw.backFrom(nextIndexOf(log) - 1, 2)), to: nextIndexOf(log) }
-      if (kind === 'get') return { kind, index: placeIn(log, draw) }
+        return { kind, from: Math.max(0, draw.backFrom(modelNextIndex(log) - 1, 2)), to: modelNextIndex(log) }
+      if (kind === 'get') return { kind, index: drawIndex(log, draw) }
       if (kind === 'read') {
-        const from = placeIn(log, draw)
-        const to = draw.below(8) === 7 ? nextIndexOf(log) : from + draw.below(4)
+        const from = drawIndex(log, draw)
+        const to = draw.below(8) === 7 ? modelNextIndex(log) : from + draw.below(4)
         return { kind, from, to, ...(draw.below(3) === 2 && { maxBytes: 16 * (1 + draw.below(2)) }) }
       }
-      // In a batch the later ones are made for a log that the earlier ones have changed.
+      // Draw each operation against the state left by the earlier operations in the batch.
       const ops: Op[] = []
-      for (let left = draw.below(3); left >= 0; left--) {
+      for (let remaining = draw.below(3); remaining >= 0; remaining--) {
         const after = applyOps(log, ops)
-        ops.push(nextOp(typeof after === 'string' ? log : after, draw, number * 10 + left, kind === 'defer'))
+        ops.push(
+          nextOp(typeof after === 'string' ? log : after, draw, stepId * 10 + remaining, kind === 'defer'),
+        )
       }
       return { kind, ops }
     },
-    apply(log, call): Applied<LogState> {
-      const answered = (done: unknown) => ({ state: log, answer: { done }, isDurable: false })
-      if (call.kind === 'flush') return { ...answered(undefined), isDurable: true }
-      if (call.kind === 'openAgain') return { ...answered(undefined), answer: { threw: 'LogLockedError' } }
-      if (call.kind === 'stats') return answered(log.entries.length)
+    apply(log, call): Transition<ModelLog> {
+      const unchanged = (returned: unknown) => ({ state: log, result: { returned }, isDurable: false })
+      if (call.kind === 'flush') return { ...unchanged(undefined), isDurable: true }
+      if (call.kind === 'openAgain') return { ...unchanged(undefined), result: { threw: 'LogLockedError' } }
+      if (call.kind === 'stats') return unchanged(log.entries.length)
       if (call.kind === 'entries')
-        return answered(log.entries.filter(({ index }) => index >= call.from && index < call.to))
-      if (call.kind === 'get') return answered(readLog(log, call.index, call.index + 1)[0])
-      if (call.kind === 'read') return answered(readLog(log, call.from, call.to, call.maxBytes))
+        return unchanged(log.entries.filter(({ index }) => index >= call.from && index < call.to))
+      if (call.kind === 'get') return unchanged(readLog(log, call.index, call.index + 1)[0])
+      if (call.kind === 'read') return unchanged(readLog(log, call.from, call.to, call.maxBytes))
       const state = applyOps(log, call.ops)
-      if (typeof state === 'string') return { state: log, answer: { threw: state }, isDurable: false }
-      return { state, answer: { done: undefined }, isDurable: call.kind !== 'defer' }
+      if (typeof state === 'string') return { state: log, result: { threw: state }, isDurable: false }
+      return { state, result: { returned: undefined }, isDurable: call.kind !== 'defer' }
     },
-    facts: logFacts,
-    keeps: keepsEntries,
+    observe: observeModelLog,
+    canRecoverTo: hasDurableEntries,
   }
 }
 
-export function logSubject(open: OpenLog): Subject<LogState, Call> {
+export function logSubject(open: OpenLog): Subject<ModelLog, LogCall> {
   return {
     ...logModel(),
     open(directory, failpoints, environment) {
       const openOne = () => open(directory, { failpoints, ...environment })
-      return storageOf(openOne(), openOne)
+      return createDriver(openOne(), openOne)
     },
   }
 }
 
-function storageOf(log: LogStore, openAgain: () => LogStore): Storage<Call> {
+function createDriver(log: LogStore, openAgain: () => LogStore): StoreDriver<LogCall> {
   return {
     perform(call) {
       if (call.kind === 'flush') return log.flush()
@@ -153,74 +155,81 @@ function storageOf(log: LogStore, openAgain: () => LogStore): Storage<Call> {
       if (call.kind === 'entries')
         return Array.from(log.entries(call.from, call.to), ({ index, value }) => ({
           index,
-          value: named(value),
+          value: consumeValue(value),
         }))
-      if (call.kind === 'get') return named(log.get(call.index))
-      if (call.kind === 'read') return log.read(call.from, call.to, { maxBytes: call.maxBytes }).map(named)
-      return lending(call.ops, (ops) => {
-        if (call.kind === 'write') return new Pending(log.write(ops))
+      if (call.kind === 'get') return consumeValue(log.get(call.index))
+      if (call.kind === 'read')
+        return log.read(call.from, call.to, { maxBytes: call.maxBytes }).map(consumeValue)
+      return withBorrowedBuffers(call.ops, (ops) => {
+        if (call.kind === 'write') return new PendingResult(log.write(ops))
         return call.kind === 'commit' ? log.commit(ops) : log.defer(ops as DeferrableOp[])
       })
     },
-    look: () => ({ ...lookAtLog(log), ...metaFacts(keys, (key) => log.getMeta(key)) }),
+    observe: () => ({ ...observeLog(log), ...observeMetadata(keys, (key) => log.getMeta(key)) }),
     durable: () => log.durableIndex,
     close: () => log.close(),
-    abandon: () => log.abandon(),
+    simulateCrash: () => log.simulateCrash(),
   }
 }
 
-function lending<T>(ops: readonly Op[], use: (ops: LogOp[]) => T): T {
-  const lent: Uint8Array[] = []
-  const lend = (name: string) => {
-    const bytes = bytesOf(name)
-    lent.push(bytes)
+/** Passes real buffers to `use`, then overwrites them to check that the store made its own copies. */
+function withBorrowedBuffers<T>(ops: readonly Op[], use: (ops: LogOp[]) => T): T {
+  const buffers: Uint8Array[] = []
+  const toBuffer = (name: string) => {
+    const bytes = valueToBytes(name)
+    buffers.push(bytes)
     return bytes
   }
   const real = ops.map((op): LogOp => {
-    if (op.kind === 'setMeta') return { ...op, value: lend(op.value) }
-    return 'entries' in op ? { ...op, entries: eachName(op.entries).map(lend) } : op
+    if (op.kind === 'setMeta') return { ...op, value: toBuffer(op.value) }
+    return 'entries' in op ? { ...op, entries: expandNames(op.entries).map(toBuffer) } : op
   })
   try {
     return use(real)
   } finally {
-    lent.forEach(overwrite)
+    buffers.forEach(overwrite)
   }
 }
 
-/** The name of a value that was handed out. */
-export function named<T extends Uint8Array | undefined>(bytes: T): string | (T & undefined) {
+/** Identifies a value returned by the store, then overwrites its buffer to expose aliasing bugs. */
+export function consumeValue<T extends Uint8Array | undefined>(bytes: T): string | (T & undefined) {
   if (bytes === undefined) return bytes as T & undefined
-  const name = nameOf(bytes)
+  const name = identifyValue(bytes)
   overwrite(bytes)
   return name
 }
 
-export function metaFacts(names: readonly string[], read: (name: string) => Uint8Array | undefined): Facts {
-  const found = names.map((name) => [name, named(read(name))] as const)
-  return Object.fromEntries(found.filter((one): one is [string, string] => one[1] !== undefined))
+function observeMetadata(
+  names: readonly string[],
+  read: (name: string) => Uint8Array | undefined,
+): ObservedState {
+  const found = names.map((name) => [name, consumeValue(read(name))] as const)
+  return Object.fromEntries(found.filter((pair): pair is [string, string] => pair[1] !== undefined))
 }
 
-/** All but the metadata, whose names only their user knows. */
-export function lookAtLog(log: LogStore): Facts {
+/** Reads the entire log except its metadata, whose keys only the caller knows. */
+export function observeLog(log: LogStore): ObservedState {
   const { firstIndex, nextIndex, compactedIndex } = log
   return {
     ...{ firstIndex, nextIndex, compactedIndex },
-    ...Object.fromEntries(Array.from(log.entries(), ({ index, value }) => [`entry ${index}`, named(value)])),
-    ...auditFacts(log.audit()),
+    ...Object.fromEntries(
+      Array.from(log.entries(), ({ index, value }) => [`entry ${index}`, consumeValue(value)]),
+    ),
+    ...observeAudit(log.audit()),
   }
 }
 
-export function auditFacts(findings: readonly AuditFinding[]): Facts {
-  return Object.fromEntries(findings.map((finding) => [`the audit: ${JSON.stringify(finding)}`, 'found']))
+export function observeAudit(findings: readonly AuditFinding[]): ObservedState {
+  return Object.fromEntries(findings.map((finding) => [`audit finding ${JSON.stringify(finding)}`, 'found']))
 }
 
-/** What stands on a log: where it cannot, the log is let go of. */
-export function openOn<T>(open: () => LogStore, make: (log: LogStore) => T): T {
+/** Opens a log and builds a layer on top of it. Releases the log if `make` throws. */
+export function openOnLog<T>(open: () => LogStore, make: (log: LogStore) => T): T {
   const log = open()
   try {
     return make(log)
   } catch (error) {
-    log.abandon()
+    log.simulateCrash()
     throw error
   }
 }

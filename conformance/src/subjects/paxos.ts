@@ -1,74 +1,89 @@
-/** Paxos storage on a log: the log's own model, with names for what is kept beside the entries. */
+/** Model and driver for Paxos storage. Reuses the log model, with the Paxos state stored as metadata. */
 import { bytesCodec } from 'holdfast'
 import { type Ballot, type PaxosOp, PaxosStorage } from 'holdfast/paxos'
 import type { Draw } from '../core/draw.ts'
-import { type Applied, type Facts, type Model, Pending, type Storage, type Subject } from '../core/subject.ts'
-import { beginningOf, lookAtLog, named, type OpenLog, openOn, placeIn, shrinkingOp } from './log.ts'
+import {
+  type Model,
+  type ObservedState,
+  PendingResult,
+  type StoreDriver,
+  type Subject,
+  type Transition,
+} from '../core/subject.ts'
+import {
+  consumeValue,
+  drawIndex,
+  drawInitialOps,
+  drawTrimOrCompact,
+  type OpenLog,
+  observeLog,
+  openOnLog,
+} from './log.ts'
 import {
   applyOps,
-  blankLog,
-  firstIndexOf,
-  type LogState,
-  logFacts,
-  nextIndexOf,
+  emptyModelLog,
+  type ModelLog,
+  modelFirstIndex,
+  modelNextIndex,
   type Op,
+  observeModelLog,
   readLog,
 } from './log-state.ts'
-import { bytesOf, eachName, valueName } from './values.ts'
+import { expandNames, valueName, valueToBytes } from './values.ts'
 
 type Write = PaxosOp<string, string>
 type Call =
   | Write
-  /** `gather`: one call after the other, visible at once, and durable together later. */
-  | { readonly kind: 'writeAtomically' | 'gather'; readonly ops: readonly Write[] }
+  /** `batch` is a group commit: each operation is visible immediately and they share one flush. */
+  | { readonly kind: 'writeAtomically' | 'batch'; readonly ops: readonly Write[] }
   | { readonly kind: 'getEntries'; readonly from: number; readonly to: number }
   | { readonly kind: 'getSuffix'; readonly from: number }
   | { readonly kind: 'flush' }
 
 const deferred: readonly string[] = ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot']
 
-function ballotOf({ meta }: LogState): Ballot | undefined {
+function promisedBallot({ meta }: ModelLog): Ballot | undefined {
   return meta['promise'] === undefined ? undefined : (JSON.parse(meta['promise']) as Ballot)
 }
 
-/** What an engine that keeps the rules of Paxos may write now. */
-function nextWrite(log: LogState, draw: Draw, number: number): Write {
+/** Draws a write that a correct Paxos engine could make in this state. */
+function nextWrite(log: ModelLog, draw: Draw, stepId: number): Write {
   const kind = draw.weighted({ append: 6, round: 4, replace: 3, shrink: 3, decided: 2, snapshot: 2, stop: 1 })
-  const entries = () => draw.list(3, (at) => valueName(draw, number, at))
-  const promised = ballotOf(log)
-  const decided = Math.min(Number(log.meta['decided index'] ?? 0), nextIndexOf(log))
+  const entries = () => draw.list(3, (at) => valueName(draw, stepId, at))
+  const promised = promisedBallot(log)
+  const decided = Math.min(Number(log.meta['decided index'] ?? 0), modelNextIndex(log))
   if (kind === 'append')
     return draw.below(2) === 0
-      ? { kind: 'appendEntry', entry: valueName(draw, number) }
+      ? { kind: 'appendEntry', entry: valueName(draw, stepId) }
       : { kind: 'appendEntries', entries: entries() }
   if (kind === 'round') {
     if (promised !== undefined && draw.below(2) === 1) return { kind: 'setAcceptedRound', ballot: promised }
     return { kind: 'setPromise', ballot: { configId: 1, n: (promised?.n ?? 0) + 1, priority: 0, pid: 1 } }
   }
   if (kind === 'replace') {
-    const from = Math.max(placeIn(log, draw), decided, log.floor, firstIndexOf(log))
+    const from = Math.max(drawIndex(log, draw), decided, log.floor, modelFirstIndex(log))
     return { kind: 'appendOnPrefix', from, entries: entries() }
   }
-  if (kind === 'decided') return { kind: 'setDecidedIdx', index: draw.between(decided, nextIndexOf(log)) }
+  if (kind === 'decided') return { kind: 'setDecidedIdx', index: draw.between(decided, modelNextIndex(log)) }
   if (kind === 'snapshot')
-    return { kind: 'setSnapshot', snapshot: draw.below(4) === 3 ? undefined : valueName(draw, number, 8) }
+    return { kind: 'setSnapshot', snapshot: draw.below(4) === 3 ? undefined : valueName(draw, stepId, 8) }
   if (kind === 'stop') {
-    const nextConfig = { configurationId: number + 1, nodes: [1, 2] }
+    const nextConfig = { configurationId: stepId + 1, nodes: [1, 2] }
     return { kind: 'setStopsign', stopsign: draw.below(3) === 2 ? undefined : { nextConfig } }
   }
-  const op = shrinkingOp(log, draw)
-  // What is decided stays: here, or in the snapshot below the floor.
-  return writeOf(op.kind === 'compact' ? { ...op, index: Math.max(op.index, decided) } : op)
+  const op = drawTrimOrCompact(log, draw)
+  // Decided entries must remain either in the log or in the snapshot below the floor.
+  return toPaxosWrite(op.kind === 'compact' ? { ...op, index: Math.max(op.index, decided) } : op)
 }
 
-/** An operation of the log, as Paxos storage calls it. */
-function writeOf(op: Op): Write {
+/** Converts a log operation to the equivalent Paxos write. */
+function toPaxosWrite(op: Op): Write {
   if (op.kind === 'compact') return { kind: 'setCompactedIdx', index: op.index }
   if (op.kind === 'append') return { kind: 'appendEntries', entries: op.entries }
   return op as Extract<Write, { kind: 'trim' }>
 }
 
-function opOf(write: Write): Op {
+function toLogOp(write: Write): Op {
   const set = (key: string, value: unknown): Op =>
     value === undefined
       ? { kind: 'deleteMeta', key }
@@ -99,98 +114,98 @@ function opOf(write: Write): Op {
   }
 }
 
-export const paxosModel: Model<LogState, Call> = {
-  blank: blankLog,
-  next(log, draw, number): Call {
-    const beginning = beginningOf(log, draw, number)
-    if (beginning.length > 0) return { kind: 'writeAtomically', ops: beginning.map(writeOf) }
+export const paxosModel: Model<ModelLog, Call> = {
+  initial: emptyModelLog,
+  next(log, draw, stepId): Call {
+    const initial = drawInitialOps(log, draw, stepId)
+    if (initial.length > 0) return { kind: 'writeAtomically', ops: initial.map(toPaxosWrite) }
     const kind = draw.weighted({
-      ...{ one: 12, writeAtomically: 3, gather: 4, getEntries: 2, getSuffix: 1, flush: 1 },
+      ...{ one: 12, writeAtomically: 3, batch: 4, getEntries: 2, getSuffix: 1, flush: 1 },
     })
-    if (kind === 'one') return nextWrite(log, draw, number)
+    if (kind === 'one') return nextWrite(log, draw, stepId)
     if (kind === 'flush') return { kind }
-    if (kind === 'getSuffix') return { kind, from: placeIn(log, draw) }
+    if (kind === 'getSuffix') return { kind, from: drawIndex(log, draw) }
     if (kind === 'getEntries') {
-      const from = placeIn(log, draw)
+      const from = drawIndex(log, draw)
       return { kind, from, to: from + draw.below(4) }
     }
     const ops: Write[] = []
-    for (let left = draw.below(4); left > 0; left--) {
-      const after = applyOps(log, ops.map(opOf))
-      ops.push(nextWrite(typeof after === 'string' ? log : after, draw, number * 10 + left))
+    for (let remaining = draw.below(4); remaining > 0; remaining--) {
+      const after = applyOps(log, ops.map(toLogOp))
+      ops.push(nextWrite(typeof after === 'string' ? log : after, draw, stepId * 10 + remaining))
     }
-    // An engine whose call is refused while others are gathered is dropped.
-    if (kind === 'gather' && typeof applyOps(log, ops.map(opOf)) === 'string') return { kind: 'flush' }
+    // Avoid invalid batches, because an engine is discarded once a call in its batch is rejected.
+    if (kind === 'batch' && typeof applyOps(log, ops.map(toLogOp)) === 'string') return { kind: 'flush' }
     return { kind, ops }
   },
-  apply(log, call): Applied<LogState> {
-    const read = (done: unknown) => ({ state: log, answer: { done }, isDurable: false })
+  apply(log, call): Transition<ModelLog> {
+    const read = (returned: unknown) => ({ state: log, result: { returned }, isDurable: false })
     if (call.kind === 'flush') return { ...read(undefined), isDurable: true }
     if (call.kind === 'getEntries') return read(readLog(log, call.from, call.to))
     if (call.kind === 'getSuffix')
       return read(log.entries.filter(({ index }) => index >= call.from).map(({ value }) => value))
     const writes = 'ops' in call ? call.ops : [call]
-    const state = applyOps(log, writes.map(opOf))
-    if (typeof state === 'string') return { state: log, answer: { threw: state }, isDurable: false }
-    const done = call.kind.startsWith('append') ? nextIndexOf(state) - state.floor : undefined
-    const isDeferred = call.kind !== 'gather' && writes.every(({ kind }) => deferred.includes(kind))
-    return { state, answer: { done }, isDurable: !isDeferred && writes.length > 0 }
+    const state = applyOps(log, writes.map(toLogOp))
+    if (typeof state === 'string') return { state: log, result: { threw: state }, isDurable: false }
+    const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
+    const isDeferred = call.kind !== 'batch' && writes.every(({ kind }) => deferred.includes(kind))
+    return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
   },
-  facts: logFacts,
-  halfway(log, call) {
-    if (call.kind !== 'gather') return []
-    const states = call.ops.map((_, at) => applyOps(log, call.ops.slice(0, at).map(opOf)))
+  observe: observeModelLog,
+  partialStates(log, call) {
+    if (call.kind !== 'batch') return []
+    const states = call.ops.map((_, at) => applyOps(log, call.ops.slice(0, at).map(toLogOp)))
     return states.filter((state) => typeof state !== 'string')
   },
 }
 
 type Paxos = PaxosStorage<Uint8Array, Uint8Array>
 
-export function paxosSubject(openLog: OpenLog): Subject<LogState, Call> {
+export function paxosSubject(openLog: OpenLog): Subject<ModelLog, Call> {
   const codecs = { entryCodec: bytesCodec, snapshotCodec: bytesCodec }
   return {
     ...paxosModel,
     open(directory, failpoints, environment) {
       const open = () => openLog(directory, { failpoints, ...environment })
-      return storageOf(openOn(open, (log) => new PaxosStorage(log, { ...codecs, failpoints })))
+      return createDriver(openOnLog(open, (log) => new PaxosStorage(log, { ...codecs, failpoints })))
     },
   }
 }
 
-function storageOf(storage: Paxos): Storage<Call> {
+function createDriver(storage: Paxos): StoreDriver<Call> {
   const write = (op: Write): unknown => {
-    // One method for each kind of call, with its fields for parameters, in their order.
+    // `kind` is the method name, and the remaining fields are its arguments in order.
     const { kind, ...fields } = withBytes(op)
     return (storage[kind] as (...parameters: unknown[]) => unknown)(...Object.values(fields))
   }
   return {
     perform(call) {
-      if (call.kind === 'getEntries') return storage.getEntries(call.from, call.to).map(named)
-      if (call.kind === 'getSuffix') return storage.getSuffix(call.from).map(named)
+      if (call.kind === 'getEntries') return storage.getEntries(call.from, call.to).map(consumeValue)
+      if (call.kind === 'getSuffix') return storage.getSuffix(call.from).map(consumeValue)
       if (call.kind === 'flush') return storage.flush()
       if (!('ops' in call)) return write(call)
       if (call.kind === 'writeAtomically') return storage.writeAtomically(call.ops.map(withBytes))
-      return new Pending(storage.gather(() => call.ops.forEach(write)))
+      return new PendingResult(storage.batch(() => call.ops.forEach(write)))
     },
-    look: () => ({ ...lookAtLog(storage.log), ...metaOf(storage) }),
+    observe: () => ({ ...observeLog(storage.log), ...observePaxosState(storage) }),
     close: () => storage.close(),
-    abandon: () => storage.log.abandon(),
+    simulateCrash: () => storage.log.simulateCrash(),
   }
 }
 
 function withBytes(write: Write): PaxosOp<Uint8Array, Uint8Array> {
-  if (write.kind === 'appendEntry') return { ...write, entry: bytesOf(write.entry) }
+  if (write.kind === 'appendEntry') return { ...write, entry: valueToBytes(write.entry) }
   if (write.kind === 'setSnapshot')
-    return { ...write, snapshot: write.snapshot === undefined ? undefined : bytesOf(write.snapshot) }
-  return 'entries' in write ? { ...write, entries: eachName(write.entries).map(bytesOf) } : write
+    return { ...write, snapshot: write.snapshot === undefined ? undefined : valueToBytes(write.snapshot) }
+  return 'entries' in write ? { ...write, entries: expandNames(write.entries).map(valueToBytes) } : write
 }
 
-function metaOf(storage: Paxos): Facts {
+function observePaxosState(storage: Paxos): ObservedState {
   const found = {
     promise: storage.getPromise(),
     'accepted round': storage.getAcceptedRound(),
     'decided index': storage.getDecidedIdx() || undefined,
-    snapshot: named(storage.getSnapshot()),
+    snapshot: consumeValue(storage.getSnapshot()),
     'stop sign': storage.getStopsign(),
   }
   return Object.fromEntries(

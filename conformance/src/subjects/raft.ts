@@ -1,16 +1,23 @@
-/** The log and the hard state of one Raft node, called as an engine that keeps Raft's rules calls them. */
+/** Model and driver for the log and hard state of a Raft node. */
 import { type HardState, type LogId, MemorySnapshotStore, type RaftEntry, RaftStorage } from 'holdfast/raft'
 import type { Draw } from '../core/draw.ts'
-import { type Applied, type Facts, type Model, Pending, type Storage, type Subject } from '../core/subject.ts'
-import { auditFacts, named, type OpenLog, openOn } from './log.ts'
-import { bytesOf, overwrite, valueName } from './values.ts'
+import {
+  type Model,
+  type ObservedState,
+  PendingResult,
+  type StoreDriver,
+  type Subject,
+  type Transition,
+} from '../core/subject.ts'
+import { consumeValue, type OpenLog, observeAudit, openOnLog } from './log.ts'
+import { overwrite, valueName, valueToBytes } from './values.ts'
 
 interface Entry extends LogId {
   readonly value: string
 }
 
 interface RaftState {
-  /** The place just before the first entry. */
+  /** The index and term just before the first entry. */
   readonly boundary: LogId
   readonly entries: readonly Entry[]
   readonly hardState: HardState | undefined
@@ -19,8 +26,8 @@ interface RaftState {
 type Call =
   | { readonly kind: 'append'; readonly entries: readonly Entry[] }
   | { readonly kind: 'save'; readonly state: HardState }
-  /** `saveLater`: visible at once, and durable later. */
-  | { readonly kind: 'saveWith' | 'saveLater'; readonly state: HardState; readonly entries: readonly Entry[] }
+  /** `saveAsync` is visible immediately and becomes durable later. */
+  | { readonly kind: 'saveWith' | 'saveAsync'; readonly state: HardState; readonly entries: readonly Entry[] }
   | { readonly kind: 'truncate'; readonly from: number }
   | { readonly kind: 'purge' | 'installSnapshot'; readonly at: LogId }
   | { readonly kind: 'entries'; readonly low: number; readonly high: number; readonly maxBytes?: number }
@@ -29,51 +36,51 @@ type Call =
   | { readonly kind: 'term' | 'entry'; readonly index: number }
   | { readonly kind: 'flush' }
 
-const nowhere: LogId = { index: 0, term: 0 }
-const lastOf = ({ entries, boundary }: RaftState): LogId => entries.at(-1) ?? boundary
+const zeroLogId: LogId = { index: 0, term: 0 }
+const lastEntryId = ({ entries, boundary }: RaftState): LogId => entries.at(-1) ?? boundary
 const termAt = ({ entries, boundary }: RaftState, index: number): number =>
-  (entries.find((one) => one.index === index) ?? boundary).term
+  (entries.find((entry) => entry.index === index) ?? boundary).term
 
-/** A new node may begin where terms and indexes no longer have 32 bits, or with more entries than a cache holds. */
-function beginningOf({ hardState, ...raft }: RaftState, draw: Draw, number: number): Call | undefined {
-  if (lastOf({ hardState, ...raft }).index > 0) return undefined
-  if (hardState?.currentTerm === farTerm)
-    return { kind: 'installSnapshot', at: { index: 2 ** 32 - 3, term: farTerm } }
-  const how = draw.weighted({ plain: 70, far: 9, many: 1 })
-  if (how === 'far')
-    return { kind: 'save', state: { ...hardState, currentTerm: farTerm, votedFor: undefined } }
+/** Occasionally starts a new node with terms and indexes near 2^32, or enough entries to overflow a cache. */
+function drawInitialCall({ hardState, ...raft }: RaftState, draw: Draw, stepId: number): Call | undefined {
+  if (lastEntryId({ hardState, ...raft }).index > 0) return undefined
+  if (hardState?.currentTerm === largeTerm)
+    return { kind: 'installSnapshot', at: { index: 2 ** 32 - 3, term: largeTerm } }
+  const scenario = draw.weighted({ plain: 70, far: 9, many: 1 })
+  if (scenario === 'far')
+    return { kind: 'save', state: { ...hardState, currentTerm: largeTerm, votedFor: undefined } }
   const term = hardState?.currentTerm ?? 0
   const entries = (count: number) =>
-    Array.from({ length: count }, (_, at) => ({ index: 1 + at, term, value: `v${number}.${at}:100` }))
-  return how === 'many' ? { kind: 'append', entries: entries(2_000) } : undefined
+    Array.from({ length: count }, (_, at) => ({ index: 1 + at, term, value: `v${stepId}.${at}:100` }))
+  return scenario === 'many' ? { kind: 'append', entries: entries(2_000) } : undefined
 }
 
-const farTerm = 2 ** 32 + 5
+const largeTerm = 2 ** 32 + 5
 
-function nextCall(raft: RaftState, draw: Draw, number: number): Call {
-  const beginning = beginningOf(raft, draw, number)
-  if (beginning !== undefined) return beginning
+function nextCall(raft: RaftState, draw: Draw, stepId: number): Call {
+  const initial = drawInitialCall(raft, draw, stepId)
+  if (initial !== undefined) return initial
   const { boundary, hardState = { currentTerm: 0, votedFor: undefined } } = raft
   const { currentTerm: term, votedFor, commit = 0 } = hardState
-  const last = lastOf(raft).index
+  const last = lastEntryId(raft).index
   const committed = Math.max(commit, boundary.index)
-  const entries = (from: number, of: number): Entry[] =>
-    draw.list(3, (at) => ({ index: from + at, term: of, value: valueName(draw, number, at) }))
+  const entries = (from: number, entryTerm: number): Entry[] =>
+    draw.list(3, (at) => ({ index: from + at, term: entryTerm, value: valueName(draw, stepId, at) }))
   const kind = draw.weighted({
-    ...{ append: 6, vote: 3, leader: 3, saveLater: 5, commit: 2, purge: 2, read: 3 },
-    ...{ again: 1, truncate: 1, install: 1, flush: 1, wrong: 1, replaceSuffix: 1, match: 1, entry: 2 },
+    ...{ append: 6, vote: 3, leader: 3, saveAsync: 5, commit: 2, purge: 2, read: 3 },
+    ...{ duplicate: 1, truncate: 1, install: 1, flush: 1, invalid: 1, replaceSuffix: 1, match: 1, entry: 2 },
   })
   switch (kind) {
     case 'append':
-    case 'saveLater': {
-      // From where the log ends, or over what another leader has written and nobody has committed.
+    case 'saveAsync': {
+      // Append at the end, or overwrite uncommitted entries from an earlier term.
       const from = draw.backFrom(last + 1, last - committed)
       const first = from <= last && termAt(raft, from) < term ? from : last + 1
       const fresh = entries(first, term)
       return kind === 'append' ? { kind, entries: fresh } : { kind, state: hardState, entries: fresh }
     }
-    case 'again': {
-      // A message that comes late: the log has all of it, and may have more.
+    case 'duplicate': {
+      // Simulate a delayed message whose entries are already in the log.
       const to = draw.backFrom(raft.entries.length, 3)
       return { kind: 'append', entries: raft.entries.slice(Math.max(0, to - 2), to) }
     }
@@ -97,7 +104,7 @@ function nextCall(raft: RaftState, draw: Draw, number: number): Call {
     }
     case 'install': {
       const index = draw.backFrom(last + 2, last + 1 - committed)
-      // Of what the log has there, or of a leader whose entries are to take its place.
+      // The snapshot either matches the log or comes from a leader whose entries supersede it.
       const isKnown = index === committed || (index <= last && draw.below(2) === 0)
       return { kind: 'installSnapshot', at: { index, term: isKnown ? termAt(raft, index) : term } }
     }
@@ -124,7 +131,7 @@ function nextCall(raft: RaftState, draw: Draw, number: number): Call {
     }
     case 'flush':
       return { kind }
-    case 'wrong':
+    case 'invalid':
       return draw.below(2) === 0
         ? { kind: 'save', state: { ...hardState, votedFor: 'another' } }
         : { kind: 'append', entries: [{ index: last + 3, term, value: '' }] }
@@ -133,52 +140,55 @@ function nextCall(raft: RaftState, draw: Draw, number: number): Call {
   }
 }
 
-function apply(raft: RaftState, call: Call): Applied<RaftState> {
+function apply(raft: RaftState, call: Call): Transition<RaftState> {
   const { boundary, entries, hardState } = raft
-  const last = lastOf(raft)
-  const done = (change: Partial<RaftState>, isDurable: boolean, answer?: unknown) => ({
-    ...{ state: { ...raft, ...change }, answer: { done: answer }, isDurable },
+  const last = lastEntryId(raft)
+  const succeeded = (change: Partial<RaftState>, isDurable: boolean, result?: unknown) => ({
+    ...{ state: { ...raft, ...change }, result: { returned: result }, isDurable },
   })
-  const read = (answer: unknown) => ({ state: raft, answer: { done: answer }, isDurable: false })
-  const threw = (error: string) => ({ state: raft, answer: { threw: error }, isDurable: false })
+  const read = (result: unknown) => ({ state: raft, result: { returned: result }, isDurable: false })
+  const threw = (error: string) => ({ state: raft, result: { threw: error }, isDurable: false })
   switch (call.kind) {
     case 'append': {
       const [first] = call.entries
       if (first !== undefined && first.index > last.index + 1) return threw('LogGapError')
-      const changed = appended(raft, call.entries)
-      return done({ entries: changed }, changed !== entries)
+      const changed = mergeEntries(raft, call.entries)
+      return succeeded({ entries: changed }, changed !== entries)
     }
     case 'save':
     case 'saveWith':
-    case 'saveLater': {
+    case 'saveAsync': {
       const { currentTerm, votedFor } = call.state
       const isSameTerm = currentTerm === hardState?.currentTerm
       if (isSameTerm && hardState.votedFor !== undefined && hardState.votedFor !== votedFor)
         return threw('HardStateRegressionError')
       const isVoteSame = isSameTerm && hardState.votedFor === votedFor
-      const changed = call.kind === 'save' ? entries : appended(raft, call.entries)
-      return done({ entries: changed, hardState: call.state }, !isVoteSame || changed !== entries)
+      const changed = call.kind === 'save' ? entries : mergeEntries(raft, call.entries)
+      return succeeded({ entries: changed, hardState: call.state }, !isVoteSame || changed !== entries)
     }
     case 'truncate':
-      return done({ entries: entries.filter(({ index }) => index < call.from) }, call.from <= last.index)
+      return succeeded({ entries: entries.filter(({ index }) => index < call.from) }, call.from <= last.index)
     case 'purge':
     case 'installSnapshot': {
       const { at } = call
-      if (at.index <= boundary.index) return done({}, false)
-      const isThere = entries.some(({ index, term }) => index === at.index && term === at.term)
-      const rest = isThere ? entries.filter(({ index }) => index > at.index) : []
-      return done({ boundary: at, entries: rest }, call.kind === 'installSnapshot')
+      if (at.index <= boundary.index) return succeeded({}, false)
+      const matchesLog = entries.some(({ index, term }) => index === at.index && term === at.term)
+      const rest = matchesLog ? entries.filter(({ index }) => index > at.index) : []
+      return succeeded({ boundary: at, entries: rest }, call.kind === 'installSnapshot')
     }
     case 'entries': {
       const { low, high, maxBytes } = call
       if (low <= boundary.index) return threw('CompactedError')
       if (high > last.index + 1) return threw('UnavailableError')
-      const found = entries.filter(({ index }) => index >= low && index < high).map(say)
+      const found = entries.filter(({ index }) => index >= low && index < high).map(formatEntry)
       return read(maxBytes === undefined ? found : found.slice(0, 1))
     }
     case 'replaceSuffix': {
       const kept = entries.filter(({ index }) => index < call.from)
-      return done({ entries: [...kept, ...call.entries] }, call.from <= last.index || call.entries.length > 0)
+      return succeeded(
+        { entries: [...kept, ...call.entries] },
+        call.from <= last.index || call.entries.length > 0,
+      )
     }
     case 'match':
       if (call.at.index < boundary.index) return read('purged')
@@ -190,38 +200,40 @@ function apply(raft: RaftState, call: Call): Applied<RaftState> {
       if (call.index < boundary.index) return threw('CompactedError')
       return call.index > last.index ? threw('UnavailableError') : read(termAt(raft, call.index))
     case 'flush':
-      return done({}, true)
+      return succeeded({}, true)
     default:
       return call satisfies never
   }
 }
 
-/** What is there already with the same term stays; from the first one on that is not, all is replaced. */
-function appended({ entries }: RaftState, given: readonly Entry[]): readonly Entry[] {
+/** Skips entries that already exist with the same term, and replaces the log from the first mismatch. */
+function mergeEntries({ entries }: RaftState, incoming: readonly Entry[]): readonly Entry[] {
   const terms = new Map(entries.map(({ index, term }) => [index, term]))
-  const at = given.findIndex(({ index, term }) => terms.get(index) !== term)
-  const from = given[at]?.index
-  return from === undefined ? entries : [...entries.filter(({ index }) => index < from), ...given.slice(at)]
+  const at = incoming.findIndex(({ index, term }) => terms.get(index) !== term)
+  const from = incoming[at]?.index
+  return from === undefined
+    ? entries
+    : [...entries.filter(({ index }) => index < from), ...incoming.slice(at)]
 }
 
-const say = ({ term, value }: Omit<Entry, 'index'>): string => `${term}: ${value}`
+const formatEntry = ({ term, value }: Omit<Entry, 'index'>): string => `${term}: ${value}`
 
-/** Everything that a node shows, but for what an audit finds. */
-function factsOf({ boundary, entries, hardState }: RaftState): Facts {
+/** Flattens the state for comparison. The driver adds any audit findings. */
+function observeRaftState({ boundary, entries, hardState }: RaftState): ObservedState {
   const last = entries.at(-1) ?? boundary
   return {
     ...{ boundary: `${boundary.index} of term ${boundary.term}`, last: `${last.index} of term ${last.term}` },
     ...(hardState && { vote: `${hardState.votedFor ?? 'none'} in term ${hardState.currentTerm}` }),
     ...(hardState?.commit !== undefined && { commit: hardState.commit }),
-    ...Object.fromEntries(entries.map((entry) => [`entry ${entry.index}`, say(entry)])),
+    ...Object.fromEntries(entries.map((entry) => [`entry ${entry.index}`, formatEntry(entry)])),
   }
 }
 
 export const raftModel: Model<RaftState, Call> = {
-  blank: { boundary: nowhere, entries: [], hardState: undefined },
+  initial: { boundary: zeroLogId, entries: [], hardState: undefined },
   next: nextCall,
   apply,
-  facts: factsOf,
+  observe: observeRaftState,
 }
 
 export function raftSubject(openLog: OpenLog): Subject<RaftState, Call> {
@@ -231,39 +243,42 @@ export function raftSubject(openLog: OpenLog): Subject<RaftState, Call> {
       const options = { failpoints }
       const snapshots = new MemorySnapshotStore()
       const open = () => openLog(directory, { ...options, ...environment })
-      return storageOf(openOn(open, (log) => new RaftStorage({ log, snapshots }, options)))
+      return createDriver(openOnLog(open, (log) => new RaftStorage({ log, snapshots }, options)))
     },
   }
 }
 
-function storageOf(storage: RaftStorage): Storage<Call> {
+function createDriver(storage: RaftStorage): StoreDriver<Call> {
   const { log, hardState } = storage
-  // It has all that is purged.
-  storage.state = { durableApplied: () => ({ index: Number.MAX_SAFE_INTEGER, term: 0 }) }
+  // Pretend that the state machine has applied every entry, so that any purge is allowed.
+  storage.attachStateMachine({ durableApplied: () => ({ index: Number.MAX_SAFE_INTEGER, term: 0 }) })
   return {
     perform(call) {
       switch (call.kind) {
         case 'append':
-          return lending(call.entries, (entries) => log.append(entries))
+          return withBorrowedBuffers(call.entries, (entries) => log.append(entries))
         case 'save':
           return hardState.save(call.state)
         case 'saveWith':
-          return lending(call.entries, (entries) => hardState.saveWith(call.state, entries))
-        case 'saveLater':
-          return lending(
+          return withBorrowedBuffers(call.entries, (entries) => hardState.saveWith(call.state, entries))
+        case 'saveAsync':
+          return withBorrowedBuffers(
             call.entries,
-            (entries) => new Pending(storage.save({ hardState: call.state, entries })),
+            (entries) => new PendingResult(storage.save({ hardState: call.state, entries })),
           )
         case 'truncate':
           return log.truncate(call.from)
         case 'entries':
-          return log.entries(call.low, call.high, { maxBytes: call.maxBytes }).map(entryOf).map(say)
+          return log
+            .entries(call.low, call.high, { maxBytes: call.maxBytes })
+            .map(toModelEntry)
+            .map(formatEntry)
         case 'replaceSuffix':
-          return lending(call.entries, (entries) => log.replaceSuffix(call.from, entries))
+          return withBorrowedBuffers(call.entries, (entries) => log.replaceSuffix(call.from, entries))
         case 'match':
           return log.match(call.at).kind
         case 'entry':
-          return [say(entryOf(log.entry(call.index)))]
+          return [formatEntry(toModelEntry(log.entry(call.index)))]
         case 'term':
           return log.term(call.index)
         case 'flush':
@@ -272,30 +287,30 @@ function storageOf(storage: RaftStorage): Storage<Call> {
           return log[call.kind](call.at)
       }
     },
-    look() {
+    observe() {
       const { firstIndex, lastIndex, purgeBoundary: boundary, lastLogId } = log
-      const entries = log.entries(firstIndex, lastIndex + 1).map(entryOf)
-      const facts = factsOf({ boundary, entries, hardState: hardState.load() })
+      const entries = log.entries(firstIndex, lastIndex + 1).map(toModelEntry)
+      const observed = observeRaftState({ boundary, entries, hardState: hardState.load() })
       return {
-        ...facts,
+        ...observed,
         last: `${lastLogId.index} of term ${lastLogId.term}`,
-        ...auditFacts(log.log.audit()),
+        ...observeAudit(storage.logStore.audit()),
       }
     },
     close: () => log.close(),
-    abandon: () => log.log.abandon(),
+    simulateCrash: () => storage.logStore.simulateCrash(),
   }
 }
 
-const entryOf = ({ index, term, data }: RaftEntry): Entry => ({ index, term, value: named(data) })
+const toModelEntry = ({ index, term, data }: RaftEntry): Entry => ({ index, term, value: consumeValue(data) })
 
-function lending<T>(entries: readonly Entry[], use: (entries: RaftEntry[]) => T): T {
-  const lent = entries.map(
-    ({ index, term, value }) => ({ index, term, kind: 'command', data: bytesOf(value) }) as const,
+function withBorrowedBuffers<T>(entries: readonly Entry[], use: (entries: RaftEntry[]) => T): T {
+  const borrowed = entries.map(
+    ({ index, term, value }) => ({ index, term, kind: 'command', data: valueToBytes(value) }) as const,
   )
   try {
-    return use(lent)
+    return use(borrowed)
   } finally {
-    for (const { data } of lent) overwrite(data)
+    for (const { data } of borrowed) overwrite(data)
   }
 }

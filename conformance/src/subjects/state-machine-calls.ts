@@ -1,64 +1,73 @@
-/** The calls of a state machine, as an engine that applies a log makes them. */
+/** Generates the calls that a consensus engine makes on a state machine. */
 import type { Draw } from '../core/draw.ts'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
 import { valueName } from './values.ts'
 
 export interface MachineState {
-  /** All that was applied, from the first entry on. */
+  /** Every applied entry, starting at index 1. */
   readonly log: readonly ModelEntry[]
   readonly view: ModelView
 }
 
-export type Call =
-  /** `report`: the answer is all that is said of each entry, not its code alone. */
+export type MachineCall =
+  /** With `report`, the result includes details and expired keys in addition to the result codes. */
   | { readonly kind: 'apply'; readonly entries: readonly ModelEntry[]; readonly report?: true }
-  /** Puts so many keys, each by an entry of its own. */
+  /** Puts `count` keys, one per entry. */
   | { readonly kind: 'fill'; readonly count: number }
   | { readonly kind: 'collect'; readonly limit: number }
-  | { readonly kind: 'flush' | 'checkpoint' | 'reset' | 'ask' }
+  | { readonly kind: 'flush' | 'checkpoint' | 'reset' | 'query' }
   | { readonly kind: 'createSnapshot'; readonly native?: boolean }
-  /** Another replica is made of the newest snapshot and the log behind it. It must be the same as this one. */
+  /**
+   * Rebuilds a replica from the latest snapshot and the entries after it, and checks that it is identical.
+   */
   | { readonly kind: 'rebuild'; readonly log: readonly ModelEntry[] }
-  /** Installs the snapshot of a replica that has applied `log`. `isCut`: the process dies when all was received. */
+  /**
+   * Installs a snapshot from a replica that has applied `log`. `isInterrupted` simulates a crash after the
+   * last block is received, then resumes the install.
+   */
   | {
       readonly kind: 'install'
       readonly log: readonly ModelEntry[]
       readonly native?: boolean
-      readonly isCut?: boolean
+      readonly isInterrupted?: boolean
     }
 
-/** By their bytes they come in another order than by their length. */
+/** Keys whose bytewise order differs from their order by length. */
 export const keys = ['a', 'b', 'ab', 'ba'] as const
 
-function nextCommand(draw: Draw, number: number): ModelCommand {
+function nextCommand(draw: Draw, stepId: number): ModelCommand {
   const kind = draw.weighted({ put: 6, cas: 4, delete: 3, touch: 2, noop: 1, config: 1 })
   const key = draw.below(30) === 29 ? '' : draw.pick(keys)
   const ttl = draw.below(3) === 2 ? { ttlMs: draw.below(60) } : {}
-  const value = valueName(draw, number)
+  const value = valueName(draw, stepId)
   if (kind === 'put') return { kind, key, value, ...ttl }
   if (kind === 'cas')
-    return { kind, key, expected: draw.pick([null, `v${number - 1}.0:16`, '']), value, ...ttl }
+    return { kind, key, expected: draw.pick([null, `v${stepId - 1}.0:16`, '']), value, ...ttl }
   if (kind === 'touch') return { kind, key, ttlMs: 1 + draw.below(60) }
-  if (kind === 'config') return { kind, membership: `members ${number}` }
+  if (kind === 'config') return { kind, membership: `members ${stepId}` }
   return kind === 'delete' ? { kind, key } : { kind }
 }
 
-/** Entries that go on after `view`. */
-function nextEntries({ index, term, clock }: ModelView, draw: Draw, number: number): ModelEntry[] {
-  // A new log may begin where terms and times no longer have 32 bits.
-  const isFar = index === 0 && draw.below(8) === 7
-  const [from, now] = isFar ? [2 ** 32 - 1, 2 ** 40] : [Math.max(1, term), clock]
+/** Draws the entries that follow the last applied one. */
+function nextEntries({ index, term, clock }: ModelView, draw: Draw, stepId: number): ModelEntry[] {
+  // Occasionally start with terms and times that overflow 32 bits.
+  const isLarge = index === 0 && draw.below(8) === 7
+  const [from, now] = isLarge ? [2 ** 32 - 1, 2 ** 40] : [Math.max(1, term), clock]
   const next = from + (draw.below(6) === 5 ? 1 : 0)
   return Array.from({ length: 1 + draw.below(4) }, (_, at) => ({
-    ...{ index: index + 1 + at, term: next, command: nextCommand(draw, number * 10 + at) },
+    ...{ index: index + 1 + at, term: next, command: nextCommand(draw, stepId * 10 + at) },
     ...(draw.below(4) < 3 && { time: now + draw.below(40) }),
   }))
 }
 
-/** A batch that is no piece of a log. */
-function wrongEntries({ index, term }: ModelView, draw: Draw): ModelEntry[] {
-  const entry = (offset: number, more = 1): ModelEntry => ({
-    ...{ index: index + offset, term: term + more, command: { kind: 'put', key: 'a', value: 'refused' } },
+/** Draws a batch with a gap, a duplicate, reordered entries or a decreasing term. */
+function drawInvalidBatch({ index, term }: ModelView, draw: Draw): ModelEntry[] {
+  const entry = (offset: number, termOffset = 1): ModelEntry => ({
+    ...{
+      index: index + offset,
+      term: term + termOffset,
+      command: { kind: 'put', key: 'a', value: 'refused' },
+    },
   })
   return draw.pick([
     [entry(2)],
@@ -70,30 +79,30 @@ function wrongEntries({ index, term }: ModelView, draw: Draw): ModelEntry[] {
 }
 
 export interface StateMachineTraits {
-  /** Whether it makes snapshots of kind `native`. */
+  /** Whether the state machine supports `native` snapshots. Default: `false`. */
   readonly hasNative?: boolean
 }
 
 export function nextCall(
   { log, view }: MachineState,
   draw: Draw,
-  number: number,
+  stepId: number,
   traits: StateMachineTraits,
-): Call {
+): MachineCall {
   if (view.index === 0 && draw.below(80) === 79) return { kind: 'fill', count: 1_100 }
   const kind = draw.weighted({
-    ...{ apply: 20, again: 2, wrong: 1, ask: 2, collect: 1, flush: 1, checkpoint: 1 },
+    ...{ apply: 20, duplicate: 2, invalid: 1, query: 2, collect: 1, flush: 1, checkpoint: 1 },
     ...{ createSnapshot: 2, rebuild: 1, install: 2, reset: 1 },
   })
   const native = () => (traits.hasNative === true && draw.below(2) === 1 ? { native: true } : {})
   switch (kind) {
     case 'apply':
-    case 'again': {
-      const known = kind === 'again' ? log.slice(-1 - draw.below(3)) : []
-      return { kind: 'apply', entries: [...known, ...nextEntries(view, draw, number)], report: true }
+    case 'duplicate': {
+      const known = kind === 'duplicate' ? log.slice(-1 - draw.below(3)) : []
+      return { kind: 'apply', entries: [...known, ...nextEntries(view, draw, stepId)], report: true }
     }
-    case 'wrong':
-      return { kind: 'apply', entries: wrongEntries(view, draw) }
+    case 'invalid':
+      return { kind: 'apply', entries: drawInvalidBatch(view, draw) }
     case 'collect':
       return { kind, limit: 1 + draw.below(3) }
     case 'createSnapshot':
@@ -101,16 +110,16 @@ export function nextCall(
     case 'rebuild':
       return { kind, log }
     case 'install': {
-      // Ahead of this one; now and then behind.
-      const theirs = draw.below(8) === 7 ? log.slice(0, -1) : [...log, ...nextEntries(view, draw, number)]
-      return { kind, log: theirs, ...native(), ...(draw.below(3) === 2 && { isCut: true }) }
+      // The sender is usually ahead of this replica, and occasionally behind it.
+      const senderLog = draw.below(8) === 7 ? log.slice(0, -1) : [...log, ...nextEntries(view, draw, stepId)]
+      return { kind, log: senderLog, ...native(), ...(draw.below(3) === 2 && { isInterrupted: true }) }
     }
     default:
       return { kind }
   }
 }
 
-/** Of a call that fills. */
+/** Builds the entries for a `fill` call. */
 export function entriesToFill(
   { index, term }: Pick<ModelView, 'index' | 'term'>,
   count: number,

@@ -1,10 +1,10 @@
-/** Entries for a state machine, and what it shows, as texts. */
-import type { ApplyEntry, Command, StateMachine } from 'holdfast/kv'
+/** Builds model entries, and converts between the model's strings and the state machine's bytes. */
+import type { ApplyEntry, Command, KeyValueStore } from 'holdfast/kv'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
-import { bytesOf, nameOf, overwrite } from './values.ts'
+import { identifyValue, overwrite, valueToBytes } from './values.ts'
 
-/** A command, or a command with its time. */
-export type Step = ModelCommand | { readonly time: number; readonly command: ModelCommand }
+/** A command with an optional timestamp. */
+export type CommandStep = ModelCommand | { readonly time: number; readonly command: ModelCommand }
 
 export function put(key: string, value: string, ttlMs?: number): ModelCommand {
   return { kind: 'put', key, value, ...(ttlMs === undefined ? {} : { ttlMs }) }
@@ -28,12 +28,12 @@ export function config(membership: string): ModelCommand {
 
 export const noop: ModelCommand = { kind: 'noop' }
 
-export function at(time: number, command: ModelCommand): Step {
+export function at(time: number, command: ModelCommand): CommandStep {
   return { time, command }
 }
 
-/** Entries from `from` on, of one term. */
-export function entriesFrom(from: number, steps: readonly Step[], term = 1): ModelEntry[] {
+/** Builds consecutive entries in one term, starting at index `from`. */
+export function entriesFrom(from: number, steps: readonly CommandStep[], term = 1): ModelEntry[] {
   return steps.map((step, offset) => ({
     index: from + offset,
     term,
@@ -41,14 +41,14 @@ export function entriesFrom(from: number, steps: readonly Step[], term = 1): Mod
   }))
 }
 
-/** Of a text; of a name as in `values.ts`, the value that it names. */
+/** Encodes a string as UTF-8, or expands it if it is a value name (see `values.ts`). */
 export function bytes(text: string): Uint8Array {
-  return /^v\d+\.\d+:\d+$/.test(text) ? bytesOf(text) : new Uint8Array(Buffer.from(text))
+  return /^v\d+\.\d+:\d+$/.test(text) ? valueToBytes(text) : new Uint8Array(Buffer.from(text))
 }
 
-/** What {@link bytes} made them of. The bytes may be used for something else then. */
+/** Reverses {@link bytes}, then overwrites the buffer to expose aliasing bugs. */
 export function text(value: Uint8Array): string {
-  const name = nameOf(value)
+  const name = identifyValue(value)
   const text = /^v\d+\.\d+:\d+$/.test(name) ? name : Buffer.from(value).toString()
   overwrite(value)
   return text
@@ -58,7 +58,7 @@ export function realEntry({ index, term, time, command }: ModelEntry): ApplyEntr
   return { index, term, command: realCommand(command), ...(time === undefined ? {} : { time }) }
 }
 
-export function realCommand(command: ModelCommand): Command {
+function realCommand(command: ModelCommand): Command {
   switch (command.kind) {
     case 'noop':
       return command
@@ -78,8 +78,8 @@ export function realCommand(command: ModelCommand): Command {
   }
 }
 
-/** Everything that can be seen of a state machine that serves. */
-export function viewOf(machine: StateMachine): ModelView {
+/** Reads the entire visible state of a running state machine. */
+export function readModelView(machine: KeyValueStore): ModelView {
   const { index, term, clock } = machine.applied()
   const membership = machine.membership()
   const { items } = machine.scan({ limit: Number.MAX_SAFE_INTEGER })

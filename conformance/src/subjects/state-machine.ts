@@ -1,44 +1,47 @@
-/** A replicated key-value state machine: what it holds is what its log says, however that is cut into batches, and whatever happens meanwhile. */
-import type { Applied, Model, Subject } from '../core/subject.ts'
+/**
+ * Subject for the key-value state machine. Its state must depend only on the log, regardless of batch
+ * boundaries and maintenance operations.
+ */
+import type { Model, Subject, Transition } from '../core/subject.ts'
 import {
-  type Call,
   entriesToFill,
+  type MachineCall,
   type MachineState,
   nextCall,
   type StateMachineTraits,
 } from './state-machine-calls.ts'
+import { type CreateStateMachine, openStateMachine } from './state-machine-driver.ts'
 import {
   applyEntry,
-  factsOf,
+  emptyModelView,
+  formatModelResult,
   type ModelEntry,
   type ModelView,
-  nothingApplied,
-  sayResult,
+  observeModelView,
 } from './state-machine-model.ts'
-import { answersOf } from './state-machine-questions.ts'
-import { type CreateStateMachine, openStateMachine } from './state-machine-storage.ts'
+import { queryModel } from './state-machine-queries.ts'
 
-export type { Call } from './state-machine-calls.ts'
-export type { CreateStateMachine } from './state-machine-storage.ts'
+export type { MachineCall } from './state-machine-calls.ts'
+export type { CreateStateMachine } from './state-machine-driver.ts'
 
-const blank: MachineState = { log: [], view: nothingApplied }
+const initial: MachineState = { log: [], view: emptyModelView }
 
-/** `codes`: one for each entry, as it is told. */
+/** Applies a batch. Returns the new state, one formatted result per entry, and the expired keys. */
 function applyAll({ log, view }: MachineState, entries: readonly ModelEntry[], isReported = false) {
-  let now = view
+  let current = view
   const codes: string[] = []
-  const ended: string[] = []
+  const expiredKeys: string[] = []
   for (const entry of entries) {
-    const { view: next, result, expired } = applyEntry(now, entry)
-    codes.push(isReported ? sayResult(result) : result.code)
-    ended.push(...expired)
-    now = next
+    const { view: next, result, expired } = applyEntry(current, entry)
+    codes.push(isReported ? formatModelResult(result) : result.code)
+    expiredKeys.push(...expired)
+    current = next
   }
   const fresh = entries.filter(({ index }) => index > view.index)
-  return { state: { log: [...log, ...fresh], view: now }, codes, ended }
+  return { state: { log: [...log, ...fresh], view: current }, codes, expiredKeys }
 }
 
-function isPieceOfLog({ index, term }: ModelView, entries: readonly ModelEntry[]): boolean {
+function isValidBatch({ index, term }: ModelView, entries: readonly ModelEntry[]): boolean {
   const fresh = entries.filter((entry) => entry.index > index)
   const before = [{ index, term }, ...fresh]
   return (
@@ -49,57 +52,57 @@ function isPieceOfLog({ index, term }: ModelView, entries: readonly ModelEntry[]
   )
 }
 
-function apply(state: MachineState, call: Call): Applied<MachineState> {
+function apply(state: MachineState, call: MachineCall): Transition<MachineState> {
   const { log, view } = state
-  const done = (answer: unknown, next = state, isDurable = false) => ({
+  const succeeded = (result: unknown, next = state, isDurable = false) => ({
     state: next,
-    answer: { done: answer },
+    result: { returned: result },
     isDurable,
   })
-  const threw = (name: string) => ({ state, answer: { threw: name }, isDurable: false })
+  const threw = (name: string) => ({ state, result: { threw: name }, isDurable: false })
   switch (call.kind) {
     case 'apply': {
-      if (!isPieceOfLog(view, call.entries)) return threw('BatchRejectedError')
-      const { state: next, codes, ended } = applyAll(state, call.entries, call.report)
-      return done(call.report ? { codes, ended } : codes, next)
+      if (!isValidBatch(view, call.entries)) return threw('BatchRejectedError')
+      const { state: next, codes, expiredKeys } = applyAll(state, call.entries, call.report)
+      return succeeded(call.report ? { codes, expiredKeys } : codes, next)
     }
     case 'fill':
-      return done('OK', applyAll(state, entriesToFill(view, call.count)).state)
+      return succeeded('OK', applyAll(state, entriesToFill(view, call.count)).state)
     case 'install': {
       if (call.log.length < log.length) return threw('SnapshotError')
-      return done('as it should', applyAll(state, call.log.slice(log.length)).state, true)
+      return succeeded('installed', applyAll(state, call.log.slice(log.length)).state, true)
     }
     case 'reset':
-      return done('no snapshots', blank, true)
-    case 'ask':
-      return done(answersOf(view))
+      return succeeded('no snapshots', initial, true)
+    case 'query':
+      return succeeded(queryModel(view))
     case 'rebuild':
-      return done('the same')
+      return succeeded('identical')
     case 'createSnapshot':
     case 'collect':
-      return done(undefined)
+      return succeeded(undefined)
     case 'flush':
     case 'checkpoint':
-      return done(undefined, state, true)
+      return succeeded(undefined, state, true)
     default:
       return call satisfies never
   }
 }
 
-export function stateMachineModel(traits: StateMachineTraits = {}): Model<MachineState, Call> {
+function stateMachineModel(traits: StateMachineTraits = {}): Model<MachineState, MachineCall> {
   return {
-    blank,
-    next: (state, draw, number) => nextCall(state, draw, number, traits),
+    initial,
+    next: (state, draw, stepId) => nextCall(state, draw, stepId, traits),
     apply,
-    facts: ({ view }) => factsOf(view),
-    keeps: ({ view }, now, durable) => view.index >= durable && now.view.index >= durable,
+    observe: ({ view }) => observeModelView(view),
+    canRecoverTo: ({ view }, current, durable) => view.index >= durable && current.view.index >= durable,
   }
 }
 
 export function stateMachineSubject(
   create: CreateStateMachine,
   traits?: StateMachineTraits,
-): Subject<MachineState, Call> {
+): Subject<MachineState, MachineCall> {
   return {
     ...stateMachineModel(traits),
     open: (directory, failpoints, environment) =>

@@ -1,10 +1,10 @@
-/** Reads system calls as strace writes them with `-f -y -xx`, one a line: every string in them is `"\x61\x62"`. */
+/** Parses the output of `strace -f -y -xx`, which has one call per line and hex-escapes every string. */
 
 export interface TracedCall {
   readonly thread: number
   readonly name: string
   readonly args: readonly string[]
-  /** `3</path>`, or `-1 ENOENT (...)`. `undefined`: the call has begun, and other threads go on before it returns. */
+  /** The return value, such as `3</path>` or `-1 ENOENT (...)`. `undefined` if the call is unfinished. */
   readonly result: string | undefined
 }
 
@@ -12,34 +12,34 @@ const linePattern = /^(\d+) +(.*)$/s
 const unfinished = ' <unfinished ...>'
 const resumedPattern = /^<\.\.\. \w+ resumed>(.*)$/s
 
-/** Puts calls together that other threads' lines have cut in two. */
+/** Parses trace lines, reassembling calls that were split by output from other threads. */
 export class CallReader {
-  /** What was written of a call when it began, by thread. */
-  readonly #begun = new Map<number, string>()
+  /** The first half of each unfinished call, by thread. */
+  readonly #unfinished = new Map<number, string>()
 
-  /** `undefined`: the line is no call. */
-  take(line: string): TracedCall | undefined {
+  /** Returns `undefined` if the line is not a system call. */
+  parse(line: string): TracedCall | undefined {
     const [, thread = '', text = ''] = linePattern.exec(line) ?? []
     const number = Number(thread)
     if (text.endsWith(unfinished)) {
-      const begun = text.slice(0, -unfinished.length)
-      this.#begun.set(number, begun)
-      return callOf(number, begun, undefined)
+      const started = text.slice(0, -unfinished.length)
+      this.#unfinished.set(number, started)
+      return parseCall(number, started, undefined)
     }
     const [, rest] = resumedPattern.exec(text) ?? []
-    const whole = rest === undefined ? text : `${this.#begun.get(number) ?? ''}${rest}`
-    const equals = whole.lastIndexOf(' = ')
-    const end = whole.lastIndexOf(')', equals)
-    return equals < 0 ? undefined : callOf(number, whole.slice(0, end), whole.slice(equals + 3))
+    const complete = rest === undefined ? text : `${this.#unfinished.get(number) ?? ''}${rest}`
+    const equals = complete.lastIndexOf(' = ')
+    const end = complete.lastIndexOf(')', equals)
+    return equals < 0 ? undefined : parseCall(number, complete.slice(0, end), complete.slice(equals + 3))
   }
 }
 
-function callOf(thread: number, text: string, result: string | undefined): TracedCall {
+function parseCall(thread: number, text: string, result: string | undefined): TracedCall {
   const open = text.indexOf('(')
   return { thread, name: text.slice(0, open), args: splitArguments(text.slice(open + 1)), result }
 }
 
-/** Splits at the commas that are not within brackets. Strings hold neither commas nor brackets, and may be very long. */
+/** Splits at top-level commas. Skips over strings, which may be very long and contain only hex escapes. */
 function splitArguments(text: string): string[] {
   const args: string[] = []
   let depth = 0
@@ -58,26 +58,26 @@ function splitArguments(text: string): string[] {
   return [...args, text.slice(from).trim()]
 }
 
-/** A number, in any base that strace writes. */
-export function numberIn(argument: string | undefined): number | undefined {
+/** Parses a leading decimal or hexadecimal integer. */
+export function parseTracedNumber(argument: string | undefined): number | undefined {
   const [found] = /^-?(?:0x[0-9a-f]+|\d+)/.exec(argument ?? '') ?? []
   return found === undefined ? undefined : Number(found)
 }
 
-/** The path that strace shows behind a descriptor, or behind AT_FDCWD. */
-export function shownPathIn(argument: string | undefined): string | undefined {
+/** Parses the path that strace prints after a file descriptor or AT_FDCWD. */
+export function parseDescriptorPath(argument: string | undefined): string | undefined {
   const [, hex] = /^(?:\d+|AT_FDCWD)<((?:\\x[0-9a-f]{2})*)>/.exec(argument ?? '') ?? []
   return hex === undefined ? undefined : fromHex(hex).toString()
 }
 
-/** The bytes of a string, or of all parts of a vector: `[{iov_base="...", iov_len=2}, ...]`. */
-export function bytesIn(argument = ''): Buffer {
+/** Decodes a string, or concatenates the buffers of an iovec array: `[{iov_base="...", iov_len=2}, ...]`. */
+export function parseTracedBytes(argument = ''): Buffer {
   const strings = argument.split('"').filter((_, at) => at % 2 === 1)
   return strings.length === 1 ? fromHex(strings[0] ?? '') : Buffer.concat(strings.map(fromHex))
 }
 
 function fromHex(text: string): Buffer {
-  // Megabytes of zeros are common, as files are filled before they are used.
+  // Fast path for all-zero data, because preallocation writes megabytes of it.
   if (text.startsWith('\\x00') && text.slice(4) === text.slice(0, -4)) return Buffer.alloc(text.length / 4)
   return Buffer.from(text.replaceAll('\\x', ''), 'hex')
 }

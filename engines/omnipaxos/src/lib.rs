@@ -1,5 +1,7 @@
-//! One node of OmniPaxos for a host in JavaScript, which keeps its storage and carries its messages. Everything crosses as JSON: what the
-//! host hands over lies where `reserve` said, and what the host is given is passed to its functions `storage` and `send`.
+//! An OmniPaxos node compiled to WebAssembly. The JavaScript host provides storage and message transport.
+//!
+//! All values cross the boundary as JSON. The host writes its input to the buffer returned by `reserve`, and
+//! receives output through the imported `storage` and `send` functions.
 
 use std::cell::RefCell;
 
@@ -18,7 +20,7 @@ struct Command(String);
 
 #[link(wasm_import_module = "host")]
 unsafe extern "C" {
-    /// Calls the storage. The answer is in the input, with the length that is returned.
+    /// Calls a storage method. The host writes the result to the input buffer and returns its length.
     fn storage(call: *const u8, length: usize) -> usize;
     fn send(to: u32, message: *const u8, length: usize);
 }
@@ -28,7 +30,7 @@ thread_local! {
     static INPUT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Where the host may write `length` bytes for what it calls, or answers, next.
+/// Resizes the input buffer to `length` bytes for the host's next argument or result, and returns its address.
 #[unsafe(no_mangle)]
 extern "C" fn reserve(length: usize) -> *mut u8 {
     INPUT.with_borrow_mut(|input| {
@@ -38,23 +40,23 @@ extern "C" fn reserve(length: usize) -> *mut u8 {
 }
 
 fn input<T: DeserializeOwned>() -> T {
-    INPUT.with_borrow(|input| serde_json::from_slice(input).expect("the host speaks JSON"))
+    INPUT.with_borrow(|input| serde_json::from_slice(input).expect("invalid JSON input"))
 }
 
 fn with_node(work: impl FnOnce(&mut OmniPaxos<Command, HostStorage>)) {
     NODE.with_borrow_mut(|node| {
-        let node = node.as_mut().expect("it was started");
+        let node = node.as_mut().expect("start() must be called first");
         work(node);
         let mut messages = Vec::new();
         node.take_outgoing_messages(&mut messages);
         for message in messages {
-            let text = serde_json::to_vec(&message).expect("messages are JSON");
+            let text = serde_json::to_vec(&message).expect("failed to serialize a message");
             unsafe { send(message.get_receiver() as u32, text.as_ptr(), text.len()) };
         }
     });
 }
 
-/// Begins with what is in the storage, as one of the nodes 1 to `nodes`.
+/// Starts node `pid` from its stored state, in a cluster with IDs 1 to `nodes`.
 #[unsafe(no_mangle)]
 extern "C" fn start(pid: u32, nodes: u32) {
     let cluster = ClusterConfig {
@@ -68,7 +70,7 @@ extern "C" fn start(pid: u32, nodes: u32) {
     };
     let node = cluster
         .build_for_server(server, HostStorage)
-        .expect("the configuration is right");
+        .expect("invalid cluster configuration");
     NODE.set(Some(node));
 }
 
@@ -82,21 +84,21 @@ extern "C" fn reconnected(pid: u32) {
     with_node(|node| node.reconnected(pid.into()));
 }
 
-/// Takes the message in the input.
+/// Handles the message in the input buffer.
 #[unsafe(no_mangle)]
 extern "C" fn receive() {
     let message: Message<Command> = input();
     with_node(|node| node.handle_incoming(message));
 }
 
-/// Proposes the text in the input. It is decided later, or never.
+/// Proposes the command in the input buffer. The proposal may be dropped without notice.
 #[unsafe(no_mangle)]
 extern "C" fn propose() {
     let command = input();
     with_node(|node| drop(node.append(command)));
 }
 
-/// `PaxosStorage` of the host: its operations are called as they are there.
+/// Proxy that forwards calls to the host's `PaxosStorage` by method name.
 struct HostStorage;
 
 impl HostStorage {
@@ -137,7 +139,7 @@ struct HostBallot {
     pid: u64,
 }
 
-fn ballot_of(
+fn host_ballot(
     Ballot {
         config_id,
         n,
@@ -153,7 +155,7 @@ fn ballot_of(
     }
 }
 
-fn operation_of(operation: StorageOp<Command>) -> Value {
+fn host_operation(operation: StorageOp<Command>) -> Value {
     match operation {
         StorageOp::AppendEntry(entry) => json!({ "kind": "appendEntry", "entry": entry }),
         StorageOp::AppendEntries(entries) => json!({ "kind": "appendEntries", "entries": entries }),
@@ -161,10 +163,10 @@ fn operation_of(operation: StorageOp<Command>) -> Value {
             json!({ "kind": "appendOnPrefix", "from": from, "entries": entries })
         }
         StorageOp::SetPromise(ballot) => {
-            json!({ "kind": "setPromise", "ballot": ballot_of(ballot) })
+            json!({ "kind": "setPromise", "ballot": host_ballot(ballot) })
         }
         StorageOp::SetAcceptedRound(ballot) => {
-            json!({ "kind": "setAcceptedRound", "ballot": ballot_of(ballot) })
+            json!({ "kind": "setAcceptedRound", "ballot": host_ballot(ballot) })
         }
         StorageOp::SetDecidedIndex(index) => json!({ "kind": "setDecidedIdx", "index": index }),
         StorageOp::SetCompactedIdx(index) => json!({ "kind": "setCompactedIdx", "index": index }),
@@ -172,14 +174,14 @@ fn operation_of(operation: StorageOp<Command>) -> Value {
         StorageOp::SetStopsign(None) => json!({ "kind": "setStopsign" }),
         StorageOp::SetSnapshot(None) => json!({ "kind": "setSnapshot" }),
         StorageOp::SetStopsign(Some(_)) | StorageOp::SetSnapshot(Some(_)) => {
-            unreachable!("nobody asks for a new configuration, or a snapshot")
+            unreachable!("this harness does not use reconfiguration or snapshots")
         }
     }
 }
 
 impl Storage<Command> for HostStorage {
     fn write_atomically(&mut self, operations: Vec<StorageOp<Command>>) -> StorageResult<()> {
-        let operations: Vec<Value> = operations.into_iter().map(operation_of).collect();
+        let operations: Vec<Value> = operations.into_iter().map(host_operation).collect();
         self.call(json!(["writeAtomically", [operations]]))
     }
     fn append_entry(&mut self, entry: Command) -> StorageResult<()> {

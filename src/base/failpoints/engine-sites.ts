@@ -1,42 +1,42 @@
-/** The failpoint sites of an engine's storage: one before each write, one before every deferred write, one before each read. */
+/**
+ * Failpoint sites common to Raft and Paxos storage: one per write operation, one for all deferred writes, and
+ * one for all reads.
+ */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
-/** Where the storage can be made to fail. */
 export interface EngineSites {
   readonly all: readonly FailpointSite[]
-  /** The site in front of the operation that metrics call `operation`. */
-  readonly of: (operation: string) => string
+  /** Returns the name of the site that precedes `operation`. */
+  readonly siteFor: (operation: string) => string
   readonly deferredWrite: string
   readonly read: string
 }
 
-export interface EngineSiteOptions {
-  /** In front of every name, before a dot. */
+interface EngineSiteOptions {
+  /** The first component of every site name, without the dot. */
   readonly prefix: string
-  /** The writes, as metrics call them. */
+  /** The write operations, named as in metrics. */
   readonly operations: readonly string[]
-  /** Where the storage is when the site before a read is hit. */
+  /** The description of the read site. */
   readonly readDescription: string
 }
 
-/** The sites of the storage whose writes are `operations`. */
-export function engineSitesOf({ prefix, operations, readDescription }: EngineSiteOptions): EngineSites {
-  const of = (operation: string): string => `${prefix}.${operation}`
-  const deferredWrite = of('deferred_write')
-  const read = of('read')
+export function createEngineSites({ prefix, operations, readDescription }: EngineSiteOptions): EngineSites {
+  const siteFor = (operation: string): string => `${prefix}.${operation}`
+  const deferredWrite = siteFor('deferred_write')
+  const read = siteFor('read')
   const all: readonly FailpointSite[] = [
     ...operations.map((operation) => ({
-      name: of(operation),
-      description: `${operation} was called, and nothing was handed to the log yet.`,
-      onReturn:
-        'the write fails as the disk would make it fail: nothing of it is there, and the caller is told so',
+      name: siteFor(operation),
+      description: `At the start of ${operation}, before it writes to the log.`,
+      onReturn: 'the write fails with a disk error and has no effect',
     })),
     {
       name: deferredWrite,
-      description: 'A deferred write of any kind is about to be handed to the log.',
-      onReturn: 'that one write vanishes and the caller is told so: how a lost non-synced write is modelled',
+      description: 'Before any deferred write is passed to the log.',
+      onReturn: 'the write is dropped and the caller gets an error, which models a lost unsynced write',
     },
-    { name: read, description: readDescription, onReturn: 'it is reported as corrupt' },
+    { name: read, description: readDescription, onReturn: 'the data is reported as corrupt' },
   ]
-  return { all, of, deferredWrite, read }
+  return { all, siteFor, deferredWrite, read }
 }

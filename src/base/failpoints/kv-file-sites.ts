@@ -1,32 +1,32 @@
-/** The failpoint sites of the state machine on files, beside those of every state machine. */
+/** Failpoint sites specific to the file backend of the key-value state machine. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
-const checkpointFails = 'the checkpoint fails, and is tried again later; an installation fails'
+const checkpointFails = 'the checkpoint fails and is retried later, or the snapshot installation fails'
 
 export const fileStateSites: readonly FailpointSite[] = [
   {
     name: 'state.files.flush',
-    description: 'Everything that was applied is about to be written to the journal.',
-    onReturn: 'the state machine fails: it is not known what is on disk',
+    description: 'Before applied changes are written to the journal.',
+    onReturn: 'the write is in doubt and the state machine fails',
   },
   {
     name: 'state.files.segment.next',
-    description: 'A segment file of the journal is full, and the next one is about to be used.',
-    onReturn: 'the batch is refused before it changed anything',
+    description: 'Before the journal switches from a full segment to the next one.',
+    onReturn: 'the batch is rejected and has no effect',
   },
   {
     name: 'state.files.segment.remove',
-    description: 'A segment file that is not needed any more is about to be removed, or to be used again.',
-    onReturn: 'the file stays until the next open',
+    description: 'Before an obsolete segment file is removed or recycled.',
+    onReturn: 'the file remains until the next open',
   },
   {
     name: 'state.files.checkpoint.write',
-    description: 'A part of a checkpoint is about to be written.',
+    description: 'Before a chunk of a checkpoint is written.',
     onReturn: checkpointFails,
   },
   {
     name: 'state.files.checkpoint.written',
-    description: 'A checkpoint is on disk, and the journal does not name it yet.',
+    description: 'After a checkpoint is on disk, before the journal refers to it.',
     onReturn: checkpointFails,
   },
 ]

@@ -1,4 +1,4 @@
-/** The failpoint sites of the state machine on LMDB, beside those of every state machine. */
+/** Failpoint sites specific to the LMDB backend of the key-value state machine. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
 export type LmdbStateSite =
@@ -14,42 +14,42 @@ interface LmdbStateFailpointSite extends FailpointSite {
   readonly name: LmdbStateSite
 }
 
-const buildFails = 'the new state is dropped, and the old one serves'
+const buildFails = 'the new state is discarded and the old state remains active'
 
 export const lmdbStateSites: readonly LmdbStateFailpointSite[] = [
   {
     name: 'state.lmdb.commit.before',
-    description: 'The transaction of what was applied is about to begin.',
-    onReturn: 'it fails before it changed anything, and is tried again with what is applied later',
+    description: 'Before the transaction that stores applied changes begins.',
+    onReturn: 'the commit fails with no effect, and is retried together with later changes',
   },
   {
     name: 'state.lmdb.copy.after',
-    description: 'A native copy was read to its end, and the snapshot of it is not complete.',
-    onReturn: 'the snapshot fails, and nothing of it is left',
+    description: 'After a native copy has been read, before its snapshot is complete.',
+    onReturn: 'the snapshot fails and leaves no files',
   },
   {
     name: 'state.lmdb.build.rows',
-    description: 'Some rows are about to be written into a new generation.',
+    description: 'Before a batch of rows is written to a new generation.',
     onReturn: buildFails,
   },
   {
     name: 'state.lmdb.publish.before_rename',
-    description: 'The new CURRENT file is written and synced, and is about to be renamed into its place.',
+    description: 'After the new CURRENT file is synced, before it is renamed into place.',
     onReturn: buildFails,
   },
   {
     name: 'state.lmdb.publish.after_rename',
-    description: 'CURRENT names the new generation, and the directory is not synced.',
-    onReturn: 'it is in doubt which generation is in use: the state machine has failed',
+    description: 'After CURRENT points to the new generation, before the directory is synced.',
+    onReturn: 'the active generation is in doubt and the state machine fails',
   },
   {
     name: 'state.lmdb.publish.after_sync',
-    description: 'CURRENT names the new generation, durably, and the old one still serves.',
-    onReturn: 'it is in doubt which generation is in use: the state machine has failed',
+    description: 'After the new CURRENT file is durable, before reads switch to the new generation.',
+    onReturn: 'the active generation is in doubt and the state machine fails',
   },
   {
     name: 'state.lmdb.remove_generation',
-    description: 'An old generation that nobody reads any more is about to be removed.',
-    onReturn: 'it stays until the next open',
+    description: 'Before an old generation with no remaining readers is removed.',
+    onReturn: 'the generation remains until the next open',
   },
 ]

@@ -1,4 +1,4 @@
-/** The failpoint sites of every state machine; a backend has its own beside these. */
+/** Failpoint sites common to all backends of the key-value state machine. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
 export type StateSite =
@@ -18,51 +18,50 @@ interface StateFailpointSite extends FailpointSite {
 }
 
 const failsCleanly =
-  'it fails before it changed anything; return(EIO), return(ENOSPC) as that error of the disk'
-const installStays = 'the installation fails, what was received stays, and the old state serves'
+  'the operation fails with no effect; return(EIO) or return(ENOSPC) simulates that disk error'
+const installFails = 'the installation fails, received blocks are kept, and the old state remains active'
 
 export const stateSites: readonly StateFailpointSite[] = [
-  { name: 'state.open', description: 'A state machine is about to recover.', onReturn: 'opening fails' },
+  { name: 'state.open', description: 'Before the state machine starts recovery.', onReturn: 'opening fails' },
   {
     name: 'state.apply.before',
-    description: 'A batch was checked and planned, and nothing of it is written.',
+    description: 'After a batch is validated and planned, before it is written.',
     onReturn: failsCleanly,
   },
   {
     name: 'state.apply.after',
-    description: 'A batch was applied and can be read, and nobody was told.',
-    onReturn: 'it is reported as failed although it is there: the state machine has failed',
+    description: 'After a batch becomes visible, before the caller and the observer are notified.',
+    onReturn: 'the batch is applied but reported as failed, and the state machine fails',
   },
-  { name: 'state.collect', description: 'Expired rows are about to be removed.', onReturn: failsCleanly },
+  { name: 'state.collect', description: 'Before expired rows are removed.', onReturn: failsCleanly },
   {
     name: 'state.snapshot.begin',
-    description: 'A snapshot is about to be made.',
-    onReturn: 'the snapshot fails, and nothing of it is left',
+    description: 'Before a snapshot is created.',
+    onReturn: 'the snapshot fails and leaves no files',
   },
   {
     name: 'state.snapshot.written',
-    description: 'The image of a snapshot and its manifest are written, and nothing of it is published.',
-    onReturn: 'the snapshot fails, and nothing of it is left',
+    description: 'After the snapshot image and manifest are written, before they are published.',
+    onReturn: 'the snapshot fails and leaves no files',
   },
   {
     name: 'state.install.block',
-    description: 'A block of a snapshot was checked, and is about to be written.',
-    onReturn: 'the block is not there',
+    description: 'After a snapshot block is verified, before it is written.',
+    onReturn: 'the block is not stored',
   },
   {
     name: 'state.install.build',
-    description: 'All blocks were verified, and a new state is about to be built of them.',
-    onReturn: installStays,
+    description: 'After all blocks are verified, before the new state is built from them.',
+    onReturn: installFails,
   },
   {
     name: 'state.install.publish',
-    description:
-      'The new state is complete and durable, its snapshot published, and it is about to be put in use.',
-    onReturn: installStays,
+    description: 'After the new state is durable and its snapshot is published, before it is activated.',
+    onReturn: installFails,
   },
   {
     name: 'state.reset.publish',
-    description: 'An empty state is complete and durable, and is about to be put in use.',
+    description: 'After the empty state is durable, before it is activated.',
     onReturn: failsCleanly,
   },
 ]

@@ -1,4 +1,4 @@
-/** The failpoint sites of every log store. */
+/** Failpoint sites of the log stores. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
 export type LogSite =
@@ -17,58 +17,57 @@ interface LogFailpointSite extends FailpointSite {
   readonly name: LogSite
 }
 
-const failsCleanly =
-  'the write fails before it changed anything; return(EIO), return(ENOSPC) as that error of the disk'
+const failsCleanly = 'the write fails with no effect; return(EIO) or return(ENOSPC) simulates that disk error'
 
 export const logSites: readonly LogFailpointSite[] = [
   {
     name: 'log.open',
-    description: 'The log is about to be opened: the owner lock is held, nothing was read yet.',
-    onReturn: 'opening fails; return(EIO) as that error of the disk',
+    description: 'After the owner lock is acquired, before the log is read.',
+    onReturn: 'opening fails; return(EIO) simulates that disk error',
   },
   {
     name: 'log.commit.before',
-    description: 'A commit was planned, and its transaction is about to begin.',
+    description: 'After a commit is planned, before its transaction begins.',
     onReturn: failsCleanly,
   },
   {
     name: 'log.commit.inside',
-    description: 'Everything was written into the transaction, which is about to be committed.',
+    description: 'After all operations are added to the transaction, before it commits.',
     onReturn: failsCleanly,
   },
   {
     name: 'log.commit.after',
-    description: 'The transaction is durable, and the cached cursor has not moved yet.',
-    onReturn: 'the write is reported as failed although it is there: the store is poisoned',
+    description: 'After the transaction is durable, before the cached cursor is updated.',
+    onReturn: 'the write is durable but reported as failed, and the store is poisoned',
   },
   {
     name: 'log.segment.next',
-    description: 'A commit does not fit into the present segment file, and is about to go on in the next.',
+    description: 'Before a commit that does not fit in the current segment moves to the next one.',
     onReturn: failsCleanly,
   },
   {
     name: 'log.segment.remove',
-    description: 'A segment file that nothing needs any more is about to be removed, or to be used again.',
-    onReturn: 'the file stays until the next open',
+    description: 'Before an obsolete segment file is removed or recycled.',
+    onReturn: 'the file remains until the next open',
   },
   {
     name: 'log.defer',
-    description: 'Deferred operations are about to become visible.',
-    onReturn: 'the operations vanish and the caller is told so',
+    description: 'Before deferred operations become visible.',
+    onReturn: 'the operations are dropped and the caller gets an error',
   },
   {
     name: 'log.flush',
-    description: 'A flush of deferred operations is about to begin.',
+    description: 'Before deferred operations are flushed.',
     onReturn: failsCleanly,
   },
   {
     name: 'log.close',
-    description: 'The log is about to flush and to be closed.',
-    onReturn: 'the flush fails: what was deferred is lost, and the log is closed',
+    description: 'Before the log is flushed and closed.',
+    onReturn: 'the flush fails, deferred operations are lost, and the log is closed',
   },
   {
     name: 'log.read',
-    description: 'An entry or metadata is about to be read.',
+    description: 'Before an entry or a metadata value is read.',
     onReturn: 'the value is reported as corrupt',
   },
 ]

@@ -1,8 +1,8 @@
-/** The failpoint sites of Paxos storage. */
+/** Failpoint sites of Paxos storage. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
-import { type EngineSites, engineSitesOf } from './engine-sites.ts'
+import { createEngineSites, type EngineSites } from './engine-sites.ts'
 
-/** Every operation, as metrics, errors and failpoint sites call it. */
+/** The name of each write operation in metrics, errors and failpoint sites. */
 export const paxosOperationNames = {
   appendEntry: 'append_entry',
   appendEntries: 'append_entries',
@@ -18,10 +18,10 @@ export const paxosOperationNames = {
 
 export const paxosAtomicWriteName = 'write_atomically'
 
-export const paxosEngineSites: EngineSites = engineSitesOf({
+export const paxosEngineSites: EngineSites = createEngineSites({
   prefix: 'paxos',
   operations: [...Object.values(paxosOperationNames), paxosAtomicWriteName],
-  readDescription: 'Something is about to be read from the log.',
+  readDescription: 'Before any read from the log.',
 })
 
 export const paxosSites: readonly FailpointSite[] = paxosEngineSites.all

@@ -1,6 +1,6 @@
 /**
- * The failpoints of a store that was given no registry: those of the process, which the environment variable FAILPOINTS arms. Every
- * site of Holdfast is listed here, so that a name that does not exist is found at the start, and not when its store is opened.
+ * The default failpoint registry, armed by the FAILPOINTS environment variable. All of Holdfast's sites are
+ * declared together so that a misspelled name is detected as soon as the first store opens.
  */
 import { type FailpointRegistry, failpoints, startFailpoints } from '../../../failpoints/index.ts'
 import { fileStateSites } from './kv-file-sites.ts'
@@ -14,9 +14,9 @@ import { snapshotSites } from './snapshot-sites.ts'
 
 let isStarted = false
 
-/** `given`, or the registry of the process. */
-export function failpointsOr(given: FailpointRegistry | undefined): FailpointRegistry {
-  if (given !== undefined) return given
+/** Returns `registry` if defined, and otherwise the process-wide registry, initializing it on first use. */
+export function resolveFailpoints(registry: FailpointRegistry | undefined): FailpointRegistry {
+  if (registry !== undefined) return registry
   if (!isStarted) {
     isStarted = true
     startFailpoints([

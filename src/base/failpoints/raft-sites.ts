@@ -1,8 +1,8 @@
-/** The failpoint sites of Raft storage. */
+/** Failpoint sites of Raft storage. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
-import { type EngineSites, engineSitesOf } from './engine-sites.ts'
+import { createEngineSites, type EngineSites } from './engine-sites.ts'
 
-/** The writes of Raft storage, as metrics, errors and failpoint sites call them. */
+/** The name of each write operation in metrics, errors and failpoint sites. */
 export const raftOperations = [
   'append',
   'replace_suffix',
@@ -15,10 +15,10 @@ export const raftOperations = [
 
 export type RaftOperation = (typeof raftOperations)[number]
 
-export const raftEngineSites: EngineSites = engineSitesOf({
+export const raftEngineSites: EngineSites = createEngineSites({
   prefix: 'raft',
   operations: raftOperations,
-  readDescription: 'An entry, a term or the hard state is about to be read.',
+  readDescription: 'Before an entry, a term or the hard state is read.',
 })
 
 export const raftSites: readonly FailpointSite[] = raftEngineSites.all

@@ -1,8 +1,8 @@
-/** The failpoint sites of a replica: between what it does to its log and what it does to its state machine. */
+/** Failpoint sites of a replica, located between its log operations and its state machine operations. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
 export type ReplicaSite =
-  | 'replica.open.fit'
+  | 'replica.open.checked'
   | 'replica.apply.before'
   | 'replica.apply.after'
   | 'replica.snapshot.before'
@@ -18,58 +18,58 @@ interface ReplicaFailpointSite extends FailpointSite {
 }
 
 const openFails = 'opening the replica fails'
-const applyWaits = 'applying stops, and is tried again'
-const snapshotFails = 'the snapshot counts as failed, and the log is not purged'
+const applyStalls = 'the apply loop stalls and retries'
+const snapshotFails = 'the snapshot is reported as failed and the log is not purged'
 
 export const replicaSites: readonly ReplicaFailpointSite[] = [
   {
-    name: 'replica.open.fit',
-    description: 'Log and state machine fit, and nothing that a crash left between them was done.',
+    name: 'replica.open.checked',
+    description: 'After the log and state machine are found consistent, before interrupted work is resumed.',
     onReturn: openFails,
   },
   {
     name: 'replica.apply.before',
-    description: 'Committed entries were read from the log, and not handed to the state machine.',
-    onReturn: applyWaits,
+    description: 'After committed entries are read from the log, before they are applied.',
+    onReturn: applyStalls,
   },
   {
     name: 'replica.apply.after',
-    description: 'The state machine has applied entries, and nobody was told of the results.',
-    onReturn: 'the replica has failed: the results are lost',
+    description: 'After entries are applied, before their results are delivered.',
+    onReturn: 'the replica fails and the results are lost',
   },
   {
     name: 'replica.snapshot.before',
-    description: 'A snapshot is due, and was not begun.',
+    description: 'When a snapshot is due, before it starts.',
     onReturn: snapshotFails,
   },
   {
     name: 'replica.snapshot.after',
-    description: 'A snapshot is durable, and the log was not purged.',
+    description: 'After a snapshot is durable, before the log is purged.',
     onReturn: snapshotFails,
   },
   {
     name: 'replica.purge.before',
-    description: 'The log is about to be purged.',
+    description: 'Before the log is purged.',
     onReturn: 'the log is not purged',
   },
   {
     name: 'replica.purge.after',
-    description: 'The log was purged.',
-    onReturn: 'the purge counts as failed',
+    description: 'After the log is purged.',
+    onReturn: 'the purge is reported as failed',
   },
   {
     name: 'replica.install.before',
-    description: 'A received snapshot is about to be put in use.',
-    onReturn: 'the installation fails, and the old state serves',
+    description: 'Before a received snapshot is activated.',
+    onReturn: 'the installation fails and the old state remains active',
   },
   {
     name: 'replica.install.committed',
-    description: 'A received snapshot is in use, and the log was not told.',
-    onReturn: 'the replica has failed; the next open tells the log',
+    description: 'After a received snapshot is activated, before the log is updated.',
+    onReturn: 'the replica fails, and the next open updates the log',
   },
   {
     name: 'replica.install.after',
-    description: 'A received snapshot is in use, and the log begins after it.',
-    onReturn: 'the replica has failed; the next open goes on',
+    description: 'After a received snapshot is activated and the log is updated to start after it.',
+    onReturn: 'the replica fails, and the next open resumes normally',
   },
 ]

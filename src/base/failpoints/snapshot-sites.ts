@@ -1,4 +1,4 @@
-/** The failpoint sites of the snapshot store. */
+/** Failpoint sites of the snapshot store. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
 export type SnapshotSite =
@@ -15,51 +15,50 @@ interface SnapshotFailpointSite extends FailpointSite {
   readonly name: SnapshotSite
 }
 
-const failsWhole =
-  'the snapshot fails as if the disk had refused it, nothing of it is visible or left behind, and the store stays usable; ' +
-  'return(EIO), return(ENOSPC) as that error of the disk'
-const readsAsDamaged = 'the snapshot is reported as corrupt'
+const snapshotFails =
+  'the snapshot fails and leaves no files, and the store remains usable; ' +
+  'return(EIO) or return(ENOSPC) simulates that disk error'
+const reportedAsCorrupt = 'the snapshot is reported as corrupt'
 
 export const snapshotSites: readonly SnapshotFailpointSite[] = [
   {
     name: 'snapshot.create',
-    description: 'A snapshot is about to get its staging directory.',
-    onReturn: failsWhole,
+    description: 'Before the staging directory of a snapshot is created.',
+    onReturn: snapshotFails,
   },
   {
     name: 'snapshot.write',
-    description: 'Some data of a snapshot is about to be written into its staging directory.',
-    onReturn: failsWhole,
+    description: 'Before a chunk of snapshot data is written to the staging directory.',
+    onReturn: snapshotFails,
   },
   {
     name: 'snapshot.finish.before_sync',
-    description: 'All data of a snapshot was written, and nothing of it was synced.',
-    onReturn: failsWhole,
+    description: 'After all snapshot data is written, before it is synced.',
+    onReturn: snapshotFails,
   },
   {
     name: 'snapshot.finish.before_publish',
-    description:
-      'Data, metadata and staging directory of a snapshot are synced, and it is about to be renamed into its place.',
-    onReturn: failsWhole,
+    description: 'After the data, metadata and staging directory are synced, before the rename.',
+    onReturn: snapshotFails,
   },
   {
     name: 'snapshot.finish.after_publish',
-    description: 'A snapshot was renamed into its place, and the directory around it is not synced yet.',
-    onReturn: `it is taken back: ${failsWhole}`,
+    description: 'After a snapshot is renamed into place, before its parent directory is synced.',
+    onReturn: `the rename is undone, ${snapshotFails}`,
   },
   {
     name: 'snapshot.open',
-    description: 'A snapshot is about to be opened for reading.',
-    onReturn: readsAsDamaged,
+    description: 'Before a snapshot is opened for reading.',
+    onReturn: reportedAsCorrupt,
   },
   {
     name: 'snapshot.read',
-    description: 'Some data of a snapshot is about to be read.',
-    onReturn: readsAsDamaged,
+    description: 'Before a chunk of snapshot data is read.',
+    onReturn: reportedAsCorrupt,
   },
   {
     name: 'snapshot.remove',
-    description: 'A snapshot is about to be renamed out of its place, before its files are removed.',
-    onReturn: 'removing fails, and the snapshot stays; return(EIO) as that error of the disk',
+    description: 'Before a snapshot is renamed for deletion.',
+    onReturn: 'the removal fails and the snapshot remains; return(EIO) simulates that disk error',
   },
 ]

@@ -13,7 +13,7 @@ function isMediaError(error: unknown): boolean {
   return hasCode(error, 'EIO') || [-constants.errno.EBADMSG, structureNeedsCleaning].includes(errno)
 }
 
-/** Converts a media error, or an error caused by one, into a defect. Rethrows any other error. */
+/** Converts a media error, or an error caused by one, into a `CorruptionError`. Rethrows any other error. */
 export function asUnreadable(path: Path | string, error: unknown): CorruptionError {
   const cause = [error, (error as Error).cause].find(isMediaError)
   if (cause === undefined) throw error
@@ -50,8 +50,8 @@ export class BadSectors {
     this.root = new Path(absolute, tolerant)
   }
 
-  /** Returns one error for each unreadable region met so far. */
-  defects(): CorruptionError[] {
+  /** Returns one error for each unreadable region encountered so far. */
+  errors(): CorruptionError[] {
     const regions = [...this.#pages].flatMap(([file, pages]) =>
       [...pages]
         .filter((page) => !pages.has(page - 1))

@@ -12,7 +12,7 @@ import { type Path, readLockFile } from '../../files/index.ts'
 import { InconclusiveError } from '../usage-error.ts'
 import { asUnreadable } from './bad-sectors.ts'
 import type { CutRequest } from './engines.ts'
-import { findSnapshotStores, findStores, type StorePlace, type Survey } from './find-stores.ts'
+import { type DiscoveredStores, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
 import { LogOnDisk } from './log-store.ts'
 import {
   coveredPosition,
@@ -23,15 +23,15 @@ import {
   type OpenStore,
   usableRange,
 } from './nodes.ts'
-import { isDefect, laterOrDefect, unreadableStore } from './store.ts'
+import { isIntegrityError, tryReadAsync, unreadableStore } from './store.ts'
 
-export interface Capture extends Pick<Survey, 'others' | 'aliases'> {
+export interface Capture extends Pick<DiscoveredStores, 'others' | 'aliases'> {
   readonly stores: readonly OpenStore[]
   /** `rebase` is the cut that makes the log consistent, if it was captured before its state. */
   readonly nodes: readonly (NodeStores & { readonly rebase?: CutRequest; readonly isRacing?: boolean })[]
 }
 
-export interface CaptureOptions {
+interface CaptureOptions {
   /** Selects one log of an LMDB environment. */
   readonly log?: string | undefined
   /** Accepts nodes that are marked `isRacing`, whose stores may be from different points in time. */
@@ -39,10 +39,13 @@ export interface CaptureOptions {
 }
 
 const maxAttempts = 100
-/** A running node can be inconsistent for a moment, for example while it installs a snapshot. */
+/**
+ * Attempts before an inconsistency is reported. A running node can be briefly inconsistent, for example while
+ * it installs a snapshot.
+ */
 const attemptsToConfirm = 3
 
-/** The stores are open until `use` settles. */
+/** Calls `use` with a capture of `root`, and closes the stores when it settles. */
 export async function withCapture<T>(
   root: Path,
   options: CaptureOptions,
@@ -65,28 +68,30 @@ export async function withCapture<T>(
 }
 
 async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStore[]): Promise<Capture> {
-  const open = async (places: readonly StorePlace[]): Promise<OpenStore[]> => {
+  const open = async (locations: readonly StoreLocation[]): Promise<OpenStore[]> => {
     const first = opened.length
-    for (const place of places) {
-      const store = await laterOrDefect(place.open).catch((error) => asUnreadable(place.directory, error))
-      opened.push({ place, store: isDefect(store) ? unreadableStore(store) : store })
+    for (const location of locations) {
+      const store = await tryReadAsync(location.open).catch((error) =>
+        asUnreadable(location.directory, error),
+      )
+      opened.push({ location, store: isIntegrityError(store) ? unreadableStore(store) : store })
     }
     return opened.slice(first)
   }
-  const { places, others, aliases } = await findStores(root, log)
-  const logPlaces = places.filter(({ role }) => role === 'log')
-  const before = await open(logPlaces)
-  const states = await open(places.filter(({ role }) => role === 'state'))
+  const { locations, others, aliases } = await findStores(root, log)
+  const logLocations = locations.filter(({ role }) => role === 'log')
+  const before = await open(logLocations)
+  const states = await open(locations.filter(({ role }) => role === 'state'))
   // Search again, because the node may have taken its first snapshot since.
   const companions = [...(log === undefined ? await open(findSnapshotStores(root)) : []), ...states]
-  const after = companions.length === 0 ? before : await open(logPlaces)
+  const after = companions.length === 0 ? before : await open(logLocations)
   const nodes = groupIntoNodes([...after, ...companions]).map((node) => {
-    const earlier = before.find(({ place }) => place === node.place)?.store
+    const earlier = before.find(({ location }) => location === node.location)?.store
     return earlier instanceof LogOnDisk ? reconcile(node, earlier) : node
   })
-  const logs = after.map(({ place, store }) => ({
-    place,
-    store: nodes.find((node) => node.place === place)?.log ?? store,
+  const logs = after.map(({ location, store }) => ({
+    location,
+    store: nodes.find((node) => node.location === location)?.log ?? store,
   }))
   return { stores: [...logs, ...companions], nodes, others, aliases }
 }
@@ -106,7 +111,7 @@ function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][numbe
 
 function hasSuspectRunningStore({ stores, nodes }: Capture): boolean {
   const isSuspect =
-    stores.some(({ store }) => store.damage.length > 0) ||
+    stores.some(({ store }) => store.openErrors.length > 0) ||
     nodes.some((node) => !node.rebase && findInconsistency(node))
-  return isSuspect && stores.some(({ place }) => readLockFile(place.directory).owner !== undefined)
+  return isSuspect && stores.some(({ location }) => readLockFile(location.directory).owner !== undefined)
 }

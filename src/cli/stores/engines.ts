@@ -1,26 +1,26 @@
 /** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
 
 import { CorruptionError } from '../../base/index.ts'
-import { ownerCodec, ownerKey } from '../../cluster/owner.ts'
-import { decodeProposal, showId } from '../../cluster/proposal.ts'
+import { identityCodec, identityKey } from '../../cluster/identity.ts'
+import { decodeProposal, formatProposalId } from '../../cluster/proposal.ts'
 import type { LogEntry, LogView } from '../../log/index.ts'
-import type { DamagedLog, LogCut } from '../../log/journal/damaged-log.ts'
+import type { CorruptLog, LogCut } from '../../log/journal/corrupt-log.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
-import { metaKeys as paxosKeys } from '../../paxos/paxos-storage.ts'
-import { dataOf, decodeHeader } from '../../raft/entry.ts'
-import type { ComparedLog, LogId } from '../../raft/index.ts'
+import { paxosMetaKeys as paxosKeys } from '../../paxos/paxos-storage.ts'
+import { decodeEntryHeader, entryData } from '../../raft/entry.ts'
+import type { LogId, LogTermView } from '../../raft/index.ts'
 import { committedIndex, type RaftState } from '../../raft/raft-state.ts'
 import {
-  decodeHead,
   decodeNumber,
+  decodeRaftLogMetadata,
   decodeVote,
-  encodeHead,
   encodeNumber,
+  encodeRaftLogMetadata,
   encodeVote,
-  metaKeys,
   noLogId,
+  raftMetaKeys,
 } from '../../raft/records.ts'
-import { type Item, isDefect, orDefect } from './store.ts'
+import { type Item, isIntegrityError, tryRead } from './store.ts'
 
 export interface CutRequest {
   readonly from: number
@@ -31,15 +31,15 @@ export interface CutRequest {
   readonly newClusterAfterTerm?: number | undefined
 }
 
-export interface Engine {
+export interface EngineAdapter {
   readonly kind: string
   /** The prefix of its metadata keys. */
   readonly prefix: string
-  readonly facts: Readonly<Record<string, () => unknown>>
+  readonly summary: Readonly<Record<string, () => unknown>>
   /** Whether every index within the bounds must have an entry. */
   readonly isDense: boolean
   /** The log's bounds in a state machine's numbering. Absent for a plain log. */
-  readonly positions?: ComparedLog & { indexAfter(applied: LogId): number }
+  readonly positions?: LogTermView & { indexAfter(applied: LogId): number }
   /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
   readonly hasOwnSnapshot?: boolean
   readonly raft?: RaftState & { readonly isClusterMember: boolean }
@@ -50,16 +50,16 @@ export interface Engine {
   cut(request: CutRequest, kept: Iterable<LogEntry | CorruptionError>): LogCut
 }
 
-export function engineOf(view: LogView, damaged: DamagedLog | undefined): Engine {
+export function detectEngine(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   const has = (prefix: string): boolean => view.metaKeys().some((key) => key.startsWith(prefix))
-  return has('raft.') ? raft(view, damaged) : has('paxos.') ? paxos(view, damaged) : plain(view)
+  return has('raft.') ? raft(view, salvaged) : has('paxos.') ? paxos(view, salvaged) : plain(view)
 }
 
-function plain(view: LogView): Engine {
+function plain(view: LogView): EngineAdapter {
   return {
     kind: 'log',
     prefix: '',
-    facts: {
+    summary: {
       firstIndex: () => view.firstIndex,
       nextIndex: () => view.nextIndex,
       compactedIndex: () => view.compactedIndex,
@@ -71,18 +71,22 @@ function plain(view: LogView): Engine {
   }
 }
 
-function raft(view: LogView, damaged: DamagedLog | undefined): Engine {
-  const owner = readMeta(view, ownerKey, ownerCodec.decode)
-  const head = readMeta(view, metaKeys.head, decodeHead) ?? { boundary: noLogId, terms: [] }
-  const vote = readMeta(view, metaKeys.vote, decodeVote) ?? { currentTerm: 0, votedFor: undefined }
-  const commit = readCommitIndex(view, metaKeys.commit, damaged)
+function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
+  const owner = readMeta(view, identityKey, identityCodec.decode)
+  const metadata = readMeta(view, raftMetaKeys.logMetadata, decodeRaftLogMetadata) ?? {
+    boundary: noLogId,
+    terms: [],
+  }
+  const vote = readMeta(view, raftMetaKeys.vote, decodeVote) ?? { currentTerm: 0, votedFor: undefined }
+  const commit = readCommitIndex(view, raftMetaKeys.commit, salvaged)
   const term = (index: number): number =>
-    (head.terms.findLast((first) => first.index <= index) ?? head.boundary).term
+    (metadata.terms.findLast((first) => first.index <= index) ?? metadata.boundary).term
   const boundaryIndex = Math.max(0, view.compactedIndex - 1)
   const boundary = { index: boundaryIndex, term: term(boundaryIndex) }
   const lastIndex = Math.max(0, view.nextIndex - 1)
-  const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms: head.terms, lastIndex }
-  const contentOf = (value: Uint8Array): Item => (owner ? proposed(dataOf(value)) : { data: dataOf(value) })
+  const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms: metadata.terms, lastIndex }
+  const decodeContent = (value: Uint8Array): Item =>
+    owner ? decodeProposalItem(entryData(value)) : { data: entryData(value) }
   return {
     kind: 'Raft storage',
     prefix: 'raft.',
@@ -95,53 +99,55 @@ function raft(view: LogView, damaged: DamagedLog | undefined): Engine {
       term,
       indexAfter: ({ index }) => index + 1,
     },
-    facts: {
+    summary: {
       term: () => vote.currentTerm,
       votedFor: () => vote.votedFor ?? null,
       committedIndex: () => committedIndex(state) || undefined,
       firstIndex: () => boundary.index + 1,
       lastEntry: () => ({ index: lastIndex, term: term(lastIndex) }),
       boundary: () => boundary,
-      [owner ? 'lastChangeOfMembers' : 'members']: () => newestConfig(view, contentOf),
+      [owner ? 'lastMembershipChange' : 'members']: () => newestConfig(view, decodeContent),
     },
     validate({ index, value }) {
-      const found = decodeHeader(value)?.term
+      const found = decodeEntryHeader(value)?.term
       // In a corrupt log, the commit that recorded a newer term may be lost.
-      if (found === term(index) || (damaged && found !== undefined && found > term(index))) return
+      if (found === term(index) || (salvaged && found !== undefined && found > term(index))) return
       const problem =
         found === undefined ? 'is not a Raft entry' : `has term ${found}, expected ${term(index)}`
       throw new CorruptionError({ log: view.name, index }, `entry ${index} ${problem}`)
     },
     item({ index, value }) {
-      const header = decodeHeader(value)
-      return { index, ...header, ...(owner && header?.kind === 'noop' ? undefined : contentOf(value)) }
+      const header = decodeEntryHeader(value)
+      return { index, ...header, ...(owner && header?.kind === 'noop' ? undefined : decodeContent(value)) }
     },
     cut({ from, to, base = boundary, newClusterAfterTerm }, kept) {
       const terms: LogId[] = []
       for (const entry of kept) {
         const index = entry.index ?? from
         const previous = terms.at(-1)?.term ?? -1
-        const current = isDefect(entry)
+        const current = isIntegrityError(entry)
           ? Math.max(previous, term(index))
-          : (decodeHeader(entry.value)?.term ?? 0)
+          : (decodeEntryHeader(entry.value)?.term ?? 0)
         if (current !== previous) terms.push({ index, term: current })
       }
-      const meta = new Map<string, Uint8Array>([[metaKeys.head, encodeHead({ boundary: base, terms })]])
+      const meta = new Map<string, Uint8Array>([
+        [raftMetaKeys.logMetadata, encodeRaftLogMetadata({ boundary: base, terms })],
+      ])
       let currentTerm = Math.max(vote.currentTerm, (terms.at(-1) ?? base).term)
       if (newClusterAfterTerm !== undefined) {
         currentTerm = Math.max(currentTerm, newClusterAfterTerm) + 1
-        if (owner) meta.set(ownerKey, ownerCodec.encode({ ...owner, isRestored: true }))
+        if (owner) meta.set(identityKey, identityCodec.encode({ ...owner, isRestored: true }))
       }
       if (currentTerm > vote.currentTerm)
-        meta.set(metaKeys.vote, encodeVote({ currentTerm, votedFor: undefined }))
+        meta.set(raftMetaKeys.vote, encodeVote({ currentTerm, votedFor: undefined }))
       if (commit !== undefined)
-        meta.set(metaKeys.commit, encodeNumber(Math.max(base.index, Math.min(commit, to - 1))))
+        meta.set(raftMetaKeys.commit, encodeNumber(Math.max(base.index, Math.min(commit, to - 1))))
       return { from, to, compactedIndex: base.index + 1, meta }
     },
   }
 }
 
-function paxos(view: LogView, damaged: DamagedLog | undefined): Engine {
+function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   const storage = new PaxosStorage<unknown>(view)
   const common = plain(view)
   return {
@@ -156,11 +162,11 @@ function paxos(view: LogView, damaged: DamagedLog | undefined): Engine {
       term: () => 0,
       indexAfter: ({ index }) => index,
     },
-    facts: {
+    summary: {
       promise: () => storage.getPromise(),
       acceptedRound: () => storage.getAcceptedRound(),
       decidedIndex: () => storage.getDecidedIdx(),
-      ...common.facts,
+      ...common.summary,
       stopSign: () => storage.getStopsign(),
       snapshotBytes: () => view.getMeta(paxosKeys.snapshot)?.length,
     },
@@ -168,8 +174,8 @@ function paxos(view: LogView, damaged: DamagedLog | undefined): Engine {
       const compactedIndex = Math.max(view.compactedIndex, base.index)
       const end = Math.max(to, compactedIndex)
       const meta = new Map<string, Uint8Array | undefined>()
-      if (end < view.nextIndex || base.index > 0 || damaged) {
-        const decided = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, damaged) ?? 0, end)
+      if (end < view.nextIndex || base.index > 0 || salvaged) {
+        const decided = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, end)
         meta.set(paxosKeys.decidedIdx, encodeNumber(Math.max(decided, base.index)))
       }
       // A stop sign follows the last entry, so it cannot outlive it.
@@ -181,31 +187,31 @@ function paxos(view: LogView, damaged: DamagedLog | undefined): Engine {
 
 /** Treats a corrupt value as absent. The store reports it separately. */
 function readMeta<T>(view: LogView, key: string, decode: (bytes: Uint8Array) => T): T | undefined {
-  const bytes = orDefect(() => view.getMeta(key))
-  return bytes === undefined || isDefect(bytes) ? undefined : decode(bytes)
+  const bytes = tryRead(() => view.getMeta(key))
+  return bytes === undefined || isIntegrityError(bytes) ? undefined : decode(bytes)
 }
 
 /** A commit index saved after a lost commit may refer to entries that the lost commit replaced. */
-function readCommitIndex(view: LogView, key: string, damaged: DamagedLog | undefined): number | undefined {
+function readCommitIndex(view: LogView, key: string, salvaged: CorruptLog | undefined): number | undefined {
   const latest = readMeta(view, key, decodeNumber)
-  if (latest === undefined || damaged?.lastCertain === undefined) return latest
-  return decodeNumber(damaged.lastCertain.meta.get(key) ?? encodeNumber(0))
+  if (latest === undefined || salvaged?.lastCertain === undefined) return latest
+  return decodeNumber(salvaged.lastCertain.meta.get(key) ?? encodeNumber(0))
 }
 
 /** Decodes an entry written by `holdfast/cluster`. */
-function proposed(data: Uint8Array): Item {
+function decodeProposalItem(data: Uint8Array): Item {
   const { command, ...id } = decodeProposal(data)
-  return { proposal: showId(id), data: command }
+  return { proposal: formatProposalId(id), data: command }
 }
 
 const entriesPerStep = 1000
 
 /** Searches backwards in blocks, because the log reads much faster forwards. */
-function newestConfig(view: LogView, contentOf: (value: Uint8Array) => Item): Item | undefined {
+function newestConfig(view: LogView, decodeContent: (value: Uint8Array) => Item): Item | undefined {
   for (let to = view.nextIndex; to > view.firstIndex; to -= entriesPerStep) {
     let found: Item | undefined
     for (const { index, value } of view.entries(Math.max(0, to - entriesPerStep), to))
-      if (decodeHeader(value)?.kind === 'config') found = { index, ...contentOf(value) }
+      if (decodeEntryHeader(value)?.kind === 'config') found = { index, ...decodeContent(value) }
     if (found !== undefined) return found
   }
   return undefined

@@ -1,13 +1,13 @@
 import { CorruptionError } from '../../base/index.ts'
 import type { LogEntry, LogView } from '../../log/index.ts'
 import { LostEntriesError } from '../../log/journal/entry-index.ts'
-import type { Engine } from './engines.ts'
+import type { EngineAdapter } from './engines.ts'
 import type { IndexRange } from './store.ts'
 
 /** Yields the valid entries in a range, and one error for each run of missing or corrupt ones. */
-export function* entriesOf(
+export function* scanEntries(
   view: LogView,
-  engine: Engine,
+  engine: EngineAdapter,
   { from = 0, to = Number.MAX_SAFE_INTEGER }: IndexRange = {},
 ): Generator<LogEntry | LostEntriesError> {
   const end = Math.min(to, view.nextIndex)
@@ -33,7 +33,7 @@ export function* entriesOf(
 
 function readNext(
   view: LogView,
-  engine: Engine,
+  engine: EngineAdapter,
   from: number,
   to: number,
 ): LogEntry | CorruptionError | undefined {

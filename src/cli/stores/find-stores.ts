@@ -2,18 +2,18 @@
 
 import { join } from 'node:path'
 import { CorruptionError } from '../../base/index.ts'
-import { hasStoreMark, lockFileName, type Path, parseNumberedNames } from '../../files/index.ts'
+import { hasStoreId, lockFileName, type Path, parseNumberedNames } from '../../files/index.ts'
 import { identifyJournal } from '../../journal/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../kv/lmdb/current-file.ts'
 import { parseSnapshotId } from '../../snapshots/snapshot-id.ts'
-import { InconclusiveError, UsageError } from '../usage-error.ts'
+import { CliUsageError, InconclusiveError } from '../usage-error.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
-import { isDefect, orDefect, type Store } from './store.ts'
+import { isIntegrityError, type Store, tryRead } from './store.ts'
 import { type Alias, isStagingName, type Listing, stagingInfix, walkTree } from './walk-tree.ts'
 
-export interface StorePlace {
+export interface StoreLocation {
   readonly directory: Path
   /** Relative to the searched directory, which is `.`. */
   readonly relativePath: string
@@ -24,41 +24,45 @@ export interface StorePlace {
   readonly open: () => Store | Promise<Store>
 }
 
-export interface Survey {
-  readonly places: StorePlace[]
+export interface DiscoveredStores {
+  readonly locations: StoreLocation[]
   /** Files and LMDB databases that belong to no store. */
   readonly others: string[]
   readonly aliases: readonly Alias[]
 }
 
 /**
+ * Finds the stores under `root`, without opening them.
+ *
  * @param log Restricts the result to the LMDB log of this name.
- * @throws {UsageError} If there is no store.
+ * @throws {CliUsageError} If there is no store.
  */
-export async function findStores(root: Path, log?: string): Promise<Survey> {
+export async function findStores(root: Path, log?: string): Promise<DiscoveredStores> {
   const kind = root.stat()?.kind
   const advice = 'check the path, and that its volume is mounted'
-  if (kind === undefined) throw new UsageError(`There is no directory ${root}: ${advice}`)
-  if (kind !== 'directory') throw new UsageError(`${root} is a file: specify the directory that contains it`)
+  if (kind === undefined) throw new CliUsageError(`Directory ${root} does not exist: ${advice}`)
+  if (kind !== 'directory')
+    throw new CliUsageError(`${root} is a file: specify the directory that contains it`)
   const { listings, aliases, others } = walkTree(root)
   if (others.some((path) => path.startsWith(stagingInfix) && isStagingName(path)))
     throw new InconclusiveError(
       `${root} holds an unfinished copy. If the command was interrupted, empty the directory and repeat it`,
     )
-  const places: StorePlace[] = []
-  for (const listing of listings) places.push(...(await storesIn(listing, others)), ...snapshotsIn(listing))
-  const selected = places.filter((place) => log === undefined || place.log === log)
-  if (selected.length > 0) return { places: selected, others, aliases }
-  throw new UsageError(
-    `${log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`} is in ${root}: ${advice}`,
+  const locations: StoreLocation[] = []
+  for (const listing of listings)
+    locations.push(...(await storesIn(listing, others)), ...snapshotsIn(listing))
+  const selected = locations.filter((location) => log === undefined || location.log === log)
+  if (selected.length > 0) return { locations: selected, others, aliases }
+  throw new CliUsageError(
+    `${log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`} found in ${root}: ${advice}`,
   )
 }
 
-export function findSnapshotStores(root: Path): StorePlace[] {
+export function findSnapshotStores(root: Path): StoreLocation[] {
   return walkTree(root).listings.flatMap(snapshotsIn)
 }
 
-function snapshotsIn({ directory, relativePath, names }: Listing): StorePlace[] {
+function snapshotsIn({ directory, relativePath, names }: Listing): StoreLocation[] {
   if (!names.some((name) => parseSnapshotId(name) !== undefined)) return []
   return [{ directory, relativePath, role: 'snapshots', open: () => openSnapshots(directory) }]
 }
@@ -66,13 +70,13 @@ function snapshotsIn({ directory, relativePath, names }: Listing): StorePlace[] 
 async function storesIn(
   { directory, relativePath, names }: Listing,
   others: string[],
-): Promise<StorePlace[]> {
+): Promise<StoreLocation[]> {
   const at = { directory, relativePath }
   const has = (pattern: RegExp): boolean => names.some((name) => pattern.test(name))
   if (parseNumberedNames('segment', names).length > 0) {
-    const identity = orDefect(() => identifyJournal(directory))
+    const identity = tryRead(() => identifyJournal(directory))
     const isState =
-      identity === undefined || isDefect(identity) ? has(/^checkpoint-/) : identity.kind !== 'log'
+      identity === undefined || isIntegrityError(identity) ? has(/^checkpoint-/) : identity.kind !== 'log'
     return [
       isState
         ? { ...at, role: 'state', open: () => openStateInFiles(directory) }
@@ -96,12 +100,12 @@ async function storesIn(
         open: () => openLogInLmdb(directory, log),
       }))
     } catch (error) {
-      if (isDefect(error) || names.includes(lockFileName))
+      if (isIntegrityError(error) || names.includes(lockFileName))
         return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
       others.push(join(relativePath, 'data.mdb'))
     }
   }
-  if (!hasStoreMark(directory)) return []
+  if (!hasStoreId(directory)) return []
   const error = new CorruptionError({ log: directory.absolute }, 'all of its files are missing')
   return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
 }

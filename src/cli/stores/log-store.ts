@@ -1,20 +1,20 @@
-/** A log in a journal or in LMDB, as the tools see it. */
+/** Adapts a journal or LMDB log to the {@link Store} interface. */
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
 import { type LogOp, type LogStore, type LogView, openLog, openLogView } from '../../log/index.ts'
-import { type DamagedLog, type LogCut, openDamagedLog } from '../../log/journal/damaged-log.ts'
+import { type CorruptLog, type LogCut, openCorruptLog } from '../../log/journal/corrupt-log.ts'
 import type { Progress } from '../progress.ts'
-import { type CutRequest, type Engine, engineOf } from './engines.ts'
-import { entriesOf } from './entries.ts'
+import { type CutRequest, detectEngine, type EngineAdapter } from './engines.ts'
+import { scanEntries } from './entries.ts'
 import {
-  type Defect,
   type IndexRange,
+  type IntegrityError,
   type Item,
-  isDefect,
-  orDefect,
-  readFacts,
+  isIntegrityError,
+  readSummary,
   type Store,
+  tryRead,
 } from './store.ts'
 
 /**
@@ -33,17 +33,17 @@ const stepBytes = 1024 * 1024
 export class LogOnDisk implements Store {
   readonly unit = 'entries'
   readonly view: LogView
-  readonly engine: Engine
-  readonly damage: readonly Defect[]
+  readonly engine: EngineAdapter
+  readonly openErrors: readonly IntegrityError[]
   readonly #create: CreateLog
-  readonly #damaged: DamagedLog | undefined
+  readonly #salvaged: CorruptLog | undefined
 
-  constructor(view: LogView, create: CreateLog, damaged?: DamagedLog & { readonly error: Defect }) {
+  constructor(view: LogView, create: CreateLog, salvaged?: CorruptLog & { readonly error: IntegrityError }) {
     this.view = view
-    this.engine = engineOf(view, damaged)
-    this.damage = damaged ? [damaged.error, ...damaged.lostCommits] : []
+    this.engine = detectEngine(view, salvaged)
+    this.openErrors = salvaged ? [salvaged.error, ...salvaged.lostCommits] : []
     this.#create = create
-    this.#damaged = damaged
+    this.#salvaged = salvaged
   }
 
   get kind(): string {
@@ -62,51 +62,51 @@ export class LogOnDisk implements Store {
     return this.view.discardedTail
   }
 
-  facts(): ReturnType<Store['facts']> {
+  summary(): ReturnType<Store['summary']> {
     const { view, engine } = this
     const { entries, sizeBytes, usedBytes } = view.stats()
     const others = view.metaKeys().filter((key) => engine.prefix === '' || !key.startsWith(engine.prefix))
     return {
-      ...readFacts(engine.facts),
+      ...readSummary(engine.summary),
       entries,
       fileBytes: sizeBytes,
       usedBytes,
-      ...readFacts(Object.fromEntries(others.map((key) => [`"${key}"`, () => view.getMeta(key)]))),
+      ...readSummary(Object.fromEntries(others.map((key) => [`"${key}"`, () => view.getMeta(key)]))),
     }
   }
 
-  *items(progress: Progress, range?: IndexRange): Generator<Item | Defect> {
-    for (const found of entriesOf(this.view, this.engine, range)) {
+  *items(progress: Progress, range?: IndexRange): Generator<Item | IntegrityError> {
+    for (const found of scanEntries(this.view, this.engine, range)) {
       progress.advance(1)
-      yield isDefect(found) ? found : this.engine.item(found)
+      yield isIntegrityError(found) ? found : this.engine.item(found)
     }
     if (range !== undefined) return
     yield* this.corruptMetadata()
     if (!this.isJournal) yield* strayRecords(this.view)
   }
 
-  corruptMetadata(): Defect[] {
+  corruptMetadata(): IntegrityError[] {
     return this.view
       .metaKeys()
-      .map((key) => orDefect(() => this.view.getMeta(key)))
-      .filter(isDefect)
+      .map((key) => tryRead(() => this.view.getMeta(key)))
+      .filter(isIntegrityError)
   }
 
-  /** Reads every entry. The result is sorted. */
+  /** Reads every entry, and returns the gaps in ascending order. */
   findGaps(progress: Progress): Gap[] {
-    const uncertainFrom = this.#damaged?.lastCertain?.nextIndex
+    const uncertainFrom = this.#salvaged?.lastCertain?.nextIndex
     const gaps = uncertainFrom === undefined ? [] : [{ from: uncertainFrom, to: uncertainFrom }]
-    for (const found of entriesOf(this.view, this.engine)) {
+    for (const found of scanEntries(this.view, this.engine)) {
       progress.advance(1)
-      if (isDefect(found)) gaps.push({ from: found.from, to: found.to })
+      if (isIntegrityError(found)) gaps.push({ from: found.from, to: found.to })
     }
     return gaps.sort((a, b) => a.from - b.from)
   }
 
-  /** By default the cut keeps every entry, and only makes the metadata agree with them. */
+  /** Plans a cut. By default it keeps every entry, and only makes the metadata agree with them. */
   planCut(request: Partial<CutRequest> = {}): LogCut {
     const complete = { from: this.view.firstIndex, to: this.view.nextIndex, ...request }
-    return this.engine.cut(complete, entriesOf(this.view, this.engine, complete))
+    return this.engine.cut(complete, scanEntries(this.view, this.engine, complete))
   }
 
   async copyTo(
@@ -116,15 +116,15 @@ export class LogOnDisk implements Store {
       cut = this.#defaultCut(),
       create = this.#create,
     }: { readonly cut?: LogCut; readonly create?: CreateLog } = {},
-  ): Promise<Defect[]> {
+  ): Promise<IntegrityError[]> {
     const { log, close } = create(directory)
     try {
       assert(log.nextIndex === 0, 'a log is copied into a new one')
       const lost = this.#copyEntries(log, cut, progress)
       const ops: LogOp[] = [{ kind: 'compact', index: cut.compactedIndex }]
       for (const key of new Set([...this.view.metaKeys(), ...cut.meta.keys()])) {
-        const value = cut.meta.has(key) ? cut.meta.get(key) : orDefect(() => this.view.getMeta(key))
-        if (isDefect(value)) lost.push(value)
+        const value = cut.meta.has(key) ? cut.meta.get(key) : tryRead(() => this.view.getMeta(key))
+        if (isIntegrityError(value)) lost.push(value)
         else if (value !== undefined) ops.push({ kind: 'setMeta', key, value })
       }
       log.commit(ops)
@@ -136,17 +136,17 @@ export class LogOnDisk implements Store {
   }
 
   close(): void {
-    this.view.abandon()
+    this.view.simulateCrash()
   }
 
   #defaultCut(): LogCut {
     const { firstIndex, nextIndex, compactedIndex } = this.view
-    return this.#damaged
+    return this.#salvaged
       ? this.planCut()
       : { from: firstIndex, to: nextIndex, compactedIndex, meta: new Map() }
   }
 
-  #copyEntries(target: LogStore, { from, to }: LogCut, progress: Progress): Defect[] {
+  #copyEntries(target: LogStore, { from, to }: LogCut, progress: Progress): IntegrityError[] {
     // Raising the compaction floor moves the next append to that index.
     const appendAt = (index: number, entries: readonly Uint8Array[]): LogOp[] => [
       { kind: 'compact', index },
@@ -155,11 +155,11 @@ export class LogOnDisk implements Store {
     // Placeholders just outside the range reproduce its bounds even if it starts or ends with a hole.
     const placeholder = [new Uint8Array()]
     if (from > 0) target.commit(appendAt(from - 1, placeholder))
-    const lost: Defect[] = []
+    const lost: IntegrityError[] = []
     let run = { from, entries: [] as Uint8Array[], bytes: 0 }
-    for (const found of entriesOf(this.view, this.engine, { from, to })) {
+    for (const found of scanEntries(this.view, this.engine, { from, to })) {
       progress.advance(1)
-      if (isDefect(found)) {
+      if (isIntegrityError(found)) {
         lost.push(found)
         continue
       }
@@ -178,14 +178,18 @@ export class LogOnDisk implements Store {
   }
 }
 
-/** Opens a journal log, or its remains if it is corrupt. @throws {CorruptionError} If nothing can be read. */
+/**
+ * Opens a journal log, or its salvaged records if it is corrupt.
+ *
+ * @throws {CorruptionError} If nothing can be read.
+ */
 export function openFileLog(directory: Path): LogOnDisk {
   try {
     return new LogOnDisk(openLogView(directory.absolute, { fileSystem: directory.fileSystem }), createLog)
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error
-    const damaged = openDamagedLog(directory)
-    return new LogOnDisk(damaged.view, createLog, { ...damaged, error })
+    const salvaged = openCorruptLog(directory)
+    return new LogOnDisk(salvaged.view, createLog, { ...salvaged, error })
   }
 }
 
@@ -199,7 +203,7 @@ export async function openLogInLmdb(directory: Path, name: string): Promise<LogO
   return new LogOnDisk(openLmdbLogView(directory.absolute, { name }), await lmdbCreator(name))
 }
 
-/** The returned function adds the log to an LMDB environment, which may already hold others. */
+/** Returns a function that adds the log to an LMDB environment, which may already hold others. */
 export async function lmdbCreator(name: string): Promise<CreateLog> {
   const { LmdbEnvironment, openLmdbLogIn } = await import('../../log/lmdb/index.ts')
   return (directory) => {
@@ -210,7 +214,7 @@ export async function lmdbCreator(name: string): Promise<CreateLog> {
 }
 
 /** Reports LMDB records that are invisible through the log's bounds. */
-function* strayRecords(view: LogView): Generator<Defect> {
+function* strayRecords(view: LogView): Generator<IntegrityError> {
   for (const finding of view.audit()) {
     if (finding.kind === 'beyondTail')
       yield new CorruptionError(

@@ -2,22 +2,22 @@
 
 import { join, sep } from 'node:path'
 import { ReplicaMismatchError } from '../../base/index.ts'
-import { assertFits, isUntold, type LogId, type SnapshotInfo } from '../../raft/index.ts'
+import { assertConsistent, isInstallPending, type LogId, type SnapshotInfo } from '../../raft/index.ts'
 import { noLogId } from '../../raft/records.ts'
-import { assertWhole, fitOf } from '../../raft/recovery.ts'
+import { assertRaftStateIntact, classifySnapshot } from '../../raft/recovery.ts'
 import { InconclusiveError } from '../usage-error.ts'
-import type { CutRequest, Engine } from './engines.ts'
-import type { StorePlace } from './find-stores.ts'
+import type { CutRequest, EngineAdapter } from './engines.ts'
+import type { StoreLocation } from './find-stores.ts'
 import { type Gap, LogOnDisk } from './log-store.ts'
-import { type Defect, orDefect, type Store } from './store.ts'
+import { type IntegrityError, type Store, tryRead } from './store.ts'
 
 export interface OpenStore {
-  readonly place: StorePlace
+  readonly location: StoreLocation
   readonly store: Store
 }
 
 export interface NodeStores {
-  readonly place: StorePlace
+  readonly location: StoreLocation
   readonly log: LogOnDisk
   /** The applied positions of the state machines that may belong to the log. */
   readonly states: readonly LogId[]
@@ -32,16 +32,18 @@ export interface NodeStores {
  * unpaired.
  */
 export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
-  const logs = stores.filter(({ place }) => place.role === 'log')
+  const logs = stores.filter(({ location }) => location.role === 'log')
   const companions = stores
-    .filter(({ place }) => place.role !== 'log')
-    .map((open) => ({ ...open, owners: candidateOwners(open.place, logs) }))
-  const exclusive = (log: OpenStore, role: StorePlace['role']) =>
-    companions.filter(({ place, owners }) => place.role === role && owners.length === 1 && owners[0] === log)
-  const assign = (log: OpenStore, role: StorePlace['role']) => {
+    .filter(({ location }) => location.role !== 'log')
+    .map((open) => ({ ...open, owners: candidateOwners(open.location, logs) }))
+  const exclusive = (log: OpenStore, role: StoreLocation['role']) =>
+    companions.filter(
+      ({ location, owners }) => location.role === role && owners.length === 1 && owners[0] === log,
+    )
+  const assign = (log: OpenStore, role: StoreLocation['role']) => {
     const own = exclusive(log, role)
     if (own.length > 0) return { stores: own, isCertain: own.length === 1 }
-    const shared = companions.filter(({ place, owners }) => place.role === role && owners.includes(log))
+    const shared = companions.filter(({ location, owners }) => location.role === role && owners.includes(log))
     const claimants = logs.filter(
       (other) =>
         shared.some(({ owners }) => owners.includes(other)) &&
@@ -52,7 +54,7 @@ export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
     return { stores: claimants.length > shared.length ? [] : shared, isCertain: shared.length === 0 }
   }
   return logs.flatMap((open) => {
-    const { place, store: log } = open
+    const { location, store: log } = open
     if (!(log instanceof LogOnDisk)) return []
     const [state, snapshot] = [assign(open, 'state'), assign(open, 'snapshots')]
     const states = state.stores.flatMap(({ store }) => store.applied ?? [])
@@ -61,50 +63,58 @@ export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
     const isUnderstood =
       log.engine.raft !== undefined || (log.engine.positions !== undefined && states.length > 0)
     return [
-      { place, log, states, snapshots, isPaired: isUnderstood && state.isCertain && snapshot.isCertain },
+      { location, log, states, snapshots, isPaired: isUnderstood && state.isCertain && snapshot.isCertain },
     ]
   })
 }
 
 /** Returns the nearest Raft or Paxos logs, and any other log that is as near. */
-function candidateOwners({ relativePath, role }: StorePlace, logs: readonly OpenStore[]): OpenStore[] {
+function candidateOwners({ relativePath, role }: StoreLocation, logs: readonly OpenStore[]): OpenStore[] {
   const standard = logs.filter(
-    ({ place }) => role === 'snapshots' && relativePath === join(place.relativePath, 'snapshots'),
+    ({ location }) => role === 'snapshots' && relativePath === join(location.relativePath, 'snapshots'),
   )
   if (standard.length > 0) return standard
   const components = relativePath.split(sep)
-  const sharedComponents = ({ place }: OpenStore): number =>
-    [...place.relativePath.split(sep), ''].findIndex((name, at) => name !== components[at])
+  const sharedComponents = ({ location }: OpenStore): number =>
+    [...location.relativePath.split(sep), ''].findIndex((name, at) => name !== components[at])
   const nearest = Math.max(0, ...logs.filter(positionsOf).map(sharedComponents))
   return logs.filter((log) => sharedComponents(log) >= nearest)
 }
 
-function positionsOf({ store }: OpenStore): Engine['positions'] {
+function positionsOf({ store }: OpenStore): EngineAdapter['positions'] {
   return store instanceof LogOnDisk ? store.engine.positions : undefined
 }
 
 /** Returns the error that the node would fail to start with, if any. */
-export function findInconsistency({ log, states, snapshots, isPaired }: NodeStores): Defect | undefined {
+export function findInconsistency({
+  log,
+  states,
+  snapshots,
+  isPaired,
+}: NodeStores): IntegrityError | undefined {
   const { raft, positions, hasOwnSnapshot } = log.engine
   if (positions === undefined || (!raft && states.length === 0 && (hasOwnSnapshot || snapshots.length > 0)))
     return undefined
-  const mismatchAt = (at: LogId): Defect | undefined => orDefect(() => assertFits(positions, at)) ?? undefined
-  const internal = raft && orDefect(() => assertWhole(raft))
+  const mismatchAt = (at: LogId): IntegrityError | undefined =>
+    tryRead(() => assertConsistent(positions, at)) ?? undefined
+  const internal = raft && tryRead(() => assertRaftStateIntact(raft))
   if (internal) return internal
   const [applied] = states
   if (applied === undefined || !isPaired) {
     const canStart =
       states.some((at) => !mismatchAt(at)) ||
-      snapshots.some((at) => (raft && isPaired ? fitOf(raft, at) !== 'foreign' : !mismatchAt(at)))
+      snapshots.some((at) =>
+        raft && isPaired ? classifySnapshot(raft, at) !== 'incompatible' : !mismatchAt(at),
+      )
     return canStart ? undefined : mismatchAt(noLogId)
   }
   const mismatch = mismatchAt(applied)
   const canCatchUp = isGap(mismatch) && snapshots.some((at) => !mismatchAt(at))
-  return canCatchUp || isUntold(positions.lastIndex, applied, snapshots) ? undefined : mismatch
+  return canCatchUp || isInstallPending(positions.lastIndex, applied, snapshots) ? undefined : mismatch
 }
 
-export function isGap(defect: Defect | undefined): boolean {
-  return defect instanceof ReplicaMismatchError && defect.kind === 'gap'
+export function isGap(error: IntegrityError | undefined): boolean {
+  return error instanceof ReplicaMismatchError && error.kind === 'gap'
 }
 
 /** Returns whether the node can start only with a state that its application keeps somewhere else. */
@@ -120,7 +130,7 @@ export function needsExternalState(node: NodeStores): boolean {
 export function assertSelfContained(node: NodeStores): void {
   if (!needsExternalState(node)) return
   throw new InconclusiveError(
-    `The log in "${node.place.relativePath}" starts at entry ${node.log.view.firstIndex}, and no state machine or ` +
+    `The log in "${node.location.relativePath}" starts at entry ${node.log.view.firstIndex}, and no state machine or ` +
       "snapshot in the directory is known to cover the earlier entries. Specify a directory with all of the node's " +
       'stores. If the application manages its own state, pass --external-state to backup, salvage or truncate',
   )
@@ -150,7 +160,7 @@ export function usableRange(node: NodeStores, gaps: readonly Gap[], mustRebase =
   if (base === undefined) {
     if (gaps.length === 0 || node.states.every((applied) => indexAfter(applied) <= prefix.to)) return prefix
     throw new InconclusiveError(
-      `Cannot determine which state machine belongs to the log in ${node.place.directory}. Move that node's stores into a directory of their own`,
+      `Cannot determine which state machine belongs to the log in ${node.location.directory}. Move that node's stores into a directory of their own`,
     )
   }
   const from = indexAfter(base)

@@ -2,16 +2,16 @@ import { createHash } from 'node:crypto'
 import { SnapshotError } from '../../base/index.ts'
 import { hasCode, type Path } from '../../files/index.ts'
 import { type SnapshotFile, SnapshotStore } from '../../raft/index.ts'
-import { idOf, listOurNames } from '../../snapshots/directory-names.ts'
+import { listSnapshotDirectories, stripStateSuffix } from '../../snapshots/directory-names.ts'
 import { StagedDirectory } from '../../snapshots/staged-directory.ts'
 import type { Progress } from '../progress.ts'
-import { type Defect, isDefect, laterOrDefect, type Store } from './store.ts'
+import { type IntegrityError, isIntegrityError, type Store, tryReadAsync } from './store.ts'
 
 const chunkBytes = 1024 * 1024
 
 /** Pins the current snapshots, so that they stay readable if their owner removes them. */
 export function openSnapshots(directory: Path): Store {
-  const { files, damage } = pinSnapshots(directory)
+  const { files, openErrors } = pinSnapshots(directory)
   const list = files.map(({ info }) => info)
   const [newest] = list
   const fileBytes = list.reduce((sum, { bytes }) => sum + bytes, 0)
@@ -20,8 +20,8 @@ export function openSnapshots(directory: Path): Store {
     unit: 'snapshots',
     snapshots: list,
     workUnits: fileBytes,
-    damage,
-    facts: () => ({
+    openErrors,
+    summary: () => ({
       snapshots: list.length,
       newest: newest && { index: newest.index, term: newest.term },
       members: newest?.membership && { index: newest.index, data: newest.membership },
@@ -30,8 +30,8 @@ export function openSnapshots(directory: Path): Store {
     async *items(progress) {
       for (const file of files) {
         const { id, index, term, bytes, createdAt, membership } = file.info
-        const defect = await laterOrDefect(() => readVerified(file, progress))
-        yield defect ?? {
+        const error = await tryReadAsync(() => readVerified(file, progress))
+        yield error ?? {
           index,
           term,
           fileBytes: bytes,
@@ -43,8 +43,8 @@ export function openSnapshots(directory: Path): Store {
     },
     async copyTo(target, progress) {
       const results = []
-      for (const file of files) results.push(await laterOrDefect(() => copySnapshot(file, target, progress)))
-      return results.filter(isDefect)
+      for (const file of files) results.push(await tryReadAsync(() => copySnapshot(file, target, progress)))
+      return results.filter(isIntegrityError)
     },
     close() {
       for (const file of files) void file.close()
@@ -52,30 +52,32 @@ export function openSnapshots(directory: Path): Store {
   }
 }
 
-function pinSnapshots(directory: Path): { files: SnapshotFile[]; damage: Defect[] } {
+function pinSnapshots(directory: Path): { files: SnapshotFile[]; openErrors: IntegrityError[] } {
   const store = SnapshotStore.view(directory.absolute, {
     name: directory.absolute,
     fileSystem: directory.fileSystem,
   })
   const files: SnapshotFile[] = []
-  const damage: Defect[] = []
+  const openErrors: IntegrityError[] = []
   const tried = new Set<string>()
   // If a snapshot vanishes before it is pinned, list again to find the one that superseded it.
   for (let isOutdated = true; isOutdated; ) {
     isOutdated = false
-    for (const id of listOurNames(directory).filter((name) => idOf(name) === name && !tried.has(name))) {
+    for (const id of listSnapshotDirectories(directory).filter(
+      (name) => stripStateSuffix(name) === name && !tried.has(name),
+    )) {
       tried.add(id)
       try {
         files.push(store.openFile(id))
       } catch (error) {
         if ((error instanceof SnapshotError || hasCode(error, 'ENOENT')) && !directory.join(id).exists())
           isOutdated = true
-        else if (isDefect(error)) damage.push(error)
+        else if (isIntegrityError(error)) openErrors.push(error)
         else throw error
       }
     }
   }
-  return { files: files.sort((a, b) => (a.info.id < b.info.id ? 1 : -1)), damage }
+  return { files: files.sort((a, b) => (a.info.id < b.info.id ? 1 : -1)), openErrors }
 }
 
 async function readVerified(
@@ -92,7 +94,8 @@ async function readVerified(
     progress.advance(chunk.length)
   }
   const actual = hash.digest('hex')
-  if (actual !== sha256) throw file.damaged('corrupt', `its data has SHA-256 ${actual}, expected ${sha256}`)
+  if (actual !== sha256)
+    throw file.markCorrupt('corrupt', `its data has SHA-256 ${actual}, expected ${sha256}`)
 }
 
 async function copySnapshot(file: SnapshotFile, target: Path, progress: Progress): Promise<void> {
@@ -101,9 +104,9 @@ async function copySnapshot(file: SnapshotFile, target: Path, progress: Progress
     await readVerified(file, progress, staged)
     await staged.seal()
     staged.publish()
-    await staged.settle()
+    await staged.flushParent()
   } finally {
-    await staged.closed()
+    await staged.close()
     staged.discard()
   }
 }

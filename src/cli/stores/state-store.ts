@@ -1,46 +1,46 @@
-/** The state of a state machine, on files or on LMDB. */
+/** Adapts a file or LMDB state machine to the {@link Store} interface. */
 import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
 import type { Row } from '../../kv/core/values.ts'
 import type { StateOnDisk } from '../../kv/state-on-disk.ts'
-import { type Defect, isDefect, type Store } from './store.ts'
+import { type IntegrityError, isIntegrityError, type Store } from './store.ts'
 
 const rowsPerStep = 1000
 
 export async function openStateInFiles(directory: Path): Promise<Store> {
-  const { openDamagedFileState, openFileState } = await import('../../kv/state-on-disk.ts')
+  const { salvageFileState, openFileState } = await import('../../kv/state-on-disk.ts')
   try {
-    return storeOf(await openFileState(directory), 'state machine on files')
+    return toStore(await openFileState(directory), 'state machine on files')
   } catch (error) {
-    if (!isDefect(error)) throw error
-    const state = await openDamagedFileState(directory)
+    if (!isIntegrityError(error)) throw error
+    const state = await salvageFileState(directory)
     const extent = new CorruptionError(
       { log: 'state' },
-      `changes after index ${state.head.applied.index} are lost, unless the log still has them`,
+      `changes after index ${state.metadata.applied.index} are lost, unless the log still has them`,
     )
-    return { ...storeOf(state, 'state machine on files'), damage: [error, extent] }
+    return { ...toStore(state, 'state machine on files'), openErrors: [error, extent] }
   }
 }
 
-/** `generation`: the directory in `directory` that has the state in use. */
+/** Opens the LMDB state in a generation directory, such as `gen-00000001`. */
 export async function openStateInLmdb(directory: string): Promise<Store> {
   const { openLmdbState } = await import('../../kv/state-on-disk.ts')
-  return storeOf(openLmdbState(directory), 'state machine on LMDB')
+  return toStore(openLmdbState(directory), 'state machine on LMDB')
 }
 
-function storeOf(state: StateOnDisk, kind: string): Store {
-  const { head, counts, format } = state
-  const { applied, membership } = head
+function toStore(state: StateOnDisk, kind: string): Store {
+  const { metadata, counts, format } = state
+  const { applied, membership } = metadata
   return {
     kind,
     unit: 'keys',
     applied,
     workUnits: counts.keys,
-    damage: [],
+    openErrors: [],
     discardedTail: state.discardedTail,
-    facts: () => ({
+    summary: () => ({
       applied: { index: applied.index, term: applied.term },
-      checksum: applied.chain.toString(16).padStart(8, '0'),
+      checksum: applied.rollingChecksum.toString(16).padStart(8, '0'),
       ...(applied.clock > 0 && { clock: new Date(applied.clock).toISOString() }),
       cluster: format.clusterId || undefined,
       members: membership && { index: membership.at.index, data: membership.bytes },
@@ -49,7 +49,7 @@ function storeOf(state: StateOnDisk, kind: string): Store {
     *items(progress) {
       for (const row of state.rows()) {
         progress.advance(1)
-        if (row instanceof Error) yield row as Defect
+        if (row instanceof Error) yield row as IntegrityError
         else {
           const { key, createIndex, modIndex, expireAt, value } = row
           yield { key, createIndex, modIndex, ...(expireAt !== undefined && { expireAt }), data: value }
@@ -57,7 +57,8 @@ function storeOf(state: StateOnDisk, kind: string): Store {
       }
     },
     async copyTo(to, progress) {
-      // Without one key it would be another state than that of the other replicas: then there is no copy.
+      // Copy nothing if any row is corrupt, because a state with a missing key would diverge from the other
+      // replicas.
       for (const row of state.rows())
         if (row instanceof Error)
           return [
@@ -79,7 +80,7 @@ function storeOf(state: StateOnDisk, kind: string): Store {
           rows = []
         }
         await builder.add(rows)
-        await builder.finish(head)
+        await builder.finish(metadata)
         await builder.publish()
         return []
       } finally {

@@ -13,80 +13,83 @@ export interface Store {
   /** The total that `items` and `copyTo` report as progress. */
   readonly workUnits: number
   /** Corruption found while opening. The view then shows the remaining data. */
-  readonly damage: readonly Defect[]
+  readonly openErrors: readonly IntegrityError[]
   readonly discardedTail?: DiscardedTail | undefined
   /** A state machine's last applied entry. */
   readonly applied?: LogId
   readonly snapshots?: readonly SnapshotInfo[]
-  /** Returns a summary. An unreadable value is a {@link Defect}. */
-  facts(): Facts
-  /** Reads and verifies the content in order, yielding a defect for each unreadable part. */
-  items(progress: Progress, range?: IndexRange): AsyncIterable<Item | Defect> | Iterable<Item | Defect>
-  /** Creates a store of the same kind with all readable data. Returns the defects met. */
-  copyTo(directory: Path, progress: Progress): Promise<readonly Defect[]>
+  /** Returns the fields that `inspect` prints. An unreadable value is an {@link IntegrityError}. */
+  summary(): ReportFields
+  /** Reads and verifies the content in order, yielding an error for each unreadable part. */
+  items(
+    progress: Progress,
+    range?: IndexRange,
+  ): AsyncIterable<Item | IntegrityError> | Iterable<Item | IntegrityError>
+  /** Creates a store of the same kind with all readable data. Returns an error for each unreadable part. */
+  copyTo(directory: Path, progress: Progress): Promise<readonly IntegrityError[]>
   close(): void
 }
 
-/** Represents a store of which nothing can be read. */
-export function unreadableStore(defect: Defect): Store {
+/** Returns a placeholder for a store that is entirely unreadable. */
+export function unreadableStore(error: IntegrityError): Store {
   return {
     kind: 'store',
     unit: 'items',
     workUnits: 0,
-    damage: [defect],
-    facts: () => ({}),
+    openErrors: [error],
+    summary: () => ({}),
     items: () => [],
     copyTo: async () => [],
     close() {},
   }
 }
 
-export function describeDefect(defect: Defect): string {
-  return defect instanceof CorruptionError ? defect.detail : defect.message
+export function formatIntegrityError(error: IntegrityError): string {
+  return error instanceof CorruptionError ? error.detail : error.message
 }
 
-export type Facts = Readonly<Record<string, unknown>>
+export type ReportFields = Readonly<Record<string, unknown>>
 
-/** An entry, a snapshot or a key. `data` are its bytes, for the decoder. */
-export interface Item extends Facts {
+/** An entry, a snapshot or a key. `data` is the payload that is passed to the decoder. */
+export interface Item extends ReportFields {
   readonly data?: Uint8Array | undefined
 }
 
-/** Half-open. */
+/** A half-open range of log indexes. */
 export interface IndexRange {
   readonly from?: number | undefined
   readonly to?: number | undefined
 }
 
-/** What is stored is not what was written, or does not fit together. */
-export type Defect = HoldfastError
+/** An error that reports corrupt data, or a log and state that are inconsistent with each other. */
+export type IntegrityError = HoldfastError
 
-export function isDefect(thrown: unknown): thrown is Defect {
-  if (thrown instanceof ReplicaMismatchError) return true
-  return thrown instanceof HoldfastError && thrown.reason === 'corrupt'
+export function isIntegrityError(value: unknown): value is IntegrityError {
+  if (value instanceof ReplicaMismatchError) return true
+  return value instanceof HoldfastError && value.reason === 'corrupt'
 }
 
-/** What `read` returns, or the defect that it throws. */
-export function orDefect<T>(read: () => T): T | Defect {
+/** Calls `read`, and returns an integrity error instead of throwing it. Rethrows any other error. */
+export function tryRead<T>(read: () => T): T | IntegrityError {
   try {
     return read()
   } catch (error) {
-    if (isDefect(error)) return error
+    if (isIntegrityError(error)) return error
     throw error
   }
 }
 
-/** As {@link orDefect}, of what takes its time. */
-export async function laterOrDefect<T>(read: () => T | Promise<T>): Promise<T | Defect> {
+/** The asynchronous form of {@link tryRead}. */
+export async function tryReadAsync<T>(read: () => T | Promise<T>): Promise<T | IntegrityError> {
   try {
     return await read()
   } catch (error) {
-    if (isDefect(error)) return error
+    if (isIntegrityError(error)) return error
     throw error
   }
 }
 
-/** Each fact by itself: one that cannot be read hides no other. */
-export function readFacts(readers: Readonly<Record<string, () => unknown>>): Facts {
-  return Object.fromEntries(Object.entries(readers).map(([name, read]) => [name, orDefect(read)]))
+/** Reads each field separately, so that one unreadable field does not hide the others. */
+export function readSummary(readers: Readonly<Record<string, () => unknown>>): ReportFields {
+  return Object.fromEntries(Object.entries(readers).map(([name, read]) => [name, tryRead(read)]))
 }

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../files/index.ts'
 import { isTemporaryName } from '../../journal/index.ts'
-import { idOf } from '../../snapshots/directory-names.ts'
+import { stripStateSuffix } from '../../snapshots/directory-names.ts'
 import { parseSnapshotId } from '../../snapshots/snapshot-id.ts'
 
 export const manifestName = 'holdfast.manifest'
@@ -22,7 +22,7 @@ export interface Alias {
   readonly target: string
 }
 
-export interface Tree {
+interface Tree {
   readonly listings: Listing[]
   readonly aliases: Alias[]
   /** Files that belong to no store, and directories that were not searched. */
@@ -77,7 +77,8 @@ export function walkTree(root: Path): Tree {
 
 /** Returns whether Holdfast creates directory entries of this name and kind. */
 export function isStoreEntry({ name, kind }: DirectoryEntry): boolean {
-  if (/^(gen-\d{8}|holdfast\.staging)$/.test(name) || parseSnapshotId(idOf(name)) !== undefined) return true
+  if (/^(gen-\d{8}|holdfast\.staging)$/.test(name) || parseSnapshotId(stripStateSuffix(name)) !== undefined)
+    return true
   const pattern =
     /^((segment|value|reserve|checkpoint)-\d{10,}|CURRENT(\.new)?|(data|lock)\.mdb|holdfast\.(lock|manifest))$/
   return kind !== 'directory' && (pattern.test(name) || isTemporaryName(name))

@@ -1,11 +1,12 @@
 /**
- * A state that is answered from memory and written to the disk in large steps: what is applied can be read at once, and is written in the
- * background, many batches in one transaction. A loss of power takes what was not written; the log has it, and it is applied again.
+ * A write-back buffer in front of a `StateDisk`. Applied batches are readable immediately and are flushed in
+ * the background, many per transaction (group commit). Changes that a crash loses from the buffer are
+ * replayed from the log.
  */
 import { CorruptionError, WriteFailedError } from '../../base/index.ts'
 import type {
   BackendRecovery,
-  LeaseRange,
+  ExpiryRange,
   NativeImages,
   PinnedState,
   RowLimit,
@@ -15,44 +16,44 @@ import type {
   StateDisk,
   StateWrites,
 } from '../backend.ts'
-import { Counting } from '../core/counting.ts'
-import { openRow } from '../core/packed-row.ts'
+import { viewPackedRow } from '../core/packed-row.ts'
 import type { RowChange } from '../core/plan-batch.ts'
+import { RowCounter } from '../core/row-counter.ts'
 import {
   type AppliedState,
-  type Lease,
-  noCounts,
+  type ExpiryEntry,
+  emptyCounts,
+  keyToString,
   type Row,
   type StateFormat,
-  type StateHead,
+  type StateMetadata,
   type StoredCounts,
-  textOfKey,
 } from '../core/values.ts'
-import { Changes } from './changes.ts'
+import { ChangeBuffer } from './change-buffer.ts'
 import { LayeredState } from './layered-state.ts'
 
-/** A step is begun when as many rows or bytes wait, or when the oldest has waited so long. */
-const step = { rows: 1000, bytes: 4 * 1024 * 1024, ageMs: 1000 } as const
-/** When so many steps' worth waits, whoever applies waits too. */
-const stepsWaitingMax = 4
+/** A flush starts when the buffer reaches this row count or size, or its oldest change reaches this age. */
+const flushThreshold = { rows: 1000, bytes: 4 * 1024 * 1024, ageMs: 1000 } as const
+/** Backpressure limit: writes wait for a flush once the buffer reaches this multiple of the threshold. */
+const backpressureFactor = 4
 
-/** Steps that an owner in this process was writing when it was abandoned, by directory. */
-const leftWriting = new Map<string, Promise<unknown>>()
+/** Flushes still in flight after `simulateCrash()`, by directory. Recovery waits for them. */
+const orphanedFlushes = new Map<string, Promise<unknown>>()
 
 export class BufferedBackend implements StateBackend {
   readonly name: string
   readonly directory: string
   readonly native: NativeImages | undefined
   readonly #disk: StateDisk
-  #changes = new Changes()
+  #changes = new ChangeBuffer()
   #state: LayeredState | undefined
-  #counts: StoredCounts = noCounts
-  /** The step that is being written. */
-  #writing: Promise<void> | undefined
+  #counts: StoredCounts = emptyCounts
+  /** The flush in progress, if any. */
+  #inFlight: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
-  /** Of a step, after which it is not known what is on the disk. */
+  /** Error from a flush that left the on-disk state in doubt. */
   #failure: unknown
-  #hasEnded = false
+  #isClosed = false
 
   constructor(disk: StateDisk) {
     this.name = disk.name
@@ -64,14 +65,14 @@ export class BufferedBackend implements StateBackend {
       take: () => native.take(),
       build: async (path) => {
         const builder = await native.build(path)
-        const { head, format, counts } = builder
-        return { ...this.#takingOver(builder), head, format, counts }
+        const { metadata, format, counts } = builder
+        return { ...this.#wrapBuilder(builder), metadata, format, counts }
       },
     }
   }
 
-  get head(): StateHead {
-    return this.#layered.head
+  get metadata(): StateMetadata {
+    return this.#layered.metadata
   }
 
   get format(): StateFormat {
@@ -79,13 +80,13 @@ export class BufferedBackend implements StateBackend {
   }
 
   get durable(): AppliedState {
-    return this.#disk.head.applied
+    return this.#disk.metadata.applied
   }
 
   async recover(format: StateFormat): Promise<BackendRecovery> {
-    await leftWriting.get(this.directory)
+    await orphanedFlushes.get(this.directory)
     const recovery = await this.#disk.recover(format)
-    this.#beginAnew()
+    this.#resetToDisk()
     return recovery
   }
 
@@ -93,31 +94,31 @@ export class BufferedBackend implements StateBackend {
     return this.#layered.row(key)
   }
 
-  rowToPlan(key: Uint8Array, text: string): Row | undefined {
-    const change = this.#changes.get(text)
-    if (change !== undefined) return change.row === undefined ? undefined : openRow(change.row, key)
-    return this.#disk.rowToPlan === undefined ? this.#disk.row(key) : this.#disk.rowToPlan(key, text)
+  borrowRow(key: Uint8Array, keyString: string): Row | undefined {
+    const change = this.#changes.get(keyString)
+    if (change !== undefined) return change.row === undefined ? undefined : viewPackedRow(change.row, key)
+    return this.#disk.borrowRow === undefined ? this.#disk.row(key) : this.#disk.borrowRow(key, keyString)
   }
 
   rows(range: RowRange, limit: RowLimit): Row[] {
     return this.#layered.rows(range, limit)
   }
 
-  leases(range: LeaseRange, limit: number): Lease[] {
-    // Each batch asks, and in a state without leases to look for some would be a tenth of applying one entry.
-    return this.#counts.leases === 0 ? [] : this.#layered.leases(range, limit)
+  expiries(range: ExpiryRange, limit: number): ExpiryEntry[] {
+    // Every batch calls this. Searching an empty index would add about 10% to the cost of applying an entry.
+    return this.#counts.expiringKeys === 0 ? [] : this.#layered.expiries(range, limit)
   }
 
   async write({ rows, after, collected }: StateWrites): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
-    if (this.#isDue(stepsWaitingMax)) await this.#writeOut()
-    this.#change([...rows, ...this.#removalsOf(collected)], after)
-    if (this.#isDue(1)) this.#writeInBackground()
-    else this.#writeSoon()
+    if (this.#reachesThreshold(backpressureFactor)) await this.#flush()
+    this.#change([...rows, ...this.#toDeletions(collected)], after)
+    if (this.#reachesThreshold(1)) this.#flushInBackground()
+    else this.#scheduleFlush()
   }
 
-  collect(leases: readonly Lease[]): void {
-    this.#change(this.#removalsOf(leases), this.head)
+  collect(expiries: readonly ExpiryEntry[]): void {
+    this.#change(this.#toDeletions(expiries), this.metadata)
   }
 
   counts(): StoredCounts {
@@ -125,8 +126,8 @@ export class BufferedBackend implements StateBackend {
   }
 
   async sync(): Promise<void> {
-    await this.#writing?.catch(() => undefined)
-    await this.#writeOut()
+    await this.#inFlight?.catch(() => undefined)
+    await this.#flush()
   }
 
   checkpoint(): Promise<void> {
@@ -136,12 +137,12 @@ export class BufferedBackend implements StateBackend {
   pin(): PinnedState {
     const pin = this.#disk.pin()
     if (this.#changes.size === 0) return pin
-    const state = new LayeredState(this.head, pin, this.#changes.copy())
+    const state = new LayeredState(this.metadata, pin, this.#changes.copy())
     return Object.assign(state, { release: () => pin.release() })
   }
 
   async build(): Promise<StateBuilder> {
-    return this.#takingOver(await this.#disk.build())
+    return this.#wrapBuilder(await this.#disk.build())
   }
 
   sizeBytes(): number {
@@ -149,108 +150,118 @@ export class BufferedBackend implements StateBackend {
   }
 
   async close(): Promise<void> {
-    // What cannot be written now is applied again from the log.
+    // Ignore flush errors, because unflushed entries are replayed from the log.
     if (this.#state !== undefined) await this.sync().catch(() => undefined)
-    this.#end()
+    this.#markClosed()
     await this.#disk.close()
   }
 
-  abandon(): void {
-    this.#end()
-    const writing = this.#writing?.catch(() => undefined).finally(() => leftWriting.delete(this.directory))
-    if (writing !== undefined) leftWriting.set(this.directory, writing)
-    this.#disk.abandon()
+  simulateCrash(): void {
+    this.#markClosed()
+    const inFlight = this.#inFlight
+      ?.catch(() => undefined)
+      .finally(() => orphanedFlushes.delete(this.directory))
+    if (inFlight !== undefined) orphanedFlushes.set(this.directory, inFlight)
+    this.#disk.simulateCrash()
   }
 
   get #layered(): LayeredState {
-    if (this.#state === undefined) throw new Error('the state is not open')
+    if (this.#state === undefined) throw new Error('The buffered backend is not open: call recover() first')
     return this.#state
   }
 
-  #takingOver(builder: StateBuilder): StateBuilder {
+  #wrapBuilder(builder: StateBuilder): StateBuilder {
     return {
       add: (rows) => builder.add(rows),
-      finish: (head) => builder.finish(head),
+      finish: (metadata) => builder.finish(metadata),
       publish: async () => {
-        await this.#writing
+        await this.#inFlight
         await builder.publish()
-        this.#beginAnew()
+        this.#resetToDisk()
       },
       discard: () => builder.discard(),
     }
   }
 
-  /** The state is that of the disk. */
-  #beginAnew(): void {
-    this.#changes = new Changes()
+  /** Discards buffered changes and adopts the on-disk state. */
+  #resetToDisk(): void {
+    this.#changes = new ChangeBuffer()
     this.#counts = this.#disk.counts()
-    this.#state = new LayeredState(this.#disk.head, this.#disk, this.#changes)
+    this.#state = new LayeredState(this.#disk.metadata, this.#disk, this.#changes)
   }
 
-  #removalsOf(leases: readonly Lease[]): [string, RowChange][] {
-    return leases.map(({ key, expireAt }) => {
+  #toDeletions(expiries: readonly ExpiryEntry[]): [string, RowChange][] {
+    return expiries.map(({ key, expireAt }) => {
       const before = this.row(key)
       if (before?.expireAt !== expireAt) {
-        throw new CorruptionError({ log: this.name }, 'a lease is not that of its row')
+        throw new CorruptionError({ log: this.name }, 'an expiry index entry does not match its row')
       }
-      return [textOfKey(key), { key, before, after: undefined }]
+      return [keyToString(key), { key, before, after: undefined }]
     })
   }
 
-  #change(rows: Iterable<[string, RowChange]>, head: StateHead): void {
-    const counts = new Counting(this.#counts)
-    for (const [text, change] of rows) {
+  #change(rows: Iterable<[string, RowChange]>, metadata: StateMetadata): void {
+    const counts = new RowCounter(this.#counts)
+    for (const [keyString, change] of rows) {
       if (change.before !== undefined) counts.remove(change.before)
       if (change.after !== undefined) counts.add(change.after)
-      this.#changes.add(text, change)
+      this.#changes.add(keyString, change)
     }
-    this.#counts = counts.now
-    if (head !== this.head) this.#state = new LayeredState(head, this.#disk, this.#changes)
+    this.#counts = counts.counts
+    if (metadata !== this.metadata) this.#state = new LayeredState(metadata, this.#disk, this.#changes)
   }
 
-  #isDue(steps: number): boolean {
-    return this.#changes.size >= steps * step.rows || this.#changes.bytes >= steps * step.bytes
+  #reachesThreshold(factor: number): boolean {
+    return (
+      this.#changes.size >= factor * flushThreshold.rows ||
+      this.#changes.bytes >= factor * flushThreshold.bytes
+    )
   }
 
-  #writeSoon(): void {
-    if (!this.#hasEnded) this.#timer ??= setTimeout(() => this.#writeInBackground(), step.ageMs).unref()
+  #scheduleFlush(): void {
+    if (!this.#isClosed)
+      this.#timer ??= setTimeout(() => this.#flushInBackground(), flushThreshold.ageMs).unref()
   }
 
-  #writeInBackground(): void {
-    // What was refused cleanly is tried again; of everything else whoever applies next is told.
-    this.#writeOut().catch(() => undefined)
+  #flushInBackground(): void {
+    // Recoverable failures are retried by the timer. Other failures are thrown by the next write.
+    this.#flush().catch(() => undefined)
   }
 
-  /** Writes what there is, or joins the step that is being written. */
-  #writeOut(): Promise<void> {
-    this.#writing ??= this.#writeStep().finally(() => {
-      this.#writing = undefined
-      if (this.#failure === undefined && !this.#isWritten) this.#writeSoon()
+  /** Starts a flush, or returns the one already in progress. */
+  #flush(): Promise<void> {
+    this.#inFlight ??= this.#runFlush().finally(() => {
+      this.#inFlight = undefined
+      if (this.#failure === undefined && !this.#isFlushed) this.#scheduleFlush()
     })
-    return this.#writing
+    return this.#inFlight
   }
 
-  async #writeStep(): Promise<void> {
+  async #runFlush(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined
     if (this.#failure !== undefined) throw this.#failure
-    if (this.#isWritten) return
+    if (this.#isFlushed) return
     try {
-      await this.#disk.write({ head: this.head, counts: this.#counts, rows: this.#changes.begin() })
+      await this.#disk.write({
+        metadata: this.metadata,
+        counts: this.#counts,
+        rows: this.#changes.beginFlush(),
+      })
     } catch (error) {
-      this.#changes.takeBack()
+      this.#changes.abortFlush()
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#failure = error
       throw error
     }
-    this.#changes.settle()
+    this.#changes.completeFlush()
   }
 
-  get #isWritten(): boolean {
-    return this.#changes.size === 0 && this.head === this.#disk.head
+  get #isFlushed(): boolean {
+    return this.#changes.size === 0 && this.metadata === this.#disk.metadata
   }
 
-  #end(): void {
-    this.#hasEnded = true
+  #markClosed(): void {
+    this.#isClosed = true
     clearTimeout(this.#timer)
   }
 }

@@ -1,11 +1,17 @@
-/** A state to its canonical stream. */
+/** Encodes a state as a canonical stream. See `format.ts` for the layout. */
 
 import { TimeSlice } from '../../base/index.ts'
-import { crc32, GrowingMemory, writeU32, writeU64 } from '../../codec/index.ts'
+import { crc32, GrowingBuffer, writeU32, writeU64 } from '../../codec/index.ts'
 import type { StateReader } from '../backend.ts'
 import { encodeMembership } from '../core/membership-codec.ts'
 import { rowBytes, writeRow } from '../core/row-codec.ts'
-import { isVisible, type Row, type StateFormat, type StateHead, type StoredCounts } from '../core/values.ts'
+import {
+  isVisible,
+  type Row,
+  type StateFormat,
+  type StateMetadata,
+  type StoredCounts,
+} from '../core/values.ts'
 import {
   type BlockKind,
   blockHeaderBytes,
@@ -13,110 +19,118 @@ import {
   checksumBytes,
   footerBytes,
   magic,
+  maxRowsPayloadBytes,
   positionBytes,
-  rowsPayloadBytesMax,
 } from './format.ts'
 
-/** Read before it is asked whether that took long. Few: of a mapped file that is not in memory each of them waits for the disk. */
+/** Rows read between `shouldYield` checks. Small, because each memory-mapped row may cause a page fault. */
 const rowsPerRead = 32
-/** What a block begins with: a small state is not to cost as much memory as a large one. */
-const firstBlockBytes = 16 * 1024
-const nothingYet: Uint8Array = new Uint8Array()
-/** Left by the last stream that was read to its end. With new memory for each snapshot, V8 would collect its whole heap as often. */
+/** Initial capacity of the block buffer. It grows on demand, so that small states use little memory. */
+const initialBlockBytes = 16 * 1024
+const emptyChunk: Uint8Array = new Uint8Array()
+/**
+ * Block buffer from the last completed stream. It is reused because allocating one per snapshot would trigger
+ * a full V8 garbage collection each time.
+ */
 let spareBlock: RowBlock | undefined
 
 /**
- * As {@link encodeState}, and the event loop has its turn every few milliseconds, however many rows a piece has. No piece is empty, and
- * each is valid until the next is asked for.
+ * Encodes like {@link encodeState}, but yields to the event loop every few milliseconds, even within a block.
+ * Chunks are never empty, and each is valid until the next is requested.
  */
-export async function* encodeStateInTurns(
+export async function* encodeStateAsync(
   state: StateReader,
   format: StateFormat,
   onFooter?: (counts: StoredCounts) => void,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const slice = new TimeSlice()
-  for (const piece of encodeState(state, format, { onFooter, isLong: () => slice.isOver })) {
-    if (piece.length > 0) yield piece
+  for (const chunk of encodeState(state, format, { onFooter, shouldYield: () => slice.isOver })) {
+    if (chunk.length > 0) yield chunk
     if (slice.isOver) await slice.next()
   }
 }
 
-export interface EncodingOptions {
-  /** Told what is in the stream, before its last piece. */
+interface EncodingOptions {
+  /** Callback that receives the stream's totals just before the footer is yielded. */
   readonly onFooter?: ((counts: StoredCounts) => void) | undefined
-  /** Asked every few rows whether to give an empty piece. Default: always. */
-  readonly isLong?: () => boolean
+  /** Predicate polled every few rows. If true, the encoder yields an empty chunk. Default: always true. */
+  readonly shouldYield?: () => boolean
 }
 
 /**
- * The canonical stream of `state`, which must not change meanwhile: a pin. Pieces of about 1 MiB, or one row; or of nothing, so that
- * one who asks for the next can wait before. Each is in memory that is used again: it is valid until the next is asked for.
+ * Yields the canonical stream in chunks of up to about 1 MiB, or one larger row. Empty chunks give the
+ * consumer a chance to pause. Buffers are reused, so each chunk is valid until the next is requested.
+ *
+ * @param state Must not change during encoding. Normally a pinned state.
  */
 export function* encodeState(
   state: StateReader,
   format: StateFormat,
-  { onFooter, isLong = () => true }: EncodingOptions = {},
+  { onFooter, shouldYield = () => true }: EncodingOptions = {},
 ): Generator<Uint8Array, void, undefined> {
-  const tally = new Tally()
-  yield encodeHeader(state.head, format)
-  yield* encodeRows(state, tally, isLong)
-  const { membership } = state.head
-  if (membership !== undefined) yield tally.block('membership', 1, encodeMembership(membership))
-  onFooter?.(tally.counts)
-  yield tally.footer()
+  const encoder = new BlockEncoder()
+  yield encodeStreamHeader(state.metadata, format)
+  yield* encodeRows(state, encoder, shouldYield)
+  const { membership } = state.metadata
+  if (membership !== undefined) yield encoder.block('membership', 1, encodeMembership(membership))
+  onFooter?.(encoder.counts)
+  yield encoder.footer()
 }
 
 function* encodeRows(
   state: StateReader,
-  tally: Tally,
-  isLong: () => boolean,
+  encoder: BlockEncoder,
+  shouldYield: () => boolean,
 ): Generator<Uint8Array, void, undefined> {
-  const { clock } = state.head.applied
+  const { clock } = state.metadata.applied
   const block = spareBlock ?? new RowBlock()
   spareBlock = undefined
   let from: Uint8Array | undefined
   do {
     let rows = 0
     let isFull = false
-    from = lendRows(state, from, (row) => {
-      if (rows > 0 && rows % rowsPerRead === 0 && isLong()) return false
+    from = forEachRow(state, from, (row) => {
+      if (rows > 0 && rows % rowsPerRead === 0 && shouldYield()) return false
       rows += 1
       if (!isVisible(row, clock)) return true
       isFull = !block.add(row)
       return !isFull
     })
     if (from === undefined || isFull) {
-      if (block.rows > 0) yield tally.rows(block)
+      if (block.rows > 0) yield encoder.rows(block)
       block.clear()
     }
-    yield nothingYet
+    yield emptyChunk
   } while (from !== undefined)
   spareBlock = block
 }
 
-/** As `StateReader.lendRows`, whether it can or not. */
-function lendRows(
+/** Calls `StateReader.forEachRow`, or emulates it with paged reads if the reader does not implement it. */
+function forEachRow(
   state: StateReader,
   from: Uint8Array | undefined,
-  take: (row: Row) => boolean,
+  visit: (row: Row) => boolean,
 ): Uint8Array | undefined {
-  if (state.lendRows !== undefined) return state.lendRows(from, take)
+  if (state.forEachRow !== undefined) return state.forEachRow(from, visit)
   for (let next = from; ; ) {
-    const rows = state.rows({ from: next }, { rows: rowsPerRead, bytes: rowsPayloadBytesMax })
-    for (const row of rows) if (!take(row)) return row.key
+    const rows = state.rows({ from: next }, { rows: rowsPerRead, bytes: maxRowsPayloadBytes })
+    for (const row of rows) if (!visit(row)) return row.key
     const last = rows.at(-1)
     if (last === undefined) return undefined
     next = keyAfter(last.key)
   }
 }
 
-export function encodeHeader({ applied }: StateHead, { clusterId, isTtlEnabled }: StateFormat): Uint8Array {
+function encodeStreamHeader(
+  { applied }: StateMetadata,
+  { clusterId, isTtlEnabled }: StateFormat,
+): Uint8Array {
   const cluster = Buffer.from(clusterId)
   const position = new Uint8Array(positionBytes - checksumBytes)
   writeU64(position, 0, applied.index)
   writeU64(position, 8, applied.term)
   writeU64(position, 16, applied.clock)
-  writeU32(position, 24, applied.chain)
+  writeU32(position, 24, applied.rollingChecksum)
   const header = Buffer.concat([
     magic,
     Uint8Array.of(isTtlEnabled ? 1 : 0, cluster.length),
@@ -126,62 +140,62 @@ export function encodeHeader({ applied }: StateHead, { clusterId, isTtlEnabled }
   return Buffer.concat([header, u32(crc32(header, 0))])
 }
 
-/** The least key that sorts after `key`. */
+/** Returns the smallest key that sorts after `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   const after = new Uint8Array(key.length + 1)
   after.set(key)
   return after
 }
 
-/** Rows on their way into a block, as they are in it, with room around them for the rest of it. */
+/** Accumulates encoded rows for one block, reserving space for its header and checksum. */
 class RowBlock {
-  readonly #memory = new GrowingMemory(firstBlockBytes)
+  readonly #buffer = new GrowingBuffer(initialBlockBytes)
   rows = 0
-  leases = 0
-  /** Of keys and values. */
+  expiringKeys = 0
+  /** Total size of keys and values. */
   bytes = 0
 
   constructor() {
     this.clear()
   }
 
-  /** Returns whether there was room: for one row there always is. */
+  /** Appends `row`, or returns false if it does not fit. An empty block accepts a row of any size. */
   add(row: Row): boolean {
     const size = rowBytes(row)
-    if (this.rows > 0 && this.#memory.length + size > blockHeaderBytes + rowsPayloadBytesMax) return false
-    const at = this.#memory.take(size)
-    writeRow(this.#memory.memory, at, row)
+    if (this.rows > 0 && this.#buffer.length + size > blockHeaderBytes + maxRowsPayloadBytes) return false
+    const offset = this.#buffer.reserve(size)
+    writeRow(this.#buffer.buffer, offset, row)
     this.rows += 1
     this.bytes += row.key.length + row.value.length
-    if (row.expireAt !== undefined) this.leases += 1
+    if (row.expireAt !== undefined) this.expiringKeys += 1
     return true
   }
 
-  /** The whole block: header and checksum are still to be written. Nothing is added before {@link clear}. */
+  /** Returns the block with its header and checksum still unwritten. Call {@link clear} before reuse. */
   end(): Uint8Array {
-    this.#memory.take(checksumBytes)
-    return this.#memory.bytes
+    this.#buffer.reserve(checksumBytes)
+    return this.#buffer.bytes
   }
 
   clear(): void {
-    this.#memory.clear()
-    this.#memory.take(blockHeaderBytes)
+    this.#buffer.clear()
+    this.#buffer.reserve(blockHeaderBytes)
     this.rows = 0
-    this.leases = 0
+    this.expiringKeys = 0
     this.bytes = 0
   }
 }
 
-/** What the footer will say. */
-class Tally {
+/** Frames blocks and accumulates the counters for the footer. */
+class BlockEncoder {
   #rows = 0
-  #leases = 0
+  #expiringKeys = 0
   #bytes = 0
   #checksums = 0
 
   rows(block: RowBlock): Uint8Array {
     this.#rows += block.rows
-    this.#leases += block.leases
+    this.#expiringKeys += block.expiringKeys
     this.#bytes += block.bytes
     return this.#seal('rows', block.rows, block.end())
   }
@@ -192,7 +206,7 @@ class Tally {
     return this.#seal(kind, count, block)
   }
 
-  /** Writes what goes around the payload that is in `block`. */
+  /** Writes the header and checksum around the payload already in `block`. */
   #seal(kind: BlockKind, count: number, block: Uint8Array): Uint8Array {
     const end = block.length - checksumBytes
     block[0] = blockKinds.indexOf(kind) + 1
@@ -204,13 +218,13 @@ class Tally {
   }
 
   get counts(): StoredCounts {
-    return { keys: this.#rows, leases: this.#leases, bytes: this.#bytes }
+    return { keys: this.#rows, expiringKeys: this.#expiringKeys, bytes: this.#bytes }
   }
 
   footer(): Uint8Array {
     const payload = new Uint8Array(footerBytes)
     writeU64(payload, 0, this.#rows)
-    writeU64(payload, 8, this.#leases)
+    writeU64(payload, 8, this.#expiringKeys)
     writeU64(payload, 16, this.#bytes)
     writeU32(payload, 24, this.#checksums)
     return this.block('footer', 1, payload)

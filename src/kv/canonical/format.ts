@@ -1,12 +1,17 @@
 /**
- * The canonical stream: the bytes of a state that are the same on every replica at the same position, whatever backend it is on,
- * however its log was cut into batches, and whatever was collected when. Only what can be seen is in it.
+ * The canonical stream is a deterministic serialization of the state. Replicas at the same index produce
+ * identical bytes, regardless of backend, batch boundaries or garbage collection. Expired rows are omitted.
+ * Checksums are CRC-32 and integers are big-endian.
  *
- * Magic, u8 1 if times to live are enabled, u8 length and bytes of the cluster's id (UTF-8), u64 index, u64 term, u64 clock, u32
- * chain, u32 checksum of all that. Then blocks: u8 kind, u32 count, u32 length, payload, u32 checksum of the block so far. Rows come in strictly
- * ascending order of their keys, then the membership, if there is one, then the footer: u64 rows, u64 leases, u64 bytes of keys
- * and values, u32 checksum over the checksums of all blocks before. A block of rows ends before the row that would make its payload
- * longer than 1 MiB. What ends without a footer is incomplete. Checksums are CRC-32, numbers big-endian.
+ * Header: magic, u8 TTL flag (1 if enabled), u8 cluster ID length, cluster ID in UTF-8, u64 index, u64 term,
+ * u64 clock, u32 rolling checksum, u32 header checksum.
+ *
+ * Block: u8 kind, u32 count, u32 payload length, payload, u32 block checksum. Blocks appear in this order:
+ * 1. Rows, in strictly ascending key order. A block ends before the row that would take its payload over 1
+ *    MiB.
+ * 2. The membership, if any.
+ * 3. The footer: u64 rows, u64 rows with a TTL, u64 key and value bytes, u32 checksum over the checksums of
+ *    all preceding blocks. A stream without a footer is incomplete.
  */
 export const magic: Uint8Array = Buffer.from('HFSTATE\x01', 'latin1')
 
@@ -15,9 +20,9 @@ export type BlockKind = (typeof blockKinds)[number]
 
 export const blockHeaderBytes = 9
 export const checksumBytes = 4
-export const rowsPayloadBytesMax: number = 1024 * 1024
-/** No block that was written here is longer: one row of the longest key and value. */
-export const payloadBytesMax: number = 9 * 1024 * 1024
+export const maxRowsPayloadBytes: number = 1024 * 1024
+/** Upper bound on any valid payload. It fits one row with the largest key and value. */
+export const maxPayloadBytes: number = 9 * 1024 * 1024
 export const footerBytes = 28
-/** Of the header, behind magic and cluster. */
+/** Size of the header fields after the cluster ID, including the header checksum. */
 export const positionBytes = 32

@@ -1,34 +1,34 @@
 /**
- * The one place that says what a command does. A function of the state and the entry and of nothing else: no wall clock, no
- * chance, no order of a map, nothing of the batch that the entry came in.
+ * Command semantics. The outcome must be a deterministic function of the state and the entry, so it cannot
+ * depend on the wall clock, randomness, map iteration order or batch boundaries.
  */
 
 import type { LogId } from '../../raft/index.ts'
 import type { Command } from './command.ts'
 import type { AppliedEntry, Effect } from './effects.ts'
-import { clockMax, keyBytesMax, membershipBytesMax, ttlMsMax, valueBytesMax } from './limits.ts'
+import { maxClockMs, maxKeyBytes, maxMembershipBytes, maxTtlMs, maxValueBytes } from './limits.ts'
 import type { ResultCode } from './result-codes.ts'
 import { isVisible, type Row, type StateFormat } from './values.ts'
 
-/** What `apply` sees of a state. */
+/** The part of the state that `apply` reads. */
 export interface ApplyState {
   readonly clock: number
-  /** What is stored under `key`, expired or not. */
+  /** Returns the stored row for `key`, even if it has expired. */
   row(key: Uint8Array): Row | undefined
 }
 
-/** An entry whose command is decoded. */
+/** A log entry with its decoded command. */
 export interface DecodedEntry extends LogId {
   readonly time: number | undefined
   readonly command: Command
 }
 
-/** What an entry did, and what its result says beyond that. */
+/** The effects of an entry, plus the details needed to build its `ApplyResult`. */
 export interface Outcome {
   readonly entry: AppliedEntry
-  /** Whether a reader can tell the difference, beside the position. */
+  /** Whether the command changed a key or set the membership. */
   readonly isChanged: boolean
-  /** What could be seen under the command's key before. */
+  /** Live row for the command's key before the command ran. */
   readonly previous: Row | undefined
   readonly expireAt: number | undefined
 }
@@ -41,7 +41,7 @@ interface Decision {
   readonly expireAt?: number | undefined
 }
 
-/** What `entry` does to `state`. Changes nothing. Keys and values in it are those of the command, and not copied. */
+/** Computes the outcome of `entry` without modifying `state`. Keys and values are not copied. */
 export function apply(state: ApplyState, entry: DecodedEntry, format: StateFormat): Outcome {
   const { index, term, time, command } = entry
   const clock = Math.max(state.clock, time ?? 0)
@@ -50,37 +50,37 @@ export function apply(state: ApplyState, entry: DecodedEntry, format: StateForma
   return { entry: { index, term, clock, code, effects }, isChanged, previous, expireAt }
 }
 
-interface Deciding {
+interface DecisionContext {
   readonly state: ApplyState
   readonly clock: number
   readonly index: number
   readonly format: StateFormat
 }
 
-/** A key that has expired by now is absent for everything that follows. */
-function visibleRow({ state, clock }: Deciding, key: Uint8Array): Row | undefined {
+/** Returns the row for `key`, treating an expired key as missing. */
+function visibleRow({ state, clock }: DecisionContext, key: Uint8Array): Row | undefined {
   const row = state.row(key)
   return row !== undefined && isVisible(row, clock) ? row : undefined
 }
 
-function decide(deciding: Deciding, command: Command): Decision {
-  const refused = refusal(deciding.format, command)
-  if (refused !== undefined) return nothing(refused)
+function decide(context: DecisionContext, command: Command): Decision {
+  const errorCode = validateCommand(context.format, command)
+  if (errorCode !== undefined) return noChange(errorCode)
   switch (command.kind) {
     case 'noop':
-      return nothing('OK')
+      return noChange('OK')
     case 'put':
-      return put(deciding, command, visibleRow(deciding, command.key))
+      return put(context, command, visibleRow(context, command.key))
     case 'delete':
-      return remove(visibleRow(deciding, command.key))
+      return remove(visibleRow(context, command.key))
     case 'cas': {
-      const previous = visibleRow(deciding, command.key)
+      const previous = visibleRow(context, command.key)
       return isExpected(command.expected, previous)
-        ? put(deciding, command, previous)
-        : nothing('CAS_MISMATCH', previous)
+        ? put(context, command, previous)
+        : noChange('CAS_MISMATCH', previous)
     }
     case 'touch':
-      return touch(deciding, command.ttlMs, visibleRow(deciding, command.key))
+      return touch(context, command.ttlMs, visibleRow(context, command.key))
     case 'config':
       return {
         code: 'OK',
@@ -93,23 +93,26 @@ function decide(deciding: Deciding, command: Command): Decision {
   }
 }
 
-/** Why a command is refused whatever the state is. The first reason in this order is the result. */
-function refusal(format: StateFormat, command: Command): ResultCode | undefined {
+/**
+ * Returns the result code for a command that is invalid in any state. The order of the checks is part of the
+ * format, because the first failing check determines the code.
+ */
+function validateCommand(format: StateFormat, command: Command): ResultCode | undefined {
   if (command.kind === 'noop') return undefined
   if (command.kind === 'config') {
-    return command.membership.length > membershipBytesMax ? 'VALUE_TOO_LARGE' : undefined
+    return command.membership.length > maxMembershipBytes ? 'VALUE_TOO_LARGE' : undefined
   }
   if (command.key.length === 0) return 'KEY_EMPTY'
-  if (command.key.length > keyBytesMax) return 'KEY_TOO_LONG'
-  if ('value' in command && command.value.length > valueBytesMax) return 'VALUE_TOO_LARGE'
+  if (command.key.length > maxKeyBytes) return 'KEY_TOO_LONG'
+  if ('value' in command && command.value.length > maxValueBytes) return 'VALUE_TOO_LARGE'
   if (!('ttlMs' in command) || command.ttlMs === undefined) return undefined
   if (!format.isTtlEnabled) return 'TTL_DISABLED'
-  const isTtl = Number.isInteger(command.ttlMs) && command.ttlMs >= 1 && command.ttlMs <= ttlMsMax
-  return isTtl ? undefined : 'TTL_INVALID'
+  const isValidTtl = Number.isInteger(command.ttlMs) && command.ttlMs >= 1 && command.ttlMs <= maxTtlMs
+  return isValidTtl ? undefined : 'TTL_INVALID'
 }
 
 function put(
-  { clock, index }: Deciding,
+  { clock, index }: DecisionContext,
   { key, value, ttlMs }: Extract<Command, { kind: 'put' | 'cas' }>,
   previous: Row | undefined,
 ): Decision {
@@ -125,18 +128,18 @@ function put(
 }
 
 function remove(previous: Row | undefined): Decision {
-  if (previous === undefined) return nothing('OK')
+  if (previous === undefined) return noChange('OK')
   return { code: 'OK', effects: [{ kind: 'delete', key: previous.key }], isChanged: true, previous }
 }
 
-function touch({ clock }: Deciding, ttlMs: number, previous: Row | undefined): Decision {
-  if (previous === undefined) return nothing('NOT_FOUND')
+function touch({ clock }: DecisionContext, ttlMs: number, previous: Row | undefined): Decision {
+  if (previous === undefined) return noChange('NOT_FOUND')
   const expireAt = expiry(clock, ttlMs)
   const effects: Effect[] = [{ kind: 'touch', key: previous.key, expireAt }]
   return { code: 'OK', effects, isChanged: expireAt !== previous.expireAt, previous, expireAt }
 }
 
-function nothing(code: ResultCode, previous?: Row): Decision {
+function noChange(code: ResultCode, previous?: Row): Decision {
   return { code, effects: [], isChanged: false, previous }
 }
 
@@ -146,5 +149,5 @@ function isExpected(expected: Uint8Array | null, row: Row | undefined): boolean 
 }
 
 function expiry(clock: number, ttlMs: number): number {
-  return Math.min(clock + ttlMs, clockMax)
+  return Math.min(clock + ttlMs, maxClockMs)
 }

@@ -1,60 +1,66 @@
 /**
- * Everything that can be wrong with a batch, found before anything of it is applied. What a client got committed is never wrong
- * here: it becomes a result.
+ * Validates a batch before any of it is applied. Client mistakes such as an oversized key are not rejected
+ * here: the entry is already committed, so it produces a result code instead.
  */
-import { checkIndex, checkObject, InvalidArgumentError, show } from '../../base/index.ts'
+import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import type { LogId } from '../../raft/index.ts'
 import { BatchRejectedError, DivergenceError, UndecodableEntryError } from '../errors.ts'
 import type { DecodedEntry } from './apply.ts'
 import { type Command, checkCommand, type TimedCommand } from './command.ts'
 
-/** A committed entry, as it is handed in. The bytes in it are not changed, and not kept after the call. */
+/** A committed entry to apply. The store neither modifies its bytes nor retains them after the call. */
 export interface ApplyEntry extends LogId {
-  /** When its proposer said it was, in milliseconds. `undefined`: what its bytes say, if they do; else the clock does not move. */
+  /**
+   * Timestamp assigned by the proposer, in milliseconds. Defaults to the timestamp in the encoded command. If
+   * neither is present, the replicated clock does not advance.
+   */
   readonly time?: number | undefined
-  /** Bytes are decoded by the state machine's codec. */
+  /** A command, or bytes to decode with the store's codec. */
   readonly command: Command | Uint8Array
 }
 
 export interface BatchLimits {
-  /** Most entries of a batch. */
-  readonly entriesMax: number
-  /** Most bytes of keys, values and encoded commands; a batch of one entry may be larger. */
-  readonly bytesMax: number
+  /** Maximum number of entries per batch. Default: 4,096. */
+  readonly maxEntries: number
+  /** Maximum total size of keys, values and encoded commands. A single entry is exempt. Default: 16 MiB. */
+  readonly maxBytes: number
 }
 
-export const batchLimitsDefault: BatchLimits = { entriesMax: 4096, bytesMax: 16 * 1024 * 1024 }
+export const defaultBatchLimits: BatchLimits = { maxEntries: 4096, maxBytes: 16 * 1024 * 1024 }
 
-export interface CheckedBatch {
-  /** How many of its first entries are applied already. */
+interface CheckedBatch {
+  /** Number of leading entries that were already applied. */
   readonly alreadyApplied: number
-  readonly fresh: readonly DecodedEntry[]
+  readonly newEntries: readonly DecodedEntry[]
 }
 
-export interface BatchRules {
+interface BatchRules {
   readonly limits: BatchLimits
   readonly decode: (bytes: Uint8Array) => TimedCommand
 }
 
 /**
- * @throws {InvalidArgumentError} an entry is of the wrong type @throws {BatchRejectedError} the batch is not a piece of a log that
- *   continues `applied`, or too large
- * @throws {DivergenceError} @throws {UndecodableEntryError} this replica must stop
+ * Validates a batch and decodes the entries after `applied`.
+ *
+ * @throws {InvalidArgumentError} If an entry has the wrong type.
+ * @throws {BatchRejectedError} If the batch is too large or is not a valid continuation of `applied`.
+ * @throws {DivergenceError} If the term at the applied index differs. The replica must stop.
+ * @throws {UndecodableEntryError} If a command cannot be decoded. The replica must stop.
  */
 export function checkBatch(entries: readonly ApplyEntry[], applied: LogId, rules: BatchRules): CheckedBatch {
   if (!Array.isArray(entries)) {
-    throw new InvalidArgumentError('entries', `Cannot apply ${show(entries)}: give an array of entries`)
+    throw new InvalidArgumentError('entries', `Invalid entries ${formatValue(entries)}: expected an array`)
   }
-  // Not forEach, which skips the holes of a sparse array.
+  // Use for...of, because forEach skips the holes of a sparse array.
   for (const entry of entries) checkEntry(entry)
   checkSize(entries, rules.limits)
   checkOrder(entries)
   const alreadyApplied = entries.filter(({ index }) => index <= applied.index).length
-  const known = entries[alreadyApplied - 1]
-  if (known !== undefined) checkSameTerm(known, applied)
+  const lastDuplicate = entries[alreadyApplied - 1]
+  if (lastDuplicate !== undefined) checkSameTerm(lastDuplicate, applied)
   const first = entries[alreadyApplied]
   if (first !== undefined) checkContinues(first, applied)
-  return { alreadyApplied, fresh: entries.slice(alreadyApplied).map((entry) => decode(entry, rules)) }
+  return { alreadyApplied, newEntries: entries.slice(alreadyApplied).map((entry) => decode(entry, rules)) }
 }
 
 function checkEntry(entry: ApplyEntry): void {
@@ -62,33 +68,33 @@ function checkEntry(entry: ApplyEntry): void {
   checkIndex('index', entry.index)
   checkIndex('term', entry.term)
   if (entry.index === 0) {
-    throw new InvalidArgumentError('index', 'Cannot apply entry 0: the first entry of a log has index 1')
+    throw new InvalidArgumentError('index', 'Invalid entry index 0: log indexes start at 1')
   }
   if (entry.time !== undefined) checkIndex('time', entry.time)
   const { command } = entry as { readonly command: unknown }
   if (command === undefined || command === null) {
-    throw new BatchRejectedError('missingPayload', entry.index, 'it has no command')
+    throw new BatchRejectedError('missingPayload', entry.index, 'the command is missing')
   }
   if (!(command instanceof Uint8Array)) checkCommand(command)
 }
 
-function checkSize(entries: readonly ApplyEntry[], { entriesMax, bytesMax }: BatchLimits): void {
+function checkSize(entries: readonly ApplyEntry[], { maxEntries, maxBytes }: BatchLimits): void {
   const [first] = entries
   if (first === undefined || entries.length === 1) return
-  if (entries.length > entriesMax) {
-    const what = `its batch has ${entries.length} entries, and ${entriesMax} are the most`
-    throw new BatchRejectedError('tooLarge', first.index, what)
+  if (entries.length > maxEntries) {
+    const detail = `the batch has ${entries.length} entries, expected at most ${maxEntries}`
+    throw new BatchRejectedError('tooLarge', first.index, detail)
   }
-  const bytes = entries.reduce((sum, { command }) => sum + bytesOf(command), 0)
-  if (bytes <= bytesMax) return
+  const bytes = entries.reduce((sum, { command }) => sum + commandBytes(command), 0)
+  if (bytes <= maxBytes) return
   throw new BatchRejectedError(
     'tooLarge',
     first.index,
-    `its batch has ${bytes} bytes, and ${bytesMax} are the most`,
+    `the batch has ${bytes} bytes, expected at most ${maxBytes}`,
   )
 }
 
-function bytesOf(command: Command | Uint8Array): number {
+function commandBytes(command: Command | Uint8Array): number {
   if (command instanceof Uint8Array) return command.length
   switch (command.kind) {
     case 'noop':
@@ -108,40 +114,36 @@ function bytesOf(command: Command | Uint8Array): number {
 }
 
 function checkOrder(entries: readonly ApplyEntry[]): void {
-  entries.forEach(({ index, term }, at) => {
-    const before = entries[at - 1]
-    if (before === undefined || (index === before.index + 1 && term >= before.term)) return
-    if (index <= before.index)
-      throw new BatchRejectedError('unordered', index, `it comes after entry ${before.index}`)
-    if (index > before.index + 1) throw gap(index, before.index)
-    throw regression(index, term, before.term)
+  entries.forEach(({ index, term }, position) => {
+    const previous = entries[position - 1]
+    if (previous === undefined || (index === previous.index + 1 && term >= previous.term)) return
+    if (index <= previous.index)
+      throw new BatchRejectedError('unordered', index, `out of order, expected index ${previous.index + 1}`)
+    if (index > previous.index + 1) throw gapError(index, previous.index)
+    throw termRegressionError(index, term, previous.term)
   })
 }
 
-function checkSameTerm(known: LogId, applied: LogId): void {
-  if (known.index !== applied.index || known.term === applied.term) return
+function checkSameTerm(lastDuplicate: LogId, applied: LogId): void {
+  if (lastDuplicate.index !== applied.index || lastDuplicate.term === applied.term) return
   const { index } = applied
-  throw new DivergenceError({ kind: 'term', index, here: applied.term, there: known.term })
+  throw new DivergenceError({ kind: 'term', index, local: applied.term, received: lastDuplicate.term })
 }
 
 function checkContinues({ index, term }: LogId, applied: LogId): void {
-  if (index !== applied.index + 1) throw gap(index, applied.index)
-  if (term < applied.term) throw regression(index, term, applied.term)
+  if (index !== applied.index + 1) throw gapError(index, applied.index)
+  if (term < applied.term) throw termRegressionError(index, term, applied.term)
 }
 
-function gap(index: number, before: number): BatchRejectedError {
-  return new BatchRejectedError(
-    'gap',
-    index,
-    `the one before it is ${before}; hand in entries from ${before + 1} on`,
-  )
+function gapError(index: number, previous: number): BatchRejectedError {
+  return new BatchRejectedError('gap', index, `gap after index ${previous}, expected index ${previous + 1}`)
 }
 
-function regression(index: number, term: number, before: number): BatchRejectedError {
+function termRegressionError(index: number, term: number, previous: number): BatchRejectedError {
   return new BatchRejectedError(
     'termRegression',
     index,
-    `its term is ${term} and the one before it has ${before}`,
+    `term ${term} is lower than the previous term ${previous}`,
   )
 }
 
@@ -153,10 +155,10 @@ function decode({ index, term, time, command }: ApplyEntry, rules: BatchRules): 
     if (decoded.time !== undefined) checkIndex('time', decoded.time)
     return { index, term, time: time ?? decoded.time, command: decoded.command }
   } catch (cause) {
-    const { kind, what } =
+    const { kind, detail } =
       cause instanceof UndecodableEntryError
         ? cause
-        : ({ kind: 'undecodable', what: 'bytes that its codec refuses' } as const)
-    throw new UndecodableEntryError(kind, index, what, { cause })
+        : ({ kind: 'undecodable', detail: 'the codec did not return a valid command' } as const)
+    throw new UndecodableEntryError(kind, index, detail, { cause })
   }
 }

@@ -1,81 +1,95 @@
 /**
- * The leader's clock: what it stamps entries with. It goes on from the last clock in the log, by this machine's monotonic time
- * since it became leader. So no wall clock is in it; it stands still while there is no leader, and a time to live is a lower bound.
+ * The clock that a leader uses to timestamp entries. It reads as the last timestamp in the log plus the
+ * monotonic time since this node became leader. It never uses the wall clock and pauses while there is no
+ * leader, so a TTL is a lower bound on the lifetime of a key.
  */
 import { checkIndex, InvalidArgumentError } from '../../base/index.ts'
 import type { TimedCommand } from './command.ts'
-import { clockMax } from './limits.ts'
+import { maxClockMs } from './limits.ts'
 
-/** What a leader's clock must know of its state machine. */
-export interface LeasedState {
+/** The part of a `KeyValueStore` that `ClusterClock.tick` reads. */
+interface ExpiryState {
   applied(): { readonly clock: number }
-  readonly leases: { nextExpiry(): number | undefined }
+  readonly expiries: { nextExpiry(): number | undefined }
 }
 
 /**
- * The next leader goes on from the last entry with a time, and what passed since is lost. So a new leader ticks after 1, 2, 4, 8 ... seconds,
- * and at least half of its time counts, however short that is. Later it ticks each tenth of what the lease has left, or each 5 minutes.
+ * Tick schedule. A leader change loses the time since the last timestamped entry. A new leader therefore
+ * ticks after 1, 2, 4, 8, ... seconds, so that the log records at least half of even a short term. The
+ * interval is capped at a tenth of the shortest remaining TTL and at 5 minutes.
  */
-const ticks = { perLease: 10, everyMsMin: 1000, everyMsMax: 300_000 } as const
+const tickSchedule = { ticksPerTtl: 10, minIntervalMs: 1000, maxIntervalMs: 300_000 } as const
 
 export class ClusterClock {
   readonly #monotonicMs: () => number
-  #leading: { readonly clock: number; readonly since: number } | undefined
-  /** The time of the last {@link tick}. */
+  #leadership: { readonly clock: number; readonly since: number } | undefined
+  /** Timestamp of the last {@link tick}. */
   #tickedAt = 0
 
-  /** @param monotonicMs  milliseconds that only grow. Default: `performance.now` */
+  /** @param monotonicMs Monotonic time source in milliseconds. Default: `performance.now`. */
   constructor(monotonicMs: () => number = () => performance.now()) {
     this.#monotonicMs = monotonicMs
   }
 
   get isLeading(): boolean {
-    return this.#leading !== undefined
+    return this.#leadership !== undefined
   }
 
-  /** Begins to go. @param lastClock  the greatest time in the log: at least the applied clock */
+  /**
+   * Starts the clock.
+   *
+   * @param lastClock The highest timestamp in the log. Must be at least the applied clock.
+   */
   becomeLeader(lastClock: number): void {
     checkIndex('lastClock', lastClock)
-    this.#leading = { clock: lastClock, since: this.#monotonicMs() }
+    this.#leadership = { clock: lastClock, since: this.#monotonicMs() }
     this.#tickedAt = lastClock
   }
 
   /**
-   * The time for the next entry.
-   * @throws {InvalidArgumentError} this node does not lead: nobody else may stamp entries
+   * Returns the timestamp for the next entry, in milliseconds.
+   *
+   * @throws {InvalidArgumentError} If this node is not the leader.
    */
   now(): number {
-    if (this.#leading === undefined) {
+    if (this.#leadership === undefined) {
       throw new InvalidArgumentError(
         'now',
-        'Cannot tell the time of the cluster: this node does not lead; call becomeLeader first',
+        'Cannot read the cluster clock: this node is not the leader. Call becomeLeader() first',
       )
     }
-    const elapsedMs = Math.max(this.#monotonicMs() - this.#leading.since, 0)
-    return Math.min(this.#leading.clock + Math.floor(elapsedMs), clockMax)
+    const elapsedMs = Math.max(this.#monotonicMs() - this.#leadership.since, 0)
+    return Math.min(this.#leadership.clock + Math.floor(elapsedMs), maxClockMs)
   }
 
   /**
-   * A command to propose, so that leases end though nobody writes and leaders change. Ask once a second, on every node: it is `undefined`
-   * unless this one leads, there are leases, and the last entry with a time is long enough ago.
+   * Returns a timestamped no-op to propose, so that keys expire in an idle cluster and across leader changes.
+   * Call it once per second on every node.
+   *
+   * @returns `undefined` if this node is not the leader, no key has a TTL, or the next tick is not yet due.
    */
-  tick(state: LeasedState): TimedCommand | undefined {
-    if (this.#leading === undefined) return undefined
-    const expireAt = state.leases.nextExpiry()
+  tick(state: ExpiryState): TimedCommand | undefined {
+    if (this.#leadership === undefined) return undefined
+    const expireAt = state.expiries.nextExpiry()
     if (expireAt === undefined) return undefined
     const last = Math.max(state.applied().clock, this.#tickedAt)
-    if (this.now() - last < waitMs(expireAt - last, last - this.#leading.clock)) return undefined
+    if (this.now() - last < tickIntervalMs(expireAt - last, last - this.#leadership.clock)) return undefined
     this.#tickedAt = this.now()
     return { time: this.#tickedAt, command: { kind: 'noop' } }
   }
 
   stepDown(): void {
-    this.#leading = undefined
+    this.#leadership = undefined
   }
 }
 
-/** How long to wait for an entry with a time: the lease has `leftMs` left, and `countedMs` of this leader's time are in the log. */
-function waitMs(leftMs: number, countedMs: number): number {
-  const { perLease, everyMsMin, everyMsMax } = ticks
-  return Math.max(everyMsMin, Math.min(countedMs, leftMs / perLease, everyMsMax))
+/**
+ * Computes the interval between ticks.
+ *
+ * @param remainingTtlMs Time until the next key expires.
+ * @param loggedMs Time that this leader has already recorded in the log.
+ */
+function tickIntervalMs(remainingTtlMs: number, loggedMs: number): number {
+  const { ticksPerTtl, minIntervalMs, maxIntervalMs } = tickSchedule
+  return Math.max(minIntervalMs, Math.min(loggedMs, remainingTtlMs / ticksPerTtl, maxIntervalMs))
 }

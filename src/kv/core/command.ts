@@ -1,12 +1,12 @@
-/** Commands of the key-value state machine, and the bytes that they are in a log. See `docs/state-machine-format.md`. */
-import { checkIndex, checkObject, InvalidArgumentError, show } from '../../base/index.ts'
+/** Key-value commands and their encoding in the log. See `docs/state-machine-format.md`. */
+import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import { type Codec, readU32, readU64, writeU32, writeU64 } from '../../codec/index.ts'
 import { UndecodableEntryError } from '../errors.ts'
 
 export type Command =
-  /** Changes no key. With a time it moves the clock, and so lets leases expire. */
+  /** Modifies no key. A timestamped no-op advances the clock, which lets keys expire. */
   | { readonly kind: 'noop' }
-  /** Without `ttlMs` the key stays for good: an earlier lease of it is gone. */
+  /** Sets a key. Without `ttlMs`, any previous TTL is cleared and the key never expires. */
   | {
       readonly kind: 'put'
       readonly key: Uint8Array
@@ -14,7 +14,7 @@ export type Command =
       readonly ttlMs?: number | undefined
     }
   | { readonly kind: 'delete'; readonly key: Uint8Array }
-  /** Puts if the value is `expected`; `null`: if there is no such key. */
+  /** Sets a key if its value equals `expected`. With `expected: null`, the key must not exist. */
   | {
       readonly kind: 'cas'
       readonly key: Uint8Array
@@ -22,16 +22,16 @@ export type Command =
       readonly value: Uint8Array
       readonly ttlMs?: number | undefined
     }
-  /** Gives a key that is there a lease from now on. Its value and `modIndex` stay. */
+  /** Sets a new TTL on an existing key without changing its value or `modIndex`. */
   | { readonly kind: 'touch'; readonly key: Uint8Array; readonly ttlMs: number }
   | { readonly kind: 'config'; readonly membership: Uint8Array }
 
 export const commandKinds = ['noop', 'put', 'delete', 'cas', 'touch', 'config'] as const
 
-/** A command, and when its proposer said it was. */
+/** A command with the timestamp assigned by its proposer. */
 export interface TimedCommand {
   readonly command: Command
-  /** Milliseconds, from the leader's `ClusterClock`. `undefined`: the clock does not move. */
+  /** Timestamp from the leader's `ClusterClock`, in milliseconds. If absent, the clock does not advance. */
   readonly time?: number | undefined
 }
 
@@ -48,16 +48,18 @@ const allowedFlags: Readonly<Record<Command['kind'], number>> = {
 }
 
 /**
- * The bytes of a command, for a log. Keys, values and times to live may be beyond the limits: that is a result, the same on every
- * replica, and not an error.
- * @throws {InvalidArgumentError} it is no command, or `time` or `ttlMs` is not a safe integer >= 0
+ * Encodes a command for the log. Key, value and TTL limits are not checked here: a command that exceeds them
+ * produces the same result code on every replica when it is applied.
+ *
+ * @throws {InvalidArgumentError} If the command is malformed, or `time` or `ttlMs` is not a non-negative safe
+ *   integer.
  */
 export function encodeCommand(timed: TimedCommand): Uint8Array {
   checkObject('command', timed, '{ command, time? }')
   const { command, time } = timed
   checkCommand(command)
   if (time !== undefined) checkIndex('time', time)
-  const { ttlMs, key, expected, rest } = partsOf(command)
+  const { ttlMs, key, expected, rest } = toFields(command)
   if (ttlMs !== undefined) checkIndex('ttlMs', ttlMs)
   const numbersBytes = (time === undefined ? 0 : 8) + (ttlMs === undefined ? 0 : 8)
   const bytes = Buffer.allocUnsafe(
@@ -71,31 +73,35 @@ export function encodeCommand(timed: TimedCommand): Uint8Array {
     (expected == null ? 0 : flags.expected)
   if (time !== undefined) writeU64(bytes, headerBytes, time)
   if (ttlMs !== undefined) writeU64(bytes, headerBytes + numbersBytes - 8, ttlMs)
-  const at = writeSized(bytes, writeSized(bytes, headerBytes + numbersBytes, key), expected)
-  if (rest !== undefined) bytes.set(rest, at)
+  const offset = writeSized(bytes, writeSized(bytes, headerBytes + numbersBytes, key), expected)
+  if (rest !== undefined) bytes.set(rest, offset)
   return bytes
 }
 
 /**
- * The command that {@link encodeCommand} made `bytes` of. Keys and values are parts of these.
- * @throws {UndecodableEntryError} `unsupported`: a later version of Holdfast wrote it; `undecodable`: nothing did
+ * Decodes the output of {@link encodeCommand}. The returned keys and values are views into `bytes`.
+ *
+ * @throws {UndecodableEntryError} `unsupported` if a newer version of Holdfast wrote the command, or
+ *   `undecodable` if it is malformed.
  */
 export function decodeCommand(bytes: Uint8Array): TimedCommand {
   const reader = new CommandReader(bytes)
   const version = reader.u8()
   const kind = commandKinds[reader.u8() - 1]
-  const has = reader.u8()
-  if (version > commandVersion) throw unsupported(`format version ${version}`)
-  if (version === 0) throw undecodable('format version 0')
-  if (kind === undefined) throw unsupported(`command kind ${bytes[1]}`)
-  if ((has & ~allowedFlags[kind]) !== 0) throw undecodable(`flags ${has} on a ${kind}`)
-  const time = (has & flags.time) === 0 ? undefined : reader.u64()
-  const ttlMs = (has & flags.ttl) === 0 ? undefined : reader.u64()
-  const command = decodeBody(kind, reader, { ttlMs, hasExpected: (has & flags.expected) !== 0 })
+  const flagBits = reader.u8()
+  if (version > commandVersion)
+    throw unsupported(`unsupported format version ${version}, expected ${commandVersion}`)
+  if (version === 0) throw undecodable(`invalid format version 0, expected ${commandVersion}`)
+  if (kind === undefined) throw unsupported(`unknown command kind ${bytes[1]}`)
+  if ((flagBits & ~allowedFlags[kind]) !== 0)
+    throw undecodable(`invalid flags ${flagBits} for a ${kind} command`)
+  const time = (flagBits & flags.time) === 0 ? undefined : reader.u64()
+  const ttlMs = (flagBits & flags.ttl) === 0 ? undefined : reader.u64()
+  const command = decodeBody(kind, reader, { ttlMs, hasExpected: (flagBits & flags.expected) !== 0 })
   return time === undefined ? { command } : { command, time }
 }
 
-/** The bytes of commands, as a codec: for a log that holds nothing else. */
+/** Codec for a log that contains only key-value commands. */
 export const commandCodec: Codec<TimedCommand> = { encode: encodeCommand, decode: decodeCommand }
 
 function decodeBody(
@@ -118,7 +124,7 @@ function decodeBody(
       return withTtl({ kind, key, expected, value: reader.rest() }, ttlMs)
     }
     case 'touch':
-      if (ttlMs === undefined) throw undecodable('a touch without a time to live')
+      if (ttlMs === undefined) throw undecodable('touch command has no TTL')
       return reader.end({ kind, key: reader.sized(), ttlMs })
     case 'config':
       return { kind, membership: reader.rest() }
@@ -132,60 +138,61 @@ function withTtl<T extends Command>(command: T, ttlMs: number | undefined): T {
 }
 
 /**
- * Whether `command` is one, whatever its values are.
- * @throws {InvalidArgumentError} its kind is unknown, or a part of it is missing or of another type
+ * Validates the shape of a command, but not its size or TTL limits.
+ *
+ * @throws {InvalidArgumentError} If the kind is unknown, or a field is missing or has the wrong type.
  */
 export function checkCommand(command: unknown): asserts command is Command {
   const kind = (command as Command | undefined)?.kind
-  const given = command as Readonly<Record<string, unknown>>
+  const fields = command as Readonly<Record<string, unknown>>
   switch (kind) {
     case 'noop':
       return
     case 'put':
-      checkParts(given, ['key', 'value'])
+      checkFields(fields, ['key', 'value'])
       return
     case 'delete':
-      checkParts(given, ['key'])
+      checkFields(fields, ['key'])
       return
     case 'cas':
-      if (given['expected'] !== null) checkParts(given, ['expected'])
-      checkParts(given, ['key', 'value'])
+      if (fields['expected'] !== null) checkFields(fields, ['expected'])
+      checkFields(fields, ['key', 'value'])
       return
     case 'touch':
-      if (given['ttlMs'] === undefined) throw badPart('ttlMs', undefined, 'a number')
-      checkParts(given, ['key'])
+      if (fields['ttlMs'] === undefined) throw invalidField('ttlMs', undefined, 'a number')
+      checkFields(fields, ['key'])
       return
     case 'config':
-      checkParts(given, ['membership'])
+      checkFields(fields, ['membership'])
       return
     default:
-      throw badPart('kind', kind satisfies undefined, `one of ${commandKinds.join(', ')}`)
+      throw invalidField('kind', kind satisfies undefined, `one of ${commandKinds.join(', ')}`)
   }
 }
 
-function checkParts(given: Readonly<Record<string, unknown>>, names: readonly string[]): void {
+function checkFields(fields: Readonly<Record<string, unknown>>, names: readonly string[]): void {
   for (const name of names) {
-    if (!(given[name] instanceof Uint8Array)) throw badPart(name, given[name], 'a Uint8Array')
+    if (!(fields[name] instanceof Uint8Array)) throw invalidField(name, fields[name], 'a Uint8Array')
   }
-  const { ttlMs } = given
-  if (ttlMs !== undefined && typeof ttlMs !== 'number') throw badPart('ttlMs', ttlMs, 'a number')
+  const { ttlMs } = fields
+  if (ttlMs !== undefined && typeof ttlMs !== 'number') throw invalidField('ttlMs', ttlMs, 'a number')
 }
 
-function badPart(part: string, found: unknown, wanted: string): InvalidArgumentError {
+function invalidField(field: string, actual: unknown, expected: string): InvalidArgumentError {
   return new InvalidArgumentError(
     'command',
-    `Cannot use a command whose ${part} is ${show(found)}: give ${wanted}`,
+    `Invalid command ${field} ${formatValue(actual)}: expected ${expected}`,
   )
 }
 
-interface CommandParts {
+interface CommandFields {
   readonly ttlMs?: number | undefined
   readonly key?: Uint8Array
   readonly expected?: Uint8Array | null
   readonly rest?: Uint8Array
 }
 
-function partsOf(command: Command): CommandParts {
+function toFields(command: Command): CommandFields {
   switch (command.kind) {
     case 'noop':
       return {}
@@ -203,26 +210,26 @@ function partsOf(command: Command): CommandParts {
   }
 }
 
-/** What {@link writeSized} takes. */
-function sizedBytes(part: Uint8Array | null | undefined): number {
-  return part == null ? 0 : 4 + part.length
+/** Returns the number of bytes that {@link writeSized} writes. */
+function sizedBytes(field: Uint8Array | null | undefined): number {
+  return field == null ? 0 : 4 + field.length
 }
 
-/** Returns where it ends. */
-function writeSized(bytes: Uint8Array, at: number, part: Uint8Array | null | undefined): number {
-  if (part == null) return at
-  writeU32(bytes, at, part.length)
-  bytes.set(part, at + 4)
-  return at + 4 + part.length
+/** Writes a length-prefixed field, if present, and returns the end offset. */
+function writeSized(bytes: Uint8Array, offset: number, field: Uint8Array | null | undefined): number {
+  if (field == null) return offset
+  writeU32(bytes, offset, field.length)
+  bytes.set(field, offset + 4)
+  return offset + 4 + field.length
 }
 
 class CommandReader {
   readonly #bytes: Uint8Array
-  #at = 0
+  #offset = 0
 
   constructor(bytes: Uint8Array) {
     if (bytes.length < headerBytes)
-      throw undecodable(`${bytes.length} bytes where at least ${headerBytes} belong`)
+      throw undecodable(`command has ${bytes.length} bytes, expected at least ${headerBytes}`)
     this.#bytes = bytes
   }
 
@@ -232,7 +239,7 @@ class CommandReader {
 
   u64(): number {
     const value = readU64(this.#bytes, this.#take(8))
-    if (!Number.isSafeInteger(value)) throw undecodable('a number beyond 2^53 - 1')
+    if (!Number.isSafeInteger(value)) throw undecodable('integer exceeds 2^53 - 1')
     return value
   }
 
@@ -243,27 +250,27 @@ class CommandReader {
   }
 
   rest(): Uint8Array {
-    return this.#bytes.subarray(this.#at)
+    return this.#bytes.subarray(this.#offset)
   }
 
   end<T>(command: T): T {
-    const left = this.#bytes.length - this.#at
-    if (left > 0) throw undecodable(`${left} bytes after its end`)
+    const remaining = this.#bytes.length - this.#offset
+    if (remaining > 0) throw undecodable(`${remaining} unexpected trailing bytes`)
     return command
   }
 
   #take(count: number): number {
-    const from = this.#at
-    if (from + count > this.#bytes.length) throw undecodable('an early end')
-    this.#at = from + count
+    const from = this.#offset
+    if (from + count > this.#bytes.length) throw undecodable('command is truncated')
+    this.#offset = from + count
     return from
   }
 }
 
-function undecodable(what: string): UndecodableEntryError {
-  return new UndecodableEntryError('undecodable', undefined, what)
+function undecodable(detail: string): UndecodableEntryError {
+  return new UndecodableEntryError('undecodable', undefined, detail)
 }
 
-function unsupported(what: string): UndecodableEntryError {
-  return new UndecodableEntryError('unsupported', undefined, what)
+function unsupported(detail: string): UndecodableEntryError {
+  return new UndecodableEntryError('unsupported', undefined, detail)
 }

@@ -1,30 +1,32 @@
 /**
- * What an entry did, as facts: never the command, so that applying it again cannot decide anything anew. The same bytes are
- * in the journal of a state machine on files, and the rolling checksum is taken over them.
+ * Records the effects of an applied entry. A record holds effects instead of the command, so that replay
+ * never has to re-evaluate a condition. `FileStateMachine` writes these records to its journal, and the
+ * rolling checksum is computed over them.
  *
- * u64 index, u64 term, u64 clock after it, u8 result code, u8 count of effects, then for each effect: u8 kind and its body.
+ * Layout: u64 index, u64 term, u64 clock after the entry, u8 result code, u8 effect count, then a u8 kind and
+ * a body for each effect.
  */
 import { crc32, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../codec/index.ts'
 import type { LogId } from '../../raft/index.ts'
 import { type ResultCode, resultCodes } from './result-codes.ts'
-import { openRow, rowBytes, writeRow } from './row-codec.ts'
+import { decodeRow, rowBytes, writeRow } from './row-codec.ts'
 import type { AppliedState, Row } from './values.ts'
 
 export type Effect =
-  /** The row is as given, whatever it was before. */
+  /** Inserts or replaces the row. */
   | { readonly kind: 'put'; readonly row: Row }
-  /** The row is gone. */
+  /** Deletes the row. */
   | { readonly kind: 'delete'; readonly key: Uint8Array }
-  /** The row expires then; the rest of it is as it was. */
+  /** Updates only the row's expiry time. */
   | { readonly kind: 'touch'; readonly key: Uint8Array; readonly expireAt: number }
-  /** The membership is as given, said by this entry. */
+  /** Replaces the membership as of this entry. */
   | { readonly kind: 'membership'; readonly bytes: Uint8Array }
 
 export interface AppliedEntry extends LogId {
-  /** The replicated clock after it. */
+  /** Replicated clock after the entry. */
   readonly clock: number
   readonly code: ResultCode
-  /** In order; most entries have one. */
+  /** Effects in application order. Most entries have one. */
   readonly effects: readonly Effect[]
 }
 
@@ -32,22 +34,26 @@ const headerBytes = 26
 const effectKinds = ['put', 'delete', 'touch', 'membership'] as const
 
 export function encodeAppliedEntry(entry: AppliedEntry): Uint8Array {
-  const sizes = entry.effects.reduce((sum, effect) => sum + 1 + effectBytes(effect), headerBytes)
-  const bytes = Buffer.allocUnsafe(sizes)
+  const size = entry.effects.reduce((sum, effect) => sum + 1 + effectBytes(effect), headerBytes)
+  const bytes = Buffer.allocUnsafe(size)
   writeU64(bytes, 0, entry.index)
   writeU64(bytes, 8, entry.term)
   writeU64(bytes, 16, entry.clock)
   bytes[24] = resultCodes.indexOf(entry.code)
   bytes[25] = entry.effects.length
-  let at = headerBytes
+  let offset = headerBytes
   for (const effect of entry.effects) {
-    bytes[at] = effectKinds.indexOf(effect.kind) + 1
-    at = writeEffect(bytes, at + 1, effect)
+    bytes[offset] = effectKinds.indexOf(effect.kind) + 1
+    offset = writeEffect(bytes, offset + 1, effect)
   }
   return bytes
 }
 
-/** The entry at `from`, whose keys and values are parts of `bytes`, and where it ends. `undefined` when it is cut short, or not ours. */
+/**
+ * Decodes the record at offset `from`. Keys and values are views into `bytes`.
+ *
+ * @returns The entry and its end offset, or `undefined` if the record is truncated or malformed.
+ */
 export function decodeAppliedEntry(
   bytes: Uint8Array,
   from: number,
@@ -58,10 +64,10 @@ export function decodeAppliedEntry(
   const effects: Effect[] = []
   let to = from + headerBytes
   for (let count = bytes[from + 25] ?? 0; count > 0; count--) {
-    const found = readEffect(bytes, to)
-    if (found === undefined) return undefined
-    effects.push(found.effect)
-    to = found.to
+    const decoded = readEffect(bytes, to)
+    if (decoded === undefined) return undefined
+    effects.push(decoded.effect)
+    to = decoded.to
   }
   const [index, term, clock] = [0, 8, 16].map((offset) => readU64(bytes, from + offset)) as [
     number,
@@ -71,10 +77,13 @@ export function decodeAppliedEntry(
   return { entry: { index, term, clock, code, effects }, to }
 }
 
-/** What was applied after `entry`, whose encoding `encoded` is, was applied on `before`. Not frozen yet: another may follow. */
-export function rollOn(before: AppliedState, entry: AppliedEntry, encoded: Uint8Array): AppliedState {
+/**
+ * Returns the applied state after `entry`, extending the rolling checksum with its record `encoded`. The
+ * result is not frozen, because most results are intermediate states within a batch.
+ */
+export function advanceApplied(before: AppliedState, entry: AppliedEntry, encoded: Uint8Array): AppliedState {
   const { index, term, clock } = entry
-  return { index, term, clock, chain: crc32(encoded, before.chain) }
+  return { index, term, clock, rollingChecksum: crc32(encoded, before.rollingChecksum) }
 }
 
 function effectBytes(effect: Effect): number {
@@ -92,20 +101,27 @@ function effectBytes(effect: Effect): number {
   }
 }
 
-/** `delete`: u16 length, key. `touch`: u64 expireAt, u16 length, key. `membership`: u32 length, bytes. `put`: a row. */
-function writeEffect(bytes: Uint8Array, at: number, effect: Effect): number {
+/**
+ * Writes the body of an effect and returns the end offset.
+ *
+ * - `put`: a row, as in `row-codec.ts`
+ * - `delete`: u16 length, key
+ * - `touch`: u64 expireAt, u16 length, key
+ * - `membership`: u32 length, bytes
+ */
+function writeEffect(bytes: Uint8Array, offset: number, effect: Effect): number {
   switch (effect.kind) {
     case 'put':
-      return writeRow(bytes, at, effect.row)
+      return writeRow(bytes, offset, effect.row)
     case 'delete':
-      return writeKey(bytes, at, effect.key)
+      return writeKey(bytes, offset, effect.key)
     case 'touch':
-      writeU64(bytes, at, effect.expireAt)
-      return writeKey(bytes, at + 8, effect.key)
+      writeU64(bytes, offset, effect.expireAt)
+      return writeKey(bytes, offset + 8, effect.key)
     case 'membership':
-      writeU32(bytes, at, effect.bytes.length)
-      bytes.set(effect.bytes, at + 4)
-      return at + 4 + effect.bytes.length
+      writeU32(bytes, offset, effect.bytes.length)
+      bytes.set(effect.bytes, offset + 4)
+      return offset + 4 + effect.bytes.length
     default:
       return effect satisfies never
   }
@@ -113,14 +129,14 @@ function writeEffect(bytes: Uint8Array, at: number, effect: Effect): number {
 
 function readEffect(
   bytes: Uint8Array,
-  at: number,
+  offset: number,
 ): { readonly effect: Effect; readonly to: number } | undefined {
-  const kind = effectKinds[(bytes[at] ?? 0) - 1]
-  const from = at + 1
+  const kind = effectKinds[(bytes[offset] ?? 0) - 1]
+  const from = offset + 1
   switch (kind) {
     case 'put': {
-      const found = openRow(bytes, from)
-      return found && { effect: { kind, row: found.row }, to: found.to }
+      const decoded = decodeRow(bytes, from)
+      return decoded && { effect: { kind, row: decoded.row }, to: decoded.to }
     }
     case 'delete': {
       const key = readKey(bytes, from)
@@ -141,15 +157,15 @@ function readEffect(
   }
 }
 
-function writeKey(bytes: Uint8Array, at: number, key: Uint8Array): number {
-  writeU16(bytes, at, key.length)
-  bytes.set(key, at + 2)
-  return at + 2 + key.length
+function writeKey(bytes: Uint8Array, offset: number, key: Uint8Array): number {
+  writeU16(bytes, offset, key.length)
+  bytes.set(key, offset + 2)
+  return offset + 2 + key.length
 }
 
-function readKey(bytes: Uint8Array, at: number): Uint8Array | undefined {
-  if (at + 2 > bytes.length) return undefined
-  return take(bytes, at + 2, readU16(bytes, at))
+function readKey(bytes: Uint8Array, offset: number): Uint8Array | undefined {
+  if (offset + 2 > bytes.length) return undefined
+  return take(bytes, offset + 2, readU16(bytes, offset))
 }
 
 function take(bytes: Uint8Array, from: number, count: number): Uint8Array | undefined {

@@ -1,14 +1,15 @@
 /**
- * Limits of format 1. They are constants and not options, so that two replicas cannot disagree on whether a committed command
- * was within them. All are far below what LMDB or a file can hold: a backend never refuses what was committed.
+ * Limits of format version 1. They are not configurable, because all replicas must agree on whether a
+ * committed command is valid. They are well within the limits of every backend, so a valid command can always
+ * be stored.
  */
-import { membershipBytesMax } from '../../raft/index.ts'
+import { maxMembershipBytes } from '../../raft/index.ts'
 
-/** The longest key. The shortest has one byte. */
-export const keyBytesMax = 1024
-export const valueBytesMax: number = 8 * 1024 * 1024
-/** About 285 years. */
-export const ttlMsMax = 9_000_000_000_000
-/** No instant of the replicated clock, and no expiry, is later. */
-export const clockMax: number = Number.MAX_SAFE_INTEGER
-export { membershipBytesMax }
+/** Maximum key length. The minimum is one byte. */
+export const maxKeyBytes = 1024
+export const maxValueBytes: number = 8 * 1024 * 1024
+/** Maximum TTL, about 285 years. */
+export const maxTtlMs = 9_000_000_000_000
+/** Upper bound of the replicated clock and of expiry times. */
+export const maxClockMs: number = Number.MAX_SAFE_INTEGER
+export { maxMembershipBytes }

@@ -1,65 +1,69 @@
 /**
- * A row as one value: on LMDB, and while it waits to be written there. V8's collector holds the event loop longer for every object that
- * is alive. A `Row` is about six objects, and a short packed row is a single string.
+ * Packs a row into a single value, for LMDB and its write buffer. This shortens V8's garbage collection
+ * pauses, which grow with the number of live objects: a `Row` is about six objects, but a short packed row is
+ * one string.
  *
- * u64 createIndex, u64 modIndex, u64 expireAt (0: never), value. The key is what it is stored under.
+ * Layout: u64 createIndex, u64 modIndex, u64 expireAt (0 for no TTL), value. The key is stored separately.
  */
 import { readU64, writeU64 } from '../../codec/index.ts'
-import { bytesOfText, type Row } from './values.ts'
+import { type Row, stringToKey } from './values.ts'
 
-const at = { createIndex: 0, modIndex: 8, expireAt: 16, value: 24 } as const
+const offsets = { createIndex: 0, modIndex: 8, expireAt: 16, value: 24 } as const
 
-/** With an empty value. */
-export const packedBytesMin: number = at.value
+/** Size of a packed row with an empty value. */
+export const minPackedBytes: number = offsets.value
 
 /**
- * A longer value is kept outside of V8's heap, whose size is limited and whose objects are moved about; rows of such values are few for
- * their bytes.
+ * Largest value packed as a string. Larger values use off-heap buffers, because V8's heap is limited in size
+ * and its collector copies objects. For large values the extra objects matter little.
  */
-const textValueBytesMax = 512
+const maxStringValueBytes = 512
 
-/** Where a short row is put together before it becomes a string. */
-const packing = Buffer.allocUnsafeSlow(at.value + textValueBytesMax)
+/** Scratch buffer for assembling a short row before converting it to a string. */
+const scratch = Buffer.allocUnsafeSlow(offsets.value + maxStringValueBytes)
 
-/** As a string each character stands for a byte. Never changed. */
+/** An immutable packed row. The string form is Latin-1, with one character per byte. */
 export type PackedRow = string | Uint8Array
 
-/** Copies what it keeps of `row`. */
+/** Packs `row`, copying its value. */
 export function packRow(row: Row): PackedRow {
-  const size = at.value + row.value.length
-  const isText = row.value.length <= textValueBytesMax
-  const bytes = isText ? packing : new Uint8Array(size)
-  writeU64(bytes, at.createIndex, row.createIndex)
-  writeU64(bytes, at.modIndex, row.modIndex)
-  writeU64(bytes, at.expireAt, row.expireAt ?? 0)
-  bytes.set(row.value, at.value)
-  return isText ? packing.toString('latin1', 0, size) : bytes
+  const size = offsets.value + row.value.length
+  const isShort = row.value.length <= maxStringValueBytes
+  const bytes = isShort ? scratch : new Uint8Array(size)
+  writeU64(bytes, offsets.createIndex, row.createIndex)
+  writeU64(bytes, offsets.modIndex, row.modIndex)
+  writeU64(bytes, offsets.expireAt, row.expireAt ?? 0)
+  bytes.set(row.value, offsets.value)
+  return isShort ? scratch.toString('latin1', 0, size) : bytes
 }
 
-/** The row whose key has the text `text`, in bytes of its own. */
-export function unpackRow(text: string, packed: PackedRow): Row {
-  const row = openRow(packed, bytesOfText(text))
+/** Unpacks a row into new buffers that the caller owns. */
+export function unpackRow(keyString: string, packed: PackedRow): Row {
+  const row = viewPackedRow(packed, stringToKey(keyString))
   return { ...row, value: new Uint8Array(row.value) }
 }
 
-/** As {@link unpackRow}, of a value that may be a part of something larger: memory of its own takes longer than all the rest. */
-export function openRow(packed: PackedRow, key: Uint8Array): Row {
-  const bytes = bytesOfPacked(packed)
-  const expireAt = readU64(bytes, at.expireAt)
+/**
+ * Unpacks a row whose value may be a view into a shared buffer. This avoids the allocation that dominates the
+ * cost of {@link unpackRow}.
+ */
+export function viewPackedRow(packed: PackedRow, key: Uint8Array): Row {
+  const bytes = packedRowToBytes(packed)
+  const expireAt = readU64(bytes, offsets.expireAt)
   return {
     key,
-    value: bytes.subarray(at.value),
-    createIndex: readU64(bytes, at.createIndex),
-    modIndex: readU64(bytes, at.modIndex),
+    value: bytes.subarray(offsets.value),
+    createIndex: readU64(bytes, offsets.createIndex),
+    modIndex: readU64(bytes, offsets.modIndex),
     expireAt: expireAt === 0 ? undefined : expireAt,
   }
 }
 
-/** As they are stored. They may be a part of something larger. */
-export function bytesOfPacked(packed: PackedRow): Uint8Array {
+/** Returns the stored encoding, which may be a view into a shared buffer. */
+export function packedRowToBytes(packed: PackedRow): Uint8Array {
   return typeof packed === 'string' ? Buffer.from(packed, 'latin1') : packed
 }
 
-export function valueBytesOf(packed: PackedRow): number {
-  return packed.length - at.value
+export function packedValueLength(packed: PackedRow): number {
+  return packed.length - offsets.value
 }

@@ -1,75 +1,79 @@
 /**
- * What a batch does, worked out before anything is written: entry by entry, each seeing what those before it did, and then all
- * of it as one set of rows. So however a log is cut into batches, the same rows come out.
+ * Computes the effects of a batch before anything is written. Each entry sees the effects of earlier entries,
+ * and the changes are merged into one write set. The resulting state is therefore independent of batch
+ * boundaries.
  */
 
 import type { LogId } from '../../raft/index.ts'
 import { type ApplyState, apply, type DecodedEntry } from './apply.ts'
-import { type AppliedEntry, type Effect, encodeAppliedEntry, rollOn } from './effects.ts'
+import { type AppliedEntry, advanceApplied, type Effect, encodeAppliedEntry } from './effects.ts'
 import type { ResultCode } from './result-codes.ts'
 import {
+  type AppliedMembership,
   type AppliedState,
-  compareLeases,
-  type Lease,
-  type Membership,
+  compareExpiries,
+  type ExpiryEntry,
+  keyToString,
   type Row,
   type StateFormat,
-  type StateHead,
-  textOfKey,
+  type StateMetadata,
 } from './values.ts'
 
-/** What a plan reads of the state that the batch meets. */
+/** Read access to the state before the batch. */
 export interface PlanReader {
-  readonly head: StateHead
+  readonly metadata: StateMetadata
   row(key: Uint8Array): Row | undefined
   /**
-   * As {@link row}, without a copy: its value is valid until the state changes. `text` is that of `key`. Default: `row`.
-   * The row's key must stay valid: a delete or a touch uses it while the batch is written.
+   * Returns a row without copying its value, which is valid until the state changes. The returned key must
+   * remain valid longer, because a delete or touch uses it while the batch is written. If this method is
+   * absent, the planner uses {@link row}.
+   *
+   * @param keyString The result of `keyToString(key)`.
    */
-  rowToPlan?(key: Uint8Array, text: string): Row | undefined
-  /** Stored leases with `from` <= `expireAt` < `to`, in order, the first `limit`. */
-  leases(range: { readonly from: number; readonly to: number }, limit: number): Lease[]
+  borrowRow?(key: Uint8Array, keyString: string): Row | undefined
+  /** Returns up to `limit` expiry index entries with `from <= expireAt < to`, in index order. */
+  expiries(range: { readonly from: number; readonly to: number }, limit: number): ExpiryEntry[]
 }
 
-/** What became of one entry. */
+/** The result of applying one entry. */
 export interface ApplyResult extends LogId {
   /** Whether the code is `OK`. */
   readonly ok: boolean
   readonly code: ResultCode
-  /** Whether a reader can tell the difference, beside the position. */
+  /** Whether the command changed a key or set the membership. */
   readonly changed: boolean
-  /** What could be seen under the key before; `null`: nothing, or the command has no key. Only if it was asked for. */
+  /** Previous value, present only with `wantPrev`. `null` if the key was missing or the command has none. */
   readonly prev?: { readonly value: Uint8Array; readonly modIndex: number } | null
-  /** When the key expires now, by the replicated clock. Only if the command gave it a time to live. */
+  /** New expiry time on the replicated clock, in milliseconds. Present only if the command set a TTL. */
   readonly expireAt?: number
 }
 
-/** What is to become of the row of one key. */
+/** The net change that a batch makes to one key. */
 export interface RowChange {
   readonly key: Uint8Array
-  /** What is stored now, expired or not. */
+  /** Stored row before the batch, even if it has expired. */
   readonly before: Row | undefined
   readonly after: Row | undefined
 }
 
 export interface BatchPlan {
-  readonly after: StateHead
-  /** What each entry did: see `encodeAppliedEntry`. */
+  readonly after: StateMetadata
+  /** Effect record of each entry. See `encodeAppliedEntry`. */
   readonly encoded: readonly Uint8Array[]
-  /** By the key's text: the last state of every row that an entry changed. Keys and values may be the caller's own bytes. */
+  /** Changed rows, indexed by `keyToString(key)`. Keys and values may alias the caller's buffers. */
   readonly rows: ReadonlyMap<string, RowChange>
   readonly results: readonly ApplyResult[]
-  /** Keys whose expiry the clock passed, in the order in which it did; `truncated`: there are more than {@link expiredMax}. */
+  /** Keys that expired during the batch, in expiry order, or `truncated` above {@link maxExpiredKeys}. */
   readonly expired: readonly Uint8Array[] | 'truncated'
 }
 
-export interface PlanOptions {
+interface PlanOptions {
   readonly format: StateFormat
   readonly wantPrev: boolean
 }
 
-/** More expired keys than this are not listed. */
-export const expiredMax = 1000
+/** Maximum number of expired keys listed in an `ApplyReport`. */
+export const maxExpiredKeys = 1000
 
 export function planBatch(
   reader: PlanReader,
@@ -84,22 +88,22 @@ class Planner implements ApplyState {
   readonly #options: PlanOptions
   readonly #rows = new Map<string, RowChange>()
   readonly #expired: Uint8Array[] = []
-  #lastRead: { readonly text: string; readonly row: Row | undefined } | undefined
+  #lastRead: { readonly keyString: string; readonly row: Row | undefined } | undefined
   #lastKey: Uint8Array | undefined
-  #lastText = ''
+  #lastKeyString = ''
   #isTruncated = false
   #applied: AppliedState
-  #membership: Membership | undefined
-  /** No stored lease that has yet to expire does so earlier. Undefined while nobody has looked. */
-  #nextStored: number | undefined
-  /** No changed row expires earlier. */
-  #nextChanged = Number.POSITIVE_INFINITY
+  #membership: AppliedMembership | undefined
+  /** Cached lower bound on the next expiry time of a stored row, or `undefined` if not yet looked up. */
+  #nextStoredExpiry: number | undefined
+  /** Lower bound on the next expiry time of a row changed by this batch. */
+  #nextChangedExpiry = Number.POSITIVE_INFINITY
 
   constructor(reader: PlanReader, options: PlanOptions) {
     this.#reader = reader
     this.#options = options
-    this.#applied = reader.head.applied
-    this.#membership = reader.head.membership
+    this.#applied = reader.metadata.applied
+    this.#membership = reader.metadata.membership
   }
 
   get clock(): number {
@@ -107,9 +111,9 @@ class Planner implements ApplyState {
   }
 
   row(key: Uint8Array): Row | undefined {
-    const text = this.#textOf(key)
-    const changed = this.#rows.get(text)
-    return changed === undefined ? this.#stored(text, key) : changed.after
+    const keyString = this.#keyToString(key)
+    const changed = this.#rows.get(keyString)
+    return changed === undefined ? this.#stored(keyString, key) : changed.after
   }
 
   plan(entries: readonly DecodedEntry[]): BatchPlan {
@@ -118,9 +122,9 @@ class Planner implements ApplyState {
       const outcome = apply(this, entry, this.#options.format)
       const bytes = encodeAppliedEntry(outcome.entry)
       encoded.push(bytes)
-      this.#noteExpired(outcome.entry.clock)
-      this.#take(outcome.entry, bytes)
-      return resultOf(entry, outcome, this.#options.wantPrev)
+      this.#recordExpired(outcome.entry.clock)
+      this.#applyEntry(outcome.entry, bytes)
+      return toResult(entry, outcome, this.#options.wantPrev)
     })
     return {
       after: Object.freeze({ applied: Object.freeze(this.#applied), membership: this.#membership }),
@@ -131,12 +135,12 @@ class Planner implements ApplyState {
     }
   }
 
-  #take(entry: AppliedEntry, encoded: Uint8Array): void {
-    for (const effect of entry.effects) this.#takeEffect(entry, effect)
-    this.#applied = rollOn(this.#applied, entry, encoded)
+  #applyEntry(entry: AppliedEntry, encoded: Uint8Array): void {
+    for (const effect of entry.effects) this.#applyEffect(entry, effect)
+    this.#applied = advanceApplied(this.#applied, entry, encoded)
   }
 
-  #takeEffect({ index, term }: LogId, effect: Effect): void {
+  #applyEffect({ index, term }: LogId, effect: Effect): void {
     switch (effect.kind) {
       case 'put':
         this.#change(effect.row.key, effect.row)
@@ -146,7 +150,7 @@ class Planner implements ApplyState {
         return
       case 'touch': {
         const row = this.row(effect.key)
-        // A copy: writing the batch may move the stored value.
+        // Copy the value, because writing the batch may move the stored bytes.
         this.#change(effect.key, row && { ...row, value: Buffer.from(row.value), expireAt: effect.expireAt })
         return
       }
@@ -159,81 +163,83 @@ class Planner implements ApplyState {
   }
 
   #change(key: Uint8Array, after: Row | undefined): void {
-    const text = this.#textOf(key)
-    const known = this.#rows.get(text)
-    const before = known === undefined ? this.#stored(text, key) : known.before
-    this.#rows.set(text, { key, before, after })
-    if (after?.expireAt !== undefined) this.#nextChanged = Math.min(this.#nextChanged, after.expireAt)
+    const keyString = this.#keyToString(key)
+    const existing = this.#rows.get(keyString)
+    const before = existing === undefined ? this.#stored(keyString, key) : existing.before
+    this.#rows.set(keyString, { key, before, after })
+    if (after?.expireAt !== undefined)
+      this.#nextChangedExpiry = Math.min(this.#nextChangedExpiry, after.expireAt)
   }
 
-  /** A command's key is asked for more than once. */
-  #textOf(key: Uint8Array): string {
+  /** Converts a key to a string. Caches the last result, because a command looks up its key repeatedly. */
+  #keyToString(key: Uint8Array): string {
     if (this.#lastKey !== key) {
       this.#lastKey = key
-      this.#lastText = textOfKey(key)
+      this.#lastKeyString = keyToString(key)
     }
-    return this.#lastText
+    return this.#lastKeyString
   }
 
-  /** A command looks at its key, and then changes it: one reading serves both. */
-  #stored(text: string, key: Uint8Array): Row | undefined {
-    if (this.#lastRead?.text !== text) this.#lastRead = { text, row: this.#read(text, key) }
+  /** Reads a stored row. Caches the last result, because a command reads its key before changing it. */
+  #stored(keyString: string, key: Uint8Array): Row | undefined {
+    if (this.#lastRead?.keyString !== keyString)
+      this.#lastRead = { keyString, row: this.#read(keyString, key) }
     return this.#lastRead.row
   }
 
-  #read(text: string, key: Uint8Array): Row | undefined {
+  #read(keyString: string, key: Uint8Array): Row | undefined {
     const reader = this.#reader
-    return reader.rowToPlan === undefined ? reader.row(key) : reader.rowToPlan(key, text)
+    return reader.borrowRow === undefined ? reader.row(key) : reader.borrowRow(key, keyString)
   }
 
-  /** Notes whose expiry lies after the present clock and not after `clock`. */
-  #noteExpired(clock: number): void {
+  /** Records the keys that expire when the clock advances to `clock`. */
+  #recordExpired(clock: number): void {
     if (clock === this.clock || this.#isTruncated) return
     const range = { from: this.clock + 1, to: clock + 1 }
-    const passed = [...this.#storedLeases(range), ...this.#changedLeases(range)].sort(compareLeases)
-    this.#isTruncated = this.#expired.length + passed.length > expiredMax
-    // They are told to the caller, whose command's key it may be.
-    this.#expired.push(...passed.map(({ key }) => new Uint8Array(key)))
+    const expired = [...this.#storedExpiries(range), ...this.#changedExpiries(range)].sort(compareExpiries)
+    this.#isTruncated = this.#expired.length + expired.length > maxExpiredKeys
+    // Copy the keys, because they are returned to the caller and may alias its buffers.
+    this.#expired.push(...expired.map(({ key }) => new Uint8Array(key)))
   }
 
-  #storedLeases(range: { readonly from: number; readonly to: number }): Lease[] {
-    this.#nextStored ??= this.#firstStoredFrom(range.from)
-    if (this.#nextStored >= range.to) return []
-    // Rows that were changed since are judged by what they are now.
-    const leases = this.#reader.leases(range, expiredMax + 1 + this.#rows.size)
-    this.#nextStored = undefined
-    return leases.filter(({ key }) => !this.#rows.has(textOfKey(key)))
+  #storedExpiries(range: { readonly from: number; readonly to: number }): ExpiryEntry[] {
+    this.#nextStoredExpiry ??= this.#firstStoredFrom(range.from)
+    if (this.#nextStoredExpiry >= range.to) return []
+    // Fetch extra entries, because those for rows changed by this batch are stale and are filtered out.
+    const expiries = this.#reader.expiries(range, maxExpiredKeys + 1 + this.#rows.size)
+    this.#nextStoredExpiry = undefined
+    return expiries.filter(({ key }) => !this.#rows.has(keyToString(key)))
   }
 
   #firstStoredFrom(from: number): number {
-    const [first] = this.#reader.leases({ from, to: Number.POSITIVE_INFINITY }, 1)
+    const [first] = this.#reader.expiries({ from, to: Number.POSITIVE_INFINITY }, 1)
     return first?.expireAt ?? Number.POSITIVE_INFINITY
   }
 
-  #changedLeases({ from, to }: { readonly from: number; readonly to: number }): Lease[] {
-    if (this.#nextChanged >= to) return []
-    const leases: Lease[] = []
+  #changedExpiries({ from, to }: { readonly from: number; readonly to: number }): ExpiryEntry[] {
+    if (this.#nextChangedExpiry >= to) return []
+    const expiries: ExpiryEntry[] = []
     let next = Number.POSITIVE_INFINITY
     for (const { key, after } of this.#rows.values()) {
       const expireAt = after?.expireAt
       if (expireAt === undefined || expireAt < from) continue
-      if (expireAt < to) leases.push({ expireAt, key })
+      if (expireAt < to) expiries.push({ expireAt, key })
       else next = Math.min(next, expireAt)
     }
-    this.#nextChanged = next
-    return leases
+    this.#nextChangedExpiry = next
+    return expiries
   }
 }
 
-/** A copy: an earlier entry of the batch may have put the caller's own bytes there. */
-function prevOf({ value, modIndex }: Row): NonNullable<ApplyResult['prev']> {
+/** Copies the previous value, which aliases the caller's buffer if it was written earlier in the batch. */
+function copyPrevious({ value, modIndex }: Row): NonNullable<ApplyResult['prev']> {
   return { value: new Uint8Array(value), modIndex }
 }
 
-function resultOf({ index, term }: LogId, outcome: ReturnType<typeof apply>, wantPrev: boolean): ApplyResult {
+function toResult({ index, term }: LogId, outcome: ReturnType<typeof apply>, wantPrev: boolean): ApplyResult {
   const { previous, isChanged, expireAt } = outcome
   const { code } = outcome.entry
-  // Not spread from parts: there are as many results as entries, and that takes microseconds.
+  // Assign the optional fields below, because object spread would cost microseconds per entry.
   const result: { -readonly [K in keyof ApplyResult]: ApplyResult[K] } = {
     index,
     term,
@@ -241,7 +247,7 @@ function resultOf({ index, term }: LogId, outcome: ReturnType<typeof apply>, wan
     code,
     changed: isChanged,
   }
-  if (wantPrev) result.prev = previous ? prevOf(previous) : null
+  if (wantPrev) result.prev = previous ? copyPrevious(previous) : null
   if (expireAt !== undefined) result.expireAt = expireAt
   return result
 }

@@ -1,6 +1,6 @@
 /**
- * What became of an entry. Their places in this list are stored and part of the rolling checksum: new ones go to the end. The two
- * after `ALREADY_APPLIED` are kept for exactly-once sessions, which are not built yet.
+ * Result codes of applied entries. Add new codes only at the end, because their positions are stored and feed
+ * the rolling checksum. `DUPLICATE` and `SESSION_EXPIRED` are reserved for exactly-once sessions.
  */
 export const resultCodes = [
   'OK',

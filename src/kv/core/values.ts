@@ -1,89 +1,98 @@
-/** What a state is made of: rows, leases, a position in the log, a membership. */
+/** The data model of the key-value store: rows, expiry times, the applied position and the membership. */
 import type { LogId } from '../../raft/index.ts'
 
-/** How far the log was applied. Changes as one: an object, once given out, never changes. */
+/** The position of the last applied entry, with the clock and checksum at that point. Immutable. */
 export interface AppliedState extends LogId {
-  /** The replicated clock: milliseconds since 1970 as the entries told it; 0 before the first that did. */
+  /** Replicated clock: the highest timestamp applied so far, in milliseconds. Initially 0. */
   readonly clock: number
-  /** A checksum over everything that was ever applied, rolled on by each entry: replicas at one index have the same. 0 to 2^32 - 1. */
-  readonly chain: number
+  /** Unsigned CRC-32 over the effects of all applied entries. Equal on all replicas at the same index. */
+  readonly rollingChecksum: number
 }
 
-/** What was applied when nothing was. */
-export const nothingApplied: AppliedState = Object.freeze({ index: 0, term: 0, clock: 0, chain: 0 })
+/** The applied state of a new store. */
+export const initialAppliedState: AppliedState = Object.freeze({
+  index: 0,
+  term: 0,
+  clock: 0,
+  rollingChecksum: 0,
+})
 
-/** Who is a member, in the engine's own encoding, and the entry that said so. */
-export interface Membership {
+/** The cluster membership in the consensus engine's own encoding, and the ID of the entry that set it. */
+export interface AppliedMembership {
   readonly at: LogId
   readonly bytes: Uint8Array
 }
 
-/** A key with what is stored under it, also when it has expired: a backend knows no clock. */
+/** A stored key with its value and metadata. Backends also return rows that have expired. */
 export interface Row {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** Index of the entry that made the key; a key that was away is made anew. */
+  /** Index of the entry that created the key. Reset when a deleted or expired key is recreated. */
   readonly createIndex: number
   /** Index of the entry that last wrote the value. */
   readonly modIndex: number
-  /** When it expires, by the replicated clock: 1 to 2^53 - 1. `undefined`: never. */
+  /** Expiry time on the replicated clock, from 1 to 2^53 - 1 ms, or `undefined` if the key has no TTL. */
   readonly expireAt: number | undefined
 }
 
-/** A row whose bytes nobody else has. */
-export function copyOf(row: Row): Row {
+/** Returns a deep copy of `row`. */
+export function copyRow(row: Row): Row {
   return { ...row, key: new Uint8Array(row.key), value: new Uint8Array(row.value) }
 }
 
-/** A key that expires. Leases are ordered by `expireAt`, then by key. */
-export interface Lease {
+/** An entry in the expiry index, which is ordered by `expireAt` and then by key. */
+export interface ExpiryEntry {
   readonly expireAt: number
   readonly key: Uint8Array
 }
 
-/** What a state is, beside its rows. */
-export interface StateHead {
+/** All replicated state other than the rows. */
+export interface StateMetadata {
   readonly applied: AppliedState
-  readonly membership: Membership | undefined
+  readonly membership: AppliedMembership | undefined
 }
 
-export const emptyHead: StateHead = Object.freeze({ applied: nothingApplied, membership: undefined })
+export const emptyMetadata: StateMetadata = Object.freeze({
+  applied: initialAppliedState,
+  membership: undefined,
+})
 
-/** What a state machine is created with and keeps: all replicas have the same. */
+/** Settings that are fixed at creation and must match on all replicas. */
 export interface StateFormat {
-  /** Which cluster's state this is: 0 to 64 characters. A snapshot of another's is refused. */
+  /** Cluster ID of 0 to 64 characters. Snapshots from another cluster are rejected. */
   readonly clusterId: string
-  /** Whether commands may give a key a time to live. */
+  /** Whether commands may set TTLs. */
   readonly isTtlEnabled: boolean
 }
 
-/** Sums over stored rows, those included that have expired and were not collected yet. */
+/** Totals over all stored rows, including expired rows that await garbage collection. */
 export interface StoredCounts {
   readonly keys: number
-  readonly leases: number
-  /** Of keys and values. */
+  /** Number of rows that have a TTL. */
+  readonly expiringKeys: number
+  /** Total size of keys and values. */
   readonly bytes: number
 }
 
-export const noCounts: StoredCounts = Object.freeze({ keys: 0, leases: 0, bytes: 0 })
+export const emptyCounts: StoredCounts = Object.freeze({ keys: 0, expiringKeys: 0, bytes: 0 })
 
-/** Whether a row can be seen at `clock`. */
+/** Returns whether the row is still unexpired at `clock`. */
 export function isVisible(row: Pick<Row, 'expireAt'>, clock: number): boolean {
   return row.expireAt === undefined || row.expireAt > clock
 }
 
-/** `key` as a string that sorts as its bytes do, for maps. {@link bytesOfText} is the way back. */
-export function textOfKey(key: Uint8Array): string {
-  // A view of a view would take longer than the text.
+/** Converts a key to a Latin-1 string for use in maps, preserving order. Inverse of {@link stringToKey}. */
+export function keyToString(key: Uint8Array): string {
+  // Fast path: creating a Buffer view costs more than the conversion itself.
   if (key instanceof Buffer) return key.toString('latin1')
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
 }
 
-export function bytesOfText(text: string): Uint8Array {
-  return new Uint8Array(Buffer.from(text, 'latin1'))
+export function stringToKey(keyString: string): Uint8Array {
+  return new Uint8Array(Buffer.from(keyString, 'latin1'))
 }
 
-/** Order of leases: by expiry, then by key. */
-export function compareLeases(left: Lease, right: Lease): number {
+/** Compares by expiry time and then by key. */
+export function compareExpiries(left: ExpiryEntry, right: ExpiryEntry): number {
   return left.expireAt - right.expireAt || Buffer.compare(left.key, right.key)
 }

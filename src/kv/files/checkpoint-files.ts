@@ -1,8 +1,8 @@
-/** Files with a whole state each. One counts when the journal names it. */
+/** Manages checkpoint files. Each holds a complete state, and takes effect once the journal references it. */
 
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { FormatVersionError, hitSite } from '../../base/index.ts'
-import { crc32, GrowingMemory } from '../../codec/index.ts'
+import { crc32, GrowingBuffer } from '../../codec/index.ts'
 import {
   assertSpace,
   bestEffort,
@@ -13,18 +13,18 @@ import {
   parseNumberedNames,
   removeFile,
 } from '../../files/index.ts'
-import type { Checkpoint } from './baseline.ts'
 import { addMembership, checkpointVersion, encodePages, IndexReader } from './checkpoint-format.ts'
 import { CheckpointReader } from './checkpoint-reader.ts'
-import { MapState } from './map-state.ts'
+import { MemoryState } from './memory-state.ts'
+import type { Checkpoint } from './recovery-point.ts'
 
-const firstIndexBytes = 4096
+const initialIndexBytes = 4096
 
 export class CheckpointFiles {
   readonly #directory: Path
   readonly #log: string
   readonly #failpoints: FailpointRegistry | undefined
-  #last = 0
+  #lastNumber = 0
 
   constructor(directory: Path, log: string, failpoints: FailpointRegistry | undefined) {
     this.#directory = directory
@@ -32,41 +32,43 @@ export class CheckpointFiles {
     this.#failpoints = failpoints
   }
 
-  /** Removes the files that a crash left: all but the needed one. Returns their names. */
-  tidy(needed: Checkpoint | undefined): string[] {
+  /** Removes every checkpoint file except `needed`, and returns the removed names. */
+  removeOrphans(needed: Checkpoint | undefined): string[] {
     const numbers = parseNumberedNames('checkpoint', this.#directory.names())
-    this.#last = Math.max(0, ...numbers)
-    const left = numbers.filter((number) => number !== needed?.number)
-    for (const number of left) this.remove({ number })
-    return left.map(checkpointName)
+    this.#lastNumber = Math.max(0, ...numbers)
+    const orphans = numbers.filter((number) => number !== needed?.number)
+    for (const number of orphans) this.remove({ number })
+    return orphans.map(checkpointName)
   }
 
   /**
-   * Writes `state`, which must not change meanwhile. On disk when it resolves.
-   * @throws the reason of `signal`, and errors of the file system
+   * Writes `state` to a new file, which is durable when the promise resolves. The state must not change
+   * during the write.
+   *
+   * @throws The abort reason of `signal`, or a file system error.
    */
-  async write({ maps, head, counts }: MapState, signal: AbortSignal): Promise<Checkpoint> {
+  async write({ trees, metadata, counts }: MemoryState, signal: AbortSignal): Promise<Checkpoint> {
     assertSpace(this.#directory, counts.bytes)
-    const number = ++this.#last
-    const file = new GrowingFile(this.#pathOf(number))
+    const number = ++this.#lastNumber
+    const file = new GrowingFile(this.#filePath(number))
     const append = async (chunks: readonly Uint8Array[]): Promise<void> => {
       hitSite(this.#failpoints, 'state.files.checkpoint.write')
       await file.append(chunks)
       signal.throwIfAborted()
     }
     try {
-      const index = new GrowingMemory(firstIndexBytes)
-      for await (const pages of encodePages(maps, index)) await append(pages)
-      if (head.membership !== undefined) addMembership(index, head.membership)
-      const part = { offset: file.bytes, bytes: index.length, checksum: crc32(index.bytes, 0) }
+      const index = new GrowingBuffer(initialIndexBytes)
+      for await (const pages of encodePages(trees, index)) await append(pages)
+      if (metadata.membership !== undefined) addMembership(index, metadata.membership)
+      const extent = { offset: file.bytes, bytes: index.length, checksum: crc32(index.bytes, 0) }
       await append([index.bytes])
       await file.seal()
       await flushDirectory(this.#directory)
       signal.throwIfAborted()
       hitSite(this.#failpoints, 'state.files.checkpoint.written')
-      return { version: checkpointVersion, number, index: part, applied: head.applied, counts }
+      return { version: checkpointVersion, number, index: extent, applied: metadata.applied, counts }
     } catch (error) {
-      // Another owner may be at work by then, who removes it.
+      // After an abort the directory may have a new owner, so leave the cleanup to its recovery.
       if (!signal.aborted) this.remove({ number })
       throw error
     } finally {
@@ -75,34 +77,40 @@ export class CheckpointFiles {
   }
 
   /**
-   * The state in a checkpoint, of which only the index is read: the rest is when it is needed. `isAllNeeded`: much of it will be, and soon.
-   * @throws {CorruptionError} it is missing, or is not what was written; so does whoever comes by a part that is damaged
-   * @throws {FormatVersionError} it has another format
+   * Opens a checkpoint and reads its index. Pages are loaded and verified on first access, so later reads of
+   * the returned state can also throw `CorruptionError`.
+   *
+   * @param prefetch Whether to read the pages into the OS page cache in the background.
+   * @throws {CorruptionError} If the file is missing or its index is corrupt.
+   * @throws {FormatVersionError} If the format version is unsupported.
    */
-  async read(checkpoint: Checkpoint, isAllNeeded: boolean): Promise<MapState> {
+  async read(checkpoint: Checkpoint, prefetch: boolean): Promise<MemoryState> {
     const { version = 1, number, index, applied, counts } = checkpoint
     if (version !== checkpointVersion)
       throw new FormatVersionError(this.#log, version, checkpointVersion, checkpointName(number))
-    const file = new CheckpointReader(this.#pathOf(number), { log: this.#log, file: checkpointName(number) })
+    const file = new CheckpointReader(this.#filePath(number), {
+      log: this.#log,
+      file: checkpointName(number),
+    })
     try {
       const reader = new IndexReader(await file.read(index))
-      const rows = await reader.map(counts.keys, (page) => file.readSync(page))
-      const leases = await reader.map(counts.leases, (page) => file.readSync(page))
-      const head = Object.freeze({ applied: Object.freeze(applied), membership: reader.membership() })
-      if (isAllNeeded) file.readAhead(index.offset).catch(() => undefined)
-      return new MapState({ maps: [rows, leases], head, file })
+      const rows = await reader.tree(counts.keys, (page) => file.readSync(page))
+      const expiryIndex = await reader.tree(counts.expiringKeys, (page) => file.readSync(page))
+      const metadata = Object.freeze({ applied: Object.freeze(applied), membership: reader.membership() })
+      if (prefetch) file.readAhead(index.offset).catch(() => undefined)
+      return new MemoryState({ trees: [rows, expiryIndex], metadata, file })
     } catch (error) {
       file.release()
       throw error
     }
   }
 
-  /** What cannot be removed now is removed at the next open. */
+  /** Removes a checkpoint file. Ignores errors, because the next open removes leftover files. */
   remove({ number }: Pick<Checkpoint, 'number'>): void {
-    bestEffort(() => removeFile(this.#pathOf(number)))
+    bestEffort(() => removeFile(this.#filePath(number)))
   }
 
-  #pathOf(number: number): Path {
+  #filePath(number: number): Path {
     return this.#directory.join(checkpointName(number))
   }
 }

@@ -1,106 +1,112 @@
 /**
- * The bytes of a checkpoint: the pages of the two maps that a state is made of, then an index that says where they are. So a page can be
- * read by itself, when one of its keys is needed.
+ * The checkpoint file format: the pages of the row tree, the pages of the expiry index, and then a page index
+ * that lets each page be loaded on demand.
  *
- * A page is rows as `row-codec.ts` encodes them, the same as in memory. The index has for each page u32 length, u32 checksum, u16 length of
- * its first key, and that key; a page of no bytes ends a map. After both maps comes the membership, if there is one. Numbers are
- * big-endian, checksums CRC-32.
+ * A page is a sequence of rows encoded by `row-codec.ts`, exactly as in memory. Each page index entry is:
+ *
+ *     u32 page length | u32 CRC-32 | u16 key length | first key of the page
+ *
+ * An entry with a page length of 0 ends a tree. The membership, if any, follows the entries of both trees.
+ * Integers are big-endian.
  */
 
 import { TimeSlice } from '../../base/index.ts'
-import { crc32, type GrowingMemory } from '../../codec/index.ts'
+import { crc32, type GrowingBuffer } from '../../codec/index.ts'
 import { decodeMembership, encodeMembership } from '../core/membership-codec.ts'
 import { rowHeaderBytes } from '../core/row-codec.ts'
-import type { Membership } from '../core/values.ts'
-import type { FilePart } from './checkpoint-reader.ts'
+import type { AppliedMembership } from '../core/values.ts'
+import type { FileExtent } from './checkpoint-reader.ts'
 import { RowPage } from './row-page.ts'
 import { RowTree } from './row-tree.ts'
 
-export const checkpointVersion = 2
+export const checkpointVersion = 3
 
-const pieceBytes = 1024 * 1024
-const labelHeaderBytes = 10
+const chunkBytes = 1024 * 1024
+const indexEntryHeaderBytes = 10
 const noBytes = new Uint8Array()
 
 /**
- * The pages of `maps`, which must not change meanwhile, about 1 MiB of them at a time, and not copied. Adds to `index` where they are.
- * The event loop has its turn every few milliseconds.
+ * Yields the pages of `trees` in zero-copy chunks of about 1 MiB, and appends their entries to `index`. Lets
+ * the event loop run every few milliseconds. The trees must not change during the iteration.
  */
 export async function* encodePages(
-  maps: readonly RowTree[],
-  index: GrowingMemory,
+  trees: readonly RowTree[],
+  index: GrowingBuffer,
 ): AsyncGenerator<Uint8Array[], void, undefined> {
-  const piece: Uint8Array[] = []
+  const chunk: Uint8Array[] = []
   let bytes = 0
   const slice = new TimeSlice()
-  for (const map of maps) {
-    for (const page of map.pages()) {
-      piece.push(page.bytes)
+  for (const tree of trees) {
+    for (const page of tree.pages()) {
+      chunk.push(page.bytes)
       bytes += page.usedBytes
-      addLabel(index, page.bytes, page.row(0).key)
-      if (bytes >= pieceBytes) {
-        yield piece.splice(0)
+      addIndexEntry(index, page.bytes, page.row(0).key)
+      if (bytes >= chunkBytes) {
+        yield chunk.splice(0)
         bytes = 0
       }
       if (slice.isOver) await slice.next()
     }
-    addLabel(index, noBytes, noBytes)
+    addIndexEntry(index, noBytes, noBytes)
   }
-  yield piece
+  yield chunk
 }
 
-export function addMembership(index: GrowingMemory, membership: Membership): void {
+export function addMembership(index: GrowingBuffer, membership: AppliedMembership): void {
   index.append(encodeMembership(membership))
 }
 
-function addLabel(index: GrowingMemory, page: Uint8Array, firstKey: Uint8Array): void {
-  const at = index.take(labelHeaderBytes)
-  index.memory.writeUInt32BE(page.length, at)
-  index.memory.writeUInt32BE(crc32(page, 0), at + 4)
-  index.memory.writeUInt16BE(firstKey.length, at + 8)
+function addIndexEntry(index: GrowingBuffer, page: Uint8Array, firstKey: Uint8Array): void {
+  const at = index.reserve(indexEntryHeaderBytes)
+  index.buffer.writeUInt32BE(page.length, at)
+  index.buffer.writeUInt32BE(crc32(page, 0), at + 4)
+  index.buffer.writeUInt16BE(firstKey.length, at + 8)
   index.append(firstKey)
 }
 
-/** Reads an index from its beginning to its end. */
+/** Parses a page index sequentially. */
 export class IndexReader {
   readonly #index: Buffer
-  #at = 0
-  #offset = 0
+  #indexOffset = 0
+  #pageOffset = 0
 
   constructor(index: Buffer) {
     this.#index = index
   }
 
-  /** The next map, which has `rows` rows. It calls `read` when it needs a page. The event loop has its turn every few milliseconds. */
-  async map(rows: number, read: (page: FilePart) => Uint8Array): Promise<RowTree> {
+  /**
+   * Builds the next tree, which holds `rows` rows and loads its pages lazily through `read`. Yields to the
+   * event loop every few milliseconds.
+   */
+  async tree(rows: number, read: (page: FileExtent) => Uint8Array): Promise<RowTree> {
     const keys: string[] = []
     const pages: RowPage[] = []
-    const from = this.#offset
+    const from = this.#pageOffset
     const slice = new TimeSlice()
-    for (let page = this.#page(); page.bytes > 0; page = this.#page()) {
-      keys.push(page.first)
-      pages.push(RowPage.unread(read.bind(undefined, page)))
+    for (let page = this.#nextEntry(); page.bytes > 0; page = this.#nextEntry()) {
+      keys.push(page.firstKey)
+      pages.push(RowPage.lazy(read.bind(undefined, page)))
       if (slice.isOver) await slice.next()
     }
-    return RowTree.of(keys, pages, { rows, bytes: this.#offset - from - rows * rowHeaderBytes })
+    return RowTree.fromPages(keys, pages, { rows, bytes: this.#pageOffset - from - rows * rowHeaderBytes })
   }
 
-  /** What comes after the pages of all maps. */
-  membership(): Membership | undefined {
-    return decodeMembership(this.#index.subarray(this.#at))
+  /** Decodes the membership. Must be called after both trees have been read. */
+  membership(): AppliedMembership | undefined {
+    return decodeMembership(this.#index.subarray(this.#indexOffset))
   }
 
-  #page(): FilePart & { readonly first: string } {
-    const [index, at, offset] = [this.#index, this.#at, this.#offset]
+  #nextEntry(): FileExtent & { readonly firstKey: string } {
+    const [index, at, offset] = [this.#index, this.#indexOffset, this.#pageOffset]
     const bytes = index.readUInt32BE(at)
-    const key = at + labelHeaderBytes
-    this.#at = key + index.readUInt16BE(at + 8)
-    this.#offset += bytes
+    const key = at + indexEntryHeaderBytes
+    this.#indexOffset = key + index.readUInt16BE(at + 8)
+    this.#pageOffset += bytes
     return {
       offset,
       bytes,
       checksum: index.readUInt32BE(at + 4),
-      first: index.toString('latin1', key, this.#at),
+      firstKey: index.toString('latin1', key, this.#indexOffset),
     }
   }
 }

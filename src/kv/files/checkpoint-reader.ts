@@ -1,28 +1,32 @@
-/** The open file of a checkpoint, of which parts are read when they are needed. */
+/** Reads checksummed extents from a checkpoint file through a reference-counted handle. */
 
 import { CorruptionError } from '../../base/index.ts'
 import { crc32 } from '../../codec/index.ts'
 import { type OpenFile, openPinned, type Path, readFully, readFullySync } from '../../files/index.ts'
 
-export interface FilePart {
+export interface FileExtent {
   readonly offset: number
   readonly bytes: number
   readonly checksum: number
 }
 
-/** Large, as the event loop may be busy between two reads. */
+/** Read-ahead size. It is large because a busy event loop delays each following read. */
 const readAheadBytes = 16 * 1024 * 1024
 
-/** Longer parts get memory of their own. */
-const shared = Buffer.allocUnsafeSlow(256 * 1024)
+/** Buffer shared by all synchronous reads. Larger extents get their own allocation. */
+const sharedBuffer = Buffer.allocUnsafeSlow(256 * 1024)
 
 export class CheckpointReader {
   readonly #log: string
   readonly #file: string
   readonly #handle: OpenFile
-  #users = 1
+  #refCount = 1
 
-  /** `file` is its name, for errors. @throws {CorruptionError} it is missing */
+  /**
+   * Opens the file with one reference. `log` and `file` are the names used in errors.
+   *
+   * @throws {CorruptionError} If the file is missing.
+   */
   constructor(path: Path, { log, file }: { readonly log: string; readonly file: string }) {
     this.#log = log
     this.#file = file
@@ -34,57 +38,66 @@ export class CheckpointReader {
     }
   }
 
-  /** One more uses it: it stays open, and whole, until each has released it. */
-  share(): void {
-    this.#users += 1
+  /** Adds a reference. The file stays open and intact until every reference is released. */
+  retain(): void {
+    this.#refCount += 1
   }
 
   release(): void {
-    this.#users -= 1
-    if (this.#users === 0) this.#handle.close().catch(() => undefined)
+    this.#refCount -= 1
+    if (this.#refCount === 0) this.#handle.close().catch(() => undefined)
   }
 
   /**
-   * Has the system read the first `bytes` bytes while others go on: who needs a part then does not wait for the disk. Ends when nobody else
-   * uses the file.
+   * Warms the OS page cache with the first `bytes` bytes, so that synchronous reads do not block on the disk.
+   * Stops early once all other references are released.
    */
   async readAhead(bytes: number): Promise<void> {
-    const memory = Buffer.allocUnsafeSlow(readAheadBytes)
-    this.share()
+    const buffer = Buffer.allocUnsafeSlow(readAheadBytes)
+    this.retain()
     try {
-      for (let at = 0; at < bytes && this.#users > 1; at += memory.length)
-        await readFully(this.#handle, memory, at)
+      for (let at = 0; at < bytes && this.#refCount > 1; at += buffer.length)
+        await readFully(this.#handle, buffer, at)
     } finally {
       this.release()
     }
   }
 
-  /** @throws {CorruptionError} it is not what was written @throws errors of the file system as they are */
-  async read(part: FilePart): Promise<Buffer> {
-    const memory = Buffer.allocUnsafeSlow(part.bytes)
-    await readFully(this.#handle, memory, part.offset)
-    return this.#checked(part, memory)
+  /**
+   * Reads and verifies an extent. File system errors propagate unchanged.
+   *
+   * @throws {CorruptionError} If the checksum does not match.
+   */
+  async read(extent: FileExtent): Promise<Buffer> {
+    const buffer = Buffer.allocUnsafeSlow(extent.bytes)
+    await readFully(this.#handle, buffer, extent.offset)
+    return this.#verify(extent, buffer)
   }
 
-  /** As {@link read}, at once: what is returned is valid until the next call. @throws {CorruptionError} also when the disk cannot read it */
-  readSync(part: FilePart): Buffer {
-    const { bytes, offset } = part
-    const memory = bytes > shared.length ? Buffer.allocUnsafeSlow(bytes) : shared.subarray(0, bytes)
+  /**
+   * Reads and verifies an extent. The result is valid until the next call on any reader.
+   *
+   * @throws {CorruptionError} If the checksum does not match or the read fails.
+   */
+  readSync(extent: FileExtent): Buffer {
+    const { bytes, offset } = extent
+    const buffer =
+      bytes > sharedBuffer.length ? Buffer.allocUnsafeSlow(bytes) : sharedBuffer.subarray(0, bytes)
     try {
-      readFullySync(this.#handle, memory, offset)
+      readFullySync(this.#handle, buffer, offset)
     } catch (cause) {
-      throw this.#defect(offset, 'cannot be read', cause)
+      throw this.#corruptionError(offset, 'cannot be read', cause)
     }
-    return this.#checked(part, memory)
+    return this.#verify(extent, buffer)
   }
 
-  #checked({ offset, checksum }: FilePart, memory: Buffer): Buffer {
-    if (crc32(memory, 0) !== checksum) throw this.#defect(offset, 'is damaged')
-    return memory
+  #verify({ offset, checksum }: FileExtent, buffer: Buffer): Buffer {
+    if (crc32(buffer, 0) !== checksum) throw this.#corruptionError(offset, 'has a checksum mismatch')
+    return buffer
   }
 
-  #defect(offset: number, what: string, cause?: unknown): CorruptionError {
+  #corruptionError(offset: number, detail: string, cause?: unknown): CorruptionError {
     const [log, file] = [this.#log, this.#file]
-    return new CorruptionError({ log, file, offset }, `${file} ${what} at ${offset}`, { cause })
+    return new CorruptionError({ log, file, offset }, `${file} ${detail} at offset ${offset}`, { cause })
   }
 }

@@ -1,43 +1,45 @@
-/** A whole new state: put together in memory, written as a checkpoint, and put in use by one record of the journal. */
+/**
+ * Builds a replacement state in memory, writes it as a checkpoint, and activates it with one journal record.
+ */
 import { strict as assert } from 'node:assert'
 import type { StateBuilder } from '../backend.ts'
-import type { Row, StateHead } from '../core/values.ts'
-import type { Checkpoint } from './baseline.ts'
-import { MapState } from './map-state.ts'
+import type { Row, StateMetadata } from '../core/values.ts'
+import { MemoryState } from './memory-state.ts'
+import type { Checkpoint } from './recovery-point.ts'
 
-export interface BuildSteps {
-  readonly write: (state: MapState) => Promise<Checkpoint>
-  readonly use: (state: MapState, checkpoint: Checkpoint) => Promise<void>
+interface FileStateBuilderDeps {
+  readonly write: (state: MemoryState) => Promise<Checkpoint>
+  readonly activate: (state: MemoryState, checkpoint: Checkpoint) => Promise<void>
   readonly remove: (checkpoint: Checkpoint) => void
 }
 
 export class FileStateBuilder implements StateBuilder {
-  readonly #state = new MapState()
-  readonly #steps: BuildSteps
-  /** Written, and not handed over. */
+  readonly #state = new MemoryState()
+  readonly #deps: FileStateBuilderDeps
+  /** The checkpoint, from the time it is written until it is published. */
   #checkpoint: Checkpoint | undefined
 
-  constructor(steps: BuildSteps) {
-    this.#steps = steps
+  constructor(deps: FileStateBuilderDeps) {
+    this.#deps = deps
   }
 
   add(rows: readonly Row[]): Promise<void> {
     return this.#state.putAll(rows)
   }
 
-  async finish(head: StateHead): Promise<void> {
-    this.#state.setHead(head)
-    this.#checkpoint = await this.#steps.write(this.#state)
+  async finish(metadata: StateMetadata): Promise<void> {
+    this.#state.setMetadata(metadata)
+    this.#checkpoint = await this.#deps.write(this.#state)
   }
 
   async publish(): Promise<void> {
     const checkpoint = this.#checkpoint
-    assert(checkpoint !== undefined, 'a state is published before it is finished')
+    assert(checkpoint !== undefined, 'finish() must be called before publish()')
     this.#checkpoint = undefined
-    await this.#steps.use(this.#state, checkpoint)
+    await this.#deps.activate(this.#state, checkpoint)
   }
 
   discard(): void {
-    if (this.#checkpoint !== undefined) this.#steps.remove(this.#checkpoint)
+    if (this.#checkpoint !== undefined) this.#deps.remove(this.#checkpoint)
   }
 }

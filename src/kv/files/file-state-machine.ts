@@ -1,4 +1,4 @@
-import { failpointsOr } from '../../base/index.ts'
+import { resolveFailpoints } from '../../base/index.ts'
 import type { StoreOptions } from '../../journal/index.ts'
 import type { StateMachineOptions } from '../stored/options.ts'
 import { StoredStateMachine } from '../stored-state-machine.ts'
@@ -7,17 +7,19 @@ import { FilesBackend } from './files-backend.ts'
 export interface FileStateMachineOptions extends StateMachineOptions, StoreOptions {}
 
 /**
- * A state machine on files. The state is in memory; what each batch did is in a journal, which `flush` makes durable; and from time to time
- * all of it is written to a checkpoint. The state must fit into memory. Opening takes time with what was applied since the last checkpoint:
- * the rest is read when it is needed.
+ * A key-value state machine that keeps its state in memory and persists it with a journal and periodic
+ * checkpoints. `flush` makes the applied batches durable. The state must fit in memory.
+ *
+ * Startup time depends on the amount of data applied since the last checkpoint, because the checkpoint itself
+ * is loaded lazily.
  */
 export class FileStateMachine extends StoredStateMachine {
   /**
-   * @param directory  its own: made when it is opened with `create`
-   * @throws {InvalidArgumentError} an option is out of range
+   * @param directory A directory used only by this state machine. Created on open if `create` is set.
+   * @throws {InvalidArgumentError} If an option is out of range.
    */
   constructor(directory: string, options: FileStateMachineOptions = {}) {
-    const failpoints = failpointsOr(options.failpoints)
+    const failpoints = resolveFailpoints(options.failpoints)
     super(new FilesBackend(directory, { ...options, failpoints }), { ...options, failpoints })
   }
 }

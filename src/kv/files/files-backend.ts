@@ -1,34 +1,35 @@
 /**
- * A state in memory. What each batch did is added to a journal, and flushed in the background. When the journal has grown as large as the
- * state, all of it is written down in a checkpoint, beside everything else, so that the journal before it can go.
+ * The backend of `FileStateMachine`. It holds the state in memory, appends the effects of each batch to a
+ * journal, and flushes the journal in the background. When the journal outgrows the last checkpoint, a new
+ * checkpoint is written in the background so that older segments can be freed.
  *
- * After a crash the state is as it was after some batch: the last one that was durable, or a later one.
+ * Recovery always ends on a batch boundary, at or after the last durable batch.
  */
 
 import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
-  asCleanRefusal,
   checkDirectory,
   fileStateSites,
   LogClosedError,
   notify,
   reasonOf,
   type StoreObserver,
+  toRecoverableError,
 } from '../../base/index.ts'
 import { type FileSystem, type OwnerLock, Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
-  fileBytesFor,
+  defaultSegmentBytes,
   findJournal,
-  type JournalPlace,
+  type JournalPosition,
   listSegments,
   type StoreOptions,
 } from '../../journal/index.ts'
 import type {
   BackendRecovery,
-  LeaseRange,
+  ExpiryRange,
   PinnedState,
   RowLimit,
   RowRange,
@@ -36,12 +37,19 @@ import type {
   StateBuilder,
   StateWrites,
 } from '../backend.ts'
-import type { AppliedState, Lease, Row, StateFormat, StateHead, StoredCounts } from '../core/values.ts'
-import { bytesOf, type Checkpoint, encodeBaseline } from './baseline.ts'
+import type {
+  AppliedState,
+  ExpiryEntry,
+  Row,
+  StateFormat,
+  StateMetadata,
+  StoredCounts,
+} from '../core/values.ts'
 import { CheckpointFiles } from './checkpoint-files.ts'
 import { FileStateBuilder } from './file-state-builder.ts'
-import { MapState } from './map-state.ts'
+import { MemoryState } from './memory-state.ts'
 import { recoverState } from './recover-state.ts'
+import { type Checkpoint, checkpointFileBytes, encodeRecoveryPoint } from './recovery-point.ts'
 import { StateJournal } from './state-journal.ts'
 
 export interface FilesBackendOptions extends StoreOptions {
@@ -50,9 +58,9 @@ export interface FilesBackendOptions extends StoreOptions {
   readonly observer?: StoreObserver | undefined
 }
 
-/** For fewer of them no checkpoint is written, however small the state is. */
-const segmentsPerCheckpoint = 4
-/** What was applied is flushed after so long, also when nobody asks for it. */
+/** Minimum number of segments between automatic checkpoints, however small the state is. */
+const minSegmentsPerCheckpoint = 4
+/** Delay between a write and the background flush that makes it durable. */
 const flushAfterMs = 1000
 
 export class FilesBackend implements StateBackend {
@@ -62,20 +70,24 @@ export class FilesBackend implements StateBackend {
   readonly #path: Path
   readonly #options: FilesBackendOptions
   readonly #checkpoints: CheckpointFiles
-  /** Ends the checkpoint that is being written. */
-  readonly #ending = new AbortController()
+  /** Aborted on close, to cancel a checkpoint in progress. */
+  readonly #closing = new AbortController()
   #journal!: StateJournal
-  #state = new MapState()
-  #durable: AppliedState = this.#state.head.applied
+  #state = new MemoryState()
+  #durable: AppliedState = this.#state.metadata.applied
   #checkpointing: Promise<void> | undefined
-  /** The segment in which the last checkpoint was begun, whatever came of it. */
-  #attempted = 0
-  /** The last flush that nobody asked for. */
+  /** The segment in which the last checkpoint attempt started, whether or not it succeeded. */
+  #lastCheckpointSegment = 0
+  /** The most recent background flush. */
   #flushing: Promise<void> | undefined
   #cancelFlushTimer: (() => void) | undefined
   #isOpen = false
 
-  /** Nothing is touched before {@link recover}. @throws {InvalidArgumentError} an option is out of its range */
+  /**
+   * Validates the options. No I/O happens before {@link recover}.
+   *
+   * @throws {InvalidArgumentError} If an option is out of range.
+   */
   constructor(directory: string, options: FilesBackendOptions = {}) {
     const { name = 'state', failpoints, segmentBytes } = options
     checkDirectory(directory)
@@ -89,12 +101,12 @@ export class FilesBackend implements StateBackend {
     this.#checkpoints = new CheckpointFiles(this.#path, name, failpoints)
   }
 
-  get head(): StateHead {
-    return this.#state.head
+  get metadata(): StateMetadata {
+    return this.#state.metadata
   }
 
   get format(): StateFormat {
-    return this.#journal.baseline.format
+    return this.#journal.recoveryPoint.format
   }
 
   get durable(): AppliedState {
@@ -113,17 +125,17 @@ export class FilesBackend implements StateBackend {
         create,
         allowUnlocked,
         fileBytes: () => this.#fileBytes(0),
-        baseline: () => encodeBaseline({ format, from: { sequence: 1, offset: 0 } }),
+        segmentCheckpoint: () => encodeRecoveryPoint({ format, from: { sequence: 1, offset: 0 } }),
       })
       try {
         return { isNew, ...(await this.#recover(format, lock)) }
       } catch (error) {
-        if (this.#isOpen) this.abandon()
+        if (this.#isOpen) this.simulateCrash()
         else lock.release()
         throw error
       }
     } catch (cause) {
-      throw asCleanRefusal({ log, operation: 'open' }, cause)
+      throw toRecoverableError({ log, operation: 'open' }, cause)
     }
   }
 
@@ -131,16 +143,16 @@ export class FilesBackend implements StateBackend {
     return this.#state.row(key)
   }
 
-  rowToPlan(key: Uint8Array, text: string): Row | undefined {
-    return this.#state.rowToPlan(key, text)
+  borrowRow(key: Uint8Array, text: string): Row | undefined {
+    return this.#state.borrowRow(key, text)
   }
 
   rows(range: RowRange, limit: RowLimit): Row[] {
     return this.#state.rows(range, limit)
   }
 
-  leases(range: LeaseRange, limit: number): Lease[] {
-    return this.#state.leases(range, limit)
+  expiries(range: ExpiryRange, limit: number): ExpiryEntry[] {
+    return this.#state.expiries(range, limit)
   }
 
   counts(): StoredCounts {
@@ -159,16 +171,16 @@ export class FilesBackend implements StateBackend {
       else this.#state.put(row, text)
     }
     this.collect(collected)
-    this.#state.setHead(after)
+    this.#state.setMetadata(after)
     this.#cancelFlushTimer ??= this.fileSystem.clock.setTimer(flushAfterMs, () => this.#flushInBackground())
     if (this.#journal.end.sequence !== sequence) return this.#onSegmentFilled()
-    // A caller that never waits for anything else must not keep a checkpoint from being written.
+    // Yield to the event loop, so that a caller writing in a tight loop cannot starve the checkpoint.
     if (this.#checkpointing !== undefined) return setImmediate()
   }
 
-  /** In memory alone: what comes back from the journal has expired all the same. */
-  collect(leases: readonly Lease[]): void {
-    for (const lease of leases) this.#state.collect(lease)
+  /** Removes expired rows without journaling. Recovery may restore them, but they will still be expired. */
+  collect(entries: readonly ExpiryEntry[]): void {
+    for (const entry of entries) this.#state.collect(entry)
   }
 
   sync(): Promise<void> {
@@ -176,19 +188,19 @@ export class FilesBackend implements StateBackend {
   }
 
   async checkpoint(): Promise<void> {
-    await this.#checkpointed()
+    await this.#waitForCheckpoint()
     await this.#startCheckpoint()
   }
 
   build(): StateBuilder {
     return new FileStateBuilder({
       write: (state) => this.#writeCheckpoint(state),
-      use: async (state, checkpoint) => {
-        await this.#checkpointed()
-        await this.#use(checkpoint, this.#journal.end)
+      activate: async (state, checkpoint) => {
+        await this.#waitForCheckpoint()
+        await this.#activate(checkpoint, this.#journal.end)
         this.#state.releaseFile()
         this.#state = state
-        this.#durable = state.head.applied
+        this.#durable = state.metadata.applied
       },
       remove: (checkpoint) => this.#checkpoints.remove(checkpoint),
     })
@@ -200,58 +212,62 @@ export class FilesBackend implements StateBackend {
 
   async close(): Promise<void> {
     if (!this.#isOpen) return
-    this.#end()
-    await this.#checkpointed()
+    this.#stop()
+    await this.#waitForCheckpoint()
     try {
       await this.#flush('close')
       this.#journal.close()
     } catch {
-      // What cannot be written now is applied again from the log.
-      this.#journal.abandon()
+      // Unflushed batches are reapplied from the consensus log after a restart.
+      this.#journal.simulateCrash()
     }
   }
 
-  abandon(): void {
+  simulateCrash(): void {
     if (!this.#isOpen) return
-    this.#end()
-    this.#journal.abandon()
+    this.#stop()
+    this.#journal.simulateCrash()
   }
 
   async #recover(format: StateFormat, lock: OwnerLock): Promise<Omit<BackendRecovery, 'isNew'>> {
     const log = this.name
     const directory = this.#path
     const { failpoints } = this.#options
-    const place = { directory, log, checkpoints: this.#checkpoints }
-    const found = await recoverState(place, findJournal(directory, { log, kind: 'state machine' }), format)
+    const context = { directory, log, checkpoints: this.#checkpoints }
+    const recovered = await recoverState(
+      context,
+      findJournal(directory, { log, kind: 'state machine' }),
+      format,
+    )
     const fileBytes = (usedBytes: number): number => this.#fileBytes(usedBytes)
     try {
-      this.#journal = new StateJournal(found, { ...place, lock, fileBytes, failpoints })
+      this.#journal = new StateJournal(recovered, { ...context, lock, fileBytes, failpoints })
     } catch (error) {
-      found.state.release()
+      recovered.state.release()
       throw error
     }
     this.#isOpen = true
-    this.#state = found.state
-    this.#durable = found.state.head.applied
-    this.#attempted = found.baseline.from.sequence
+    this.#state = recovered.state
+    this.#durable = recovered.state.metadata.applied
+    this.#lastCheckpointSegment = recovered.recoveryPoint.from.sequence
     return {
-      replayedEntries: found.replayedEntries,
-      discardedTail: found.journal.discardedTail,
-      removed: this.#checkpoints.tidy(found.baseline.checkpoint),
+      replayedEntries: recovered.replayedEntries,
+      discardedTail: recovered.journal.discardedTail,
+      removed: this.#checkpoints.removeOrphans(recovered.recoveryPoint.checkpoint),
     }
   }
 
   #fileBytes(usedBytes: number): number {
-    return this.#options.segmentBytes ?? fileBytesFor(this.#path, usedBytes)
+    return this.#options.segmentBytes ?? defaultSegmentBytes(this.#path, usedBytes)
   }
 
   get #checkpointBytes(): number {
-    const { checkpoint } = this.#journal.baseline
-    return checkpoint === undefined ? 0 : bytesOf(checkpoint)
+    const { checkpoint } = this.#journal.recoveryPoint
+    return checkpoint === undefined ? 0 : checkpointFileBytes(checkpoint)
   }
 
   async #flush(operation: string): Promise<void> {
-    const { applied } = this.#state.head
+    const { applied } = this.#state.metadata
     await this.#journal.flush(operation)
     this.#durable = applied
   }
@@ -259,18 +275,21 @@ export class FilesBackend implements StateBackend {
   #flushInBackground(): void {
     this.#cancelFlushTimer?.()
     this.#cancelFlushTimer = undefined
-    // The journal keeps what went wrong, for whoever writes next.
+    // The journal records a failure and reports it to the next write.
     this.#flushing = this.#flush('flush').catch(() => undefined)
   }
 
-  /** Waits for the flush before this one, so that no more than two segments wait in memory, and for a file for the next. */
+  /**
+   * Starts a flush, and a checkpoint if one is due. Applies backpressure by waiting for the previous flush,
+   * which limits buffered data to two segments, and for the next segment file to be ready.
+   */
   async #onSegmentFilled(): Promise<void> {
-    const segments = this.#journal.end.sequence - this.#attempted
-    const isDue = segments >= segmentsPerCheckpoint && this.#journal.usedBytes > this.#checkpointBytes
+    const segments = this.#journal.end.sequence - this.#lastCheckpointSegment
+    const isDue = segments >= minSegmentsPerCheckpoint && this.#journal.usedBytes > this.#checkpointBytes
     if (isDue && this.#checkpointing === undefined) this.#startCheckpoint().catch(() => undefined)
-    const before = this.#flushing
+    const previousFlush = this.#flushing
     this.#flushInBackground()
-    await before
+    await previousFlush
     await this.#journal.nextReady()
   }
 
@@ -281,8 +300,8 @@ export class FilesBackend implements StateBackend {
     return this.#checkpointing
   }
 
-  /** Resolves when no checkpoint is being written. */
-  async #checkpointed(): Promise<void> {
+  /** Waits for any checkpoint in progress, ignoring its outcome. */
+  async #waitForCheckpoint(): Promise<void> {
     await this.#checkpointing?.catch(() => undefined)
   }
 
@@ -291,23 +310,23 @@ export class FilesBackend implements StateBackend {
     const { observer } = this.#options
     const startedAt = performance.now()
     const from = this.#journal.end
-    this.#attempted = from.sequence
+    this.#lastCheckpointSegment = from.sequence
     try {
-      const checkpoint = await this.#writeDown()
-      // All of it was read for that: the last checkpoint's file can go.
+      const checkpoint = await this.#writeCurrentState()
+      // Writing the checkpoint loaded every page, so the previous file is no longer needed for reads.
       this.#state.releaseFile()
-      await this.#use(checkpoint, from)
+      await this.#activate(checkpoint, from)
       const durationMs = performance.now() - startedAt
-      notify(() => observer?.onCheckpoint?.({ log, durationMs, bytes: bytesOf(checkpoint) }))
+      notify(() => observer?.onCheckpoint?.({ log, durationMs, bytes: checkpointFileBytes(checkpoint) }))
     } catch (error) {
       const durationMs = performance.now() - startedAt
-      if (!this.#ending.signal.aborted)
+      if (!this.#closing.signal.aborted)
         notify(() => observer?.onCheckpointFailure?.({ log, durationMs, reason: reasonOf(error), error }))
       throw error
     }
   }
 
-  async #writeDown(): Promise<Checkpoint> {
+  async #writeCurrentState(): Promise<Checkpoint> {
     const state = this.#state.pin()
     try {
       return await this.#writeCheckpoint(state)
@@ -316,24 +335,24 @@ export class FilesBackend implements StateBackend {
     }
   }
 
-  async #writeCheckpoint(state: MapState): Promise<Checkpoint> {
+  async #writeCheckpoint(state: MemoryState): Promise<Checkpoint> {
     try {
-      return await this.#checkpoints.write(state, this.#ending.signal)
+      return await this.#checkpoints.write(state, this.#closing.signal)
     } catch (cause) {
-      throw asCleanRefusal({ log: this.name, operation: 'checkpoint' }, cause)
+      throw toRecoverableError({ log: this.name, operation: 'checkpoint' }, cause)
     }
   }
 
-  async #use(checkpoint: Checkpoint, from: JournalPlace): Promise<void> {
-    this.#ending.signal.throwIfAborted()
-    this.#journal.use(checkpoint, from)
+  async #activate(checkpoint: Checkpoint, from: JournalPosition): Promise<void> {
+    this.#closing.signal.throwIfAborted()
+    this.#journal.activate(checkpoint, from)
     await this.#flush('checkpoint')
   }
 
-  #end(): void {
+  #stop(): void {
     this.#isOpen = false
     this.#state.releaseFile()
     this.#cancelFlushTimer?.()
-    this.#ending.abort(new LogClosedError(this.name, 'write a checkpoint'))
+    this.#closing.abort(new LogClosedError(this.name, 'write a checkpoint'))
   }
 }

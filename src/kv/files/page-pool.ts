@@ -1,53 +1,56 @@
-/** Pages that are used again. V8 collects its whole heap for every 64 MiB of new memory outside it, and holds the event loop for that. */
+/**
+ * A pool of reusable pages. Reuse avoids event loop stalls, because V8 runs a full garbage collection for
+ * every 64 MiB of newly allocated off-heap memory.
+ */
 import type { Row } from '../core/values.ts'
-import { pageBytes, RowPage, roomFor } from './row-page.ts'
+import { pageBytes, RowPage, rowFootprint } from './row-page.ts'
 
-/** Enough to split a page. */
-const sparesMin = 4
+/** Number of spare pages that trimming keeps: enough for one page split. */
+const minSpares = 4
 
 export class PagePool {
   readonly #spares: RowPage[] = []
 
-  /** A page with `row` alone. */
-  pageOf(row: Row): RowPage {
-    const page = roomFor(row) > pageBytes ? new RowPage(roomFor(row)) : this.#take()
+  /** Returns a page that contains only `row`. */
+  allocate(row: Row): RowPage {
+    const page = rowFootprint(row) > pageBytes ? new RowPage(rowFootprint(row)) : this.#acquire()
     page.splice(0, 0, row)
     return page
   }
 
-  /** A page with the rows of `page` from position `from` to `to`. If these are all, it is `page`, with one more user. */
-  partOf(page: RowPage, from: number, to: number): RowPage {
+  /** Returns a page with rows `[from, to)` of `page`. The full range shares `page` instead of copying it. */
+  slice(page: RowPage, from: number, to: number): RowPage {
     if (to - from === page.count) {
-      page.users += 1
+      page.refCount += 1
       return page
     }
-    const part = this.#take()
-    part.append(page.slice(from, to))
-    return part
+    const copy = this.#acquire()
+    copy.append(page.slice(from, to))
+    return copy
   }
 
-  /** Exchanges `page` for one with the same rows that the caller may change. */
-  own(page: RowPage): RowPage {
-    if (page.users === 1) return page
-    page.users -= 1
-    const copy = this.#take()
+  /** Returns `page` if it is unshared. Otherwise releases it and returns a private copy. */
+  makeWritable(page: RowPage): RowPage {
+    if (page.refCount === 1) return page
+    page.refCount -= 1
+    const copy = this.#acquire()
     copy.copyFrom(page)
     return copy
   }
 
   release(page: RowPage): void {
-    page.users -= 1
-    if (page.users === 0 && page.isRegular) this.#spares.push(page)
+    page.refCount -= 1
+    if (page.refCount === 0 && page.isRegular) this.#spares.push(page)
   }
 
-  /** Leaves spare pages beyond so many bytes to the garbage collector. */
-  trim(bytesMax: number): void {
-    while ((this.#spares.length - sparesMin) * pageBytes > bytesMax) this.#spares.pop()
+  /** Drops spare pages until those above the minimum occupy at most `maxBytes`. */
+  trim(maxBytes: number): void {
+    while ((this.#spares.length - minSpares) * pageBytes > maxBytes) this.#spares.pop()
   }
 
-  #take(): RowPage {
+  #acquire(): RowPage {
     const page = this.#spares.pop() ?? new RowPage(pageBytes)
-    page.users = 1
+    page.refCount = 1
     page.clear()
     return page
   }

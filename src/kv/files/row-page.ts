@@ -1,33 +1,33 @@
 /**
- * Rows in the order of their keys, in one piece of memory outside V8's heap. They lie one behind the other from its beginning, as
- * `row-codec.ts` encodes them. A table of where each begins, a u16 for each, grows down from its end.
+ * A slotted page of rows in key order, stored in one buffer outside the V8 heap. Rows are encoded by
+ * `row-codec.ts` and packed from the start of the buffer. A table of u16 row offsets grows down from the end.
  *
- * A key's text is a string with one character for each byte: see `textOfKey`.
+ * Parameters named `text` are keys as Latin-1 strings, with one character per byte.
  */
 import { compareKeyAt, rowAt, rowBytes, rowEnd, rowHeaderBytes, writeRow } from '../core/row-codec.ts'
 import type { Row } from '../core/values.ts'
 
-/** A longer row has a page to itself, of its own size. */
+/** Regular page size. A larger row gets a dedicated page sized to fit. */
 export const pageBytes: number = 32 * 1024
 const offsetBytes = 2
-/** Bytes of a page that a row takes beside its key and value. */
+/** Space that a row occupies in addition to its key and value. */
 export const overheadBytes: number = rowHeaderBytes + offsetBytes
-const noMemory = new Uint8Array()
-const noTable = new Uint16Array()
+const emptyBuffer = new Uint8Array()
+const emptyTable = new Uint16Array()
 
-/** Bytes of a page that `row` takes. */
-export function roomFor(row: Row): number {
+/** Returns the space that `row` occupies in a page, including its offset table entry. */
+export function rowFootprint(row: Row): number {
   return rowBytes(row) + offsetBytes
 }
 
 export class RowPage {
-  /** How many branches refer to it. It must not change while there are several. */
-  users = 1
-  #memory = noMemory
-  /** The same memory, for the offsets at its end. */
-  #table = noTable
+  /** Number of branches that reference this page. A shared page must not be modified. */
+  refCount = 1
+  #buffer = emptyBuffer
+  /** A u16 view of the buffer, for the offset table. */
+  #table = emptyTable
   #count = 0
-  /** Of the last row. */
+  /** Offset of the end of the last row. */
   #end = 0
   #read: (() => Uint8Array) | undefined
 
@@ -35,8 +35,8 @@ export class RowPage {
     if (size > 0) this.#allocate(size)
   }
 
-  /** A page that takes no memory until {@link load}. `read` returns the {@link bytes} that it had. */
-  static unread(read: () => Uint8Array): RowPage {
+  /** Creates a page that allocates no buffer until {@link load} fetches its encoded rows with `read`. */
+  static lazy(read: () => Uint8Array): RowPage {
     const page = new RowPage(0)
     page.#read = read
     return page
@@ -48,19 +48,19 @@ export class RowPage {
 
   /** The encoded rows. Valid until the page changes. */
   get bytes(): Uint8Array {
-    return this.#memory.subarray(0, this.#end)
+    return this.#buffer.subarray(0, this.#end)
   }
 
   get usedBytes(): number {
     return this.#end + this.#count * offsetBytes
   }
 
-  /** Whether it is in memory and has the usual size. Only such a page is changed, or used again. */
+  /** Whether the page is loaded and has the regular size. Only regular pages are modified or pooled. */
   get isRegular(): boolean {
-    return this.#memory.length === pageBytes
+    return this.#buffer.length === pageBytes
   }
 
-  /** Reads it, unless it is in memory. If that throws, the next call tries again. */
+  /** Loads the page if necessary. If the read throws, the next call retries it. */
   load(): this {
     if (this.#read === undefined) return this
     const bytes = this.#read()
@@ -70,71 +70,76 @@ export class RowPage {
     return this
   }
 
-  /** The position of the first row whose key is not below `text`, and whether that row has this key. */
+  /** Returns the position of the first key that is >= `text`, and whether it is an exact match. */
   find(text: string): { readonly position: number; readonly isFound: boolean } {
     let low = 0
     let high = this.#count
-    // Keys often have a long prefix. The bytes that `text` shares with both bounds are not compared again.
-    let sameAsLow = 0
-    let sameAsHigh = 0
+    // Keys often have long common prefixes, so skip the bytes that `text` shares with both bounds.
+    let lowPrefixLength = 0
+    let highPrefixLength = 0
     while (low < high) {
       const middle = (low + high) >>> 1
-      const order = compareKeyAt(this.#memory, this.#offset(middle), text, Math.min(sameAsLow, sameAsHigh))
+      const order = compareKeyAt(
+        this.#buffer,
+        this.#offset(middle),
+        text,
+        Math.min(lowPrefixLength, highPrefixLength),
+      )
       if (order === 0) return { position: middle, isFound: true }
       if (order < 0) {
         low = middle + 1
-        sameAsLow = -order - 1
+        lowPrefixLength = -order - 1
       } else {
         high = middle
-        sameAsHigh = order - 1
+        highPrefixLength = order - 1
       }
     }
     return { position: low, isFound: false }
   }
 
-  /** Valid until the page changes. `key`: the row's key, if the caller has it. */
+  /** Returns a view of a row, valid until the page changes. Passing its `key` saves an allocation. */
   row(position: number, key?: Uint8Array): Row {
-    return rowAt(this.#memory, this.#offset(position), key)
+    return rowAt(this.#buffer, this.#offset(position), key)
   }
 
-  /** The encoded rows from position `from` to `to`. Valid until the page changes. */
+  /** Returns a view of the encoded rows `[from, to)`, valid until the page changes. */
   slice(from: number, to: number): Uint8Array {
-    return this.#memory.subarray(this.#offset(from), this.#offset(to))
+    return this.#buffer.subarray(this.#offset(from), this.#offset(to))
   }
 
-  /** Bytes of the page that the rows from position `from` to `to` take. */
-  roomOf(from: number, to: number): number {
+  /** Returns the space that rows `[from, to)` occupy, including their offset table entries. */
+  footprint(from: number, to: number): number {
     return this.#offset(to) - this.#offset(from) + (to - from) * offsetBytes
   }
 
-  /** Replaces the rows from position `from` to `to` with `row`, or with nothing. There must be room. */
+  /** Replaces rows `[from, to)` with `row`, or deletes them. The result must fit in the page. */
   splice(from: number, to: number, row: Row | undefined): void {
     const start = this.#offset(from)
     const rest = this.#offset(to)
     const shiftBytes = start + (row === undefined ? 0 : rowBytes(row)) - rest
     if (shiftBytes !== 0) {
-      const moreRows = (row === undefined ? 0 : 1) - (to - from)
-      this.#memory.copyWithin(rest + shiftBytes, rest, this.#end)
-      this.#moveOffsets(to, moreRows, shiftBytes)
+      const rowDelta = (row === undefined ? 0 : 1) - (to - from)
+      this.#buffer.copyWithin(rest + shiftBytes, rest, this.#end)
+      this.#moveOffsets(to, rowDelta, shiftBytes)
       this.#end += shiftBytes
-      this.#count += moreRows
+      this.#count += rowDelta
     }
     if (row === undefined) return
     this.#setOffset(from, start)
-    writeRow(this.#memory, start, row)
+    writeRow(this.#buffer, start, row)
   }
 
-  /** Adds encoded rows whose keys are above all that it has. There must be room. */
+  /** Appends encoded rows. They must fit in the page and sort after all existing rows. */
   append(rows: Uint8Array): void {
     const from = this.#end
-    this.#memory.set(rows, from)
+    this.#buffer.set(rows, from)
     this.#end += rows.length
-    for (let at = from; at < this.#end; at = rowEnd(this.#memory, at)) this.#setOffset(this.#count++, at)
+    for (let at = from; at < this.#end; at = rowEnd(this.#buffer, at)) this.#setOffset(this.#count++, at)
   }
 
-  /** Takes on the rows of `page`, which has the same size. */
+  /** Overwrites this page with the content of `page`, which must have the same size. */
   copyFrom(page: RowPage): void {
-    this.#memory.set(page.#memory)
+    this.#buffer.set(page.#buffer)
     this.#end = page.#end
     this.#count = page.#count
   }
@@ -144,7 +149,9 @@ export class RowPage {
     this.#count = 0
   }
 
-  /** The rows from position `from` on have moved by so many positions, and so many bytes. */
+  /**
+   * Updates the offset table after the rows starting at `from` moved by `positions` slots and `bytes` bytes.
+   */
   #moveOffsets(from: number, positions: number, bytes: number): void {
     const table = this.#table
     const low = table.length - this.#count
@@ -163,6 +170,6 @@ export class RowPage {
 
   #allocate(size: number): void {
     this.#table = new Uint16Array(Math.ceil(size / offsetBytes))
-    this.#memory = new Uint8Array(this.#table.buffer)
+    this.#buffer = new Uint8Array(this.#table.buffer)
   }
 }

@@ -1,54 +1,56 @@
 /**
- * Rows in the order of their keys: a B+ tree whose leaves are pages outside V8's heap. A write changes bytes in place, and leaves no object
- * for the garbage collector to move or to visit.
+ * A copy-on-write B+ tree of rows, with leaf pages outside the V8 heap. Writes modify pages in place, so the
+ * garbage collector has no per-row objects to trace or move.
  *
- * A copy costs nothing: it shares all nodes with the original. Each node counts its users, and is copied before one of several changes it.
- * So a checkpoint or a reader has a state that stands still while batches are applied.
+ * Copying a tree takes constant time: nodes are reference-counted, and a shared node is cloned before it is
+ * modified. This gives checkpoints and readers a stable view while batches are applied.
+ *
+ * Parameters named `text` are keys as Latin-1 strings, with one character per byte.
  */
 import { strict as assert } from 'node:assert'
-import { type Row, textOfKey } from '../core/values.ts'
+import { keyToString, type Row } from '../core/values.ts'
 import { PagePool } from './page-pool.ts'
-import { overheadBytes, pageBytes, RowPage, roomFor } from './row-page.ts'
+import { overheadBytes, pageBytes, RowPage, rowFootprint } from './row-page.ts'
 
-const childrenMax = 64
+const maxChildren = 64
 
 interface Branch {
-  /** How many branches or trees refer to it. It must not change while there are several. */
-  users: number
-  /** For each child, the text of the least key that belongs in it. The first child also takes all keys below that. */
+  /** Number of branches or trees that reference this branch. A shared branch must not be modified. */
+  refCount: number
+  /** The lower bound of each child's keys. The first child also holds all keys below its bound. */
   readonly keys: string[]
-  /** All pages, or all branches. None of them is empty. */
+  /** Either all pages or all branches. No child is empty. */
   readonly children: Node[]
 }
 
 type Node = Branch | RowPage
 
-/** Texts of keys. */
-export interface KeyRange {
-  /** Default: from the first key on. */
+/** A range of keys, given as Latin-1 strings. */
+export interface TreeRange {
+  /** Inclusive lower bound. Default: unbounded. */
   readonly from?: string | undefined
-  /** The first key after it. Default: to the last key. */
+  /** Exclusive upper bound. Default: unbounded. */
   readonly to?: string | undefined
   readonly reverse?: boolean | undefined
 }
 
-export interface TreeCounts {
+interface TreeCounts {
   readonly rows: number
-  /** Of keys and values. */
+  /** Total size of all keys and values. */
   readonly bytes: number
 }
 
 export class RowTree {
   #pool = new PagePool()
-  /** `undefined`: it was released. */
-  #top: Branch | undefined = branchOf([], [])
+  /** The root, or `undefined` after {@link release}. */
+  #top: Branch | undefined = createBranch([], [])
   #size = 0
   #bytes = 0
 
-  /** A tree of `pages`, which are in order. `keys` has the text of each one's first key. */
-  static of(keys: string[], pages: RowPage[], { rows, bytes }: TreeCounts): RowTree {
+  /** Builds a tree from sorted pages. `keys` holds the first key of each page. */
+  static fromPages(keys: string[], pages: RowPage[], { rows, bytes }: TreeCounts): RowTree {
     const tree = new RowTree()
-    tree.#setRoot(branchOf(keys, pages))
+    tree.#setRoot(createBranch(keys, pages))
     tree.#size = rows
     tree.#bytes = bytes
     return tree
@@ -58,31 +60,37 @@ export class RowTree {
     return this.#size
   }
 
-  /** Of keys and values. */
+  /** Total size of all keys and values. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** The row under `key`, whose text is `text`. Its value is valid until the tree changes. */
+  /** Looks up a row. Its value is valid until the tree changes. */
   get(key: Uint8Array, text: string): Row | undefined {
     let node: Node | undefined = this.#root
-    while (node !== undefined && !(node instanceof RowPage)) node = node.children[childFor(node, text)]
+    while (node !== undefined && !(node instanceof RowPage)) node = node.children[findChild(node, text)]
     if (node === undefined) return undefined
     const { position, isFound } = node.load().find(text)
     return isFound ? node.row(position, key) : undefined
   }
 
-  /** Stores a copy of `row` under its key, whose text is `text`; `undefined` removes the key. The row must not be lent by this tree. */
+  /**
+   * Stores a copy of `row`, or deletes the key if `row` is `undefined`. The row must not point into this
+   * tree's pages.
+   */
   set(text: string, row: Row | undefined): void {
-    this.#top = own(this.#root)
-    this.#setBelow(this.#top, text, row)
+    this.#top = makeWritable(this.#root)
+    this.#setInBranch(this.#top, text, row)
     this.#setRoot(this.#top)
-    // Pages are half full or more, so this is enough to copy each of them once.
+    // Pages are at least half full on average, so this keeps enough spares to clone every page once.
     this.#pool.trim(2 * (this.#bytes + this.#size * overheadBytes))
   }
 
-  /** Lends each row of the range to `visit`, in order, until it returns false. The tree must not change meanwhile. */
-  walk(range: KeyRange, visit: (row: Row) => boolean): void {
+  /**
+   * Calls `visit` with a zero-copy view of each row in the range, in order, until it returns false. The tree
+   * must not change during the walk.
+   */
+  walk(range: TreeRange, visit: (row: Row) => boolean): void {
     const { from, to, reverse } = range
     for (const page of this.pages(range)) {
       const low = from === undefined ? 0 : page.find(from).position
@@ -92,15 +100,15 @@ export class RowTree {
     }
   }
 
-  /** The pages that may have keys of the range, in order. The tree must not change meanwhile. */
-  pages(range: KeyRange = {}): Iterable<RowPage> {
-    return pagesBelow(this.#root, range)
+  /** Loads and yields the pages that may overlap `range`, in order. The tree must not change meanwhile. */
+  pages(range: TreeRange = {}): Iterable<RowPage> {
+    return subtreePages(this.#root, range)
   }
 
-  /** A tree with the same rows. Changing one does not change the other. */
+  /** Returns an independent copy in constant time. */
   copy(): RowTree {
     const copy = new RowTree()
-    this.#root.users += 1
+    this.#root.refCount += 1
     copy.#top = this.#root
     copy.#pool = this.#pool
     copy.#size = this.#size
@@ -108,25 +116,25 @@ export class RowTree {
     return copy
   }
 
-  /** Lets its copies use its pages again. It cannot be used afterwards. Twice is fine. */
+  /** Returns unshared pages to the pool. The tree cannot be used afterwards. Idempotent. */
   release(): void {
     if (this.#top !== undefined) this.#release(this.#top)
     this.#top = undefined
   }
 
   get #root(): Branch {
-    assert(this.#top !== undefined, 'a tree is used after it was released')
+    assert(this.#top !== undefined, 'the tree must not be used after it was released')
     return this.#top
   }
 
   #setRoot(root: Branch): void {
     this.#top = root
-    while (this.#top.children.length > childrenMax) this.#top = divide(this.#top)
+    while (this.#top.children.length > maxChildren) this.#top = splitBranch(this.#top)
   }
 
-  /** `branch` has no other user. Afterwards it may have no children, or too many. */
-  #setBelow(branch: Branch, text: string, row: Row | undefined): void {
-    const at = childFor(branch, text)
+  /** Writes to the subtree of an unshared branch. The caller must handle an empty or overfull result. */
+  #setInBranch(branch: Branch, text: string, row: Row | undefined): void {
+    const at = findChild(branch, text)
     const child = branch.children[at] ?? new RowPage(0)
     if (child instanceof RowPage) {
       const pages = this.#setInPage(child.load(), text, row)
@@ -135,42 +143,45 @@ export class RowTree {
       for (let left = at + pages.length - 1; left >= at - 1; left--) this.#merge(branch, left)
       return
     }
-    const below = own(child)
-    branch.children[at] = below
-    this.#setBelow(below, text, row)
-    const { length } = below.children
-    if (length === 0 || length > childrenMax) replaceChild(branch, at, divide(below).children)
+    const subtree = makeWritable(child)
+    branch.children[at] = subtree
+    this.#setInBranch(subtree, text, row)
+    const { length } = subtree.children
+    if (length === 0 || length > maxChildren) replaceChild(branch, at, splitBranch(subtree).children)
   }
 
-  /** Returns the pages that take the place of `page`. `undefined`: it stays, and has no more room than before. */
+  /**
+   * Writes to a page and returns its replacements. Returns `undefined` if the page stays in place and has not
+   * shrunk, so that no merge is needed.
+   */
   #setInPage(page: RowPage, text: string, row: Row | undefined): RowPage[] | undefined {
     const { position: from, isFound } = page.find(text)
     const to = isFound ? from + 1 : from
     if (row === undefined && !isFound) return undefined
-    const moreRows = (row === undefined ? 0 : 1) - (to - from)
-    const moreBytes = (row === undefined ? 0 : roomFor(row)) - page.roomOf(from, to)
-    this.#size += moreRows
-    this.#bytes += moreBytes - moreRows * overheadBytes
-    if (page.isRegular && page.count + moreRows > 0 && page.usedBytes + moreBytes <= pageBytes) {
-      const changed = this.#pool.own(page)
+    const rowDelta = (row === undefined ? 0 : 1) - (to - from)
+    const byteDelta = (row === undefined ? 0 : rowFootprint(row)) - page.footprint(from, to)
+    this.#size += rowDelta
+    this.#bytes += byteDelta - rowDelta * overheadBytes
+    if (page.isRegular && page.count + rowDelta > 0 && page.usedBytes + byteDelta <= pageBytes) {
+      const changed = this.#pool.makeWritable(page)
       changed.splice(from, to, row)
-      return changed === page && moreBytes >= 0 ? undefined : [changed]
+      return changed === page && byteDelta >= 0 ? undefined : [changed]
     }
-    // Split at the row, not in the middle: so keys that come in order fill their pages.
+    // Split at the insertion point instead of the middle, so that sequential inserts produce full pages.
     const pages: RowPage[] = []
-    if (from > 0) pages.push(this.#pool.partOf(page, 0, from))
-    if (row !== undefined) pages.push(this.#pool.pageOf(row))
-    if (to < page.count) pages.push(this.#pool.partOf(page, to, page.count))
+    if (from > 0) pages.push(this.#pool.slice(page, 0, from))
+    if (row !== undefined) pages.push(this.#pool.allocate(row))
+    if (to < page.count) pages.push(this.#pool.slice(page, to, page.count))
     this.#pool.release(page)
     return pages
   }
 
-  /** Makes one page of child `at` and the next, if they fit. So pages are more than half full on average. */
+  /** Merges children `at` and `at + 1` if they fit in one page, to keep the average fill above 50%. */
   #merge(branch: Branch, at: number): void {
     if (at < 0) return
     const [left, right] = branch.children.slice(at, at + 2) as RowPage[]
     if (!left?.isRegular || !right?.isRegular || left.usedBytes + right.usedBytes > pageBytes) return
-    const merged = this.#pool.own(left)
+    const merged = this.#pool.makeWritable(left)
     merged.append(right.bytes)
     this.#pool.release(right)
     branch.children[at] = merged
@@ -179,42 +190,44 @@ export class RowTree {
 
   #release(node: Node): void {
     if (node instanceof RowPage) this.#pool.release(node)
-    else if (--node.users === 0) for (const child of node.children) this.#release(child)
+    else if (--node.refCount === 0) for (const child of node.children) this.#release(child)
   }
 }
 
-function branchOf(keys: string[], children: Node[]): Branch {
-  return { users: 1, keys, children }
+function createBranch(keys: string[], children: Node[]): Branch {
+  return { refCount: 1, keys, children }
 }
 
-/** Exchanges `branch` for one with the same children that the caller may change. */
-function own(branch: Branch): Branch {
-  if (branch.users === 1) return branch
-  branch.users -= 1
-  for (const child of branch.children) child.users += 1
-  return branchOf([...branch.keys], [...branch.children])
+/** Returns `branch` if it is unshared. Otherwise releases it and returns a private copy. */
+function makeWritable(branch: Branch): Branch {
+  if (branch.refCount === 1) return branch
+  branch.refCount -= 1
+  for (const child of branch.children) child.refCount += 1
+  return createBranch([...branch.keys], [...branch.children])
 }
 
-/** Deals the children out to as few branches as can hold them, and returns a branch above these. */
-function divide({ keys, children }: Branch): Branch {
-  const each = Math.ceil(children.length / Math.ceil(children.length / childrenMax))
-  const parts: Branch[] = []
-  for (let at = 0; at < children.length; at += each)
-    parts.push(branchOf(keys.slice(at, at + each), children.slice(at, at + each)))
-  return branchOf(parts.map(firstKeyOf), parts)
+/** Distributes the children evenly over as few branches as possible, and returns a new parent for them. */
+function splitBranch({ keys, children }: Branch): Branch {
+  const childrenPerBranch = Math.ceil(children.length / Math.ceil(children.length / maxChildren))
+  const branches: Branch[] = []
+  for (let at = 0; at < children.length; at += childrenPerBranch)
+    branches.push(
+      createBranch(keys.slice(at, at + childrenPerBranch), children.slice(at, at + childrenPerBranch)),
+    )
+  return createBranch(branches.map(firstKey), branches)
 }
 
 function replaceChild({ keys, children }: Branch, at: number, nodes: readonly Node[]): void {
-  keys.splice(at, 1, ...nodes.map((node, position) => (position === 0 ? (keys[at] ?? '') : firstKeyOf(node))))
+  keys.splice(at, 1, ...nodes.map((node, position) => (position === 0 ? (keys[at] ?? '') : firstKey(node))))
   children.splice(at, 1, ...nodes)
 }
 
-function firstKeyOf(node: Node): string {
-  return node instanceof RowPage ? textOfKey(node.row(0).key) : (node.keys[0] as string)
+function firstKey(node: Node): string {
+  return node instanceof RowPage ? keyToString(node.row(0).key) : (node.keys[0] as string)
 }
 
-/** The position of the child that `text` belongs in. */
-function childFor({ keys }: Branch, text: string): number {
+/** Returns the position of the child whose key range contains `text`. */
+function findChild({ keys }: Branch, text: string): number {
   let low = 1
   let high = keys.length
   while (low < high) {
@@ -225,15 +238,15 @@ function childFor({ keys }: Branch, text: string): number {
   return low - 1
 }
 
-function* pagesBelow(branch: Branch, range: KeyRange): Generator<RowPage, void, undefined> {
+function* subtreePages(branch: Branch, range: TreeRange): Generator<RowPage, void, undefined> {
   const { from, to, reverse } = range
-  const low = from === undefined ? 0 : childFor(branch, from)
-  let high = to === undefined ? branch.keys.length : childFor(branch, to) + 1
-  // A child that begins at `to` has nothing of the range, and is not read.
+  const low = from === undefined ? 0 : findChild(branch, from)
+  let high = to === undefined ? branch.keys.length : findChild(branch, to) + 1
+  // Avoid loading a child that starts exactly at the exclusive bound.
   if (high > 1 && branch.keys[high - 1] === to) high -= 1
   const children = branch.children.slice(low, high)
   for (const child of reverse ? children.reverse() : children) {
     if (child instanceof RowPage) yield child.load()
-    else yield* pagesBelow(child, range)
+    else yield* subtreePages(child, range)
   }
 }

@@ -1,20 +1,20 @@
-/** The journal of a state machine: what its records mean, and what it means when one cannot be written. */
+/** Writes batches and recovery points to a `Journal`, and maps its failures to public errors. */
 
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
-  asCleanRefusal,
   classifyWriteFailure,
   hitSite,
   PoisonedError,
+  toRecoverableError,
   WriteFailedError,
 } from '../../base/index.ts'
 import type { OwnerLock, Path } from '../../files/index.ts'
-import { Journal, type JournalPlace, recordBytes, type WritePriority } from '../../journal/index.ts'
-import { type Baseline, type Checkpoint, encodeBaseline } from './baseline.ts'
+import { Journal, type JournalPosition, recordBytes, type WritePriority } from '../../journal/index.ts'
 import type { CheckpointFiles } from './checkpoint-files.ts'
-import type { FoundState } from './recover-state.ts'
+import type { RecoveredFileState } from './recover-state.ts'
+import { type Checkpoint, encodeRecoveryPoint, type RecoveryPoint } from './recovery-point.ts'
 
-export interface StateJournalOptions {
+interface StateJournalOptions {
   readonly directory: Path
   readonly log: string
   readonly lock: OwnerLock
@@ -26,26 +26,29 @@ export interface StateJournalOptions {
 export class StateJournal {
   readonly #options: StateJournalOptions
   readonly #journal: Journal
-  #baseline: Baseline
+  #recoveryPoint: RecoveryPoint
 
-  constructor({ journal, baseline }: Pick<FoundState, 'journal' | 'baseline'>, options: StateJournalOptions) {
+  constructor(
+    { journal, recoveryPoint }: Pick<RecoveredFileState, 'journal' | 'recoveryPoint'>,
+    options: StateJournalOptions,
+  ) {
     this.#options = options
-    this.#baseline = baseline
+    this.#recoveryPoint = recoveryPoint
     this.#journal = new Journal(journal, {
       ...options,
       kind: 'state machine',
-      needed: new Set(journal.older.filter((sequence) => sequence >= baseline.from.sequence)),
-      baseline: () => encodeBaseline(this.#baseline),
+      needed: new Set(journal.older.filter((sequence) => sequence >= recoveryPoint.from.sequence)),
+      segmentCheckpoint: () => encodeRecoveryPoint(this.#recoveryPoint),
       onSite: (site) => hitSite(options.failpoints, `state.files.${site}`),
     })
   }
 
-  get baseline(): Baseline {
-    return this.#baseline
+  get recoveryPoint(): RecoveryPoint {
+    return this.#recoveryPoint
   }
 
-  /** Where the next record goes. */
-  get end(): JournalPlace {
+  /** Position of the next record. */
+  get end(): JournalPosition {
     const { sequence } = this.#journal
     return { sequence, offset: this.#journal.endOf(sequence) }
   }
@@ -58,32 +61,43 @@ export class StateJournal {
     return this.#journal.fileBytes
   }
 
-  /** Adds a batch, whose entries `encoded` are. On disk with the next flush. @throws {WriteFailedError} nothing has changed */
+  /**
+   * Appends a batch of encoded entries. It becomes durable with the next flush.
+   *
+   * @throws {WriteFailedError} If space cannot be reserved. The journal is unchanged.
+   */
   addBatch(encoded: readonly Uint8Array[]): void {
     this.#add('apply', encoded, 'normal')
   }
 
   /**
-   * From the next flush on the state is made of `checkpoint`, and of the batches after `from`. What is not needed then is removed.
-   * @throws {WriteFailedError} nothing has changed, and the checkpoint is removed
+   * Appends a recovery point that loads `checkpoint` and replays from `from`. Once the record is durable, the
+   * previous checkpoint and the obsolete segments are freed.
+   *
+   * @throws {WriteFailedError} If space cannot be reserved. The journal is unchanged and `checkpoint` is
+   *   removed.
    */
-  use(checkpoint: Checkpoint, from: JournalPlace): void {
+  activate(checkpoint: Checkpoint, from: JournalPosition): void {
     const { checkpoints } = this.#options
-    const before = this.#baseline
+    const before = this.#recoveryPoint
     const next = { ...before, checkpoint, from }
     try {
-      this.#add('checkpoint', [encodeBaseline(next)], 'essential')
+      this.#add('checkpoint', [encodeRecoveryPoint(next)], 'essential')
     } catch (error) {
       checkpoints.remove(checkpoint)
       throw error
     }
-    this.#baseline = next
+    this.#recoveryPoint = next
     for (let { sequence } = before.from; sequence < from.sequence; sequence++) this.#journal.free(sequence)
     const old = before.checkpoint
     if (old !== undefined) this.#journal.whenDurable(() => checkpoints.remove(old))
   }
 
-  /** Resolves when everything that was added is on disk. @throws {WriteFailedError} `inDoubt`: nothing can be added any more */
+  /**
+   * Makes all appended records durable.
+   *
+   * @throws {WriteFailedError} If the flush fails. `inDoubt` is set and the journal is poisoned.
+   */
   async flush(operation: string): Promise<void> {
     const { log, failpoints } = this.#options
     this.#assertUsable(operation)
@@ -106,24 +120,24 @@ export class StateJournal {
     this.#journal.close()
   }
 
-  abandon(): void {
-    this.#journal.abandon()
+  simulateCrash(): void {
+    this.#journal.simulateCrash()
   }
 
-  #add(operation: string, parts: readonly Uint8Array[], priority: WritePriority): void {
+  #add(operation: string, chunks: readonly Uint8Array[], priority: WritePriority): void {
     this.#assertUsable(operation)
-    const bytes = parts.reduce((sum, { length }) => sum + length, 0)
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
     try {
-      this.#journal.makeRoom(recordBytes(bytes), priority)
+      this.#journal.reserveSpace(recordBytes(bytes), priority)
     } catch (cause) {
       this.#assertUsable(operation)
-      throw asCleanRefusal({ log: this.#options.log, operation }, cause)
+      throw toRecoverableError({ log: this.#options.log, operation }, cause)
     }
-    this.#journal.add(bytes, 'last', ({ bytes: memory }, at) => {
+    this.#journal.add(bytes, 'last', ({ bytes: buffer }, at) => {
       let to = at
-      for (const part of parts) {
-        memory.set(part, to)
-        to += part.length
+      for (const chunk of chunks) {
+        buffer.set(chunk, to)
+        to += chunk.length
       }
     })
   }

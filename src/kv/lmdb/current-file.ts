@@ -1,4 +1,7 @@
-/** The file that says which generation is in use: `gen-00000007`, a space, and the checksum of that in hexadecimal digits. */
+/**
+ * The CURRENT file, which names the active generation. Its single line holds the name (`gen-00000007`), a
+ * space, and the CRC-32 of the name in hexadecimal.
+ */
 
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +17,7 @@ export function generationName(number: number): string {
   return `gen-${String(number).padStart(8, '0')}`
 }
 
-/** Numbers of the generations in `directory`, in use or not. */
+/** Returns the numbers of all generations in `directory`, active or not. */
 export function listGenerations(directory: string): number[] {
   return readdirSync(directory).flatMap((name) => {
     const found = generationPattern.exec(name)?.[1]
@@ -22,7 +25,11 @@ export function listGenerations(directory: string): number[] {
   })
 }
 
-/** The generation in use; `undefined` when the file is not there. @throws {CorruptionError} it is damaged */
+/**
+ * Returns the number of the active generation, or `undefined` if CURRENT does not exist.
+ *
+ * @throws {CorruptionError} If the file is malformed or its checksum does not match.
+ */
 export function readCurrent(name: string, directory: string): number | undefined {
   let text: string
   try {
@@ -32,19 +39,22 @@ export function readCurrent(name: string, directory: string): number | undefined
     throw error
   }
   const [, digits] = generationPattern.exec(text.slice(0, 12)) ?? []
-  if (digits !== undefined && text === lineOf(Number(digits))) return Number(digits)
-  throw new CorruptionError({ log: name, actualBytes: text.length }, 'its file CURRENT is damaged')
+  if (digits !== undefined && text === formatLine(Number(digits))) return Number(digits)
+  throw new CorruptionError(
+    { log: name, actualBytes: text.length },
+    'the CURRENT file is malformed or has a checksum mismatch',
+  )
 }
 
-/** The new file beside the old one. It is durable when this returns, and so is the name of the generation that it names. */
+/** Writes CURRENT.new. The file and the generation's directory entry are both durable on return. */
 export function prepareCurrent(directory: string, number: number): void {
   const path = join(directory, newFileName)
-  writeFileSync(path, lineOf(number))
+  writeFileSync(path, formatLine(number))
   flushFileSync(new Path(path))
   flushDirectorySync(new Path(directory))
 }
 
-/** The commit point: from here on the new file is what is read, and after {@link syncCurrent} also after a loss of power. */
+/** Replaces CURRENT atomically. This is the commit point, and {@link syncCurrent} makes it durable. */
 export function renameCurrent(directory: string): void {
   renameSync(join(directory, newFileName), join(directory, fileName))
 }
@@ -53,11 +63,11 @@ export function syncCurrent(directory: string): void {
   flushDirectorySync(new Path(directory))
 }
 
-export function dropPrepared(directory: string): void {
+export function discardPreparedCurrent(directory: string): void {
   rmSync(join(directory, newFileName), { force: true })
 }
 
-function lineOf(number: number): string {
+function formatLine(number: number): string {
   const name = generationName(number)
   return `${name} ${crc32(Buffer.from(name), 0).toString(16).padStart(8, '0')}\n`
 }

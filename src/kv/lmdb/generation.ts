@@ -1,31 +1,31 @@
-/** One generation: an LMDB environment that holds one whole state. */
+/** A generation is an LMDB environment that holds one complete state. */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { failIfAsked, TimeSlice } from '../../base/index.ts'
+import { hitFailpoint, TimeSlice } from '../../base/index.ts'
 import { encodeFrame } from '../../codec/index.ts'
 import { type LmdbDatabase, LmdbEnvironment, type LmdbPin, type LmdbWrite } from '../../lmdb/index.ts'
-import type { PinnedState, StateStep } from '../backend.ts'
-import { Counting } from '../core/counting.ts'
-import { leaseKey } from '../core/lease-key.ts'
+import type { FlushBatch, PinnedState } from '../backend.ts'
+import { encodeExpiryKey } from '../core/expiry-key.ts'
 import { encodeMembership } from '../core/membership-codec.ts'
-import { bytesOfPacked, packRow } from '../core/packed-row.ts'
+import { packedRowToBytes, packRow } from '../core/packed-row.ts'
+import { RowCounter } from '../core/row-counter.ts'
 import {
-  bytesOfText,
-  noCounts,
+  emptyCounts,
   type Row,
   type StateFormat,
-  type StateHead,
+  type StateMetadata,
   type StoredCounts,
+  stringToKey,
 } from '../core/values.ts'
 import { generationName } from './current-file.ts'
 import { LmdbPinnedState } from './lmdb-pinned-state.ts'
-import { databaseNames, encodeApplied, encodeFormat, metaKeys, noValue } from './records.ts'
+import { encodeApplied, encodeFormat, noValue, stateDatabaseNames, stateMetaKeys } from './records.ts'
 import { LmdbTables } from './tables.ts'
 
-export interface GenerationPlace {
-  /** Of the state machine. */
+export interface GenerationContext {
+  /** Name of the state machine. */
   readonly name: string
   readonly directory: string
   readonly failpoints: FailpointRegistry | undefined
@@ -36,123 +36,137 @@ export class LmdbGeneration {
   readonly number: number
   readonly tables: LmdbTables
   readonly environment: LmdbEnvironment
-  readonly #place: GenerationPlace
+  readonly #context: GenerationContext
   readonly #pins = new Set<PinnedState>()
-  #head: StateHead
+  #metadata: StateMetadata
   #counts: StoredCounts
 
-  /** Opens generation `number` as it is. @throws {CorruptionError} @throws {FormatVersionError} */
-  static open(place: GenerationPlace, number: number): LmdbGeneration {
-    return LmdbGeneration.#in(place, number, { create: false })
+  /**
+   * Opens an existing generation.
+   *
+   * @throws {CorruptionError} If the data file or its metadata is corrupt.
+   * @throws {FormatVersionError} If the format version is unsupported.
+   */
+  static open(context: GenerationContext, number: number): LmdbGeneration {
+    return LmdbGeneration.#openEnvironment(context, number, { create: false })
   }
 
-  /** Makes a new, empty one; nothing of it is in use. Durable when it returns. */
+  /** Creates an empty, inactive generation. It is durable on return. */
   static create(
-    place: GenerationPlace,
+    context: GenerationContext,
     number: number,
     format: StateFormat,
-    head: StateHead,
+    metadata: StateMetadata,
   ): LmdbGeneration {
-    return LmdbGeneration.#in(place, number, { create: true, format, head })
+    return LmdbGeneration.#openEnvironment(context, number, { create: true, format, metadata })
   }
 
-  static #in(place: GenerationPlace, number: number, how: Opening): LmdbGeneration {
-    const directory = join(place.directory, generationName(number))
-    const { allowUnlocked } = place
-    const environment = LmdbEnvironment.open(directory, { create: how.create, allowUnlocked })
+  static #openEnvironment(context: GenerationContext, number: number, options: OpenOptions): LmdbGeneration {
+    const directory = join(context.directory, generationName(number))
+    const { allowUnlocked } = context
+    const environment = LmdbEnvironment.open(directory, { create: options.create, allowUnlocked })
     try {
-      return new LmdbGeneration(place, number, environment, how)
+      return new LmdbGeneration(context, number, environment, options)
     } catch (error) {
       environment.close()
       throw error
     }
   }
 
-  private constructor(place: GenerationPlace, number: number, environment: LmdbEnvironment, how: Opening) {
+  private constructor(
+    context: GenerationContext,
+    number: number,
+    environment: LmdbEnvironment,
+    options: OpenOptions,
+  ) {
     this.number = number
     this.environment = environment
-    this.#place = place
-    const databases = databaseNames.flatMap(
-      (name) => environment.openDatabase(name, { create: how.create }) ?? [],
+    this.#context = context
+    const databases = stateDatabaseNames.flatMap(
+      (name) => environment.openDatabase(name, { create: options.create }) ?? [],
     )
-    this.tables = new LmdbTables(place.name, databases)
-    if (how.create) {
-      this.#head = how.head
-      this.#counts = noCounts
+    this.tables = new LmdbTables(context.name, databases)
+    if (options.create) {
+      this.#metadata = options.metadata
+      this.#counts = emptyCounts
       this.#transact('create', () => {
-        this.#putMeta(metaKeys.format, encodeFormat(how.format))
-        this.#putHead(how.head, noCounts)
+        this.#putMeta(stateMetaKeys.format, encodeFormat(options.format))
+        this.#putApplied(options.metadata, emptyCounts)
       })
       return
     }
-    const { head, counts } = this.tables.head()
-    this.#head = head
+    const { metadata, counts } = this.tables.metadata()
+    this.#metadata = metadata
     this.#counts = counts
   }
 
-  get head(): StateHead {
-    return this.#head
+  get metadata(): StateMetadata {
+    return this.#metadata
   }
 
   get counts(): StoredCounts {
     return this.#counts
   }
 
-  /** All of it in one transaction, which holds up nobody. Durable when it resolves, and not seen before. */
-  async write({ head, counts, rows }: StateStep): Promise<void> {
+  /** Commits the changes in one background transaction. They are durable and visible when it resolves. */
+  async write({ metadata, counts, rows }: FlushBatch): Promise<void> {
     const { meta } = this.tables
-    const writes = await this.#writesOf(rows)
-    if (head.membership !== undefined && head.membership !== this.#head.membership) {
-      writes.push(framed(meta, metaKeys.membership, encodeMembership(head.membership)))
+    const writes = await this.#encodeWrites(rows)
+    if (metadata.membership !== undefined && metadata.membership !== this.#metadata.membership) {
+      writes.push(framedWrite(meta, stateMetaKeys.membership, encodeMembership(metadata.membership)))
     }
-    writes.push(framed(meta, metaKeys.applied, encodeApplied(head.applied, counts)))
-    const transaction = { log: this.#place.name, operation: 'apply' }
-    failIfAsked(this.#place.failpoints, 'state.lmdb.commit.before', transaction)
-    await this.environment.transactLater(transaction, writes)
-    this.#head = head
+    writes.push(framedWrite(meta, stateMetaKeys.applied, encodeApplied(metadata.applied, counts)))
+    const transaction = { log: this.#context.name, operation: 'apply' }
+    hitFailpoint(this.#context.failpoints, 'state.lmdb.commit.before', transaction)
+    await this.environment.transactAsync(transaction, writes)
+    this.#metadata = metadata
     this.#counts = counts
   }
 
-  /** Adds rows above all that are there, in one transaction. */
+  /** Appends rows in one transaction. They must sort after all existing rows. */
   append(rows: readonly Row[]): void {
-    const counts = new Counting(this.#counts)
+    const counts = new RowCounter(this.#counts)
     this.#transact('build', () => {
       for (const row of rows) {
-        const isAbove = this.tables.rows.append(row.key, encodeFrame(row.key, bytesOfPacked(packRow(row))))
-        assert(isAbove, 'rows are appended in the order of their keys')
+        const isAppended = this.tables.rows.append(
+          row.key,
+          encodeFrame(row.key, packedRowToBytes(packRow(row))),
+        )
+        assert(isAppended, 'rows must be appended in ascending key order')
         if (row.expireAt !== undefined)
-          this.tables.leases.put(leaseKey({ expireAt: row.expireAt, key: row.key }), noValue)
+          this.tables.expiryIndex.put(encodeExpiryKey({ expireAt: row.expireAt, key: row.key }), noValue)
         counts.add(row)
       }
-      this.#putHead(this.#head, counts)
+      this.#putApplied(this.#metadata, counts)
     })
-    this.#counts = counts.now
+    this.#counts = counts.counts
   }
 
-  /** Says what the rows are the state of. */
-  setHead(head: StateHead): void {
+  /** Durably stores the applied state and membership that correspond to the rows. */
+  setMetadata(metadata: StateMetadata): void {
     this.#transact('build', () => {
-      if (head.membership !== undefined) this.#putMeta(metaKeys.membership, encodeMembership(head.membership))
-      this.#putHead(head, this.#counts)
+      if (metadata.membership !== undefined)
+        this.#putMeta(stateMetaKeys.membership, encodeMembership(metadata.membership))
+      this.#putApplied(metadata, this.#counts)
     })
-    this.#head = head
+    this.#metadata = metadata
   }
 
   pin(): PinnedState {
-    return this.#pinned().state
+    return this.#createPin().state
   }
 
-  /** The data file as it is now, in pieces that can be read for as long as `state` is not released. */
-  takeImage(): { readonly state: LmdbPinnedState; readonly pieces: AsyncIterable<Uint8Array> } {
-    const { state, pin } = this.#pinned()
-    return { state, pieces: this.environment.image(pin) }
+  /** Returns a point-in-time image of the data file. Its chunks can be read until `state` is released. */
+  takeImage(): { readonly state: LmdbPinnedState; readonly chunks: AsyncIterable<Uint8Array> } {
+    const { state, pin } = this.#createPin()
+    return { state, chunks: this.environment.image(pin) }
   }
 
-  #pinned(): { readonly state: LmdbPinnedState; readonly pin: LmdbPin } {
-    const pin = this.environment.pin(databaseNames)
+  #createPin(): { readonly state: LmdbPinnedState; readonly pin: LmdbPin } {
+    const pin = this.environment.pin(stateDatabaseNames)
     const state = new LmdbPinnedState(
-      this.#place.name,
-      new LmdbTables(this.#place.name, pin.databases),
+      this.#context.name,
+      new LmdbTables(this.#context.name, pin.databases),
       () => {
         this.#pins.delete(state)
         pin.release()
@@ -162,49 +176,55 @@ export class LmdbGeneration {
     return { state, pin }
   }
 
-  /** Gives the environment up when its pins have ended. */
+  /** Closes the environment. Resolves once all pins have been released. */
   close(): Promise<void> {
     this.environment.close()
     return this.environment.closed
   }
 
-  /** Gives it up at once: pins show nothing any more. */
-  abandon(): void {
+  /** Invalidates all pins and closes the environment without waiting. */
+  simulateCrash(): void {
     for (const pin of this.#pins) pin.release()
     this.environment.close()
   }
 
-  /** Removes its files: it must be closed. */
+  /** Removes the generation's directory. The generation must be closed. */
   remove(): Promise<void> {
-    return rm(join(this.#place.directory, generationName(this.number)), { recursive: true, force: true })
+    return rm(join(this.#context.directory, generationName(this.number)), { recursive: true, force: true })
   }
 
   #transact(operation: string, work: () => void): void {
-    this.environment.transact({ log: this.#place.name, operation }, work)
+    this.environment.transact({ log: this.#context.name, operation }, work)
   }
 
-  async #writesOf(waiting: StateStep['rows']): Promise<LmdbWrite[]> {
-    const { rows, leases } = this.tables
+  async #encodeWrites(pending: FlushBatch['rows']): Promise<LmdbWrite[]> {
+    const { rows, expiryIndex } = this.tables
     const writes: LmdbWrite[] = []
     const slice = new TimeSlice()
-    for (const [text, { storedExpiry, expireAt, row }] of waiting) {
-      const key = bytesOfText(text)
+    for (const [text, { storedExpiry, expireAt, row }] of pending) {
+      const key = stringToKey(text)
       if (storedExpiry !== expireAt) {
         if (storedExpiry !== undefined)
-          writes.push({ database: leases, key: leaseKey({ expireAt: storedExpiry, key }), value: undefined })
+          writes.push({
+            database: expiryIndex,
+            key: encodeExpiryKey({ expireAt: storedExpiry, key }),
+            value: undefined,
+          })
         if (expireAt !== undefined)
-          writes.push({ database: leases, key: leaseKey({ expireAt, key }), value: noValue })
+          writes.push({ database: expiryIndex, key: encodeExpiryKey({ expireAt, key }), value: noValue })
       }
       writes.push(
-        row === undefined ? { database: rows, key, value: undefined } : framed(rows, key, bytesOfPacked(row)),
+        row === undefined
+          ? { database: rows, key, value: undefined }
+          : framedWrite(rows, key, packedRowToBytes(row)),
       )
       if (slice.isOver) await slice.next()
     }
     return writes
   }
 
-  #putHead({ applied }: StateHead, counts: StoredCounts): void {
-    this.#putMeta(metaKeys.applied, encodeApplied(applied, counts))
+  #putApplied({ applied }: StateMetadata, counts: StoredCounts): void {
+    this.#putMeta(stateMetaKeys.applied, encodeApplied(applied, counts))
   }
 
   #putMeta(key: Uint8Array, record: Uint8Array): void {
@@ -212,10 +232,10 @@ export class LmdbGeneration {
   }
 }
 
-function framed(database: LmdbDatabase, key: Uint8Array, record: Uint8Array): LmdbWrite {
+function framedWrite(database: LmdbDatabase, key: Uint8Array, record: Uint8Array): LmdbWrite {
   return { database, key, value: encodeFrame(key, record) }
 }
 
-type Opening =
+type OpenOptions =
   | { readonly create: false }
-  | { readonly create: true; readonly format: StateFormat; readonly head: StateHead }
+  | { readonly create: true; readonly format: StateFormat; readonly metadata: StateMetadata }

@@ -1,69 +1,69 @@
-/** A new generation on its way into use. */
-import { setImmediate as nextTurn } from 'node:timers/promises'
+/** Populates a new generation and activates it. */
+import { setImmediate as nextTick } from 'node:timers/promises'
 import type { LmdbStateSite } from '../../base/index.ts'
-import { classifyWriteFailure, failIfAsked, InjectedFailure, WriteFailedError } from '../../base/index.ts'
+import { classifyWriteFailure, hitFailpoint, InjectedFailure, WriteFailedError } from '../../base/index.ts'
 import type { StateBuilder } from '../backend.ts'
-import type { Row, StateHead } from '../core/values.ts'
-import { dropPrepared, prepareCurrent, renameCurrent, syncCurrent } from './current-file.ts'
-import type { GenerationPlace, LmdbGeneration } from './generation.ts'
+import type { Row, StateMetadata } from '../core/values.ts'
+import { discardPreparedCurrent, prepareCurrent, renameCurrent, syncCurrent } from './current-file.ts'
+import type { GenerationContext, LmdbGeneration } from './generation.ts'
 
-/** Rows of one transaction, which holds up the event loop. At first few: code that never ran takes several times as long. */
-const rowsAtFirst = 250
-const rowsMin = 50
-const rowsMax = 2000
-/** What a transaction may take, in milliseconds: behind one that took longer there are fewer rows, as on a disk that is busy. */
-const transactionMs = 8
+/** Rows in the first transaction. Transactions block the event loop, so start small while the JIT is cold. */
+const initialRows = 250
+const minRows = 50
+const maxRows = 2000
+/** Target duration of a transaction. The row count adapts to it, for example when the disk is busy. */
+const targetTransactionMs = 8
 
 export class LmdbBuilder implements StateBuilder {
-  readonly #place: GenerationPlace
+  readonly #context: GenerationContext
   readonly #generation: LmdbGeneration
-  readonly #putInUse: () => void
-  #rowsPerTransaction = rowsAtFirst
+  readonly #activate: () => void
+  #rowsPerTransaction = initialRows
   #isPublished = false
 
-  constructor(place: GenerationPlace, generation: LmdbGeneration, putInUse: () => void) {
-    this.#place = place
+  constructor(context: GenerationContext, generation: LmdbGeneration, activate: () => void) {
+    this.#context = context
     this.#generation = generation
-    this.#putInUse = putInUse
+    this.#activate = activate
   }
 
   async add(rows: readonly Row[]): Promise<void> {
     for (let from = 0; from < rows.length; ) {
-      this.#failIfAsked('state.lmdb.build.rows')
-      const some = rows.slice(from, from + this.#rowsPerTransaction)
+      this.#hitFailpoint('state.lmdb.build.rows')
+      const batch = rows.slice(from, from + this.#rowsPerTransaction)
       const startedAt = performance.now()
-      this.#generation.append(some)
-      this.#adjust(performance.now() - startedAt)
-      from += some.length
-      await nextTurn()
+      this.#generation.append(batch)
+      this.#adjustBatchSize(performance.now() - startedAt)
+      from += batch.length
+      await nextTick()
     }
   }
 
-  #adjust(tookMs: number): void {
+  #adjustBatchSize(elapsedMs: number): void {
     const rows = this.#rowsPerTransaction
-    if (tookMs > transactionMs) this.#rowsPerTransaction = Math.max(rowsMin, rows >> 1)
-    else if (tookMs < transactionMs / 2) this.#rowsPerTransaction = Math.min(rowsMax, rows * 2)
+    if (elapsedMs > targetTransactionMs) this.#rowsPerTransaction = Math.max(minRows, rows >> 1)
+    else if (elapsedMs < targetTransactionMs / 2) this.#rowsPerTransaction = Math.min(maxRows, rows * 2)
   }
 
-  finish(head: StateHead): void {
-    if (this.#generation.head !== head) this.#generation.setHead(head)
+  finish(metadata: StateMetadata): void {
+    if (this.#generation.metadata !== metadata) this.#generation.setMetadata(metadata)
   }
 
   publish(): void {
-    const { directory } = this.#place
-    this.#cleanly(() => {
+    const { directory } = this.#context
+    this.#beforeCommitPoint(() => {
       prepareCurrent(directory, this.#generation.number)
-      this.#failIfAsked('state.lmdb.publish.before_rename')
+      this.#hitFailpoint('state.lmdb.publish.before_rename')
       renameCurrent(directory)
     })
-    // From here on another process would open the new generation.
+    // A restart would now open the new generation, so it must no longer be discarded.
     this.#isPublished = true
-    this.#inDoubt(() => {
+    this.#afterCommitPoint(() => {
       this.#hit('state.lmdb.publish.after_rename')
       syncCurrent(directory)
       this.#hit('state.lmdb.publish.after_sync')
     })
-    this.#putInUse()
+    this.#activate()
   }
 
   async discard(): Promise<void> {
@@ -73,37 +73,37 @@ export class LmdbBuilder implements StateBuilder {
     await this.#generation.remove()
   }
 
-  #cleanly(body: () => void): void {
+  #beforeCommitPoint(body: () => void): void {
     try {
       body()
     } catch (cause) {
-      dropPrepared(this.#place.directory)
-      throw this.#failure(cause, false)
+      discardPreparedCurrent(this.#context.directory)
+      throw this.#toWriteError(cause, false)
     }
   }
 
-  #inDoubt(body: () => void): void {
+  #afterCommitPoint(body: () => void): void {
     try {
       body()
     } catch (cause) {
-      this.#generation.abandon()
-      throw this.#failure(cause, true)
+      this.#generation.simulateCrash()
+      throw this.#toWriteError(cause, true)
     }
   }
 
-  #failure(cause: unknown, inDoubt: boolean): unknown {
+  #toWriteError(cause: unknown, inDoubt: boolean): unknown {
     const failure = classifyWriteFailure(cause)
     if (failure === undefined) return cause
     const { reason } = failure
-    return new WriteFailedError({ log: this.#place.name, operation: 'publish', reason, inDoubt, cause })
+    return new WriteFailedError({ log: this.#context.name, operation: 'publish', reason, inDoubt, cause })
   }
 
-  #failIfAsked(site: LmdbStateSite): void {
-    failIfAsked(this.#place.failpoints, site, { log: this.#place.name, operation: 'publish' })
+  #hitFailpoint(site: LmdbStateSite): void {
+    hitFailpoint(this.#context.failpoints, site, { log: this.#context.name, operation: 'publish' })
   }
 
   #hit(site: LmdbStateSite): void {
-    const asked = this.#place.failpoints?.hit(site)
-    if (asked !== undefined) throw new InjectedFailure(site, asked)
+    const injected = this.#context.failpoints?.hit(site)
+    if (injected !== undefined) throw new InjectedFailure(site, injected)
   }
 }

@@ -1,65 +1,71 @@
-/** Native snapshots: the data file as it is, for replicas on LMDB. */
+/** Native snapshots: raw copies of the data file, for replicas that also use LMDB. */
 import { constants } from 'node:fs'
 import { copyFile, mkdir, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { CorruptionError, failIfAsked, LogNotFoundError, messageOf, SnapshotError } from '../../base/index.ts'
+import {
+  CorruptionError,
+  hitFailpoint,
+  LogNotFoundError,
+  messageOf,
+  SnapshotError,
+} from '../../base/index.ts'
 import type { ImageContent, NativeImage, NativeImages, StateBuilder } from '../backend.ts'
 import { generationName } from './current-file.ts'
-import { type GenerationPlace, LmdbGeneration } from './generation.ts'
+import { type GenerationContext, LmdbGeneration } from './generation.ts'
 import type { LmdbBuilder } from './lmdb-builder.ts'
 
 const dataFileName = 'data.mdb'
 
-export interface ImagesHost {
+interface LmdbImagesDeps {
   readonly current: () => LmdbGeneration
   readonly builder: (generation: LmdbGeneration) => LmdbBuilder
-  /** The number of a new generation. */
-  readonly takeNumber: () => number
+  /** Allocates the next generation number. */
+  readonly nextNumber: () => number
 }
 
 export class LmdbImages implements NativeImages {
   readonly kind = 'lmdb'
-  readonly #place: GenerationPlace
-  readonly #host: ImagesHost
+  readonly #context: GenerationContext
+  readonly #deps: LmdbImagesDeps
 
-  constructor(place: GenerationPlace, host: ImagesHost) {
-    this.#place = place
-    this.#host = host
+  constructor(context: GenerationContext, deps: LmdbImagesDeps) {
+    this.#context = context
+    this.#deps = deps
   }
 
   take(): NativeImage {
-    const { state, pieces } = this.#host.current().takeImage()
-    const { head, counts, format } = state
-    return { head, counts, format, pieces: this.#piecesOf(pieces), release: () => state.release() }
+    const { state, chunks } = this.#deps.current().takeImage()
+    const { metadata, counts, format } = state
+    return { metadata, counts, format, chunks: this.#streamChunks(chunks), release: () => state.release() }
   }
 
   async build(path: string): Promise<StateBuilder & ImageContent> {
-    const number = this.#host.takeNumber()
-    const directory = join(this.#place.directory, generationName(number))
+    const number = this.#deps.nextNumber()
+    const directory = join(this.#context.directory, generationName(number))
     try {
       await mkdir(directory)
       const target = join(directory, dataFileName)
       await copyFile(path, target, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE)
-      await syncLater(target)
-      return asSnapshotError(() => this.#open(number))
+      await flushFile(target)
+      return withSnapshotErrors(() => this.#open(number))
     } catch (error) {
       await rm(directory, { recursive: true, force: true })
       throw error
     }
   }
 
-  async *#piecesOf(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
-    yield* pieces
-    const { name, failpoints } = this.#place
-    failIfAsked(failpoints, 'state.lmdb.copy.after', { log: name, operation: 'create a snapshot' })
+  async *#streamChunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+    yield* chunks
+    const { name, failpoints } = this.#context
+    hitFailpoint(failpoints, 'state.lmdb.copy.after', { log: name, operation: 'create a snapshot' })
   }
 
   #open(number: number): StateBuilder & ImageContent {
-    const generation = LmdbGeneration.open(this.#place, number)
-    const builder = this.#host.builder(generation)
-    const { head, counts } = generation
+    const generation = LmdbGeneration.open(this.#context, number)
+    const builder = this.#deps.builder(generation)
+    const { metadata, counts } = generation
     return {
-      head,
+      metadata,
       counts,
       format: generation.tables.format(),
       add: (rows) => builder.add(rows),
@@ -70,8 +76,8 @@ export class LmdbImages implements NativeImages {
   }
 }
 
-/** As `syncFile`, without holding up the event loop. */
-async function syncLater(path: string): Promise<void> {
+/** Flushes a file without blocking the event loop. */
+async function flushFile(path: string): Promise<void> {
   const file = await open(path)
   try {
     await file.sync()
@@ -80,7 +86,7 @@ async function syncLater(path: string): Promise<void> {
   }
 }
 
-function asSnapshotError<T>(body: () => T): T {
+function withSnapshotErrors<T>(body: () => T): T {
   try {
     return body()
   } catch (error) {

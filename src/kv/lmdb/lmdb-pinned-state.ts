@@ -1,11 +1,11 @@
 import { LogClosedError } from '../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
-import type { Lease, Row, StateFormat, StateHead, StoredCounts } from '../core/values.ts'
+import type { ExpiryEntry, Row, StateFormat, StateMetadata, StoredCounts } from '../core/values.ts'
 import type { LmdbTables } from './tables.ts'
 
-/** A generation as of one moment. */
+/** A point-in-time view of a generation, backed by a read transaction. */
 export class LmdbPinnedState implements PinnedState {
-  readonly head: StateHead
+  readonly metadata: StateMetadata
   readonly counts: StoredCounts
   readonly #name: string
   readonly #tables: LmdbTables
@@ -13,8 +13,8 @@ export class LmdbPinnedState implements PinnedState {
   #isReleased = false
 
   constructor(name: string, tables: LmdbTables, onRelease: () => void) {
-    const { head, counts } = tables.head()
-    this.head = head
+    const { metadata, counts } = tables.metadata()
+    this.metadata = metadata
     this.counts = counts
     this.#name = name
     this.#tables = tables
@@ -22,23 +22,23 @@ export class LmdbPinnedState implements PinnedState {
   }
 
   get format(): StateFormat {
-    return this.#pinned().format()
+    return this.#openTables().format()
   }
 
   row(key: Uint8Array): Row | undefined {
-    return this.#pinned().row(key)
+    return this.#openTables().row(key)
   }
 
   rows(...[range, limit]: Parameters<PinnedState['rows']>): Row[] {
-    return this.#pinned().rowsIn(range, limit)
+    return this.#openTables().rowsIn(range, limit)
   }
 
-  lendRows(from: Uint8Array | undefined, take: (row: Row) => boolean): Uint8Array | undefined {
-    return this.#pinned().lendRows(from, take)
+  forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined {
+    return this.#openTables().forEachRow(from, visit)
   }
 
-  leases(...[range, limit]: Parameters<PinnedState['leases']>): Lease[] {
-    return this.#pinned().leasesIn(range, limit)
+  expiries(...[range, limit]: Parameters<PinnedState['expiries']>): ExpiryEntry[] {
+    return this.#openTables().expiriesIn(range, limit)
   }
 
   release(): void {
@@ -47,8 +47,8 @@ export class LmdbPinnedState implements PinnedState {
     this.#onRelease()
   }
 
-  /** LMDB must not be asked to read a transaction that has ended. */
-  #pinned(): LmdbTables {
+  /** Returns the tables, or throws after release, because reading from a finished transaction is unsafe. */
+  #openTables(): LmdbTables {
     if (this.#isReleased) throw new LogClosedError(this.#name, 'read a pinned state')
     return this.#tables
   }

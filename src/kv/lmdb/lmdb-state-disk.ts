@@ -1,7 +1,7 @@
 /**
- * A state on LMDB. A generation is a directory with one environment that holds a whole state; the file CURRENT names the one in use.
- * Each step is one fully synced transaction of it. A new whole state is another generation, complete and durable before CURRENT is
- * renamed over.
+ * Stores the state in LMDB. Each generation is a directory with an environment that holds a complete state,
+ * and the CURRENT file names the active one. Every write is one durable transaction. To replace the state, a
+ * new generation is built and made durable, and then CURRENT is replaced atomically.
  */
 
 import { existsSync, rmSync } from 'node:fs'
@@ -11,27 +11,27 @@ import {
   checkDirectory,
   LogNotFoundError,
   lmdbStateSites,
-  refusingCleanly,
+  withOpenErrors,
 } from '../../base/index.ts'
 import { flushDirectorySync, makeDirectoryDurable, OwnerLock, Path } from '../../files/index.ts'
-import type { BackendRecovery, PinnedState, StateDisk, StateStep } from '../backend.ts'
+import type { BackendRecovery, FlushBatch, PinnedState, StateDisk } from '../backend.ts'
 import {
-  emptyHead,
-  type Lease,
+  type ExpiryEntry,
+  emptyMetadata,
   type Row,
   type StateFormat,
-  type StateHead,
+  type StateMetadata,
   type StoredCounts,
 } from '../core/values.ts'
-import { ForeignStateError } from '../errors.ts'
-import { Mark } from '../mark.ts'
-import { dropPrepared, generationName, listGenerations, readCurrent } from './current-file.ts'
-import { type GenerationPlace, LmdbGeneration } from './generation.ts'
+import { StateIdentityMismatchError } from '../errors.ts'
+import { MarkerFile } from '../marker-file.ts'
+import { discardPreparedCurrent, generationName, listGenerations, readCurrent } from './current-file.ts'
+import { type GenerationContext, LmdbGeneration } from './generation.ts'
 import { LmdbBuilder } from './lmdb-builder.ts'
 import { LmdbImages } from './lmdb-images.ts'
 
-interface StatePlace extends GenerationPlace {
-  /** Create the state if none is there. */
+interface LmdbStateContext extends GenerationContext {
+  /** Whether to create the state if it does not exist. */
   readonly create: boolean
 }
 
@@ -39,24 +39,24 @@ export class LmdbStateDisk implements StateDisk {
   readonly name: string
   readonly directory: string
   readonly native: LmdbImages
-  readonly #place: StatePlace
+  readonly #context: LmdbStateContext
   #format: StateFormat | undefined
   #generation: LmdbGeneration | undefined
   #lock: OwnerLock | undefined
   #lastNumber = 0
-  /** Generations that nobody is to read any more, on their way out. */
-  readonly #leaving = new Set<Promise<void>>()
+  /** Removals of replaced generations that are still in progress. */
+  readonly #removals = new Set<Promise<void>>()
 
-  constructor(place: StatePlace) {
-    checkDirectory(place.directory)
-    this.name = place.name
-    this.directory = resolve(place.directory)
-    this.#place = { ...place, directory: this.directory }
-    place.failpoints?.declare(lmdbStateSites)
-    this.native = new LmdbImages(this.#place, {
+  constructor(context: LmdbStateContext) {
+    checkDirectory(context.directory)
+    this.name = context.name
+    this.directory = resolve(context.directory)
+    this.#context = { ...context, directory: this.directory }
+    context.failpoints?.declare(lmdbStateSites)
+    this.native = new LmdbImages(this.#context, {
       current: () => this.#current(),
-      builder: (generation) => this.#builderOf(generation),
-      takeNumber: () => ++this.#lastNumber,
+      builder: (generation) => this.#createBuilder(generation),
+      nextNumber: () => ++this.#lastNumber,
     })
   }
 
@@ -65,21 +65,22 @@ export class LmdbStateDisk implements StateDisk {
     return this.#format
   }
 
-  get head(): StateHead {
-    return this.#current().head
+  get metadata(): StateMetadata {
+    return this.#current().metadata
   }
 
   recover(format: StateFormat): BackendRecovery {
-    return refusingCleanly(this.name, () => {
-      this.#assertThere()
+    return withOpenErrors(this.name, () => {
+      this.#assertExists()
       makeDirectoryDurable(new Path(this.directory))
-      this.#lock = OwnerLock.acquire(new Path(this.directory), this.#place)
+      this.#lock = OwnerLock.acquire(new Path(this.directory), this.#context)
       try {
-        // A CURRENT that was renamed right before a crash is seen, and must stay before what it replaced is removed.
+        // The previous owner may have crashed between renaming CURRENT and flushing the directory. Make the
+        // rename durable before removing the generation that it replaced.
         flushDirectorySync(new Path(this.directory))
         return this.#recover(format)
       } catch (error) {
-        this.abandon()
+        this.simulateCrash()
         throw error
       }
     })
@@ -89,19 +90,19 @@ export class LmdbStateDisk implements StateDisk {
     return this.#current().tables.row(key)
   }
 
-  rowToPlan(key: Uint8Array): Row | undefined {
-    return this.#current().tables.rowToPlan(key)
+  borrowRow(key: Uint8Array): Row | undefined {
+    return this.#current().tables.borrowRow(key)
   }
 
   rows(...[range, limit]: Parameters<StateDisk['rows']>): Row[] {
     return this.#current().tables.rowsIn(range, limit)
   }
 
-  leases(...[range, limit]: Parameters<StateDisk['leases']>): Lease[] {
-    return this.#current().tables.leasesIn(range, limit)
+  expiries(...[range, limit]: Parameters<StateDisk['expiries']>): ExpiryEntry[] {
+    return this.#current().tables.expiriesIn(range, limit)
   }
 
-  write(step: StateStep): Promise<void> {
+  write(step: FlushBatch): Promise<void> {
     return this.#current().write(step)
   }
 
@@ -114,7 +115,9 @@ export class LmdbStateDisk implements StateDisk {
   }
 
   build(): LmdbBuilder {
-    return this.#builderOf(LmdbGeneration.create(this.#place, ++this.#lastNumber, this.format, emptyHead))
+    return this.#createBuilder(
+      LmdbGeneration.create(this.#context, ++this.#lastNumber, this.format, emptyMetadata),
+    )
   }
 
   sizeBytes(): number {
@@ -123,35 +126,35 @@ export class LmdbStateDisk implements StateDisk {
 
   async close(): Promise<void> {
     await this.#generation?.close()
-    while (this.#leaving.size > 0) await Promise.allSettled(this.#leaving)
+    while (this.#removals.size > 0) await Promise.allSettled(this.#removals)
     this.#lock?.release()
   }
 
-  abandon(): void {
-    this.#generation?.abandon()
+  simulateCrash(): void {
+    this.#generation?.simulateCrash()
     this.#lock?.release()
   }
 
-  #assertThere(): void {
-    const { create, name, directory } = this.#place
+  #assertExists(): void {
+    const { create, name, directory } = this.#context
     if (create || readCurrent(name, directory) !== undefined) return
     if (existsSync(directory) && listGenerations(directory).length > 0) return
     throw new LogNotFoundError(
       name,
-      `No state machine "${name}" is in ${directory}: check that the volume is mounted; if this is its first start, pass \`create: true\``,
+      `State machine "${name}" not found in ${directory}. Check that the volume is mounted, or pass \`create: true\` on the first start`,
     )
   }
 
   #recover(format: StateFormat): BackendRecovery {
     const current = readCurrent(this.name, this.directory)
     const numbers = listGenerations(this.directory)
-    const creating = new Mark(new Path(this.directory), 'creating')
-    // A crash while the first generation was created leaves a mark.
+    const creating = new MarkerFile(new Path(this.directory), 'creating')
+    // The marker file distinguishes an interrupted first start from a lost CURRENT file.
     if (current === undefined && !creating.isSet && numbers.length > 0)
-      throw new CorruptionError({ log: this.name }, 'its file CURRENT is missing, and a state is there')
+      throw new CorruptionError({ log: this.name }, 'the CURRENT file is missing, but a generation exists')
     this.#lastNumber = Math.max(0, ...numbers)
     if (current !== undefined) this.#open(current, format)
-    const removed = this.#clear(numbers.filter((number) => number !== current))
+    const removed = this.#removeOrphans(numbers.filter((number) => number !== current))
     if (current === undefined) {
       creating.set()
       this.#create(format)
@@ -161,12 +164,15 @@ export class LmdbStateDisk implements StateDisk {
   }
 
   #open(number: number, format: StateFormat): void {
-    const generation = LmdbGeneration.open(this.#place, number)
+    const generation = LmdbGeneration.open(this.#context, number)
     this.#generation = generation
     const found = generation.tables.format()
     if (found.clusterId !== format.clusterId || found.isTtlEnabled !== format.isTtlEnabled) {
-      const theirs = `cluster ${JSON.stringify(found.clusterId)}, times to live ${found.isTtlEnabled ? 'on' : 'off'}`
-      throw new ForeignStateError(this.name, `the state in ${this.directory} is of ${theirs}`)
+      const description = `cluster ${JSON.stringify(found.clusterId)} with TTLs ${found.isTtlEnabled ? 'enabled' : 'disabled'}`
+      throw new StateIdentityMismatchError(
+        this.name,
+        `the state in ${this.directory} was created for ${description}`,
+      )
     }
     this.#format = found
   }
@@ -176,34 +182,34 @@ export class LmdbStateDisk implements StateDisk {
     this.build().publish()
   }
 
-  /** Removes what a crash left. Returns the names. */
-  #clear(numbers: readonly number[]): string[] {
-    dropPrepared(this.directory)
+  /** Removes CURRENT.new and the given generations. Returns the names of the generations. */
+  #removeOrphans(numbers: readonly number[]): string[] {
+    discardPreparedCurrent(this.directory)
     const names = numbers.map(generationName)
     for (const name of names) rmSync(join(this.directory, name), { recursive: true, force: true })
     return names
   }
 
-  #builderOf(generation: LmdbGeneration): LmdbBuilder {
-    return new LmdbBuilder(this.#place, generation, () => this.#replace(generation))
+  #createBuilder(generation: LmdbGeneration): LmdbBuilder {
+    return new LmdbBuilder(this.#context, generation, () => this.#activate(generation))
   }
 
-  /** Puts `generation` in use; the old one goes when nobody reads it any more. */
-  #replace(generation: LmdbGeneration): void {
+  /** Activates `generation`. The previous one is removed once its last pin is released. */
+  #activate(generation: LmdbGeneration): void {
     const old = this.#generation
     this.#generation = generation
     if (old === undefined) return
-    const leaving = this.#remove(old)
-    this.#leaving.add(leaving)
-    void leaving.finally(() => this.#leaving.delete(leaving))
+    const removal = this.#remove(old)
+    this.#removals.add(removal)
+    void removal.finally(() => this.#removals.delete(removal))
   }
 
   async #remove(old: LmdbGeneration): Promise<void> {
     await old.close()
     try {
-      if (this.#place.failpoints?.hit('state.lmdb.remove_generation') === undefined) await old.remove()
+      if (this.#context.failpoints?.hit('state.lmdb.remove_generation') === undefined) await old.remove()
     } catch {
-      // The next open removes it: nothing names it any more.
+      // CURRENT no longer references the generation, so the next open removes it.
     }
   }
 

@@ -1,30 +1,39 @@
-import { failpointsOr } from '../../base/index.ts'
+import { resolveFailpoints } from '../../base/index.ts'
 import { BufferedBackend } from '../buffered/buffered-backend.ts'
 import type { StateMachineOptions } from '../stored/options.ts'
 import { StoredStateMachine } from '../stored-state-machine.ts'
 import { LmdbStateDisk } from './lmdb-state-disk.ts'
 
 export interface LmdbStateMachineOptions extends StateMachineOptions {
-  /** This is the first start of this node: create the state if none is there. Default false. */
+  /**
+   * Whether to create the state if it does not exist. Set it only on a node's first start. Default: false.
+   */
   readonly create?: boolean | undefined
-  /** Go on without an owner lock where this host has none: you promise by other means that there is one owner. Default false. */
+  /**
+   * Whether to open without an owner lock on hosts that do not support one. The caller must then guarantee
+   * exclusive access. Default: false.
+   */
   readonly allowUnlocked?: boolean | undefined
 }
 
 /**
- * A state machine on LMDB. What is applied is answered from memory, and written in the background, many batches in one fully synced
- * transaction: state, applied index, clock, chain, leases and membership are of one moment. The state may be larger than memory.
+ * A key-value state machine stored in LMDB. The state may be larger than memory.
  *
- * Close it before its thread ends: a worker that is terminated inside a transaction keeps the process from ending.
+ * Applied batches are buffered in memory and written in the background with group commit. Each durable
+ * transaction atomically updates the rows, applied index, clock, rolling checksum, expiry index and
+ * membership.
+ *
+ * Close it before its thread exits: terminating a worker during a transaction prevents the process from
+ * exiting.
  */
 export class LmdbStateMachine extends StoredStateMachine {
   /**
-   * @param directory  its own: made when it is opened with `create`
-   * @throws {InvalidArgumentError} an option is out of range
+   * @param directory A directory used only by this state machine. Created on open if `create` is set.
+   * @throws {InvalidArgumentError} If an option is out of range.
    */
   constructor(directory: string, options: LmdbStateMachineOptions = {}) {
     const { name = 'state', create = false, allowUnlocked = false } = options
-    const failpoints = failpointsOr(options.failpoints)
+    const failpoints = resolveFailpoints(options.failpoints)
     const disk = new LmdbStateDisk({ name, directory, failpoints, allowUnlocked, create })
     super(new BufferedBackend(disk), options)
   }

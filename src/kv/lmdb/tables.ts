@@ -1,56 +1,69 @@
-/** The three databases of a generation, read: now, or as of a pin. */
+/** Reads and decodes the three databases of a generation, either live or through a pin. */
 
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
-import { decodeFrame, describeDefect, type FrameDefect, frameVersion, openFrame } from '../../codec/index.ts'
-import type { KeyRange, LmdbDatabase } from '../../lmdb/index.ts'
-import type { LeaseRange, RowLimit, RowRange } from '../backend.ts'
+import {
+  decodeFrame,
+  decodeFrameInPlace,
+  type FrameError,
+  formatFrameError,
+  frameVersion,
+} from '../../codec/index.ts'
+import type { LmdbDatabase, LmdbKeyRange } from '../../lmdb/index.ts'
+import type { ExpiryRange, RowLimit, RowRange } from '../backend.ts'
 import { keyAfter } from '../canonical/encode-state.ts'
-import { decodeLeaseKey, leaseKey } from '../core/lease-key.ts'
-import { keyBytesMax } from '../core/limits.ts'
+import { decodeExpiryKey, encodeExpiryKey } from '../core/expiry-key.ts'
+import { maxKeyBytes } from '../core/limits.ts'
 import { decodeMembership } from '../core/membership-codec.ts'
-import { openRow, packedBytesMin } from '../core/packed-row.ts'
-import type { AppliedState, Lease, Row, StateFormat, StateHead, StoredCounts } from '../core/values.ts'
-import { decodeApplied, decodeFormat, formatVersion, metaKeys, noValue } from './records.ts'
+import { minPackedBytes, viewPackedRow } from '../core/packed-row.ts'
+import type {
+  AppliedState,
+  ExpiryEntry,
+  Row,
+  StateFormat,
+  StateMetadata,
+  StoredCounts,
+} from '../core/values.ts'
+import { decodeApplied, decodeFormat, formatVersion, noValue, stateMetaKeys } from './records.ts'
 
-const keysPerStep = 1000
-/** Below every key, and above every key. */
+const keysPerScan = 1000
+/** Bounds of a range that contains every valid key. */
 const lowest = new Uint8Array(1)
-const highest = new Uint8Array(keyBytesMax + 1).fill(0xff)
+const highest = new Uint8Array(maxKeyBytes + 1).fill(0xff)
 
 export class LmdbTables {
   readonly rows: LmdbDatabase
-  readonly leases: LmdbDatabase
+  readonly expiryIndex: LmdbDatabase
   readonly meta: LmdbDatabase
   readonly #name: string
 
-  /** `name` is for errors; the databases come in the order of `databaseNames`. */
-  constructor(name: string, [rows, leases, meta]: readonly LmdbDatabase[]) {
-    if (rows === undefined || leases === undefined || meta === undefined) {
-      throw new CorruptionError({ log: name }, 'a database of the state is missing')
+  /** Takes the databases in the order of `stateDatabaseNames`. `name` is used in errors. */
+  constructor(name: string, [rows, expiryIndex, meta]: readonly LmdbDatabase[]) {
+    if (rows === undefined || expiryIndex === undefined || meta === undefined) {
+      throw new CorruptionError({ log: name }, 'one of the three state databases is missing')
     }
     this.rows = rows
-    this.leases = leases
+    this.expiryIndex = expiryIndex
     this.meta = meta
     this.#name = name
   }
 
   row(key: Uint8Array): Row | undefined {
-    return this.#rowAt(key, (value) => new Uint8Array(value))
+    return this.#readRow(key, (value) => new Uint8Array(value))
   }
 
-  /** As `PlanReader.rowToPlan`. */
-  rowToPlan(key: Uint8Array): Row | undefined {
-    return this.#rowAt(key, copyInSharedMemory)
+  /** Reads a row for batch planning, copying its value into a pooled buffer. */
+  borrowRow(key: Uint8Array): Row | undefined {
+    return this.#readRow(key, copyToPooledBuffer)
   }
 
   rowsIn(range: RowRange, limit: RowLimit): Row[] {
-    const bounds = boundsOf(range)
+    const bounds = toKeyRange(range)
     if (Buffer.compare(bounds.from, bounds.to) >= 0) return []
     const found: Row[] = []
     let bytes = 0
-    for (const key of range.reverse ? this.rows.keysDown(bounds) : this.rows.keysUp(bounds)) {
+    for (const key of range.reverse ? this.rows.keysDescending(bounds) : this.rows.keysAscending(bounds)) {
       const row = this.row(key)
-      if (row === undefined) throw this.#notThere(key)
+      if (row === undefined) throw this.#missingRowError(key)
       found.push(row)
       bytes += key.length + row.value.length
       if (found.length >= limit.rows || bytes >= limit.bytes) break
@@ -58,126 +71,134 @@ export class LmdbTables {
     return found
   }
 
-  /** All of them, ascending. In the place of one that is damaged is what is wrong with it. */
-  *everyRow(): Generator<Row | CorruptionError | FormatVersionError, void, undefined> {
+  /** Yields all rows in key order. For an unreadable row, yields the error and continues. */
+  *scanRows(): Generator<Row | CorruptionError | FormatVersionError, void, undefined> {
     let from: Uint8Array | undefined
     for (;;) {
-      const keys = this.rows.keys(boundsOf({ from }), keysPerStep)
-      for (const key of keys) yield this.#rowOrDefect(key)
+      const keys = this.rows.keys(toKeyRange({ from }), keysPerScan)
+      for (const key of keys) yield this.#rowOrError(key)
       const last = keys.at(-1)
       if (last === undefined) return
       from = keyAfter(last)
     }
   }
 
-  /** As `StateReader.lendRows`. */
-  lendRows(from: Uint8Array | undefined, take: (row: Row) => boolean): Uint8Array | undefined {
-    return this.rows.lend(boundsOf({ from }), (key, stored) => {
-      if (stored === undefined) throw this.#notThere(key)
-      return take(this.#rowOf(key, stored))
+  /** Visits rows without copying them until `visit` returns false. Returns the key at which it stopped. */
+  forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined {
+    return this.rows.forEach(toKeyRange({ from }), (key, stored) => {
+      if (stored === undefined) throw this.#missingRowError(key)
+      return visit(this.#decodeRow(key, stored))
     })
   }
 
-  leasesIn({ from, to }: LeaseRange, limit: number): Lease[] {
+  expiriesIn({ from, to }: ExpiryRange, limit: number): ExpiryEntry[] {
     if (from >= to) return []
-    const range = { from: leaseKey({ expireAt: from, key: noValue }), to: upperLeaseKey(to) }
-    return this.leases.keys(range, limit, decodeLeaseKey)
+    const range = { from: encodeExpiryKey({ expireAt: from, key: noValue }), to: upperExpiryKey(to) }
+    return this.expiryIndex.keys(range, limit, decodeExpiryKey)
   }
 
-  /** @throws {CorruptionError} @throws {FormatVersionError} */
+  /**
+   * Reads the applied state and the row counts.
+   *
+   * @throws {CorruptionError} If the record is missing or corrupt.
+   * @throws {FormatVersionError} If its frame version is unsupported.
+   */
   applied(): { readonly applied: AppliedState; readonly counts: StoredCounts } {
-    const stored = this.#meta(metaKeys.applied)
+    const stored = this.#meta(stateMetaKeys.applied)
     const found = stored && decodeApplied(stored)
     if (found === undefined) throw this.corrupt('the applied index is missing')
     return found
   }
 
-  /** @throws {CorruptionError} @throws {FormatVersionError} */
-  head(): { readonly head: StateHead; readonly counts: StoredCounts } {
+  /** Reads the state metadata and the row counts. Throws the same errors as {@link applied}. */
+  metadata(): { readonly metadata: StateMetadata; readonly counts: StoredCounts } {
     const found = this.applied()
-    const bytes = this.#meta(metaKeys.membership)
+    const bytes = this.#meta(stateMetaKeys.membership)
     const membership = bytes && decodeMembership(bytes)
-    return { head: Object.freeze({ applied: found.applied, membership }), counts: found.counts }
+    return { metadata: Object.freeze({ applied: found.applied, membership }), counts: found.counts }
   }
 
-  /** @throws {FormatVersionError} a later version of Holdfast wrote it */
+  /** @throws {FormatVersionError} If the state has an unsupported format version. */
   format(): StateFormat {
-    const stored = this.#meta(metaKeys.format)
-    if (stored === undefined || stored.length < 5) throw this.corrupt('the format is missing')
+    const stored = this.#meta(stateMetaKeys.format)
+    if (stored === undefined || stored.length < 5) throw this.corrupt('the format record is missing')
     const { version, format } = decodeFormat(stored)
     if (version !== formatVersion)
       throw new FormatVersionError(this.#name, version, formatVersion, 'the state')
     return format
   }
 
-  corrupt(what: string): CorruptionError {
-    return new CorruptionError({ log: this.#name }, what)
+  corrupt(description: string): CorruptionError {
+    return new CorruptionError({ log: this.#name }, description)
   }
 
-  #notThere(key: Uint8Array): CorruptionError {
-    return this.corrupt(`row ${show(key)} was listed and is not there`)
+  #missingRowError(key: Uint8Array): CorruptionError {
+    return this.corrupt(`row ${formatKey(key)} appears in a scan but cannot be looked up`)
   }
 
-  #rowOrDefect(key: Uint8Array): Row | CorruptionError | FormatVersionError {
+  #rowOrError(key: Uint8Array): Row | CorruptionError | FormatVersionError {
     try {
-      return this.row(key) ?? this.#notThere(key)
+      return this.row(key) ?? this.#missingRowError(key)
     } catch (error) {
       if (error instanceof CorruptionError || error instanceof FormatVersionError) return error
       throw error
     }
   }
 
-  #rowAt(key: Uint8Array, copyOf: (value: Uint8Array) => Uint8Array): Row | undefined {
+  #readRow(key: Uint8Array, copyValue: (value: Uint8Array) => Uint8Array): Row | undefined {
     const stored = this.rows.peek(key)
     if (stored === undefined) return undefined
-    const row = this.#rowOf(key, stored)
-    return { ...row, value: copyOf(row.value) }
+    const row = this.#decodeRow(key, stored)
+    return { ...row, value: copyValue(row.value) }
   }
 
-  /** Its value is a part of `stored`. */
-  #rowOf(key: Uint8Array, stored: Uint8Array): Row {
-    const { payload, defect } = openFrame(key, stored)
-    if (defect !== undefined) throw this.#damaged(`row ${show(key)}`, defect)
-    if (payload.length < packedBytesMin) throw this.corrupt(`row ${show(key)} is too short`)
-    return openRow(payload, key)
+  /** Verifies and decodes a row. The returned value is a view into `stored`. */
+  #decodeRow(key: Uint8Array, stored: Uint8Array): Row {
+    const { payload, error } = decodeFrameInPlace(key, stored)
+    if (error !== undefined) throw this.#frameError(`row ${formatKey(key)}`, error)
+    if (payload.length < minPackedBytes) throw this.corrupt(`row ${formatKey(key)} is too short`)
+    return viewPackedRow(payload, key)
   }
 
   #meta(key: Uint8Array): Uint8Array | undefined {
     const stored = this.meta.peek(key)
     if (stored === undefined) return undefined
-    const { payload, defect } = decodeFrame(key, stored)
-    if (defect !== undefined) throw this.#damaged(`record "${Buffer.from(key).toString()}"`, defect)
+    const { payload, error } = decodeFrame(key, stored)
+    if (error !== undefined) throw this.#frameError(`record "${Buffer.from(key).toString()}"`, error)
     return payload
   }
 
-  #damaged(what: string, defect: FrameDefect): CorruptionError | FormatVersionError {
-    return defect.kind === 'version'
-      ? new FormatVersionError(this.#name, defect.found, frameVersion, what)
-      : this.corrupt(`${what} has ${describeDefect(defect)}`)
+  #frameError(description: string, error: FrameError): CorruptionError | FormatVersionError {
+    return error.kind === 'version'
+      ? new FormatVersionError(this.#name, error.found, frameVersion, description)
+      : this.corrupt(`${description} has ${formatFrameError(error)}`)
   }
 }
 
-/** Memory of its own would take a small value longer than all the rest of reading it. */
-function copyInSharedMemory(value: Uint8Array): Uint8Array {
+/** Copies into Node's buffer pool, because a separate allocation would dominate the cost of a small read. */
+function copyToPooledBuffer(value: Uint8Array): Uint8Array {
   const copy = Buffer.allocUnsafe(value.length)
   copy.set(value)
   return copy
 }
 
-/** LMDB refuses keys that are much longer than ours; cut down to one byte more, a bound lies between the same keys. */
-function boundsOf({ from = lowest, to = highest }: RowRange): KeyRange {
+/**
+ * Converts a range to LMDB bounds. LMDB rejects oversized keys, so each bound is truncated to one byte more
+ * than the maximum key length, which selects the same rows.
+ */
+function toKeyRange({ from = lowest, to = highest }: RowRange): LmdbKeyRange {
   return {
     from: from.length === 0 ? lowest : from.subarray(0, highest.length),
     to: to.subarray(0, highest.length),
   }
 }
 
-function upperLeaseKey(expireAt: number): Uint8Array {
+function upperExpiryKey(expireAt: number): Uint8Array {
   if (expireAt > Number.MAX_SAFE_INTEGER) return new Uint8Array(8).fill(0xff)
-  return leaseKey({ expireAt, key: noValue })
+  return encodeExpiryKey({ expireAt, key: noValue })
 }
 
-function show(key: Uint8Array): string {
+function formatKey(key: Uint8Array): string {
   const hex = Buffer.from(key.subarray(0, 20)).toString('hex')
   return key.length > 20 ? `${hex}... of ${key.length} bytes` : hex
 }

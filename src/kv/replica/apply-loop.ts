@@ -1,8 +1,8 @@
 /** Applies what is committed, in order, a batch at a time, until there is no more, it is paused, or something fails. */
 import { setImmediate } from 'node:timers/promises'
-import { failIfAsked, HoldfastError, notify, reasonOf, WriteFailedError } from '../../base/index.ts'
+import { hitFailpoint, HoldfastError, notify, reasonOf, WriteFailedError } from '../../base/index.ts'
 import type { ApplyEntry } from '../core/check-batch.ts'
-import type { ApplyReport, StateMachine } from '../state-machine.ts'
+import type { ApplyReport, KeyValueStore } from '../key-value-store.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicatedLog } from './replicated-log.ts'
 
@@ -11,7 +11,7 @@ const retryMs = 1000
 
 export interface ApplyLoopParts {
   readonly log: ReplicatedLog
-  readonly machine: StateMachine
+  readonly machine: KeyValueStore
   readonly settings: ReplicaSettings
   /** A batch was applied. */
   readonly onApplied: (entries: readonly ApplyEntry[], report: ApplyReport) => void
@@ -92,10 +92,10 @@ export class ApplyLoop {
     if (log.durableIndex < this.#next) await log.flushed()
     const entries = log.entries(this.#next, Math.min(this.#committed, log.durableIndex), settings.batch)
     const at = { log: log.name, operation: 'apply' }
-    failIfAsked(settings.failpoints, 'replica.apply.before', at)
+    hitFailpoint(settings.failpoints, 'replica.apply.before', at)
     const report = await machine.applyBatch(entries)
     try {
-      failIfAsked(settings.failpoints, 'replica.apply.after', at)
+      hitFailpoint(settings.failpoints, 'replica.apply.after', at)
     } catch (error) {
       throw error instanceof HoldfastError ? new LostReportError(error) : error
     }

@@ -1,15 +1,15 @@
 /** Brings a log and a state machine to where a replica can go on, whatever a crash left between them. */
-import { failIfAsked, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
-import { assertFits, isUntold, type UnusableSnapshot } from '../../raft/index.ts'
+import { hitFailpoint, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
+import { assertConsistent, isInstallPending, type UnusableSnapshot } from '../../raft/index.ts'
 import type { SnapshotManifest } from '../snapshots/manifest.ts'
-import type { RecoveryInfo, StateMachine } from '../state-machine.ts'
+import type { RecoveryInfo, KeyValueStore } from '../key-value-store.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicatedLog } from './replicated-log.ts'
 
 /** @throws {ReplicaMismatchError} they do not fit, and both stay open */
 export async function joinLogAndState(
   log: ReplicatedLog,
-  machine: StateMachine,
+  machine: KeyValueStore,
   { clusterId, failpoints }: ReplicaSettings,
 ): Promise<RecoveryInfo> {
   assertSameCluster(log, machine, clusterId)
@@ -19,10 +19,10 @@ export async function joinLogAndState(
   const isInside = log.purgeBoundary.index <= index && index <= log.lastIndex
   const snapshots = isInside ? [] : await machine.listSnapshots()
   const places = snapshots.map(({ applied }) => applied)
-  if (isUntold(log.lastIndex, { index, term }, places)) log.install({ index, term })
+  if (isInstallPending(log.lastIndex, { index, term }, places)) log.install({ index, term })
   const damaged = index < log.purgeBoundary.index ? await catchUp(log, machine, snapshots) : []
-  assertFits(log, machine.applied(), damaged)
-  failIfAsked(failpoints, 'replica.open.fit', { log: log.name, operation: 'open a replica' })
+  assertConsistent(log, machine.applied(), damaged)
+  hitFailpoint(failpoints, 'replica.open.checked', { log: log.name, operation: 'open a replica' })
   if (clusterId !== undefined && log.clusterId === undefined) log.bind(clusterId)
   await machine.start()
   return recovery
@@ -31,7 +31,7 @@ export async function joinLogAndState(
 /** Begins with the newest of this node's own snapshots that reaches the log and can be read. Returns those that cannot. */
 async function catchUp(
   log: ReplicatedLog,
-  machine: StateMachine,
+  machine: KeyValueStore,
   snapshots: readonly SnapshotManifest[],
 ): Promise<readonly UnusableSnapshot[]> {
   const damaged: UnusableSnapshot[] = []
@@ -49,7 +49,7 @@ async function catchUp(
   return damaged
 }
 
-async function installOwn(machine: StateMachine, id: string): Promise<void> {
+async function installOwn(machine: KeyValueStore, id: string): Promise<void> {
   const source = await machine.openSnapshot(id)
   try {
     const install = await machine.beginInstall(source.manifest)
@@ -61,7 +61,7 @@ async function installOwn(machine: StateMachine, id: string): Promise<void> {
   }
 }
 
-function assertSameCluster(log: ReplicatedLog, machine: StateMachine, asked: string | undefined): void {
+function assertSameCluster(log: ReplicatedLog, machine: KeyValueStore, asked: string | undefined): void {
   const told = [
     ['the log is of', log.clusterId],
     ['the state machine is of', machine.clusterId || undefined],

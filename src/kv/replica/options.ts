@@ -1,14 +1,14 @@
 /** What a replica can be told. */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
-  failpointsOr,
+  resolveFailpoints,
   InvalidArgumentError,
   type StoreObserver,
-  show,
+  formatValue,
   silentObserver,
 } from '../../base/index.ts'
 import type { SnapshotManifest } from '../snapshots/manifest.ts'
-import type { ApplyReport } from '../state-machine.ts'
+import type { ApplyReport } from '../key-value-store.ts'
 
 /** Told of what a replica does by itself. What a listener throws changes nothing. Failures that it gets over are told to the `observer`. */
 export interface ReplicaListener {
@@ -82,7 +82,7 @@ export function settingsOf(options: ReplicaOptions): ReplicaSettings {
     keepEntries: options.keepEntries ?? 1000,
     listener: options.listener ?? {},
     observer: options.observer ?? silentObserver,
-    failpoints: failpointsOr(options.failpoints),
+    failpoints: resolveFailpoints(options.failpoints),
   }
   checkSettings(settings)
   return settings
@@ -95,7 +95,7 @@ function checkSettings({ batch, snapshots, purge, keepEntries }: ReplicaSettings
   if (purge !== 'snapshot' && purge !== 'durableApplied') {
     throw new InvalidArgumentError(
       'purge',
-      `Cannot purge to ${show(purge)}: give 'snapshot' or 'durableApplied'`,
+      `Cannot purge to ${formatValue(purge)}: give 'snapshot' or 'durableApplied'`,
     )
   }
   if (snapshots === false) return
@@ -105,5 +105,5 @@ function checkSettings({ batch, snapshots, purge, keepEntries }: ReplicaSettings
 
 function checkAtLeast(argument: string, value: unknown, least: number): void {
   if (typeof value === 'number' && value >= least) return
-  throw new InvalidArgumentError(argument, `Cannot use ${show(value)} as ${argument}: give ${least} or more`)
+  throw new InvalidArgumentError(argument, `Cannot use ${formatValue(value)} as ${argument}: give ${least} or more`)
 }

@@ -76,6 +76,6 @@ export function paxosReplicatedLog(paxos: PaxosStorage<Uint8Array>): ReplicatedL
     },
     bind: (clusterId) => noteCluster(log, clusterId),
     close: () => paxos.close(),
-    abandon: () => log.abandon(),
+    abandon: () => log.simulateCrash(),
   }
 }

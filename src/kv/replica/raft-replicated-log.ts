@@ -28,10 +28,10 @@ export function raftReplicatedLog(raft: RaftStorage): ReplicatedLog {
       return Math.max(hardState.load()?.commit ?? 0, log.purgeBoundary.index)
     },
     get clusterId() {
-      return readCluster(log.log)
+      return readCluster(raft.logStore)
     },
     attach(state) {
-      raft.state = state
+      raft.attachStateMachine(state)
     },
     flushed: () => raft.save({}),
     commit(index) {
@@ -55,9 +55,9 @@ export function raftReplicatedLog(raft: RaftStorage): ReplicatedLog {
       )
     },
     install: (id) => log.installSnapshot(id),
-    bind: (clusterId) => noteCluster(log.log, clusterId),
+    bind: (clusterId) => noteCluster(raft.logStore, clusterId),
     close: () => raft.close(),
-    abandon: () => raft.abandon(),
+    abandon: () => raft.simulateCrash(),
   }
 }
 

@@ -9,14 +9,14 @@
 import {
   checkIndex,
   checkObject,
-  failIfAsked,
+  hitFailpoint,
   LogClosedError,
   notify,
   PoisonedError,
   type ReplicaSite,
   type ReplicaStats,
   replicaSites,
-  toldOpenFailure,
+  reportOpenFailure,
   UnavailableError,
 } from '../../base/index.ts'
 import type { LogId } from '../../raft/index.ts'
@@ -25,7 +25,7 @@ import type { ApplyResult } from '../core/plan-batch.ts'
 import type { AppliedState } from '../core/values.ts'
 import type { SnapshotInstall, SnapshotManifest } from '../snapshots/manifest.ts'
 import { checkManifest } from '../snapshots/manifest-codec.ts'
-import type { ApplyReport, RecoveryInfo, StateMachine } from '../state-machine.ts'
+import type { ApplyReport, RecoveryInfo, KeyValueStore } from '../key-value-store.ts'
 import { ApplyLoop } from './apply-loop.ts'
 import { joinLogAndState } from './join-log-and-state.ts'
 import { type ReplicaOptions, type ReplicaSettings, settingsOf } from './options.ts'
@@ -34,7 +34,7 @@ import type { ReplicatedLog } from './replicated-log.ts'
 import { SnapshotKeeper, type SnapshotKeeperParts } from './snapshot-keeper.ts'
 
 export class Replica {
-  readonly stateMachine: StateMachine
+  readonly stateMachine: KeyValueStore
   /** What opening the state machine found. */
   readonly recovery: RecoveryInfo
   readonly #log: ReplicatedLog
@@ -56,7 +56,7 @@ export class Replica {
    */
   static async open(
     log: ReplicatedLog,
-    stateMachine: StateMachine,
+    stateMachine: KeyValueStore,
     options: ReplicaOptions = {},
   ): Promise<Replica> {
     const settings = settingsOf(options)
@@ -64,13 +64,13 @@ export class Replica {
     try {
       return await Replica.#open(log, stateMachine, settings)
     } catch (error) {
-      throw toldOpenFailure(settings.observer, { log: log.name, store: 'replica' }, error)
+      throw reportOpenFailure(settings.observer, { log: log.name, store: 'replica' }, error)
     }
   }
 
   static async #open(
     log: ReplicatedLog,
-    stateMachine: StateMachine,
+    stateMachine: KeyValueStore,
     settings: ReplicaSettings,
   ): Promise<Replica> {
     const recovery = await joinLogAndState(log, stateMachine, settings)
@@ -215,7 +215,7 @@ export class Replica {
     if (this.#isClosed) return
     this.#beginEnd()
     void this.#loop.halt()
-    this.stateMachine.abandon()
+    this.stateMachine.simulateCrash()
     this.#log.abandon()
   }
 
@@ -301,7 +301,7 @@ export class Replica {
   }
 
   #failIfAsked(site: ReplicaSite, operation: string): void {
-    failIfAsked(this.#settings.failpoints, site, { log: this.#log.name, operation })
+    hitFailpoint(this.#settings.failpoints, site, { log: this.#log.name, operation })
   }
 }
 

@@ -2,7 +2,7 @@
  * The port: what a replica needs of a log, whichever engine writes it. Indexes are safe integers from 1 on. Calls are synchronous
  * but for `flushed`.
  */
-import type { ComparedLog, DurableState, LogId } from '../../raft/index.ts'
+import type { LogTermView, DurableState, LogId } from '../../raft/index.ts'
 import type { ApplyEntry } from '../core/check-batch.ts'
 
 export interface EntriesLimit {
@@ -11,7 +11,7 @@ export interface EntriesLimit {
   readonly bytes: number
 }
 
-export interface ReplicatedLog extends ComparedLog {
+export interface ReplicatedLog extends LogTermView {
   /** The last entry that is on disk. */
   readonly durableIndex: number
   /** What the log itself knows to be committed; may be behind. */

@@ -1,15 +1,15 @@
 /** Takes a replica's snapshots when they are due, and purges its log behind them: never beyond what is durable elsewhere. */
 
 import type { ReplicaSite } from '../../base/index.ts'
-import { failIfAsked, notify, PurgeRefusedError, reasonOf } from '../../base/index.ts'
+import { hitFailpoint, notify, PurgeRefusedError, reasonOf } from '../../base/index.ts'
 import type { SnapshotManifest } from '../snapshots/manifest.ts'
-import type { StateMachine } from '../state-machine.ts'
+import type { KeyValueStore } from '../key-value-store.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicatedLog } from './replicated-log.ts'
 
 export interface SnapshotKeeperParts {
   readonly log: ReplicatedLog
-  readonly machine: StateMachine
+  readonly machine: KeyValueStore
   readonly settings: ReplicaSettings
   /** The newest that is durable. */
   readonly snapshot: SnapshotManifest | undefined
@@ -117,6 +117,6 @@ export class SnapshotKeeper {
 
   #failIfAsked(site: ReplicaSite, operation: string): void {
     const { log, settings } = this.#parts
-    failIfAsked(settings.failpoints, site, { log: log.name, operation })
+    hitFailpoint(settings.failpoints, site, { log: log.name, operation })
   }
 }

@@ -1,17 +1,19 @@
-/** A new state out of an image, beside the present one. */
 import { FormatVersionError, SnapshotError } from '../../base/index.ts'
 import type { ImageContent, StateBackend, StateBuilder } from '../backend.ts'
-import { StreamDefectError } from '../canonical/decode-state.ts'
+import { StreamDecodeError } from '../canonical/decode-state.ts'
 import { readState } from '../canonical/read-state.ts'
-import type { StateFormat, StateHead, StoredCounts } from '../core/values.ts'
+import type { StateFormat, StateMetadata, StoredCounts } from '../core/values.ts'
 import type { InstallDirectory } from './install-directory.ts'
 import type { SnapshotManifest } from './manifest.ts'
 import { snapshotMismatch } from './manifest-codec.ts'
 
 /**
- * Builds the state of the image in `directory`, complete and durable, and not in use yet.
- * @throws {SnapshotError} `corrupt`, `incomplete`: the image is damaged; `mismatch`: it is not what the manifest says
- * @throws {WriteFailedError}
+ * Builds a new state from the snapshot image in `directory`. The result is complete and durable, but the
+ * current state stays active until the builder is published.
+ *
+ * @throws {SnapshotError} With kind `corrupt` or `incomplete` if the image cannot be decoded, or `mismatch`
+ *   if it does not match its manifest.
+ * @throws {WriteFailedError} If the new state cannot be written.
  */
 export async function buildState(backend: StateBackend, directory: InstallDirectory): Promise<StateBuilder> {
   const { manifest } = directory
@@ -23,26 +25,27 @@ async function fromNative(
   { manifest, imagePath }: InstallDirectory,
 ): Promise<StateBuilder> {
   const { native } = backend
-  if (native?.kind !== manifest.kind) throw snapshotMismatch(manifest.id, `its kind is ${manifest.kind}`)
+  if (native?.kind !== manifest.kind)
+    throw snapshotMismatch(manifest.id, `this backend does not support snapshots of kind ${manifest.kind}`)
   const builder = await native.build(imagePath.absolute)
-  return discardingOnError(builder, async () => {
+  return discardOnError(builder, async () => {
     checkContent(manifest, builder)
-    await builder.finish(builder.head)
+    await builder.finish(builder.metadata)
   })
 }
 
 async function fromStream(backend: StateBackend, directory: InstallDirectory): Promise<StateBuilder> {
   const builder = await backend.build()
-  return discardingOnError(builder, async () => {
+  return discardOnError(builder, async () => {
     const content = await readState(directory.blocks(), (rows) => builder.add(rows)).catch((error) => {
-      throw asSnapshotError(directory.manifest.id, error)
+      throw toSnapshotError(directory.manifest.id, error)
     })
     checkContent(directory.manifest, content)
-    await builder.finish(content.head)
+    await builder.finish(content.metadata)
   })
 }
 
-async function discardingOnError(builder: StateBuilder, body: () => Promise<void>): Promise<StateBuilder> {
+async function discardOnError(builder: StateBuilder, body: () => Promise<void>): Promise<StateBuilder> {
   try {
     await body()
     return builder
@@ -52,31 +55,43 @@ async function discardingOnError(builder: StateBuilder, body: () => Promise<void
   }
 }
 
-/** @throws {SnapshotError} `mismatch`: the label is not that of the content */
-function checkContent(manifest: SnapshotManifest, { head, format, counts }: ImageContent): void {
-  const said = labelOf(manifest, manifest, manifest)
-  const found = labelOf(head, format, { counts })
-  if (said !== found) throw snapshotMismatch(manifest.id, `its manifest says ${said}, and in it is ${found}`)
+/** @throws {SnapshotError} With kind `mismatch` if the image does not match its manifest. */
+function checkContent(manifest: SnapshotManifest, { metadata, format, counts }: ImageContent): void {
+  const declared = summarize(manifest, manifest, manifest)
+  const found = summarize(metadata, format, { counts })
+  if (declared !== found)
+    throw snapshotMismatch(manifest.id, `the manifest declares ${declared}, but the image contains ${found}`)
 }
 
-function labelOf(
-  { applied, membership }: StateHead,
+function summarize(
+  { applied, membership }: StateMetadata,
   { clusterId, isTtlEnabled }: StateFormat,
   { counts }: { readonly counts: StoredCounts },
 ): string {
-  const { index, term, clock, chain } = applied
+  const { index, term, clock, rollingChecksum } = applied
   const member = membership && [
     membership.at.index,
     membership.at.term,
     Buffer.from(membership.bytes).toString('base64'),
   ]
-  const { keys, leases, bytes } = counts
-  return JSON.stringify([index, term, clock, chain, member, clusterId, isTtlEnabled, keys, leases, bytes])
+  const { keys, expiringKeys, bytes } = counts
+  return JSON.stringify([
+    index,
+    term,
+    clock,
+    rollingChecksum,
+    member,
+    clusterId,
+    isTtlEnabled,
+    keys,
+    expiringKeys,
+    bytes,
+  ])
 }
 
-function asSnapshotError(id: string, error: unknown): unknown {
-  if (!(error instanceof StreamDefectError)) return error
+function toSnapshotError(id: string, error: unknown): unknown {
+  if (!(error instanceof StreamDecodeError)) return error
   if (error.kind === 'version') return new FormatVersionError(id, 2, 1, 'the canonical stream')
-  const message = `Cannot use snapshot ${id}: its image has ${error.message}; fetch another`
+  const message = `Cannot use snapshot ${id}: invalid image (${error.message}). Fetch another snapshot`
   return new SnapshotError({ snapshot: id, kind: error.kind }, message, { cause: error })
 }

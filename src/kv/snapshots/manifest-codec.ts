@@ -17,7 +17,7 @@ import { blockBytes, type SnapshotManifest } from './manifest.ts'
 const magic = Buffer.from('HFMANIF\x01', 'latin1')
 export const trailerFixedBytes: number = 8 + magic.length
 const manifestBytesMax = 64 * 1024 * 1024
-const manifestVersion = 1
+const manifestVersion = 2
 
 type ManifestBody = Omit<SnapshotManifest, 'id'>
 
@@ -85,7 +85,7 @@ export function checkManifest(manifest: SnapshotManifest): SnapshotManifest {
   if (version > manifestVersion)
     throw new FormatVersionError(String(manifest.id), version, manifestVersion, 'the manifest of a snapshot')
   if (version !== manifestVersion) throw noManifest(`it has version ${version}`)
-  for (const part of ['index', 'term', 'clock', 'chain'] as const) checkIndex(part, applied?.[part])
+  for (const part of ['index', 'term', 'clock', 'rollingChecksum'] as const) checkIndex(part, applied?.[part])
   checkIndex('bytes', bytes)
   if (!Array.isArray(checksums) || checksums.length !== Math.ceil(bytes / blockBytes))
     throw noManifest('it has not a checksum for each block')
@@ -103,13 +103,13 @@ export function snapshotMismatch(id: string, what: string, options?: ErrorOption
 function plainOf(manifest: ManifestBody): object {
   const { version, kind, clusterId, isTtlEnabled, applied, membership, bytes, checksums, root, counts } =
     manifest
-  const { index, term, clock, chain } = applied
+  const { index, term, clock, rollingChecksum } = applied
   return {
     version,
     kind,
     clusterId,
     isTtlEnabled,
-    applied: { index, term, clock, chain },
+    applied: { index, term, clock, rollingChecksum },
     membership: membership && {
       index: membership.at.index,
       term: membership.at.term,
@@ -118,7 +118,7 @@ function plainOf(manifest: ManifestBody): object {
     bytes,
     checksums,
     root,
-    counts: { keys: counts.keys, leases: counts.leases, bytes: counts.bytes },
+    counts: { keys: counts.keys, expiringKeys: counts.expiringKeys, bytes: counts.bytes },
   }
 }
 

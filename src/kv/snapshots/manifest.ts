@@ -1,5 +1,5 @@
 /** What is known of a state machine's snapshot, and the two ends of its way to another replica. */
-import type { AppliedState, Membership, StateFormat, StoredCounts } from '../core/values.ts'
+import type { AppliedState, AppliedMembership, StateFormat, StoredCounts } from '../core/values.ts'
 
 /** Bytes of every block but the last. */
 export const blockBytes: number = 1024 * 1024
@@ -10,13 +10,13 @@ export const blockBytes: number = 1024 * 1024
  */
 export interface SnapshotManifest extends StateFormat {
   /** Of the manifest and of the image. */
-  readonly version: 1
+  readonly version: 2
   /** `stream`: canonical, for any state machine. Anything else is a backend's own: `lmdb`. */
   readonly kind: string
   /** In the store that it comes from. */
   readonly id: string
   readonly applied: AppliedState
-  readonly membership: Membership | undefined
+  readonly membership: AppliedMembership | undefined
   /** Length of the image. */
   readonly bytes: number
   /** CRC-32 of each block of the image: 1 MiB each, and what is left. */

@@ -35,7 +35,7 @@ export async function openImage(store: SnapshotStore, id: string): Promise<Snaps
 
 async function manifestOf(file: SnapshotFile): Promise<SnapshotManifest> {
   const { id, bytes, index, term } = file.info
-  if (bytes < trailerFixedBytes) throw file.damaged('corrupt', 'it is no snapshot of a state machine')
+  if (bytes < trailerFixedBytes) throw file.markCorrupt('corrupt', 'it is no snapshot of a state machine')
   const fixed = await file.read(bytes - trailerFixedBytes, trailerFixedBytes)
   try {
     const textBytes = textBytesOf(fixed)
@@ -47,7 +47,7 @@ async function manifestOf(file: SnapshotFile): Promise<SnapshotManifest> {
     return manifest
   } catch (error) {
     if (error instanceof FormatVersionError) throw error
-    throw file.damaged('corrupt', messageOf(error), error)
+    throw file.markCorrupt('corrupt', messageOf(error), error)
   }
 }
 
@@ -70,7 +70,7 @@ class ImageSource implements SnapshotSource {
       const piece = await this.#file.read(block * blockBytes, blockLength(bytes, block), memory)
       const checksum = crc32(piece, 0)
       if (checksum !== checksums[block])
-        throw this.#file.damaged('corrupt', `block ${block} of its image is damaged`)
+        throw this.#file.markCorrupt('corrupt', `block ${block} of its image is damaged`)
       yield { block, bytes: piece, checksum }
     }
   }

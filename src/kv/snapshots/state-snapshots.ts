@@ -3,7 +3,7 @@
 import type { StateSite } from '../../base/index.ts'
 import {
   classifyWriteFailure,
-  failIfAsked,
+  hitFailpoint,
   HoldfastError,
   notify,
   reasonOf,
@@ -14,11 +14,11 @@ import {
 import { Path } from '../../files/index.ts'
 import { SnapshotStore, type UnusableSnapshot } from '../../raft/index.ts'
 import type { StateBackend, StateBuilder } from '../backend.ts'
-import { type AppliedState, emptyHead } from '../core/values.ts'
-import { Mark } from '../mark.ts'
-import type { CreateSnapshotRequest } from '../state-machine.ts'
+import { type AppliedState, emptyMetadata } from '../core/values.ts'
+import { MarkerFile } from '../marker-file.ts'
+import type { CreateSnapshotRequest } from '../key-value-store.ts'
 import type { StateMachineSettings } from '../stored/options.ts'
-import type { Turns } from '../stored/turns.ts'
+import type { Mutex } from '../stored/mutex.ts'
 import { buildState } from './build-state.ts'
 import { checkFits } from './check-fits.ts'
 import { InstallDirectory } from './install-directory.ts'
@@ -34,7 +34,7 @@ export interface SnapshotsParts {
   readonly backend: StateBackend
   readonly settings: StateMachineSettings
   readonly observer: StoreObserver
-  readonly turns: Turns
+  readonly mutex: Mutex
   /** The state machine cannot go on. */
   readonly fail: (error: unknown) => void
   /** What `take` returns, called when everything that was applied is durable. */
@@ -47,7 +47,7 @@ export class StateSnapshots {
   readonly #parts: SnapshotsParts
   readonly #directory: Path
   /** From before the empty state is in use until the old snapshots are gone: none of a state that was given up stays. */
-  readonly #resetMark: Mark
+  readonly #resetMark: MarkerFile
   #store: SnapshotStore | undefined
   #creating: Promise<SnapshotManifest> | undefined
   #install: StoredInstall | undefined
@@ -57,7 +57,7 @@ export class StateSnapshots {
   constructor(parts: SnapshotsParts) {
     this.#parts = parts
     this.#directory = new Path(parts.backend.directory, parts.backend.fileSystem)
-    this.#resetMark = new Mark(this.#directory, 'reset')
+    this.#resetMark = new MarkerFile(this.#directory, 'reset')
   }
 
   /** Opens the store, and ends a reset that a crash cut short. Returns what cannot be used. */
@@ -108,7 +108,7 @@ export class StateSnapshots {
   async beginInstall(manifest: SnapshotManifest): Promise<SnapshotInstall> {
     checkManifest(manifest)
     checkFits(this.#parts.backend, manifest)
-    const { applied } = this.#parts.backend.head
+    const { applied } = this.#parts.backend.metadata
     if (manifest.applied.index === applied.index) return installedAlready(manifest, applied)
     if (this.#install !== undefined) {
       const message = `Cannot install snapshot ${manifest.id}: another is being received; commit or abort it first`
@@ -136,7 +136,7 @@ export class StateSnapshots {
     const { backend } = this.#parts
     const builder = await backend.build()
     try {
-      await builder.finish(emptyHead)
+      await builder.finish(emptyMetadata)
       this.#failIfAsked('state.reset.publish', 'reset')
       this.#resetMark.set()
     } catch (error) {
@@ -211,14 +211,14 @@ export class StateSnapshots {
   }
 
   async #installVerified(received: InstallDirectory, signal: AbortSignal | undefined): Promise<AppliedState> {
-    const { backend, turns } = this.#parts
+    const { backend, mutex } = this.#parts
     const until = AbortSignal.any([this.#closing.signal, ...(signal === undefined ? [] : [signal])])
     this.#failIfAsked('state.install.build', 'install a snapshot')
     const builder = await buildState(backend, received)
     try {
       await this.#keep(received, until)
       until.throwIfAborted()
-      return await turns.run(() => this.#publish(builder, received.manifest))
+      return await mutex.run(() => this.#publish(builder, received.manifest))
     } finally {
       await builder.discard()
       await this.#removeOld()
@@ -241,7 +241,7 @@ export class StateSnapshots {
       store: this.#opened(),
       label: manifest,
       operation: 'install',
-      pieces: received.blocks(),
+      chunks: received.blocks(),
       counts: () => manifest.counts,
       onWritten: (written) => {
         if (written.root !== manifest.root)
@@ -256,7 +256,7 @@ export class StateSnapshots {
     this.#closing.signal.throwIfAborted()
     // Batches were applied meanwhile.
     checkFits(this.#parts.backend, manifest)
-    if (manifest.applied.index === backend.head.applied.index) return backend.head.applied
+    if (manifest.applied.index === backend.metadata.applied.index) return backend.metadata.applied
     this.#failIfAsked('state.install.publish', 'install a snapshot')
     try {
       await builder.publish()
@@ -265,7 +265,7 @@ export class StateSnapshots {
       throw error
     }
     onReplaced()
-    return backend.head.applied
+    return backend.metadata.applied
   }
 
   #openInstallDirectory(manifest: SnapshotManifest): InstallDirectory {
@@ -275,7 +275,7 @@ export class StateSnapshots {
   /** After the empty state is in use, or after it is known that it never was. */
   async #endReset(): Promise<void> {
     const store = this.#opened()
-    if (this.#parts.backend.head.applied.index === 0) {
+    if (this.#parts.backend.metadata.applied.index === 0) {
       for (const { id } of [...store.list(), ...store.unusable()]) await store.remove(id)
     }
     this.#resetMark.clear()
@@ -288,6 +288,6 @@ export class StateSnapshots {
 
   #failIfAsked(site: StateSite, operation: string): void {
     const { settings, backend } = this.#parts
-    failIfAsked(settings.failpoints, site, { log: backend.name, operation })
+    hitFailpoint(settings.failpoints, site, { log: backend.name, operation })
   }
 }

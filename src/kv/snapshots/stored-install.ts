@@ -1,5 +1,5 @@
 /** The receiving end of a snapshot's way. */
-import { asCleanRefusal, checkIndex, InvalidArgumentError, SnapshotError, show } from '../../base/index.ts'
+import { toRecoverableError, checkIndex, InvalidArgumentError, SnapshotError, formatValue } from '../../base/index.ts'
 import { crc32 } from '../../codec/index.ts'
 import type { AppliedState } from '../core/values.ts'
 import type { InstallDirectory } from './install-directory.ts'
@@ -79,7 +79,7 @@ export class StoredInstall implements SnapshotInstall {
     if (!(bytes instanceof Uint8Array) || block >= checksums.length) {
       throw new InvalidArgumentError(
         'block',
-        `Cannot take block ${block} of ${checksums.length}, ${show(bytes)}`,
+        `Cannot take block ${block} of ${checksums.length}, ${formatValue(bytes)}`,
       )
     }
     const isRight = bytes.length === blockLength(imageBytes, block) && crc32(bytes, 0) === checksums[block]
@@ -106,7 +106,7 @@ export class StoredInstall implements SnapshotInstall {
       return await body()
     } catch (cause) {
       if (isVerdict(cause)) await this.#end()
-      throw asCleanRefusal({ log: this.#steps.name, operation: 'install a snapshot' }, cause)
+      throw toRecoverableError({ log: this.#steps.name, operation: 'install a snapshot' }, cause)
     }
   }
 }

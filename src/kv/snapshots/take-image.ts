@@ -1,38 +1,38 @@
-/** Images of the present state, ready to be written into the store. */
+/** Takes point-in-time images of the state for the snapshot store. */
 import { InvalidArgumentError } from '../../base/index.ts'
 import type { StateBackend } from '../backend.ts'
-import { encodeStateInTurns } from '../canonical/encode-state.ts'
-import { noCounts, type StoredCounts } from '../core/values.ts'
+import { encodeStateAsync } from '../canonical/encode-state.ts'
+import { emptyCounts, type StoredCounts } from '../core/values.ts'
 import type { ImageWriting } from './write-image.ts'
 
-export interface TakenImage extends Pick<ImageWriting, 'label' | 'pieces' | 'counts'> {
-  /** Twice is fine. */
+interface PinnedImage extends Pick<ImageWriting, 'label' | 'chunks' | 'counts'> {
+  /** Unpins the state. Idempotent. */
   release(): void
 }
 
-/** The canonical stream of this moment. */
-export function takeStream(backend: StateBackend): TakenImage {
+/** Pins the current state and encodes it as a canonical stream, which any backend can read. */
+export function takeStream(backend: StateBackend): PinnedImage {
   const pin = backend.pin()
-  let counts: StoredCounts = noCounts
+  let counts: StoredCounts = emptyCounts
   const onFooter = (found: StoredCounts): void => {
     counts = found
   }
   return {
-    label: { kind: 'stream', ...backend.format, ...pin.head },
-    pieces: encodeStateInTurns(pin, backend.format, onFooter),
+    label: { kind: 'stream', ...backend.format, ...pin.metadata },
+    chunks: encodeStateAsync(pin, backend.format, onFooter),
     counts: () => counts,
     release: () => pin.release(),
   }
 }
 
-/** The backend's own files, as of this moment. */
-export function takeNative({ name, native }: StateBackend): TakenImage {
+/** Pins the current state and returns it in the backend's own file format. */
+export function takeNative({ name, native }: StateBackend): PinnedImage {
   if (native === undefined) {
     throw new InvalidArgumentError(
       'kind',
-      `State machine "${name}" has no native snapshots: make one of kind stream`,
+      `State machine "${name}" has no native snapshots. Use kind "stream"`,
     )
   }
-  const { head, format, counts, pieces, release } = native.take()
-  return { label: { kind: native.kind, ...format, ...head }, pieces, counts: () => counts, release }
+  const { metadata, format, counts, chunks, release } = native.take()
+  return { label: { kind: native.kind, ...format, ...metadata }, chunks, counts: () => counts, release }
 }

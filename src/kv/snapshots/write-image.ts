@@ -1,6 +1,6 @@
 /** An image into the store of snapshots: its bytes, then its manifest, then all of it published as one. */
 import type { SnapshotInfo, SnapshotStore, SnapshotWriter } from '../../raft/index.ts'
-import type { AppliedState, Membership, StateFormat, StoredCounts } from '../core/values.ts'
+import type { AppliedState, AppliedMembership, StateFormat, StoredCounts } from '../core/values.ts'
 import { BlockChecksums } from './block-checksums.ts'
 import type { SnapshotManifest } from './manifest.ts'
 import { encodeTrailer, rootOf } from './manifest-codec.ts'
@@ -9,7 +9,7 @@ import { encodeTrailer, rootOf } from './manifest-codec.ts'
 export interface ImageLabel extends StateFormat {
   readonly kind: string
   readonly applied: AppliedState
-  readonly membership: Membership | undefined
+  readonly membership: AppliedMembership | undefined
 }
 
 export interface ImageWriting {
@@ -17,7 +17,7 @@ export interface ImageWriting {
   readonly label: ImageLabel
   readonly operation: 'create' | 'install'
   /** Each needs to stay as it is until the next is asked for. */
-  readonly pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
+  readonly chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
   /** Asked when all pieces were written. */
   readonly counts: () => StoredCounts
   /** Called before it is published, with the manifest; may throw. */
@@ -45,10 +45,10 @@ export async function writeImage(writing: ImageWriting): Promise<SnapshotManifes
 
 async function writePieces(
   writer: SnapshotWriter,
-  { label, pieces, counts, signal }: ImageWriting,
+  { label, chunks, counts, signal }: ImageWriting,
 ): Promise<Omit<SnapshotManifest, 'id'>> {
   const sums = new BlockChecksums()
-  for await (const piece of pieces) {
+  for await (const piece of chunks) {
     signal?.throwIfAborted()
     sums.add(piece)
     await write(writer, piece)
@@ -58,7 +58,7 @@ async function writePieces(
   const { kind, clusterId, isTtlEnabled, applied, membership } = label
   const root = rootOf(bytes, checksums)
   return {
-    version: 1,
+    version: 2,
     kind,
     clusterId,
     isTtlEnabled,

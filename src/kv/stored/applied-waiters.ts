@@ -1,4 +1,4 @@
-/** Those who wait until an index is applied. */
+/** Tracks callers waiting for an index to be applied. */
 import type { AppliedState } from '../core/values.ts'
 
 interface Waiter {
@@ -10,7 +10,7 @@ interface Waiter {
 export class AppliedWaiters {
   readonly #waiters = new Set<Waiter>()
 
-  /** Resolves when {@link settle} is told of `index` or a later one. */
+  /** Resolves when {@link settle} is called with an applied index of at least `index`. */
   wait(index: number, signal?: AbortSignal): Promise<AppliedState> {
     return new Promise((resolve, reject) => {
       const abort = (): void => {
@@ -42,7 +42,7 @@ export class AppliedWaiters {
     }
   }
 
-  /** Nothing will be applied any more. */
+  /** Rejects all waiters. Called when the store closes or fails. */
   rejectAll(reason: unknown): void {
     for (const waiter of this.#waiters) waiter.reject(reason)
     this.#waiters.clear()

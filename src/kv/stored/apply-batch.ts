@@ -1,44 +1,50 @@
-/** One batch from its checks to its report. */
+/** Prepares a batch for writing and builds its report. */
 
 import type { StateBackend } from '../backend.ts'
 import type { ApplyEntry } from '../core/check-batch.ts'
 import { checkBatch } from '../core/check-batch.ts'
 import { type ApplyResult, type BatchPlan, planBatch } from '../core/plan-batch.ts'
-import { type AppliedState, type Lease, textOfKey } from '../core/values.ts'
-import type { ApplyReport } from '../state-machine.ts'
+import { type AppliedState, type ExpiryEntry, keyToString } from '../core/values.ts'
+import type { ApplyReport } from '../key-value-store.ts'
 import type { StateMachineSettings } from './options.ts'
 
-/** A batch that was checked and planned; nothing of it is written. */
-export interface PreparedBatch {
-  /** `undefined`: there is nothing to be written. */
+/** A batch that has been validated and planned but not yet written. */
+interface PreparedBatch {
+  /** Planned writes, or `undefined` if the batch has no new entries. */
   readonly plan: BatchPlan | undefined
-  readonly collected: readonly Lease[]
-  readonly known: readonly ApplyResult[]
+  readonly collected: readonly ExpiryEntry[]
+  readonly duplicateResults: readonly ApplyResult[]
 }
 
-/** @throws as `StateMachine.applyBatch`; nothing was changed */
+/** Validates and plans a batch without modifying the state. See `KeyValueStore.applyBatch` for errors. */
 export function prepareBatch(
   backend: StateBackend,
   entries: readonly ApplyEntry[],
   { settings, wantPrev }: { readonly settings: StateMachineSettings; readonly wantPrev: boolean },
 ): PreparedBatch {
-  const { alreadyApplied, fresh } = checkBatch(entries, backend.head.applied, settings)
-  const known = entries.slice(0, alreadyApplied).map(alreadyAppliedResult)
-  if (fresh.length === 0) return { plan: undefined, collected: [], known }
-  const plan = planBatch(backend, fresh, { format: backend.format, wantPrev })
-  return { plan, collected: collectable(backend, plan, settings.collectPerApply), known }
+  const { alreadyApplied, newEntries } = checkBatch(entries, backend.metadata.applied, settings)
+  const duplicateResults = entries.slice(0, alreadyApplied).map(alreadyAppliedResult)
+  if (newEntries.length === 0) return { plan: undefined, collected: [], duplicateResults }
+  const plan = planBatch(backend, newEntries, { format: backend.format, wantPrev })
+  return { plan, collected: findCollectable(backend, plan, settings.collectPerApply), duplicateResults }
 }
 
-export function reportOf({ plan, known }: PreparedBatch, applied: AppliedState): ApplyReport {
-  const results = plan === undefined ? known : [...known, ...plan.results]
+export function buildApplyReport(
+  { plan, duplicateResults }: PreparedBatch,
+  applied: AppliedState,
+): ApplyReport {
+  const results = plan === undefined ? duplicateResults : [...duplicateResults, ...plan.results]
   return { results, applied, expired: plan?.expired ?? [] }
 }
 
-/** Stored rows, of those that the batch leaves alone, that have expired when it is applied. At most `limit` are looked at. */
-function collectable(backend: StateBackend, plan: BatchPlan, limit: number): Lease[] {
+/**
+ * Finds rows to garbage-collect: those that are expired after the batch and not modified by it. Examines at
+ * most `limit` entries of the expiry index.
+ */
+function findCollectable(backend: StateBackend, plan: BatchPlan, limit: number): ExpiryEntry[] {
   if (limit === 0) return []
-  const leases = backend.leases({ from: 0, to: plan.after.applied.clock + 1 }, limit)
-  return leases.filter(({ key }) => !plan.rows.has(textOfKey(key)))
+  const expiries = backend.expiries({ from: 0, to: plan.after.applied.clock + 1 }, limit)
+  return expiries.filter(({ key }) => !plan.rows.has(keyToString(key)))
 }
 
 function alreadyAppliedResult({ index, term }: ApplyEntry): ApplyResult {

@@ -1,8 +1,8 @@
-/** A view of one moment that ends by itself when it is too old: a forgotten one would keep for ever what was removed since. */
+/** A point-in-time view with a timeout, so that a leaked view cannot retain deleted data forever. */
 import { SnapshotError } from '../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
 import type { AppliedState } from '../core/values.ts'
-import type { ReadValue, ScanOptions, ScanResult, StateView } from '../state-machine.ts'
+import type { ReadValue, ScanOptions, ScanResult, StateView } from '../key-value-store.ts'
 import { readValue, scanState } from './reads.ts'
 
 export class PinnedView implements StateView {
@@ -12,11 +12,11 @@ export class PinnedView implements StateView {
   readonly #onRelease: () => void
   #isReleased = false
 
-  constructor(pin: PinnedState, ageMaxMs: number, onRelease: () => void) {
-    this.at = pin.head.applied
+  constructor(pin: PinnedState, maxAgeMs: number, onRelease: () => void) {
+    this.at = pin.metadata.applied
     this.#pin = pin
     this.#onRelease = onRelease
-    this.#timer = setTimeout(() => this.release(), ageMaxMs)
+    this.#timer = setTimeout(() => this.release(), maxAgeMs)
     this.#timer.unref()
   }
 
@@ -42,7 +42,7 @@ export class PinnedView implements StateView {
 
   #pinned(operation: string): PinnedState {
     if (!this.#isReleased) return this.#pin
-    const message = `Cannot ${operation}: the view of index ${this.at.index} was released, or has become too old; take another`
+    const message = `Cannot ${operation}: the view at index ${this.at.index} was released or has expired. Create a new view`
     throw new SnapshotError({ snapshot: undefined, kind: 'closed' }, message)
   }
 }

@@ -1,66 +1,73 @@
-/** What readers see of a state: rows that have not expired, as bytes of their own. */
-import { checkObject, InvalidArgumentError, show } from '../../base/index.ts'
+/** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
+import { checkObject, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import type { RowRange, StateReader } from '../backend.ts'
 import { keyAfter } from '../canonical/encode-state.ts'
-import { keyBytesMax } from '../core/limits.ts'
+import { maxKeyBytes } from '../core/limits.ts'
 import { isVisible, type Row } from '../core/values.ts'
-import type { GetMultiResult, ReadValue, ScanOptions, ScanResult } from '../state-machine.ts'
+import type { GetMultiResult, ReadValue, ScanOptions, ScanResult } from '../key-value-store.ts'
 
 const rowsPerRead = 1024
 const bytesPerRead = 1024 * 1024
 
-/** @throws {InvalidArgumentError} */
+/** @throws {InvalidArgumentError} If `key` is not a Uint8Array. */
 export function checkKey(argument: string, key: unknown): asserts key is Uint8Array {
   if (key instanceof Uint8Array) return
-  throw new InvalidArgumentError(argument, `Cannot use ${show(key)} as ${argument}: give a Uint8Array`)
+  throw new InvalidArgumentError(argument, `Invalid ${argument} ${formatValue(key)}: expected a Uint8Array`)
 }
 
-/** @throws {InvalidArgumentError} */
+/** @throws {InvalidArgumentError} If `limit` is not a positive safe integer. */
 export function checkLimit(limit: unknown): asserts limit is number {
   if (Number.isSafeInteger(limit) && (limit as number) >= 1) return
-  throw new InvalidArgumentError('limit', `Cannot use ${show(limit)} as limit: give an integer of 1 or more`)
+  throw new InvalidArgumentError('limit', `Invalid limit ${formatValue(limit)}: expected a positive integer`)
 }
 
 export function readValue(state: StateReader, key: Uint8Array): ReadValue | undefined {
   checkKey('key', key)
   const row = storedRow(state, key)
-  return row !== undefined && isVisible(row, state.head.applied.clock) ? readOf(row) : undefined
+  return row !== undefined && isVisible(row, state.metadata.applied.clock) ? toReadValue(row) : undefined
 }
 
-/** A backend need not know how to look for a key that cannot be stored. */
+/** Returns the stored row, even if it has expired. Keys of invalid length never reach the backend. */
 export function storedRow(state: StateReader, key: Uint8Array): Row | undefined {
-  return key.length === 0 || key.length > keyBytesMax ? undefined : state.row(key)
+  return key.length === 0 || key.length > maxKeyBytes ? undefined : state.row(key)
 }
 
 export function readMany(state: StateReader, keys: readonly Uint8Array[]): GetMultiResult {
   if (!Array.isArray(keys)) {
-    throw new InvalidArgumentError('keys', `Cannot get ${show(keys)}: give an array of Uint8Arrays`)
+    throw new InvalidArgumentError(
+      'keys',
+      `Invalid keys ${formatValue(keys)}: expected an array of Uint8Arrays`,
+    )
   }
-  return { values: Array.from(keys, (key) => readValue(state, key)), at: state.head.applied }
+  return { values: Array.from(keys, (key) => readValue(state, key)), at: state.metadata.applied }
 }
 
 export function scanState(state: StateReader, options: ScanOptions): ScanResult {
-  checkObject('options', options, '{ limit }, and which keys')
+  checkObject('options', options, '{ limit, gte?, lt?, prefix?, reverse? }')
   checkLimit(options.limit)
   const { limit, reverse = false } = options
   const items: [Uint8Array, ReadValue][] = []
   let next: Uint8Array | undefined
-  for (const row of visibleRows(state, { ...rangeOf(options), reverse }, limit + 1)) {
+  for (const row of visibleRows(state, { ...toRowRange(options), reverse }, limit + 1)) {
     if (items.length === limit) {
       const last = items.at(-1)?.[0] ?? row.key
       next = reverse ? last : row.key
       break
     }
-    items.push([row.key, readOf(row)])
+    items.push([row.key, toReadValue(row)])
   }
-  return { items, at: state.head.applied, ...(next === undefined ? {} : { next: new Uint8Array(next) }) }
+  return { items, at: state.metadata.applied, ...(next === undefined ? {} : { next: new Uint8Array(next) }) }
 }
 
-/** `wanted`: how many will be looked at, if none of them has expired. */
-function* visibleRows(state: StateReader, range: RowRange, wanted: number): Generator<Row, void, undefined> {
-  const { clock } = state.head.applied
+/** Yields the unexpired rows in `range`. `expectedRows` limits the first read, to keep short scans cheap. */
+function* visibleRows(
+  state: StateReader,
+  range: RowRange,
+  expectedRows: number,
+): Generator<Row, void, undefined> {
+  const { clock } = state.metadata.applied
   let rest: RowRange | undefined = range
-  for (let count = Math.min(wanted, rowsPerRead); rest !== undefined; count = rowsPerRead) {
+  for (let count = Math.min(expectedRows, rowsPerRead); rest !== undefined; count = rowsPerRead) {
     const rows: Row[] = state.rows(rest, { rows: count, bytes: bytesPerRead })
     for (const row of rows) if (isVisible(row, clock)) yield row
     const last = rows.at(-1)
@@ -68,30 +75,30 @@ function* visibleRows(state: StateReader, range: RowRange, wanted: number): Gene
   }
 }
 
-function readOf({ value, createIndex, modIndex, expireAt }: Row): ReadValue {
+function toReadValue({ value, createIndex, modIndex, expireAt }: Row): ReadValue {
   const read = { value, createIndex, modIndex }
   return expireAt === undefined ? read : { ...read, expireAt }
 }
 
-function rangeOf({ gte, lt, prefix }: ScanOptions): RowRange {
+function toRowRange({ gte, lt, prefix }: ScanOptions): RowRange {
   if (gte !== undefined) checkKey('gte', gte)
   if (lt !== undefined) checkKey('lt', lt)
   if (prefix === undefined) return { from: gte, to: lt }
   checkKey('prefix', prefix)
-  return { from: later(gte, prefix), to: earlier(lt, afterPrefix(prefix)) }
+  return { from: maxKey(gte, prefix), to: minKey(lt, prefixUpperBound(prefix)) }
 }
 
-function later(left: Uint8Array | undefined, right: Uint8Array): Uint8Array {
+function maxKey(left: Uint8Array | undefined, right: Uint8Array): Uint8Array {
   return left === undefined || Buffer.compare(left, right) < 0 ? right : left
 }
 
-function earlier(left: Uint8Array | undefined, right: Uint8Array | undefined): Uint8Array | undefined {
+function minKey(left: Uint8Array | undefined, right: Uint8Array | undefined): Uint8Array | undefined {
   if (left === undefined || right === undefined) return left ?? right
   return Buffer.compare(left, right) < 0 ? left : right
 }
 
-/** The first key after all that begin with `prefix`; `undefined` when those are the last keys there are. */
-function afterPrefix(prefix: Uint8Array): Uint8Array | undefined {
+/** Returns the exclusive upper bound of the keys that start with `prefix`, or `undefined` if unbounded. */
+function prefixUpperBound(prefix: Uint8Array): Uint8Array | undefined {
   const end = prefix.findLastIndex((byte) => byte !== 0xff)
   if (end === -1) return undefined
   const after = prefix.slice(0, end + 1)

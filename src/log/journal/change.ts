@@ -1,18 +1,19 @@
 /**
- * What a commit changes beside entries: the bounds, and metadata. Numbers are little-endian.
+ * Format of a commit's changes to the log's bounds and metadata. Integers are little-endian.
  *
  *     4 x u64  the cursor after the commit: first, denseFrom, end, floor
- *         u64  every older entry at or above this index is gone
- *         u32  how many keys of metadata change; for each:
- *                u16  length of the key
- *                u16  0: deleted, 1: the value follows, 2: the value is in a file of its own
- *                u32  length of the value
- *                the key, then the value, or u64 number of its file and u32 checksum
+ *         u64  truncation index: earlier commits' entries at or above it are deleted
+ *         u32  number of changed metadata keys, each followed by:
+ *                u16  key length
+ *                u16  0: deleted, 1: inline value, 2: value in a separate file
+ *                u32  value length
+ *                the key
+ *                the inline value, or the u64 file number and u32 CRC-32
  */
 import type { Cursor } from '../cursor.ts'
 import { readIndex, writeIndex } from './entry-records.ts'
 
-/** A value of metadata: a large one is not written again with each segment, so it has a file of its own. */
+/** A metadata value, either inline or in a file. Files avoid rewriting large values in every segment. */
 export type MetaValue = Uint8Array | ValueFile
 
 export interface ValueFile {
@@ -21,22 +22,22 @@ export interface ValueFile {
   readonly checksum: number
 }
 
-export interface Change {
+export interface LogChange {
   readonly cursor: Cursor
   readonly truncateFrom: number
-  /** `undefined` deletes. */
+  /** Metadata changes. `undefined` deletes a key. */
   readonly meta: ReadonlyMap<string, MetaValue | undefined>
 }
 
 const cursorBytes = 40
-const keyHeadBytes = 8
+const keyHeaderBytes = 8
 const fileBytes = 12
 const forms = { deleted: 0, inline: 1, file: 2 } as const
 
-export function encodeChange({ cursor, truncateFrom, meta }: Change): Buffer {
+export function encodeChange({ cursor, truncateFrom, meta }: LogChange): Buffer {
   const keys = [...meta.keys()].map((key) => Buffer.from(key))
   let size = cursorBytes + 4
-  for (const key of keys) size += keyHeadBytes + key.length
+  for (const key of keys) size += keyHeaderBytes + key.length
   for (const value of meta.values()) size += isFile(value) ? fileBytes : (value?.length ?? 0)
   const bytes = Buffer.allocUnsafe(size)
   let at = 0
@@ -63,18 +64,18 @@ export function encodeChange({ cursor, truncateFrom, meta }: Change): Buffer {
   return bytes
 }
 
-/** Also returns where in `bytes` it ends. The values are copies. */
-export function decodeChange(bytes: Buffer): Change & { readonly end: number } {
+/** Decodes the change at the start of `bytes`, copying its values. `end` is the offset after it. */
+export function decodeChange(bytes: Buffer): LogChange & { readonly end: number } {
   const [first, denseFrom, end, floor, truncateFrom] = [0, 8, 16, 24, 32].map((at) =>
     readIndex(bytes, at),
   ) as [number, number, number, number, number]
   const meta = new Map<string, MetaValue | undefined>()
   let at = cursorBytes + 4
   for (let left = bytes.readUInt32LE(cursorBytes); left > 0; left--) {
-    const keyEnd = at + keyHeadBytes + bytes.readUInt16LE(at)
+    const keyEnd = at + keyHeaderBytes + bytes.readUInt16LE(at)
     const form = bytes.readUInt16LE(at + 2)
     const length = bytes.readUInt32LE(at + 4)
-    const key = bytes.toString('utf8', at + keyHeadBytes, keyEnd)
+    const key = bytes.toString('utf8', at + keyHeaderBytes, keyEnd)
     const isInFile = form === forms.file
     if (isInFile)
       meta.set(key, {

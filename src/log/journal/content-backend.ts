@@ -1,4 +1,4 @@
-/** Reads what a log in a journal holds. Writes are refused: its owner does them. */
+/** The read-only backend of a journal-backed log. Views use it directly, and `JournalBackend` adds writes. */
 
 import type { DiscardedTail } from '../../base/index.ts'
 import { LogClosedError, WriteFailedError } from '../../base/index.ts'
@@ -9,7 +9,7 @@ import type { AuditFinding } from '../log-store.ts'
 import type { LogContent } from './log-content.ts'
 import type { ValueFiles } from './value-files.ts'
 
-export interface ContentParts {
+export interface ContentBackendDeps {
   readonly name: string
   readonly directory: Path
   readonly content: LogContent
@@ -22,12 +22,12 @@ export interface ContentParts {
 
 export class ContentBackend implements LogBackend {
   readonly name: string
-  readonly #parts: ContentParts
+  readonly #deps: ContentBackendDeps
   protected isEnded = false
 
-  constructor(parts: ContentParts) {
-    this.name = parts.name
-    this.#parts = parts
+  constructor(deps: ContentBackendDeps) {
+    this.name = deps.name
+    this.#deps = deps
   }
 
   get isPoisoned(): boolean {
@@ -39,7 +39,7 @@ export class ContentBackend implements LogBackend {
   }
 
   get discardedTail(): DiscardedTail | undefined {
-    return this.#parts.discardedTail
+    return this.#deps.discardedTail
   }
 
   canDefer(_meta: LogWrites['meta']): boolean {
@@ -51,29 +51,29 @@ export class ContentBackend implements LogBackend {
   }
 
   loadCursor(): Cursor {
-    return this.#parts.content.cursor
+    return this.#deps.content.cursor
   }
 
   entry(index: number): Uint8Array | undefined {
-    return this.#parts.content.entry(index)
+    return this.#deps.content.entry(index)
   }
 
   storedIndexes(from: number, to: number, limit: number): number[] {
-    return this.#parts.content.entries.indexesIn(from, to, limit)
+    return this.#deps.content.entries.indexesIn(from, to, limit)
   }
 
   lastStoredIndex(): number | undefined {
-    const last = this.#parts.content.entries.ranges.at(-1)
+    const last = this.#deps.content.entries.ranges.at(-1)
     return last && last.to - 1
   }
 
   meta(key: string): Uint8Array | undefined {
-    const value = this.#parts.content.meta.get(key)
-    return value && this.#parts.values.read(key, value)
+    const value = this.#deps.content.meta.get(key)
+    return value && this.#deps.values.read(key, value)
   }
 
   metaKeys(): string[] {
-    return [...this.#parts.content.meta.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))
+    return [...this.#deps.content.meta.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))
   }
 
   write(_writes: LogWrites, operation: string): void {
@@ -90,18 +90,18 @@ export class ContentBackend implements LogBackend {
   }
 
   stats(): BackendStats {
-    const { fileBytes, usedBytes } = this.#parts.sizes()
+    const { fileBytes, usedBytes } = this.#deps.sizes()
     return {
       sizeBytes: fileBytes,
       usedBytes,
       mapSizeBytes: undefined,
-      filesystemAvailBytes: knownFreeBytes(this.#parts.directory),
+      filesystemAvailBytes: knownFreeBytes(this.#deps.directory),
       openReadTransactions: undefined,
     }
   }
 
-  end(_how: 'close' | 'abandon'): void {
+  end(_mode: 'close' | 'simulateCrash'): void {
     this.isEnded = true
-    this.#parts.release?.()
+    this.#deps.release?.()
   }
 }

@@ -1,17 +1,14 @@
-/**
- * Which entries there are, and in which segment each one lies: runs of neighbouring entries, ascending. A long log has one for each
- * segment.
- */
+/** Maps entry indexes to segments, as a sorted list of ranges. There is typically one range per segment. */
 
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 
-/** Neighbouring entries `[from, to)` in one segment. */
+/** Consecutive entries `[from, to)` in one segment. */
 export interface EntryRange {
   readonly sequence: number
   readonly from: number
   to: number
-  /** The segment also has entries that were removed or replaced: of two with the same index the later one counts. */
+  /** Whether the segment also holds superseded entries. The last record written for an index wins. */
   hasReplaced: boolean
 }
 
@@ -36,7 +33,7 @@ export class LostEntriesError extends CorruptionError {
 
 export class EntryIndex {
   #ranges: EntryRange[]
-  /** The last segment that lost entries at the end of the log. */
+  /** The newest segment whose entries were truncated. */
   #truncatedSequence = 0
 
   constructor(ranges: readonly EntryRange[] = []) {
@@ -52,7 +49,7 @@ export class EntryIndex {
     return new Set(this.#ranges.map(({ sequence }) => sequence))
   }
 
-  /** Adds `count` entries from `from` on, which lies above all others. */
+  /** Adds `count` entries starting at `from`, which must be above all existing indexes. */
   add(sequence: number, from: number, count: number): void {
     const last = this.#ranges.at(-1)
     assert(last === undefined || (last.to <= from && last.sequence <= sequence), 'entries are added in order')
@@ -76,13 +73,13 @@ export class EntryIndex {
     return [...new Set(before.map(({ sequence }) => sequence))].filter((sequence) => !left.has(sequence))
   }
 
-  /** The one with entry `index`; `undefined` when there is none. */
+  /** Returns the range that contains `index`, if any. */
   rangeOf(index: number): Readonly<EntryRange> | undefined {
     const range = this.#ranges[this.#positionOf(index)]
     return range !== undefined && range.from <= index ? range : undefined
   }
 
-  /** The first `limit` indexes in `[from, to)` that have an entry. */
+  /** Returns the first `limit` indexes in `[from, to)` that have an entry. */
   indexesIn(from: number, to: number, limit: number): number[] {
     const indexes: number[] = []
     for (let at = this.#positionOf(from); at < this.#ranges.length && indexes.length < limit; at++) {
@@ -95,7 +92,7 @@ export class EntryIndex {
     return indexes
   }
 
-  /** Position of the first range that ends above `index`. */
+  /** Finds the first range that ends above `index` by binary search, and returns its position. */
   #positionOf(index: number): number {
     let low = 0
     for (let high = this.#ranges.length; low < high; ) {

@@ -1,173 +1,189 @@
-/** Finds entries in segments: in memory where they are there, else by one read of the file. */
+/** Reads entries from segments, using a sparse index per segment and a read cursor for sequential access. */
 import assert from 'node:assert/strict'
 import {
-  bodyOf,
-  findHead,
-  headAt,
-  headerBytes,
+  findRecordHeader,
+  readRecordBody,
+  readRecordHeader,
   recordBytes,
-  recordHeadBytes,
+  recordHeaderBytes,
   type SegmentBytes,
-  segmentDamage,
+  segmentCorruption,
+  segmentHeaderBytes,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
 import { type EntryRange, LostEntriesError, lostSequence } from './entry-index.ts'
 import { uncheckedPart } from './entry-records.ts'
-import { Landmarks } from './landmarks.ts'
+import { SparseIndex } from './sparse-index.ts'
 
 export interface SegmentSource {
-  /** The bytes of segment `sequence` from `from` to `to`, at least; fewer when its file was cut. */
+  /** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. */
   read(sequence: number, from: number, to: number): SegmentBytes
-  /** Where its commits end. */
+  /** Returns the end offset of a segment's last commit. */
   endOf(sequence: number): number
 }
 
-/** Neighbouring records, none of whose entries below `toIndex` was replaced. */
+/** Consecutive records in which no entry below `toIndex` has been replaced. */
 interface Region {
   readonly sequence: number
   readonly segment: SegmentBytes
-  /** `undefined`: they end where the segment does, also when more are added. */
+  /** The end offset, or `undefined` if the region extends to the end of the segment as that grows. */
   readonly toOffset: number | undefined
   readonly toIndex: number
 }
 
-/** A checked record, and which entry of it comes next. */
-interface Place {
+/** The position of entry `index` in a verified record. */
+interface ReadCursor {
   readonly region: Region
   readonly recordEnd: number
-  /** Index after its last entry that counts. */
+  /** The index after the record's last live entry. */
   readonly to: number
   index: number
-  /** Where the length of entry `index` is in the bytes of the segment. */
+  /** The offset of the entry's length prefix in the region's buffer. */
   at: number
 }
 
 export class EntryReader {
   readonly #log: string
   readonly #source: SegmentSource
-  readonly #landmarks = new Map<number, Landmarks>()
-  /** Behind the entry that was read last: the next one is often asked for next. */
-  #place: Place | undefined
+  readonly #sparseIndexes = new Map<number, SparseIndex>()
+  /** The position after the last entry read, so that sequential reads need no search. */
+  #cursor: ReadCursor | undefined
 
   constructor(log: string, source: SegmentSource) {
     this.#log = log
     this.#source = source
   }
 
-  /** A record of segment `sequence`, which is known from its beginning, has `count` entries from `from` on. */
-  note(sequence: number, offset: number, from: number, count: number): void {
-    const known = this.#landmarks.get(sequence)
-    const landmarks = known ?? new Landmarks()
-    if (known === undefined) this.#landmarks.set(sequence, landmarks)
+  /**
+   * Indexes a record with `count` entries starting at `from`. A segment's records must be added in order,
+   * beginning with the first.
+   */
+  addRecord(sequence: number, offset: number, from: number, count: number): void {
+    const cached = this.#sparseIndexes.get(sequence)
+    const sparseIndex = cached ?? new SparseIndex()
+    if (cached === undefined) this.#sparseIndexes.set(sequence, sparseIndex)
     // After a truncation, the read cursor's region still covers the records that this one supersedes.
-    if (from !== landmarks.next) this.forgetPlace()
-    landmarks.add(from, count, offset)
+    if (from !== sparseIndex.next) this.resetReadCursor()
+    sparseIndex.add(from, count, offset)
   }
 
-  /** Entries were removed or replaced, or the bytes of their segment are no longer good. */
-  forgetPlace(): void {
-    this.#place = undefined
+  /** Invalidates the read cursor. Required after a truncation, and before a segment's buffer is reused. */
+  resetReadCursor(): void {
+    this.#cursor = undefined
   }
 
-  forget(sequence: number): void {
-    this.#landmarks.delete(sequence)
-    this.#place = undefined
+  evictSegment(sequence: number): void {
+    this.#sparseIndexes.delete(sequence)
+    this.#cursor = undefined
   }
 
-  /** A copy of entry `index`, which is in `range`. @throws {CorruptionError} */
+  /**
+   * Returns a copy of entry `index`, which must lie in `range`.
+   * @throws {CorruptionError} If its record is corrupt or missing.
+   */
   read(range: Readonly<EntryRange>, index: number): Uint8Array {
-    const place = this.#next(range.sequence, index) ?? this.#find(range, index)
-    this.#place = place
-    const { bytes, view, base } = place.region.segment
-    const start = place.at + 4
-    const end = start + view.getUint32(place.at, true)
-    assert(place.index === index && base + end <= place.recordEnd, 'the entry lies in a verified record')
-    place.index += 1
-    place.at = end
-    return copyOf(bytes.subarray(start, end))
+    const cursor = this.#next(range.sequence, index) ?? this.#find(range, index)
+    this.#cursor = cursor
+    const { bytes, view, base } = cursor.region.segment
+    const start = cursor.at + 4
+    const end = start + view.getUint32(cursor.at, true)
+    assert(cursor.index === index && base + end <= cursor.recordEnd, 'the entry lies in a verified record')
+    cursor.index += 1
+    cursor.at = end
+    return copyEntry(bytes.subarray(start, end))
   }
 
-  /** Entry `index`, if it comes right after the one that was read last. */
-  #next(sequence: number, index: number): Place | undefined {
-    const place = this.#place
-    if (place?.index !== index || place.region.sequence !== sequence || index === place.region.toIndex)
+  /** Locates entry `index` from the read cursor, if it directly follows the last entry read. */
+  #next(sequence: number, index: number): ReadCursor | undefined {
+    const cursor = this.#cursor
+    if (cursor?.index !== index || cursor.region.sequence !== sequence || index === cursor.region.toIndex)
       return undefined
-    return index < place.to ? place : this.#search(place.region, place.recordEnd, index)
+    return index < cursor.to ? cursor : this.#search(cursor.region, cursor.recordEnd, index)
   }
 
-  #find(range: Readonly<EntryRange>, index: number): Place {
+  #find(range: Readonly<EntryRange>, index: number): ReadCursor {
     const { sequence } = range
     if (sequence === lostSequence) throw new LostEntriesError(this.#log, { from: index, to: range.to })
-    const [before, behind] = this.#landmarksOf(range).around(index)
+    const [before, after] = this.#loadSparseIndex(range).around(index)
     const from = before?.offset
-    const place =
+    const cursor =
       from &&
       this.#search(
         {
           sequence,
-          segment: this.#source.read(sequence, from, behind?.offset ?? this.#source.endOf(sequence)),
-          toOffset: behind?.offset,
-          toIndex: behind?.index ?? Number.POSITIVE_INFINITY,
+          segment: this.#source.read(sequence, from, after?.offset ?? this.#source.endOf(sequence)),
+          toOffset: after?.offset,
+          toIndex: after?.index ?? Number.POSITIVE_INFINITY,
         },
         from,
         index,
       )
-    if (place) return place
-    const where = from === undefined ? '' : ` at ${from} or after it`
-    throw segmentDamage(this.#log, sequence, `is damaged${where}: entry ${index} cannot be read`, from, index)
+    if (cursor) return cursor
+    const location = from === undefined ? '' : ` at or after offset ${from}`
+    throw segmentCorruption(
+      this.#log,
+      sequence,
+      `is corrupt${location}: entry ${index} cannot be read`,
+      from,
+      index,
+    )
   }
 
-  /** The record with entry `index`: at `from`, or behind it. What is passed over is not checked, what is found is. */
-  #search(region: Region, from: number, index: number): Place | undefined {
+  /** Scans from offset `from` for the record that holds entry `index`. Only that record is verified. */
+  #search(region: Region, from: number, index: number): ReadCursor | undefined {
     const { sequence, segment, toOffset = this.#source.endOf(sequence), toIndex } = region
     for (let offset = from; offset < toOffset; ) {
       const bodyBytes = uncheckedBodyBytes(segment, offset)
-      const start = offset - segment.base + recordHeadBytes
+      const start = offset - segment.base + recordHeaderBytes
       if (bodyBytes === undefined || start + bodyBytes > segment.bytes.length) return undefined
       const recordEnd = offset + recordBytes(bodyBytes)
-      const found = uncheckedPart(segment.bytes.subarray(start, start + bodyBytes))
-      if (found !== undefined && found.from <= index && index < found.from + found.count) {
-        const head = headAt(segment, offset)
-        if (head === undefined || bodyOf(segment, head) === undefined) return undefined
-        let at = start + found.entriesAt
-        for (let before = found.from; before < index; before++) at += 4 + segment.view.getUint32(at, true)
-        return { region, recordEnd, to: Math.min(found.from + found.count, toIndex), index, at }
+      const part = uncheckedPart(segment.bytes.subarray(start, start + bodyBytes))
+      if (part !== undefined && part.from <= index && index < part.from + part.count) {
+        const header = readRecordHeader(segment, offset)
+        if (header === undefined || readRecordBody(segment, header) === undefined) return undefined
+        let at = start + part.entriesAt
+        for (let before = part.from; before < index; before++) at += 4 + segment.view.getUint32(at, true)
+        return { region, recordEnd, to: Math.min(part.from + part.count, toIndex), index, at }
       }
       offset = recordEnd
     }
     return undefined
   }
 
-  /** Of an older segment they are made when it is first read from: all of it is read then. */
-  #landmarksOf({ sequence, hasReplaced }: Readonly<EntryRange>): Landmarks {
-    const known = this.#landmarks.get(sequence)
-    if (known !== undefined) return known
+  /** Returns a segment's sparse index. For a sealed segment, the first call builds it with a full scan. */
+  #loadSparseIndex({ sequence, hasReplaced }: Readonly<EntryRange>): SparseIndex {
+    const cached = this.#sparseIndexes.get(sequence)
+    if (cached !== undefined) return cached
     const end = this.#source.endOf(sequence)
-    const segment = this.#source.read(sequence, headerBytes, end)
-    const landmarks = new Landmarks()
-    let at = headerBytes
-    for (let head = findHead(segment, at); head !== undefined; head = findHead(segment, at)) {
-      if (head.offset !== at) landmarks.skip(hasReplaced)
-      const start = head.offset - segment.base + recordHeadBytes
-      const found = uncheckedPart(segment.bytes.subarray(start, start + head.bodyBytes))
-      const isAppend = found?.change === undefined && found?.from === landmarks.next
-      if (!isAppend && bodyOf(segment, head) === undefined) landmarks.skip(hasReplaced)
-      // The first record has no entries.
-      else if (found !== undefined && head.offset !== headerBytes)
-        landmarks.add(found.from, found.count, head.offset)
-      at = head.end
+    const segment = this.#source.read(sequence, segmentHeaderBytes, end)
+    const sparseIndex = new SparseIndex()
+    let at = segmentHeaderBytes
+    for (
+      let header = findRecordHeader(segment, at);
+      header !== undefined;
+      header = findRecordHeader(segment, at)
+    ) {
+      if (header.offset !== at) sparseIndex.skip(hasReplaced)
+      const start = header.offset - segment.base + recordHeaderBytes
+      const part = uncheckedPart(segment.bytes.subarray(start, start + header.bodyBytes))
+      const isAppend = part?.change === undefined && part?.from === sparseIndex.next
+      if (!isAppend && readRecordBody(segment, header) === undefined) sparseIndex.skip(hasReplaced)
+      // The first record is the segment checkpoint, which has no entries.
+      else if (part !== undefined && header.offset !== segmentHeaderBytes)
+        sparseIndex.add(part.from, part.count, header.offset)
+      at = header.end
     }
-    if (at < end) landmarks.skip(hasReplaced)
-    this.#landmarks.set(sequence, landmarks)
-    return landmarks
+    if (at < end) sparseIndex.skip(hasReplaced)
+    this.#sparseIndexes.set(sequence, sparseIndex)
+    return sparseIndex
   }
 }
 
 /**
- * No Buffer, whose slices are no copies. A small one lies in the memory that Node keeps for many: some of its own would take longer than
- * all the rest of reading it.
+ * Copies into a plain Uint8Array, because `Buffer#slice` unexpectedly shares memory. Small copies use Node's
+ * buffer pool, since a separate allocation would dominate the cost of the read.
  */
-function copyOf(bytes: Buffer): Uint8Array {
+function copyEntry(bytes: Buffer): Uint8Array {
   const { buffer, byteOffset, length } = Buffer.from(bytes)
   return new Uint8Array(buffer, byteOffset, length)
 }

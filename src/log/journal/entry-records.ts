@@ -1,24 +1,26 @@
 /**
- * How a commit of a log lies in the records of a journal. Numbers are little-endian.
+ * Format of the log's record bodies. A commit has one or more parts, one per journal record. Integers are
+ * little-endian.
  *
- *     u32  length of the change, which only the first record of a commit has: else 0. A commit that only appends has none
+ *     u32  length of the change: 0 in an append-only commit, and in every record but a commit's first
  *          the change: see `encodeChange`
  *     u64  index of the first entry in this record
- *     u32  how many there are
- *          each: u32 length, and the bytes
+ *     u32  number of entries
+ *          for each entry: u32 length, then its bytes
  *
- * A record has at most some 64 KiB of entries, unless it has one alone: that much is read and checked for one of them.
+ * A record holds at most 64 KiB of entries, or a single larger entry. This bounds read amplification, because
+ * reading one entry verifies its entire record.
  */
 import type { SegmentBytes } from '../../journal/index.ts'
 import type { EntryRun } from '../backend.ts'
 
-const recordEntriesBytesMax = 64 * 1024
+const maxEntryBytesPerRecord = 64 * 1024
 const lengthBytes = 4
 const fixedBytes = 16
 
-/** Neighbouring entries that share a record: those of `entries` from `start` to `end`. */
+/** The consecutive entries that share a record: positions `[start, end)` of `entries`. */
 export interface RecordPart {
-  /** Index of the first. */
+  /** The log index of `entries[start]`. */
   readonly from: number
   readonly entries: readonly Uint8Array[]
   readonly start: number
@@ -29,15 +31,15 @@ export interface RecordPart {
 
 const noEntries: readonly Uint8Array[] = []
 
-/** The records of a commit: one at least, for the change. */
-export function partsOf(runs: readonly EntryRun[], changeBytes: number): RecordPart[] {
+/** Splits a commit into records. A commit without entries still gets one, to carry its change. */
+export function splitIntoRecords(runs: readonly EntryRun[], changeBytes: number): RecordPart[] {
   const parts: RecordPart[] = []
   for (const { from, entries } of runs) {
     for (let start = 0, end = 0; start < entries.length; start = end) {
       let bytes = 0
       for (; end < entries.length; end++) {
         const length = lengthBytes + (entries[end] as Uint8Array).length
-        if (end > start && bytes + length > recordEntriesBytesMax) break
+        if (end > start && bytes + length > maxEntryBytesPerRecord) break
         bytes += length
       }
       const bodyBytes = fixedBytes + bytes + (parts.length === 0 ? changeBytes : 0)
@@ -49,7 +51,7 @@ export function partsOf(runs: readonly EntryRun[], changeBytes: number): RecordP
   return parts
 }
 
-/** Writes a record's body into a segment from `offset` on. */
+/** Writes a record's body into the segment buffer at `offset`. */
 export function writePart(
   { bytes, view }: SegmentBytes,
   offset: number,
@@ -62,7 +64,7 @@ export function writePart(
     bytes.set(change, at)
     at += change.length
   }
-  // Of a larger number this is the lower half.
+  // setUint32 keeps the low 32 bits.
   view.setUint32(at, from, true)
   view.setUint32(at + 4, from / 2 ** 32, true)
   view.setUint32(at + 8, end - start, true)
@@ -75,17 +77,17 @@ export function writePart(
   }
 }
 
-/** A record's body as it was read. */
-export interface ReadPart {
+/** A decoded record body. */
+interface DecodedPart {
   readonly change: Buffer | undefined
-  /** Index of its first entry. */
+  /** The index of the first entry. */
   readonly from: number
   readonly count: number
-  /** Where the length of the first entry is in the body. */
+  /** The offset of the first entry's length prefix in the body. */
   readonly entriesAt: number
 }
 
-export function readPart(body: Buffer): ReadPart {
+export function readPart(body: Buffer): DecodedPart {
   const changeBytes = body.readUInt32LE(0)
   const at = lengthBytes + changeBytes
   return {
@@ -96,8 +98,8 @@ export function readPart(body: Buffer): ReadPart {
   }
 }
 
-/** As {@link readPart}, of a body that may be damaged: what it says need not be true. `undefined`: it says nothing. */
-export function uncheckedPart(body: Buffer): ReadPart | undefined {
+/** Decodes an unverified body, so the result may be wrong. Returns `undefined` if the body is too short. */
+export function uncheckedPart(body: Buffer): DecodedPart | undefined {
   return body.length >= fixedBytes && body.readUInt32LE(0) <= body.length - fixedBytes
     ? readPart(body)
     : undefined

@@ -1,68 +1,68 @@
-/** A log in a journal, as its owner has it: one record a commit. */
+/** The writable backend of a journal-backed log. It encodes each commit as one or more journal records. */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import type { LogSite } from '../../base/index.ts'
 import {
-  asCleanRefusal,
   classifyWriteFailure,
   hitSite,
   PoisonedError,
+  toRecoverableError,
   WriteFailedError,
 } from '../../base/index.ts'
 import { type Journal, recordBytes } from '../../journal/index.ts'
 import type { BackendStats, LogWrites } from '../backend.ts'
-import { fitsReserve, requiredReserveBytes } from './baseline-budget.ts'
-import { type Change, encodeChange, isFile, type MetaValue } from './change.ts'
-import { ContentBackend, type ContentParts } from './content-backend.ts'
-import { partsOf, type RecordPart, writePart } from './entry-records.ts'
-import type { Replaced } from './log-content.ts'
+import { encodeChange, isFile, type LogChange, type MetaValue } from './change.ts'
+import { fitsReserve, requiredReserveBytes } from './checkpoint-budget.ts'
+import { ContentBackend, type ContentBackendDeps } from './content-backend.ts'
+import { type RecordPart, splitIntoRecords, writePart } from './entry-records.ts'
+import type { ObsoleteFiles } from './log-content.ts'
 import { maxInlineBytes } from './value-files.ts'
 
-export interface JournalBackendParts extends Omit<ContentParts, 'sizes'> {
+interface JournalBackendDeps extends Omit<ContentBackendDeps, 'sizes'> {
   readonly journal: Journal
   readonly failpoints: FailpointRegistry | undefined
 }
 
 export class JournalBackend extends ContentBackend {
-  readonly #parts: JournalBackendParts
-  /** Entries that were truncated, and whose number may be written again on a full disk. */
+  readonly #deps: JournalBackendDeps
+  /** Number of truncated entries not yet replaced. Their replacements may use the reserve on a full disk. */
   #truncated = 0
 
-  constructor(parts: JournalBackendParts) {
-    super({ ...parts, sizes: () => parts.journal })
-    this.#parts = parts
+  constructor(deps: JournalBackendDeps) {
+    super({ ...deps, sizes: () => deps.journal })
+    this.#deps = deps
   }
 
   override get isPoisoned(): boolean {
-    return this.#parts.journal.failure !== undefined
+    return this.#deps.journal.failure !== undefined
   }
 
   override get undurableFrom(): number {
-    return this.#parts.journal.lowestMark
+    return this.#deps.journal.lowestPendingIndex
   }
 
   override assertUsable(operation: string): void {
     super.assertUsable(operation)
-    const { failure } = this.#parts.journal
+    const { failure } = this.#deps.journal
     if (failure !== undefined) throw new PoisonedError(this.name, operation, failure.cause)
   }
 
   override canDefer(meta: LogWrites['meta']): boolean {
-    const { content, journal } = this.#parts
+    const { content, journal } = this.#deps
     for (const value of meta.values()) if (value !== undefined && value.length > maxInlineBytes) return false
     return fitsReserve(content, meta, journal.reserveBytes)
   }
 
   override write(writes: LogWrites, operation: string): void {
-    const { journal, content } = this.#parts
-    this.#hit('log.commit.before', operation)
-    const change = content.onlyAppends(writes) ? undefined : this.#changeOf(writes, operation)
+    const { journal, content } = this.#deps
+    this.#hitFailpoint('log.commit.before', operation)
+    const change = content.onlyAppends(writes) ? undefined : this.#prepareChange(writes, operation)
     const encoded = change && encodeChange(change)
-    const parts = partsOf(writes.runs, encoded?.length ?? 0)
+    const parts = splitIntoRecords(writes.runs, encoded?.length ?? 0)
     try {
-      this.#makeRoom(parts, writes, change, operation)
+      this.#reserveSpace(parts, writes, change, operation)
     } catch (error) {
-      this.#drop(change?.meta)
+      this.#removeValueFiles(change?.meta)
       throw error
     }
     if (change === undefined) content.moveTo(writes.cursor)
@@ -70,65 +70,65 @@ export class JournalBackend extends ContentBackend {
     for (let position = 0; position < parts.length; position++) {
       const part = parts[position] as RecordPart
       const role = position === parts.length - 1 ? 'last' : 'part'
-      const offset = journal.add(part.bodyBytes, role, (memory, at) =>
-        writePart(memory, at, part, position === 0 ? encoded : undefined),
+      const offset = journal.add(part.bodyBytes, role, (image, at) =>
+        writePart(image, at, part, position === 0 ? encoded : undefined),
       )
       content.addEntries(journal.sequence, offset, part.from, part.end - part.start)
     }
     assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.cursor.end, 'no entry lies beyond the end')
-    journal.mark(Math.min(writes.truncateFrom, writes.runs[0]?.from ?? writes.truncateFrom))
+    journal.trackIndex(Math.min(writes.truncateFrom, writes.runs[0]?.from ?? writes.truncateFrom))
   }
 
   override flushSync(operation: string): void {
     try {
-      this.#parts.journal.flushSync()
-      hitSite(this.#parts.failpoints, 'log.commit.after')
+      this.#deps.journal.flushSync()
+      hitSite(this.#deps.failpoints, 'log.commit.after')
     } catch (cause) {
-      throw this.#doubt(cause, operation)
+      throw this.#failInDoubt(cause, operation)
     }
   }
 
   override async flush(operation: string): Promise<void> {
     try {
-      await this.#parts.journal.flush()
-      hitSite(this.#parts.failpoints, 'log.commit.after')
+      await this.#deps.journal.flush()
+      hitSite(this.#deps.failpoints, 'log.commit.after')
     } catch (cause) {
-      throw this.#doubt(cause, operation)
+      throw this.#failInDoubt(cause, operation)
     }
   }
 
   override stats(): BackendStats {
-    return { ...super.stats(), longestWaitMs: this.#parts.journal.longestWaitMs }
+    return { ...super.stats(), longestWaitMs: this.#deps.journal.longestWaitMs }
   }
 
-  override end(how: 'close' | 'abandon'): void {
+  override end(mode: 'close' | 'simulateCrash'): void {
     if (this.isEnded) return
     this.isEnded = true
-    if (how === 'abandon' || this.isPoisoned) {
-      this.#parts.journal.abandon()
+    if (mode === 'simulateCrash' || this.isPoisoned) {
+      this.#deps.journal.simulateCrash()
       return
     }
     try {
-      this.#parts.journal.close()
+      this.#deps.journal.close()
     } catch (cause) {
-      throw this.#doubt(cause, 'close')
+      throw this.#failInDoubt(cause, 'close')
     }
   }
 
-  /** Large values are in their files when this returns. */
-  #changeOf({ cursor, truncateFrom, meta }: LogWrites, operation: string): Change {
-    const kept = new Map<string, MetaValue | undefined>()
+  /** Builds the commit's change, and durably writes large metadata values to their own files. */
+  #prepareChange({ cursor, truncateFrom, meta }: LogWrites, operation: string): LogChange {
+    const stored = new Map<string, MetaValue | undefined>()
     try {
-      for (const [key, value] of meta) kept.set(key, value && this.#storeValue(key, value))
+      for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value))
     } catch (error) {
-      this.#drop(kept)
-      throw asCleanRefusal({ log: this.name, operation }, error)
+      this.#removeValueFiles(stored)
+      throw toRecoverableError({ log: this.name, operation }, error)
     }
-    return { cursor, truncateFrom, meta: kept }
+    return { cursor, truncateFrom, meta: stored }
   }
 
   #storeValue(key: string, value: Uint8Array): MetaValue {
-    const { values, content } = this.#parts
+    const { values, content } = this.#deps
     try {
       return values.store(value)
     } catch (error) {
@@ -141,18 +141,18 @@ export class JournalBackend extends ContentBackend {
     }
   }
 
-  /** Of a commit that was refused. */
-  #drop(meta: Change['meta'] | undefined): void {
-    for (const value of meta?.values() ?? []) if (isFile(value)) this.#parts.values.remove(value)
+  /** Deletes the value files of a rejected commit. */
+  #removeValueFiles(meta: LogChange['meta'] | undefined): void {
+    for (const value of meta?.values() ?? []) if (isFile(value)) this.#deps.values.remove(value)
   }
 
-  #makeRoom(
+  #reserveSpace(
     parts: readonly RecordPart[],
     { truncateFrom, runs }: LogWrites,
-    change: Change | undefined,
+    change: LogChange | undefined,
     operation: string,
   ): void {
-    const { journal, content } = this.#parts
+    const { journal, content } = this.#deps
     let added = 0
     for (const { entries } of runs) added += entries.length
     let bytes = 0
@@ -161,30 +161,34 @@ export class JournalBackend extends ContentBackend {
     const priority = added === 0 ? 'essential' : added <= truncated ? 'replacement' : 'normal'
     const previousTail = journal.sequence
     try {
-      journal.makeRoom(bytes, priority, requiredReserveBytes(content, change?.meta, priority === 'normal'))
+      journal.reserveSpace(
+        bytes,
+        priority,
+        requiredReserveBytes(content, change?.meta, priority === 'normal'),
+      )
     } catch (cause) {
       throw this.isPoisoned
-        ? this.#doubt(cause, operation)
-        : asCleanRefusal({ log: this.name, operation }, cause)
+        ? this.#failInDoubt(cause, operation)
+        : toRecoverableError({ log: this.name, operation }, cause)
     }
     if (journal.sequence !== previousTail) {
-      content.forgetPlace()
+      content.resetReadCursor()
       if (!content.entries.sequences.has(previousTail)) journal.free(previousTail)
     }
-    this.#hit('log.commit.inside', operation)
+    this.#hitFailpoint('log.commit.inside', operation)
     this.#truncated = Math.max(0, truncated - added)
   }
 
-  #free({ sequences, files }: Replaced): void {
-    const { journal, values } = this.#parts
+  #free({ sequences, files }: ObsoleteFiles): void {
+    const { journal, values } = this.#deps
     for (const sequence of sequences) journal.free(sequence)
     for (const file of files) journal.whenDurable(() => values.remove(file))
   }
 
-  #doubt(cause: unknown, operation: string): unknown {
+  #failInDoubt(cause: unknown, operation: string): unknown {
     const failure = classifyWriteFailure(cause)
     if (failure === undefined && !this.isPoisoned) return cause
-    this.#parts.journal.fail(cause)
+    this.#deps.journal.fail(cause)
     return new WriteFailedError({
       log: this.name,
       operation,
@@ -194,14 +198,17 @@ export class JournalBackend extends ContentBackend {
     })
   }
 
-  /** A failure that is asked for before anything was written is one of the disk: in doubt where the disk's own would be. */
-  #hit(site: LogSite, operation: string): void {
+  /**
+   * Evaluates a failpoint before the write. An injected error is classified like a real one, so it may poison
+   * the log even though nothing was written.
+   */
+  #hitFailpoint(site: LogSite, operation: string): void {
     try {
-      hitSite(this.#parts.failpoints, site)
+      hitSite(this.#deps.failpoints, site)
     } catch (cause) {
       const failure = classifyWriteFailure(cause)
       if (failure === undefined) throw cause
-      if (failure.inDoubt) this.#parts.journal.fail(cause)
+      if (failure.inDoubt) this.#deps.journal.fail(cause)
       throw new WriteFailedError({ log: this.name, operation, cause, ...failure })
     }
   }

@@ -1,23 +1,33 @@
-/** What a log in a journal holds: built from its records when it is opened, and changed as new ones are added. */
+/**
+ * The in-memory state of a journal-backed log: cursor, metadata and entry locations. It is rebuilt from the
+ * tail segment on open, and updated by each commit.
+ */
 
 import { type Commit, commitsFrom, type FoundJournal } from '../../journal/index.ts'
 import type { LogWrites } from '../backend.ts'
-import { append, type Cursor, emptyCursor, isSame } from '../cursor.ts'
-import { budgetOf } from './baseline-budget.ts'
-import { type Change, decodeChange, encodeChange, isFile, type MetaValue, type ValueFile } from './change.ts'
+import { afterAppend, type Cursor, cursorsEqual, emptyCursor } from '../cursor.ts'
+import {
+  decodeChange,
+  encodeChange,
+  isFile,
+  type LogChange,
+  type MetaValue,
+  type ValueFile,
+} from './change.ts'
+import { budgetOf } from './checkpoint-budget.ts'
 import { EntryIndex, type EntryRange } from './entry-index.ts'
 import { EntryReader, type SegmentSource } from './entry-reader.ts'
 import { readIndex, readPart, writeIndex } from './entry-records.ts'
 
 const rangeBytes = 32
-/** Above every index. */
-export const nothingTruncated: number = Number.MAX_SAFE_INTEGER
+/** The `truncateFrom` of a commit without a truncation. It is above every entry index. */
+const nothingTruncated: number = Number.MAX_SAFE_INTEGER
 
-export const emptyBaseline: Uint8Array = encodeBaseline(emptyCursor, new Map(), [])
+export const emptyLogCheckpoint: Uint8Array = encodeLogCheckpoint(emptyCursor, new Map(), [])
 
-/** What is needed of a change that replaces or removes something. */
-export interface Replaced {
-  /** Segments that hold no entry any more. */
+/** The files that a change made obsolete. */
+export interface ObsoleteFiles {
+  /** Segments that no longer hold any entry. */
   readonly sequences: readonly number[]
   readonly files: readonly ValueFile[]
 }
@@ -29,7 +39,7 @@ export class LogContent {
   #metaBudget = 0
   #cursor: Cursor
 
-  /** `body`: what the first record of the tail says. */
+  /** @param body The body of the segment checkpoint to start from. */
   constructor(log: string, source: SegmentSource, body: Uint8Array) {
     const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
     const { cursor, meta, end } = decodeChange(bytes)
@@ -60,17 +70,17 @@ export class LogContent {
     return this.#entries
   }
 
-  /** An upper bound on the size of the next baseline, including the journal's headers and segment table. */
-  get baselineBudget(): number {
+  /** An upper bound on the size of the next checkpoint, including the journal's headers and segment table. */
+  get checkpointBudget(): number {
     return 512 + this.#metaBudget + 2 * rangeBytes * this.#entries.ranges.length
   }
 
-  /** Everything but the entries themselves, for the first record of the next segment. */
-  baseline(): Uint8Array {
-    return encodeBaseline(this.#cursor, this.#meta, this.#entries.ranges)
+  /** Encodes the cursor, metadata and entry ranges for the next segment's checkpoint. */
+  encodeCheckpoint(): Uint8Array {
+    return encodeLogCheckpoint(this.#cursor, this.#meta, this.#entries.ranges)
   }
 
-  /** A commit that was found in segment `sequence`. */
+  /** Applies a commit recovered from segment `sequence`. */
   replay(sequence: number, { records }: Commit): void {
     let onlyAppends = true
     for (const { offset, body } of records) {
@@ -80,12 +90,12 @@ export class LogContent {
         onlyAppends = false
         this.change(decodeChange(change))
       }
-      if (onlyAppends) this.#cursor = append(this.#cursor, count)
+      if (onlyAppends) this.#cursor = afterAppend(this.#cursor, count)
       this.addEntries(sequence, offset, from, count)
     }
   }
 
-  /** Whether `writes` only append: then nothing has to be stored beside the entries. */
+  /** Returns whether the commit is a plain append, which needs no encoded change. */
   onlyAppends({ cursor, truncateFrom, runs, meta }: LogWrites): boolean {
     const [run, another] = runs
     return (
@@ -93,16 +103,16 @@ export class LogContent {
       another === undefined &&
       truncateFrom === nothingTruncated &&
       meta.size === 0 &&
-      isSame(cursor, append(this.#cursor, run.entries.length))
+      cursorsEqual(cursor, afterAppend(this.#cursor, run.entries.length))
     )
   }
 
-  /** Entries were appended, and nothing else. */
+  /** Advances the cursor after a plain append. */
   moveTo(cursor: Cursor): void {
     this.#cursor = cursor
   }
 
-  change({ cursor, truncateFrom, meta }: Change): Replaced {
+  change({ cursor, truncateFrom, meta }: LogChange): ObsoleteFiles {
     const files: ValueFile[] = []
     for (const [key, value] of meta) {
       const before = this.#meta.get(key)
@@ -113,40 +123,44 @@ export class LogContent {
     }
     this.#cursor = cursor
     const sequences = this.#entries.cut(cursor.first, truncateFrom)
-    for (const sequence of sequences) this.#reader.forget(sequence)
-    if (truncateFrom < nothingTruncated) this.#reader.forgetPlace()
+    for (const sequence of sequences) this.#reader.evictSegment(sequence)
+    if (truncateFrom < nothingTruncated) this.#reader.resetReadCursor()
     return { sequences, files }
   }
 
-  /** The memory of an older segment may be used again. */
-  forgetPlace(): void {
-    this.#reader.forgetPlace()
+  /** Invalidates the read cursor, so that an older segment's buffer can be reused. */
+  resetReadCursor(): void {
+    this.#reader.resetReadCursor()
   }
 
-  /** The record at `offset` of segment `sequence` has `count` entries from `from` on. */
+  /** Indexes the record at `offset` of segment `sequence`, which holds `count` entries starting at `from`. */
   addEntries(sequence: number, offset: number, from: number, count: number): void {
     // The same commit may have trimmed some of them.
     const trimmed = Math.max(0, this.#cursor.first - from)
     if (count <= trimmed) return
     this.#entries.add(sequence, from + trimmed, count - trimmed)
-    this.#reader.note(sequence, offset, from, count)
+    this.#reader.addRecord(sequence, offset, from, count)
   }
 
-  /** A copy of entry `index`; `undefined` when there is none. @throws {CorruptionError} */
+  /**
+   * Returns a copy of entry `index`, if any.
+   * @throws {CorruptionError} If its record is corrupt.
+   */
   entry(index: number): Uint8Array | undefined {
     const range = this.#entries.rangeOf(index)
     return range && this.#reader.read(range, index)
   }
 }
 
-/** The content of the journal that was found. */
-export function contentOf(log: string, source: SegmentSource, found: FoundJournal): LogContent {
-  const content = new LogContent(log, source, found.baseline.body)
-  for (const commit of commitsFrom(found.segment, found.baseline.end)) content.replay(found.sequence, commit)
+/** Rebuilds the content by replaying the tail segment's commits on top of its checkpoint. */
+export function recoverLogContent(log: string, source: SegmentSource, found: FoundJournal): LogContent {
+  const content = new LogContent(log, source, found.segmentCheckpoint.body)
+  for (const commit of commitsFrom(found.segment, found.segmentCheckpoint.end))
+    content.replay(found.sequence, commit)
   return content
 }
 
-export function encodeBaseline(
+export function encodeLogCheckpoint(
   cursor: Cursor,
   meta: ReadonlyMap<string, MetaValue>,
   ranges: readonly Readonly<EntryRange>[],

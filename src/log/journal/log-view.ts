@@ -1,11 +1,11 @@
 import { CorruptionError, checkDirectory } from '../../base/index.ts'
 import { type FileSystemOptions, Path, type PinnedFiles } from '../../files/index.ts'
 import {
-  assertThere,
+  assertJournalExists,
   findJournal,
-  readBesideOwner,
-  readSegmentPart,
-  segmentDamage,
+  readConsistentView,
+  readSegmentRange,
+  segmentCorruption,
   segmentName,
 } from '../../journal/index.ts'
 import type { LogStore } from '../log-store.ts'
@@ -13,7 +13,7 @@ import { StoredLog } from '../stored-log.ts'
 import { isFile } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
 import type { SegmentSource } from './entry-reader.ts'
-import { contentOf } from './log-content.ts'
+import { recoverLogContent } from './log-content.ts'
 import { ValueFiles, valueFileName } from './value-files.ts'
 
 /** A read-only, point-in-time view of a log. */
@@ -39,31 +39,31 @@ export interface LogViewOptions extends FileSystemOptions {
  */
 export function openLogView(directory: string, { name = 'log', fileSystem }: LogViewOptions = {}): LogView {
   checkDirectory(directory)
-  return new StoredLog(readBesideOwner(new Path(directory, fileSystem), (pins) => pinLog(pins, name)))
+  return new StoredLog(readConsistentView(new Path(directory, fileSystem), (pins) => pinLog(pins, name)))
 }
 
 function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   const { directory } = pins
-  assertThere(directory, { log, kind: 'log' })
+  assertJournalExists(directory, { log, kind: 'log' })
   const found = findJournal(directory, { log, kind: 'log' })
-  const { journalId, sequence: tail, segment, end, baseline, discardedTail } = found
+  const { journalId, sequence: tail, segment, end, segmentCheckpoint, discardedTail } = found
   const source: SegmentSource = {
-    endOf: (sequence) => (sequence === tail ? end : (baseline.sealed.get(sequence)?.end ?? 0)),
+    endOf: (sequence) => (sequence === tail ? end : (segmentCheckpoint.sealed.get(sequence)?.end ?? 0)),
     read: (sequence, from, to) =>
-      sequence === tail ? segment : readSegmentPart(directory, { journalId, sequence, from, to }),
+      sequence === tail ? segment : readSegmentRange(directory, { journalId, sequence, from, to }),
   }
-  const content = contentOf(log, source, found)
+  const content = recoverLogContent(log, source, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   for (const sequence of needed)
-    if (!pins.pin(segmentName(sequence))) throw segmentDamage(log, sequence, 'is missing')
+    if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
   for (const { number } of [...content.meta.values()].filter(isFile)) {
     const file = valueFileName(number)
     if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
   }
-  const sealed = needed.flatMap((sequence) => baseline.sealed.get(sequence) ?? [])
+  const sealed = needed.flatMap((sequence) => segmentCheckpoint.sealed.get(sequence) ?? [])
   const sizes = {
     fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
-    usedBytes: sealed.reduce((sum, one) => sum + one.end, end),
+    usedBytes: sealed.reduce((sum, file) => sum + file.end, end),
   }
   const values = new ValueFiles(directory, log)
   return new ContentBackend({

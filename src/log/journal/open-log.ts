@@ -1,11 +1,17 @@
-/** The default store: a log in files of its own. */
+/** Opens the default, journal-backed log store. */
 
-import { checkDirectory, failpointsOr, hitSite, refusingCleanly, toldOpenFailure } from '../../base/index.ts'
+import {
+  checkDirectory,
+  hitSite,
+  reportOpenFailure,
+  resolveFailpoints,
+  withOpenErrors,
+} from '../../base/index.ts'
 import { Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
-  fileBytesFor,
+  defaultSegmentBytes,
   findJournal,
   Journal,
   type StoreOptions,
@@ -13,28 +19,29 @@ import {
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { JournalBackend } from './journal-backend.ts'
-import { contentOf, emptyBaseline } from './log-content.ts'
+import { emptyLogCheckpoint, recoverLogContent } from './log-content.ts'
 import { ValueFiles } from './value-files.ts'
 
 export interface OpenLogOptions extends StoredLogOptions, StoreOptions {
-  /** What errors and metrics call the log. It has nothing to do with what is stored. Default `log`. */
+  /** The log's name in errors and metrics. It is not stored. Default: `log`. */
   readonly name?: string | undefined
 }
 
 /**
- * Opens the log in `directory`, and becomes its owner until it is closed. Everything that a commit returned from is there, and all that
- * it shows is on disk.
- * @throws {LogNotFoundError} no log is there, and `create` is not set: is the volume mounted?
- * @throws {LogLockedError} the log has an owner, in this process or another
- * @throws {CorruptionError} a file is damaged, cut, missing or another log's: rebuild this node
- * @throws {FormatVersionError} a later version of Holdfast wrote it
- * @throws {WriteFailedError} the directory cannot be written to
- * @throws {FeatureDisabledError} this host has no owner lock: see `allowUnlocked`
- * @throws {InvalidArgumentError} `directory` is a file, or an option is out of range
+ * Opens and recovers the log in `directory`, and locks it until it is closed. The recovered log contains
+ * every acknowledged commit, and all of its content is durable.
+ *
+ * @throws {LogNotFoundError} If there is no log and `create` is not set. Check that the volume is mounted.
+ * @throws {LogLockedError} If the log is already open, in this process or another.
+ * @throws {CorruptionError} If a file is corrupt, truncated, missing or from another log. Rebuild the node.
+ * @throws {FormatVersionError} If the log has another format version.
+ * @throws {WriteFailedError} If the directory is not writable.
+ * @throws {FeatureDisabledError} If the host does not support locks. See `allowUnlocked`.
+ * @throws {InvalidArgumentError} If `directory` is a file or a backup, or an option is out of range.
  */
 export function openLog(directory: string, options: OpenLogOptions = {}): LogStore {
   const { name = 'log', segmentBytes } = options
-  const failpoints = failpointsOr(options.failpoints)
+  const failpoints = resolveFailpoints(options.failpoints)
   checkDirectory(directory)
   checkSegmentBytes(segmentBytes)
   try {
@@ -43,7 +50,7 @@ export function openLog(directory: string, options: OpenLogOptions = {}): LogSto
       failpoints,
     })
   } catch (error) {
-    throw toldOpenFailure(options.observer, { log: name, store: 'log' }, error)
+    throw reportOpenFailure(options.observer, { log: name, store: 'log' }, error)
   }
 }
 
@@ -51,7 +58,7 @@ type BackendOptions = OpenLogOptions & { readonly name: string }
 
 /** Locks and recovers the log's files. */
 export function openJournalBackend(directory: string, options: BackendOptions): JournalBackend {
-  return refusingCleanly(options.name, () => recover(new Path(directory, options.fileSystem), options))
+  return withOpenErrors(options.name, () => recover(new Path(directory, options.fileSystem), options))
 }
 
 function recover(path: Path, options: BackendOptions): JournalBackend {
@@ -61,32 +68,32 @@ function recover(path: Path, options: BackendOptions): JournalBackend {
     kind: 'log',
     create,
     allowUnlocked,
-    fileBytes: () => segmentBytes ?? fileBytesFor(path, 0),
-    baseline: () => emptyBaseline,
+    fileBytes: () => segmentBytes ?? defaultSegmentBytes(path, 0),
+    segmentCheckpoint: () => emptyLogCheckpoint,
   })
   try {
     const values = new ValueFiles(path, name)
     const found = findJournal(path, { log: name, kind: 'log' })
     const source = {
-      read: (...part: Parameters<Journal['read']>) => journal.read(...part),
-      endOf: (one: number) => journal.endOf(one),
+      read: (...args: Parameters<Journal['read']>) => journal.read(...args),
+      endOf: (sequence: number) => journal.endOf(sequence),
     }
-    const content = contentOf(name, source, found)
+    const content = recoverLogContent(name, source, found)
     const journal: Journal = new Journal(found, {
       directory: path,
       log: name,
       kind: 'log',
       lock,
       needed: content.entries.sequences,
-      fileBytes: (usedBytes) => segmentBytes ?? fileBytesFor(path, usedBytes),
-      baseline: () => content.baseline(),
+      fileBytes: (usedBytes) => segmentBytes ?? defaultSegmentBytes(path, usedBytes),
+      segmentCheckpoint: () => content.encodeCheckpoint(),
       onSite: (site) => hitSite(failpoints, `log.${site}`),
     })
     try {
-      // Not before now: until the journal has rewritten its tail, a crash could bring an older value back.
+      // This must follow the rewrite of the tail. Until then, a crash could revert to an older value file.
       values.removeOrphans(content.meta.values())
     } catch (error) {
-      journal.abandon()
+      journal.simulateCrash()
       throw error
     }
     const { discardedTail } = found

@@ -1,4 +1,4 @@
-/** Large metadata values have their own files, so that they are not rewritten in every segment's baseline. */
+/** Large metadata values have their own files, so that segment checkpoints do not repeat them. */
 import { crc32 } from 'node:zlib'
 import { CorruptionError } from '../../base/index.ts'
 import {

@@ -1,4 +1,4 @@
-/** `holdfast/lmdb`: logs that lie beside the embedder's own data in one LMDB environment. */
+/** `holdfast/lmdb`: logs that share an LMDB environment with the application's own data. */
 export * from '../../lmdb/index.ts'
 export { type LmdbLogInOptions, type LmdbLogOptions, openLmdbLog, openLmdbLogIn } from './lmdb-log.ts'
-export { type LmdbLogViewOptions, type LogView, listLmdbLogs, openLmdbLogView } from './lmdb-log-view.ts'
+export { type LmdbLogView, type LmdbLogViewOptions, listLmdbLogs, openLmdbLogView } from './lmdb-log-view.ts'

@@ -1,19 +1,18 @@
 /** A log in a named database of an LMDB environment. */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { CorruptionError, FormatVersionError, LogClosedError, WriteFailedError } from '../../base/index.ts'
-import { decodeFrame, describeDefect, encodeFrame, frameVersion } from '../../codec/index.ts'
+import { decodeFrame, encodeFrame, formatFrameError, frameVersion } from '../../codec/index.ts'
 import {
   type LmdbDatabase,
   type LmdbEnvironment,
-  NoRoomError,
+  NoSpaceError,
   type TransactionSites,
 } from '../../lmdb/index.ts'
-import { defectOf } from '../audit.ts'
+import { describeReadError } from '../audit.ts'
 import type { BackendStats, EntryRun, LogBackend, LogWrites } from '../backend.ts'
-import { type Cursor, emptyCursor, isCoherent } from '../cursor.ts'
+import { type Cursor, emptyCursor, isValidCursor } from '../cursor.ts'
 import type { AuditFinding } from '../log-store.ts'
 import {
-  changeEntryKey,
   cursorKey,
   decodeCursor,
   encodeCursor,
@@ -23,61 +22,62 @@ import {
   isMetaKey,
   metaKey,
   metaKeyRange,
+  writeEntryKey,
 } from '../records.ts'
 
 const everyKey = { from: new Uint8Array(1), to: new Uint8Array(16).fill(0xff) } as const
 const noLimit = Number.MAX_SAFE_INTEGER
-/** How many trimmed entries a commit removes, beside one for each that it adds. */
+/** Number of trimmed entries that a commit deletes, plus one for each entry that it appends. */
 const removedPerCommit = 16
-/** How many, where there is no room for one that adds. */
-const removedAtOnce = 10_000
+/** Number of trimmed entries that a commit deletes to reclaim space on a full disk. */
+const removedWhenFull = 10_000
 
-export interface LmdbBackendParts {
+interface LmdbBackendDeps {
   readonly name: string
   readonly environment: Pick<LmdbEnvironment, 'isPoisoned' | 'assertUsable' | 'transact' | 'stats'>
   readonly database: LmdbDatabase
   readonly failpoints: FailpointRegistry | undefined
-  /** Called once, when the log is given up. */
+  /** Called once, when the log is closed. */
   readonly release: () => void
 }
 
 export class LmdbBackend implements LogBackend {
   readonly name: string
-  readonly #parts: LmdbBackendParts
+  readonly #deps: LmdbBackendDeps
   readonly #sites: TransactionSites
   /** No entry is stored below this index. */
   #storedFrom = 0
-  /** As it is in the database. */
+  /** The last committed cursor. */
   #cursor = emptyCursor
   #isReleased = false
-  #isNoneLost = false
+  #areKeysAudited = false
   #lastStats: BackendStats | undefined
 
-  constructor(parts: LmdbBackendParts) {
-    this.name = parts.name
-    this.#parts = parts
+  constructor(deps: LmdbBackendDeps) {
+    this.name = deps.name
+    this.#deps = deps
     this.#sites = {
-      failpoints: parts.failpoints,
+      failpoints: deps.failpoints,
       before: 'log.commit.before',
       inside: 'log.commit.inside',
       after: 'log.commit.after',
     }
   }
 
-  /** Whether the database holds nothing at all: it was created, and its first commit never came. */
-  get isBlank(): boolean {
-    return this.#parts.database.keys(everyKey, 1).length === 0
+  /** Whether the database has no keys, which means that it was created but never initialized. */
+  get isUninitialized(): boolean {
+    return this.#deps.database.keys(everyKey, 1).length === 0
   }
 
   /** Writes the cursor of a new log. Durable when it returns. */
   initialize(): void {
-    this.#parts.environment.transact({ log: this.name, operation: 'create' }, () =>
+    this.#deps.environment.transact({ log: this.name, operation: 'create' }, () =>
       this.#putCursor(emptyCursor),
     )
   }
 
   get isPoisoned(): boolean {
-    return this.#parts.environment.isPoisoned
+    return this.#deps.environment.isPoisoned
   }
 
   get undurableFrom(): number {
@@ -86,19 +86,19 @@ export class LmdbBackend implements LogBackend {
 
   assertUsable(operation: string): void {
     if (this.#isReleased) throw new LogClosedError(this.name, operation)
-    this.#parts.environment.assertUsable(this.name, operation)
+    this.#deps.environment.assertUsable(this.name, operation)
   }
 
   loadCursor(): Cursor {
     const payload = this.#load(cursorKey, undefined, 'the cursor')
     const cursor = payload && decodeCursor(payload)
-    if (cursor && isCoherent(cursor)) {
+    if (cursor && isValidCursor(cursor)) {
       this.#cursor = cursor
       return cursor
     }
     throw new CorruptionError(
       { log: this.name, actualBytes: payload?.length },
-      payload === undefined ? 'the cursor is missing' : 'the cursor makes no sense',
+      payload === undefined ? 'the cursor is missing' : 'the cursor is invalid',
     )
   }
 
@@ -108,21 +108,23 @@ export class LmdbBackend implements LogBackend {
 
   meta(key: string): Uint8Array | undefined {
     const payload = this.#load(metaKey(key), undefined, `metadata "${key}"`)
-    if (payload === undefined) this.#assertNoneLost()
+    if (payload === undefined) this.#assertKeysIntact()
     return payload
   }
 
-  /** A damaged key must not look like a vote that was never given. Asked once: what comes later was written by this process. */
-  #assertNoneLost(): void {
-    if (this.#isNoneLost) return
-    const [defect] = this.auditKeys()
-    if (defect)
-      throw new CorruptionError({ log: this.name }, 'detail' in defect ? defect.detail : defect.kind)
-    this.#isNoneLost = true
+  /**
+   * Audits the keys, so that a corrupt key is not mistaken for a vote that was never cast. One successful
+   * audit is enough, because this process writes all later keys.
+   */
+  #assertKeysIntact(): void {
+    if (this.#areKeysAudited) return
+    const [error] = this.auditKeys()
+    if (error) throw new CorruptionError({ log: this.name }, 'detail' in error ? error.detail : error.kind)
+    this.#areKeysAudited = true
   }
 
   metaKeys(): string[] {
-    return this.#parts.database
+    return this.#deps.database
       .keys(metaKeyRange, noLimit)
       .map((key) => Buffer.from(key.subarray(1)).toString())
   }
@@ -131,26 +133,26 @@ export class LmdbBackend implements LogBackend {
     if (from >= to) return []
     const lower = from === 0 ? entryKeyRange.from : entryKey(from)
     const upper = to >= Number.MAX_SAFE_INTEGER ? entryKeyRange.to : entryKey(to)
-    return this.#parts.database.keys({ from: lower, to: upper }, limit, (key) => this.#indexOf(key))
+    return this.#deps.database.keys({ from: lower, to: upper }, limit, (key) => this.#decodeIndex(key))
   }
 
   lastStoredIndex(): number | undefined {
-    for (const key of this.#parts.database.keysDown(entryKeyRange)) return this.#indexOf(key)
+    for (const key of this.#deps.database.keysDescending(entryKeyRange)) return this.#decodeIndex(key)
     return undefined
   }
 
-  /** A commit of LMDB is on disk when it returns, so there is nothing to flush. */
+  /** Commits the writes. LMDB commits are durable on return, so no flush is needed. */
   write(writes: LogWrites, operation: string): void {
     try {
       this.#commit(writes, operation, removedPerCommit)
     } catch (error) {
-      const isFull = error instanceof WriteFailedError && error.cause instanceof NoRoomError
+      const isFull = error instanceof WriteFailedError && error.cause instanceof NoSpaceError
       if (!isFull || this.#storedFrom === this.#cursor.first) throw error
-      const nothing = {
+      const emptyWrites = {
         ...{ cursor: this.#cursor, truncateFrom: noLimit, runs: [], meta: new Map<string, undefined>() },
       }
-      // LMDB uses pages again two commits after the one that gave them back.
-      for (let commit = 0; commit < 2; commit++) this.#commit(nothing, operation, removedAtOnce)
+      // Commit twice, because LMDB reuses a page only two commits after freeing it.
+      for (let commit = 0; commit < 2; commit++) this.#commit(emptyWrites, operation, removedWhenFull)
       this.#commit(writes, operation, removedPerCommit)
     }
   }
@@ -165,17 +167,17 @@ export class LmdbBackend implements LogBackend {
 
   auditKeys(): AuditFinding[] {
     const findings: AuditFinding[] = []
-    for (const key of this.#parts.database.keys({ from: everyKey.from, to: metaKeyRange.from }, noLimit)) {
+    for (const key of this.#deps.database.keys({ from: everyKey.from, to: metaKeyRange.from }, noLimit)) {
       if (key.length !== 1 || key[0] !== cursorKey[0]) findings.push(malformed(key))
     }
-    for (const key of this.#parts.database.keys(metaKeyRange, noLimit)) {
+    for (const key of this.#deps.database.keys(metaKeyRange, noLimit)) {
       if (!isMetaKey(key)) findings.push(malformed(key))
-      const detail = defectOf(() =>
+      const detail = describeReadError(() =>
         this.#load(key, undefined, `metadata "${Buffer.from(key.subarray(1)).toString()}"`),
       )
       if (detail !== undefined) findings.push({ kind: 'corrupt', index: undefined, detail })
     }
-    for (const key of this.#parts.database.keys({ from: entryKeyRange.to, to: everyKey.to }, noLimit)) {
+    for (const key of this.#deps.database.keys({ from: entryKeyRange.to, to: everyKey.to }, noLimit)) {
       findings.push(malformed(key))
     }
     return findings
@@ -183,9 +185,9 @@ export class LmdbBackend implements LogBackend {
 
   stats(): BackendStats {
     try {
-      this.#lastStats = this.#parts.environment.stats()
+      this.#lastStats = this.#deps.environment.stats()
     } catch (error) {
-      // A poisoned LMDB may not answer any more; what it said last is what there is to say.
+      // A poisoned environment may fail to report statistics. Fall back to the last known values.
       if (error instanceof LogClosedError || !this.isPoisoned || this.#lastStats === undefined) throw error
     }
     return this.#lastStats
@@ -194,12 +196,12 @@ export class LmdbBackend implements LogBackend {
   end(): void {
     if (this.#isReleased) return
     this.#isReleased = true
-    this.#parts.release()
+    this.#deps.release()
   }
 
-  /** With it go up to `limit` entries that were trimmed, and one for each that is added. */
+  /** Commits the writes, and deletes up to `limit` trimmed entries plus one for each appended entry. */
   #commit({ cursor, truncateFrom, runs, meta }: LogWrites, operation: string, limit: number): void {
-    const { environment, database } = this.#parts
+    const { environment, database } = this.#deps
     const isSmall = runs.length === 0 && isSmallChange(meta, 2)
     const transaction = { log: this.name, operation, isSmall, sites: this.#sites }
     let storedFrom = this.#storedFrom
@@ -207,7 +209,7 @@ export class LmdbBackend implements LogBackend {
       this.#putCursor(cursor)
       for (const [name, value] of meta) this.#putMeta(metaKey(name), value)
       for (const index of this.storedIndexes(truncateFrom, this.#cursor.end, noLimit))
-        database.removeNeighbour(entryKey(index))
+        database.removeInRange(entryKey(index))
       for (const run of runs) this.#append(run)
       storedFrom = this.#removeTrimmed(
         cursor.first,
@@ -218,14 +220,17 @@ export class LmdbBackend implements LogBackend {
     this.#cursor = cursor
   }
 
-  /** Removes the first `limit` entries below `first`, or as many as there is room to list as free. Returns where the others begin. */
+  /**
+   * Deletes up to `limit` entries below `first`, stopping early if the free list has no space to grow.
+   * Returns the index at which to resume.
+   */
   #removeTrimmed(first: number, limit: number): number {
     const indexes = this.storedIndexes(this.#storedFrom, first, limit)
     for (const index of indexes) {
       try {
-        this.#parts.database.removeNeighbour(entryKey(index))
+        this.#deps.database.removeInRange(entryKey(index))
       } catch (error) {
-        if (error instanceof NoRoomError) return index
+        if (error instanceof NoSpaceError) return index
         throw error
       }
     }
@@ -236,54 +241,55 @@ export class LmdbBackend implements LogBackend {
     const key = entryKey(from)
     let index = from
     for (const entry of entries) {
-      changeEntryKey(key, index)
-      if (!this.#parts.database.append(key, encodeFrame(key, entry))) {
-        const what = `entry ${index} cannot be added: a key that is not below its own is there`
-        throw new CorruptionError({ log: this.name, index }, what)
+      writeEntryKey(key, index)
+      if (!this.#deps.database.append(key, encodeFrame(key, entry))) {
+        const description = `cannot append entry ${index} because an equal or greater key exists`
+        throw new CorruptionError({ log: this.name, index }, description)
       }
       index += 1
     }
   }
 
   #putCursor(cursor: Cursor): void {
-    this.#parts.database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
+    this.#deps.database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
   }
 
   #putMeta(key: Uint8Array, value: Uint8Array | undefined): void {
-    if (value === undefined) this.#parts.database.remove(key)
-    else this.#parts.database.put(key, encodeFrame(key, value))
+    if (value === undefined) this.#deps.database.remove(key)
+    else this.#deps.database.put(key, encodeFrame(key, value))
   }
 
-  #load(key: Uint8Array, index: number | undefined, what: string): Uint8Array | undefined {
-    const stored = this.#parts.database.peek(key)
+  #load(key: Uint8Array, index: number | undefined, description: string): Uint8Array | undefined {
+    const stored = this.#deps.database.peek(key)
     if (stored === undefined) return undefined
     const storedBytes = stored.length
-    const { payload, defect } = decodeFrame(key, stored)
-    if (defect === undefined) return payload
-    if (defect.kind === 'version') throw new FormatVersionError(this.name, defect.found, frameVersion, what)
+    const { payload, error } = decodeFrame(key, stored)
+    if (error === undefined) return payload
+    if (error.kind === 'version')
+      throw new FormatVersionError(this.name, error.found, frameVersion, description)
     throw new CorruptionError(
       {
         log: this.name,
         index,
-        expectedBytes: defect.kind === 'truncated' ? defect.expectedBytes : undefined,
+        expectedBytes: error.kind === 'truncated' ? error.expectedBytes : undefined,
         actualBytes: storedBytes,
       },
-      `${what}, ${storedBytes} bytes with its frame, has ${describeDefect(defect)}`,
+      `${description}, ${storedBytes} bytes with its frame, has ${formatFrameError(error)}`,
     )
   }
 
-  #indexOf(key: Uint8Array): number {
+  #decodeIndex(key: Uint8Array): number {
     const index = indexOfKey(key)
     if (index !== undefined) return index
     throw new CorruptionError(
       { log: this.name, expectedBytes: 9, actualBytes: key.length },
-      `a key of ${key.length} bytes (${Buffer.from(key).toString('hex')}) lies among the entries, whose keys have 9 bytes`,
+      `entry key ${Buffer.from(key).toString('hex')} is malformed: expected 9 bytes that encode an index below 2^53, found ${key.length} bytes`,
     )
   }
 }
 
 function malformed(key: Uint8Array): AuditFinding {
-  return { kind: 'malformedKey', detail: `key ${Buffer.from(key).toString('hex')} belongs to no log` }
+  return { kind: 'malformedKey', detail: `key ${Buffer.from(key).toString('hex')} is not a valid log key` }
 }
 
 /** Limits the metadata that may use the file's reserve: one share is for deferred changes, one for a vote. */

@@ -1,4 +1,4 @@
-/** A log as it is at one moment, for tools: read-only, and no hindrance to its owner. */
+/** Read-only, point-in-time access to LMDB logs, for tools. It never blocks the log's owner. */
 import { LogNotFoundError } from '../../base/index.ts'
 import { type LmdbDatabase, LmdbView } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
@@ -7,37 +7,40 @@ import { StoredLog } from '../stored-log.ts'
 import { LmdbBackend } from './lmdb-backend.ts'
 
 export interface LmdbLogViewOptions {
-  /** The log's name in its environment. Default `log`. */
+  /** Name of the log within its environment. Default: `log`. */
   readonly name?: string | undefined
 }
 
-/** A log that cannot be written to, and can say what metadata it holds. */
-export interface LogView extends LogStore {
-  /** The keys of all metadata, sorted. */
+/** A read-only log that can also list its metadata keys. */
+export interface LmdbLogView extends LogStore {
+  /** Returns all metadata keys, sorted. */
   metaKeys(): string[]
 }
 
 /**
- * Opens a view of the log in `directory`, as of now. It is a copy, which needs room in the system's directory for temporary files: so any
- * user may look, from any container, beside a running owner. Writes throw `WriteFailedError` with reason `read_only`.
- * @throws {LogNotFoundError} no log of that name is there
- * @throws {LogLockedError} its owner writes faster than it can be copied: try again when it is quiet
- * @throws {CorruptionError} @throws {FormatVersionError} as {@link openLmdbLog}
+ * Opens a point-in-time view of the log in `directory`. The data file is copied to the system's temporary
+ * directory, so the view needs only read access and works from any container while the owner is running.
+ * Writes throw `WriteFailedError` with reason `read_only`.
+ *
+ * @throws {LogNotFoundError} If the log does not exist.
+ * @throws {LogLockedError} If the owner's writes invalidated every copy attempt. Retry under lower load.
+ * @throws {CorruptionError} If the data file is corrupt or truncated.
+ * @throws {FormatVersionError} If a newer version wrote the log.
  */
-export function openLmdbLogView(directory: string, { name = 'log' }: LmdbLogViewOptions = {}): LogView {
+export function openLmdbLogView(directory: string, { name = 'log' }: LmdbLogViewOptions = {}): LmdbLogView {
   const environment = LmdbView.open(directory)
   const database = environment.openDatabase(name)
   if (database === undefined) {
     environment.close()
-    throw new LogNotFoundError(name, `No log "${name}" is in ${directory}; check the name`)
+    throw new LogNotFoundError(name, `Log "${name}" not found in ${directory}. Check the name`)
   }
   const release = (): void => environment.close()
   return new StoredLog(new LmdbBackend({ name, environment, database, failpoints: undefined, release }))
 }
 
 /**
- * The names of the logs in `directory`, sorted. Other databases of its environment are left out.
- * @throws {LogNotFoundError} @throws {CorruptionError} @throws {FormatVersionError} as {@link openLmdbLogView}
+ * Returns the sorted names of the logs in `directory`, omitting other databases. Throws the same errors as
+ * {@link openLmdbLogView}.
  */
 export function listLmdbLogs(directory: string): string[] {
   return listLmdbDatabases(directory).logs
@@ -55,7 +58,9 @@ export function listLmdbDatabases(directory: string): { logs: string[]; others: 
   }
 }
 
-/** Also when its cursor is damaged. */
+/**
+ * Recognizes a log by its cursor key or an entry key, so that a log with a corrupt cursor is still listed.
+ */
 function isLog(database: LmdbDatabase | undefined): boolean {
   const [first] = database?.keys(entryKeyRange, 1) ?? []
   return database?.peek(cursorKey) !== undefined || (first !== undefined && indexOfKey(first) !== undefined)

@@ -1,30 +1,37 @@
 /** A durable log on LMDB. */
-import { failpointsOr, InvalidArgumentError, LogNotFoundError, toldOpenFailure } from '../../base/index.ts'
+import {
+  InvalidArgumentError,
+  LogNotFoundError,
+  reportOpenFailure,
+  resolveFailpoints,
+} from '../../base/index.ts'
 import { LmdbEnvironment, type LmdbEnvironmentOptions } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { LmdbBackend } from './lmdb-backend.ts'
 
 export interface LmdbLogInOptions extends StoredLogOptions {
-  /** Create the log when it is not there. Default false: a mistyped name must not look like an empty log. */
+  /** Whether to create a missing log. Default: false, so that a mistyped name does not open an empty log. */
   readonly create?: boolean | undefined
 }
 
 export interface LmdbLogOptions extends StoredLogOptions, LmdbEnvironmentOptions {
-  /** What errors and metrics call the log. It has nothing to do with what is stored. Default `log`. */
+  /** Name of the log in errors and metrics. It does not affect the stored data. Default: `log`. */
   readonly name?: string | undefined
 }
 
 /**
- * Opens the log in `directory`, and becomes the owner of the directory until the log is closed.
- * What an earlier owner committed is there; what it only deferred may be lost, from the newest on.
- * @throws {LogLockedError} the directory has an owner, in this process or another
- * @throws {LogNotFoundError} no log is there and `create` is not set, or the data file is another program's
- * @throws {InvalidArgumentError} `directory` is a file, or an option is out of range
- * @throws {CorruptionError} what is there was damaged or cut short: rebuild this node
- * @throws {FormatVersionError} it was written by a newer version: open it with that
- * @throws {WriteFailedError} the directory cannot be written to
- * @throws {FeatureDisabledError} this host has no owner lock: see `allowUnlocked`
+ * Opens the log in `directory` and holds the directory's owner lock until the log is closed. All committed
+ * writes are recovered. A suffix of the deferred writes may have been lost.
+ *
+ * @throws {LogLockedError} If the directory already has an owner, in this process or another.
+ * @throws {LogNotFoundError} If the log does not exist and `create` is not set, or another program created
+ *   the data file.
+ * @throws {InvalidArgumentError} If `directory` is a file or an option is out of range.
+ * @throws {CorruptionError} If the data file is corrupt or truncated. Rebuild this node.
+ * @throws {FormatVersionError} If a newer version wrote the log. Open it with that version.
+ * @throws {WriteFailedError} If the directory is not writable.
+ * @throws {FeatureDisabledError} If the host does not support owner locks. See `allowUnlocked`.
  */
 export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): LogStore {
   let environment: LmdbEnvironment | undefined
@@ -34,15 +41,17 @@ export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): Lo
     return openIn(opened, 'log', options, () => opened.close())
   } catch (error) {
     environment?.close()
-    throw toldOpenFailure(options.observer, { log: options.name ?? 'log', store: 'log' }, error)
+    throw reportOpenFailure(options.observer, { log: options.name ?? 'log', store: 'log' }, error)
   }
 }
 
 /**
- * Opens the log called `name` in an environment that the caller owns, shares among logs, and closes after them.
- * @throws {LogNotFoundError} the environment has no log of that name, and `create` is not set
- * @throws {LogLockedError} the log is open already
- * @throws {CorruptionError} @throws {FormatVersionError} @throws {WriteFailedError} as {@link openLmdbLog}
+ * Opens the log `name` in an environment that several logs may share. The caller owns the environment and
+ * must close it after closing the logs.
+ *
+ * @throws {LogNotFoundError} If the log does not exist and `create` is not set.
+ * @throws {LogLockedError} If the log is already open.
+ * @throws {CorruptionError | FormatVersionError | WriteFailedError} See {@link openLmdbLog}.
  */
 export function openLmdbLogIn(
   environment: LmdbEnvironment,
@@ -52,35 +61,35 @@ export function openLmdbLogIn(
   if (!(environment instanceof LmdbEnvironment)) {
     throw new InvalidArgumentError(
       'environment',
-      'Cannot open a log: give an environment that LmdbEnvironment.open returned',
+      'Invalid environment: expected an instance returned by LmdbEnvironment.open',
     )
   }
   try {
     return openIn(environment, name, options, () => undefined)
   } catch (error) {
-    throw toldOpenFailure(options.observer, { log: name, store: 'log' }, error)
+    throw reportOpenFailure(options.observer, { log: name, store: 'log' }, error)
   }
 }
 
 function openIn(
   environment: LmdbEnvironment,
-  stored: string,
-  { name = stored, create = false, ...options }: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
-  afterwards: () => void,
+  databaseName: string,
+  { name = databaseName, create = false, ...options }: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
+  onClose: () => void,
 ): LogStore {
-  const database = environment.openDatabase(stored, { create })
-  if (database === undefined) throw notFound(environment, stored)
-  const unclaim = environment.claim(stored)
-  const failpoints = failpointsOr(options.failpoints)
+  const database = environment.openDatabase(databaseName, { create })
+  if (database === undefined) throw notFound(environment, databaseName)
+  const unclaim = environment.claim(databaseName)
+  const failpoints = resolveFailpoints(options.failpoints)
   const release = (): void => {
     unclaim()
-    afterwards()
+    onClose()
   }
   const backend = new LmdbBackend({ name, environment, database, failpoints, release })
   try {
-    if (backend.isBlank) {
-      // The database was created and its first commit never came.
-      if (!create) throw notFound(environment, stored)
+    if (backend.isUninitialized) {
+      // The database is new, or a crash interrupted its initialization.
+      if (!create) throw notFound(environment, databaseName)
       backend.initialize()
     }
     return new StoredLog(backend, { ...options, failpoints })
@@ -93,6 +102,6 @@ function openIn(
 function notFound(environment: LmdbEnvironment, name: string): LogNotFoundError {
   return new LogNotFoundError(
     name,
-    `No log "${name}" is in ${environment.directory}; check the name, or open it with create: true`,
+    `Log "${name}" not found in ${environment.directory}. Check the name, or open it with create: true`,
   )
 }

@@ -1,28 +1,28 @@
-/** Sends a state of so many MiB to a new member. Prints the MiB that came, and the most memory that both members took, in MiB. */
+/** Transfers a large snapshot to a new member. Prints the size received and the peak RSS, both in MiB. */
 import { join } from 'node:path'
 import { openMember } from 'holdfast/cluster'
 import { RaftStorage } from 'holdfast/raft'
 
 const [directory, stateMebibytes, address, otherAddress] = process.argv.slice(2)
 
-let came = 0
+let received = 0
 const machine = {
   apply: () => undefined,
   *save() {
     for (let block = 0; block < Number(stateMebibytes); block++) yield Buffer.alloc(2 ** 20, block)
   },
   async load(data) {
-    came = 0
-    for await (const part of data) came += part.length
+    received = 0
+    for await (const chunk of data) received += chunk.length
   },
 }
 
-async function open(id, own) {
+async function open(id, listenAddress) {
   RaftStorage.open(join(directory, `${id}`), { create: true }).close()
   return await openMember({
     directory: join(directory, `${id}`),
     id,
-    address: own,
+    address: listenAddress,
     members: { 1: address },
     machine,
     timeoutMs: 600_000,
@@ -31,9 +31,9 @@ async function open(id, own) {
 
 const first = await open(1, address)
 await first.propose({})
-came = 0
+received = 0
 const second = await open(2, otherAddress)
 await first.members.add(2, otherAddress)
 await second.read(() => undefined)
-process.stdout.write(`${came / 2 ** 20} ${Math.round(process.resourceUsage().maxRSS / 2 ** 10)}\n`)
+process.stdout.write(`${received / 2 ** 20} ${Math.round(process.resourceUsage().maxRSS / 2 ** 10)}\n`)
 await Promise.all([first.close(), second.close()])

@@ -1,4 +1,4 @@
-/** A member for tests that kill it: does what its parent asks, and remembers every command that it has applied. */
+/** Member process for kill tests. Serves IPC requests from its parent and records every applied command. */
 import { createHash } from 'node:crypto'
 import { text } from 'node:stream/consumers'
 import { openMember } from 'holdfast/cluster'
@@ -6,7 +6,7 @@ import { openMember } from 'holdfast/cluster'
 const [directory, id, members, address] = process.argv.slice(2)
 
 let values = new Map()
-/** Numbers of the commands, in order. */
+/** Numbers of the applied commands, in order. */
 let applied = []
 
 const member = await openMember({
@@ -47,9 +47,9 @@ const calls = {
   remove: (removed) => member.members.remove(removed.id),
 }
 
-process.on('message', async ({ call, kind, ...given }) => {
+process.on('message', async ({ call, kind, ...payload }) => {
   try {
-    process.send({ call, result: await calls[kind](given) })
+    process.send({ call, result: await calls[kind](payload) })
   } catch ({ code, message, id: proposal }) {
     process.send({ call, error: { code, message, proposal } })
   }

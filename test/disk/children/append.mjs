@@ -1,31 +1,34 @@
-/** Appends `count` entries of `bytes` bytes, one commit each, and says how each ended; then closes, reopens, and says what is there. */
+/**
+ * Appends `count` entries of `bytes` bytes, one per commit, and reports each outcome. Then reopens the log
+ * and reports its content.
+ */
 import { openLmdbLog } from '../../../dist/src/log/lmdb/index.js'
-import { facts, say } from './say.mjs'
+import { errorFields, send } from './send.mjs'
 
 const [directory, count, bytes] = process.argv.slice(2)
 const log = openLmdbLog(directory, { create: true })
-for (let turn = 0; turn < Number(count); turn++) {
-  say({ begin: turn })
+for (let round = 0; round < Number(count); round++) {
+  send({ begin: round })
   try {
-    log.commit([{ kind: 'append', entries: [new Uint8Array(Number(bytes)).fill(turn)] }])
-    say({ acked: turn, nextIndex: log.nextIndex })
+    log.commit([{ kind: 'append', entries: [new Uint8Array(Number(bytes)).fill(round)] }])
+    send({ acked: round, nextIndex: log.nextIndex })
   } catch (error) {
-    say({
-      failed: turn,
-      ...facts(error),
+    send({
+      failed: round,
+      ...errorFields(error),
       read: attempt(() => log.get(0)?.length),
       next: attempt(() => log.nextIndex),
     })
   }
 }
 log.close()
-const again = openLmdbLog(directory)
-say({
-  reopened: again.nextIndex,
-  first: Array.from(again.entries(), ({ value }) => value[0]),
-  audit: again.audit(),
+const reopened = openLmdbLog(directory)
+send({
+  reopened: reopened.nextIndex,
+  first: Array.from(reopened.entries(), ({ value }) => value[0]),
+  audit: reopened.audit(),
 })
-again.close()
+reopened.close()
 
 function attempt(read) {
   try {

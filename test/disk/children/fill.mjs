@@ -1,6 +1,6 @@
-/** Appends batches until the disk is full, then shows that the log is as usable as before. */
+/** Appends batches until the disk is full, then checks that the log remains usable. */
 import { openLmdbLog } from '../../../dist/src/log/lmdb/index.js'
-import { facts, say } from './say.mjs'
+import { errorFields, send } from './send.mjs'
 
 const [directory, entries, bytes] = process.argv.slice(2).map((word, at) => (at === 0 ? word : Number(word)))
 let log = openLmdbLog(directory, { create: true })
@@ -12,19 +12,19 @@ for (;;) {
     append()
     acked += entries
   } catch (error) {
-    say({ acked, ...facts(error), nextIndex: log.nextIndex, audit: log.audit() })
+    send({ acked, ...errorFields(error), nextIndex: log.nextIndex, audit: log.audit() })
     break
   }
 }
-// Nothing that an engine needs is refused, also of the next owner.
+// Votes, truncations and trims must still succeed, even after reopening.
 log.commit([{ kind: 'setMeta', key: 'vote', value: new Uint8Array(100) }])
 log.close()
 log = openLmdbLog(directory)
 log.commit([{ kind: 'replaceSuffix', from: acked - 1, entries: [] }])
 log.defer([{ kind: 'trim', upTo: acked - 1 }])
-for (let turn = 0; turn < 100; turn++) {
+for (let round = 0; round < 100; round++) {
   append()
   log.defer([{ kind: 'trim', upTo: log.nextIndex - entries }])
 }
-say({ firstIndex: log.firstIndex, nextIndex: log.nextIndex, audit: log.audit() })
+send({ firstIndex: log.firstIndex, nextIndex: log.nextIndex, audit: log.audit() })
 log.close()

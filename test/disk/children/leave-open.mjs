@@ -1,8 +1,8 @@
-/** Commits, defers, and ends in the way it is told to, without closing the log. */
+/** Commits and defers some writes, then exits in the requested mode without closing the log. */
 import { openLmdbLog } from '../../../dist/src/log/lmdb/index.js'
-import { say } from './say.mjs'
+import { send } from './send.mjs'
 
-const [directory, way] = process.argv.slice(2)
+const [directory, mode] = process.argv.slice(2)
 const bytes = (text) => new TextEncoder().encode(text)
 
 let log = openLmdbLog(directory, { create: true })
@@ -12,15 +12,15 @@ log.commit([
 ])
 log.defer([{ kind: 'setMeta', key: 'decided', value: bytes('2') }])
 
-if (way === 'collect') {
+if (mode === 'collect') {
   log = undefined
-  for (let turn = 0; turn < 10; turn++) globalThis.gc()
-  setImmediate(() => say({ collected: true }))
-} else if (way === 'throw') {
-  throw new Error('as programs do')
-} else if (way === 'hold') {
-  say({ holding: process.pid })
+  for (let round = 0; round < 10; round++) globalThis.gc()
+  setImmediate(() => send({ collected: true }))
+} else if (mode === 'throw') {
+  throw new Error('deliberate uncaught error')
+} else if (mode === 'hold') {
+  send({ holding: process.pid })
   process.stdin.resume()
 } else {
-  say({ nextIndex: log.nextIndex })
+  send({ nextIndex: log.nextIndex })
 }

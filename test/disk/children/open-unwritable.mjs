@@ -1,15 +1,15 @@
-/** Opens a log where it may not, as nobody when this is root: root may write anywhere. */
+/** Opens a log in a read-only directory. Root bypasses permissions, so it first switches to `nobody`. */
 import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import { openLmdbLog } from '../../../dist/src/log/lmdb/index.js'
-import { facts, say } from './say.mjs'
+import { errorFields, send } from './send.mjs'
 
 const [directory, where] = process.argv.slice(2)
 chmodSync(directory, 0o555)
 if (process.geteuid() === 0) process.setuid(65534)
 try {
   openLmdbLog(where === 'here' ? directory : join(directory, 'new'), { create: true })
-  say('opened')
+  send('opened')
 } catch (error) {
-  say(facts(error))
+  send(errorFields(error))
 }

@@ -1,7 +1,7 @@
-/** Opens a log that is there, says what is in it, and leaves without closing it. */
+/** Opens an existing log, reports its next index, and exits without closing it. */
 import { openLmdbLog } from '../../../dist/src/log/lmdb/index.js'
-import { say } from './say.mjs'
+import { send } from './send.mjs'
 
 const log = openLmdbLog(process.argv[2])
-say({ opened: log.nextIndex })
+send({ opened: log.nextIndex })
 process.exit(0)

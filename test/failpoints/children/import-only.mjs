@@ -1,4 +1,4 @@
-// Imports the process-wide registry, and uses it only if there is a reason to: argv[2] is `use`.
+// Imports the process-wide registry, and uses it only if argv[2] is `use`.
 import { writeSync } from 'node:fs'
 import { failpoints } from '../../../dist/failpoints/index.js'
 

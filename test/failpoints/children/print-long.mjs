@@ -1,7 +1,7 @@
-// Prints a message of argv[2] bytes, with a standard error that does not block: Node makes it so when it is touched.
+// Prints argv[2] bytes to a non-blocking standard error. Accessing `process.stderr` makes it non-blocking.
 import { failpoints } from '../../../dist/failpoints/index.js'
 
 process.stderr.on('error', () => {})
-failpoints.declare([{ name: 'child.site', description: 'Where it prints', onReturn: 'Nothing' }])
+failpoints.declare([{ name: 'child.site', description: 'Test site', onReturn: 'Nothing' }])
 failpoints.arm('child.site', `print(${'a'.repeat(Number(process.argv[2]))})`)
 failpoints.hit('child.site')

@@ -1,4 +1,4 @@
-// Commits three times to a log that was given no registry, in the directory argv[2], and says so after each.
+// Opens a log in the directory argv[2] with the default registry, and prints a line after each of 3 commits.
 import { writeSync } from 'node:fs'
 import { openLog } from '../../../dist/src/index.js'
 

@@ -1,4 +1,5 @@
-// Fills a state machine on LMDB with more than its process may have in its heap, and sends it to another. Says how many keys arrived.
+// Fills an LMDB store beyond the heap limit and transfers it to a second store. Prints whether the digests
+// match and the number of keys received.
 import { join } from 'node:path'
 import { LmdbStateMachine } from '../../../dist/src/kv/index.js'
 

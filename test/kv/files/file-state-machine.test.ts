@@ -5,13 +5,13 @@ import {
   type ApplyEntry,
   type Command,
   FileStateMachine,
+  type KeyValueStore,
   LmdbStateMachine,
-  type StateMachine,
 } from '../../../src/kv/index.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
-import { bytes, put } from './files-rig.ts'
+import { bytes, put } from './fixtures.ts'
 
-async function started<T extends StateMachine>(machine: T): Promise<T> {
+async function started<T extends KeyValueStore>(machine: T): Promise<T> {
   onTestFinished(() => machine.close())
   await machine.start()
   return machine
@@ -25,15 +25,15 @@ const commands: readonly Command[] = [
   put('a', '1'),
   { kind: 'cas', key: bytes('a'), expected: bytes('0'), value: bytes('wrong') },
   { kind: 'cas', key: bytes('a'), expected: bytes('1'), value: bytes('2'), ttlMs: 1000 },
-  put('b', 'leased', 15),
+  put('b', 'expiring', 15),
   { kind: 'noop' },
-  { kind: 'cas', key: bytes('b'), expected: null, value: bytes('anew') },
+  { kind: 'cas', key: bytes('b'), expected: null, value: bytes('again') },
   { kind: 'touch', key: bytes('a'), ttlMs: 5000 },
   { kind: 'delete', key: bytes('absent') },
   { kind: 'config', membership: bytes('members') },
 ]
 
-async function sendSnapshot(from: StateMachine, to: StateMachine): Promise<void> {
+async function sendSnapshot(from: KeyValueStore, to: KeyValueStore): Promise<void> {
   const manifest = await from.createSnapshot()
   const source = await from.openSnapshot(manifest.id)
   const install = await to.beginInstall(manifest)
@@ -42,17 +42,17 @@ async function sendSnapshot(from: StateMachine, to: StateMachine): Promise<void>
   await source.close()
 }
 
-test('on files and on LMDB, a log gives the same results and the same state, also after opening again', async () => {
+test('produces the same results and state as LmdbStateMachine, including after a restart', async () => {
   const directory = temporaryDirectory()
   const file = await started(new FileStateMachine(directory, { create: true }))
   const lmdb = await started(new LmdbStateMachine(temporaryDirectory(), { create: true }))
-  const whole = await lmdb.applyBatch(entriesFrom(1, commands))
+  const expected = await lmdb.applyBatch(entriesFrom(1, commands))
   const first = await file.applyBatch(entriesFrom(1, commands.slice(0, 4)))
   const second = await file.applyBatch(entriesFrom(5, commands.slice(4)))
-  expect([...first.results, ...second.results]).toEqual(whole.results)
+  expect([...first.results, ...second.results]).toEqual(expected.results)
   expect(await file.digest({ deep: true })).toEqual(await lmdb.digest({ deep: true }))
   await file.flush()
-  file.abandon()
+  file.simulateCrash()
   const reopened = new FileStateMachine(directory, { create: true })
   expect(await reopened.open()).toMatchObject({
     replayedEntries: 9,
@@ -61,10 +61,10 @@ test('on files and on LMDB, a log gives the same results and the same state, als
   await started(reopened)
   expect(await reopened.digest({ deep: true })).toEqual(await lmdb.digest({ deep: true }))
   expect(reopened.membership()).toEqual({ at: { index: 9, term: 1 }, bytes: bytes('members') })
-  expect(reopened.leases.nextExpiry()).toBe(lmdb.leases.nextExpiry())
+  expect(reopened.expiries.nextExpiry()).toBe(lmdb.expiries.nextExpiry())
 })
 
-test('a snapshot goes from files to LMDB and back, and the log goes on after it', async () => {
+test('exchanges snapshots with LmdbStateMachine and continues applying entries', async () => {
   const directory = temporaryDirectory()
   const file = await started(new FileStateMachine(directory, { create: true }))
   const lmdb = await started(new LmdbStateMachine(temporaryDirectory(), { create: true }))
@@ -80,19 +80,19 @@ test('a snapshot goes from files to LMDB and back, and the log goes on after it'
   expect(await reopened.digest({ deep: true })).toEqual(await lmdb.digest({ deep: true }))
 })
 
-test('reset() is for good', async () => {
+test('reset() survives a restart', async () => {
   const directory = temporaryDirectory()
   const file = await started(new FileStateMachine(directory, { create: true }))
   await file.applyBatch(entriesFrom(1, commands))
   await file.reset()
-  expect(file.applied()).toEqual({ index: 0, term: 0, clock: 0, chain: 0 })
+  expect(file.applied()).toEqual({ index: 0, term: 0, clock: 0, rollingChecksum: 0 })
   await file.applyBatch(entriesFrom(1, [put('z', '1')]))
   await file.close()
   const reopened = await started(new FileStateMachine(directory, { create: true }))
-  expect(reopened.size()).toEqual({ keys: 1, leases: 0, bytes: 2 })
+  expect(reopened.size()).toEqual({ keys: 1, expiringKeys: 0, bytes: 2 })
 })
 
-test('after a reset that could not remove the old snapshots, nothing is applied before the next open has', async () => {
+test('is poisoned if reset() cannot remove old snapshots, and removes them on the next open', async () => {
   const directory = temporaryDirectory()
   const failpoints = new FailpointRegistry()
   const file = await started(new FileStateMachine(directory, { create: true, failpoints }))
@@ -106,7 +106,7 @@ test('after a reset that could not remove the old snapshots, nothing is applied 
   expect([reopened.applied().index, await reopened.listSnapshots()]).toEqual([0, []])
 })
 
-test('a caller that never waits for anything else does not keep a checkpoint from being written', async () => {
+test('writes checkpoints while a caller applies batches in a tight loop', async () => {
   let written = 0
   const observer = { onCheckpoint: () => void written++ }
   const options = { create: true, segmentBytes: 4096, observer }

@@ -13,11 +13,11 @@ import {
 } from '../../../src/base/index.ts'
 import { Path } from '../../../src/files/index.ts'
 import { encodeState } from '../../../src/kv/canonical/encode-state.ts'
-import { ForeignStateError } from '../../../src/kv/errors.ts'
+import { StateIdentityMismatchError } from '../../../src/kv/errors.ts'
 import { CheckpointFiles } from '../../../src/kv/files/checkpoint-files.ts'
 import { CheckpointReader } from '../../../src/kv/files/checkpoint-reader.ts'
 import { FilesBackend } from '../../../src/kv/files/files-backend.ts'
-import { MapState } from '../../../src/kv/files/map-state.ts'
+import { MemoryState } from '../../../src/kv/files/memory-state.ts'
 import { openFiles } from '../../open-files.ts'
 import { thrownBy } from '../../thrown-by.ts'
 import {
@@ -29,10 +29,10 @@ import {
   format,
   openBackend,
   put,
-  stateOf,
-} from './files-rig.ts'
+  serializeState,
+} from './fixtures.ts'
 
-const later = { applied: { index: 50, term: 3, clock: 7, chain: 1 }, membership: undefined }
+const later = { applied: { index: 50, term: 3, clock: 7, rollingChecksum: 1 }, membership: undefined }
 
 function storedIn(backend: FilesBackend, key: string): string | undefined {
   const row = backend.row(bytes(key))
@@ -48,16 +48,16 @@ async function fill(backend: FilesBackend, segments: number): Promise<void> {
   for (let at = 0; at < segments; at++) await applyCommands(backend, [put('large', 'v'.repeat(3000))])
 }
 
-test('a state is created only with `create`', async () => {
+test('creates a state only if `create` is set', async () => {
   const directory = fastDirectory()
   await expect(openBackend(directory, { create: false })).rejects.toBeInstanceOf(LogNotFoundError)
   const { backend, recovery } = await openBackend(directory)
   expect(recovery).toEqual({ isNew: true, replayedEntries: 0, removed: [] })
-  backend.abandon()
+  backend.simulateCrash()
   expect((await openBackend(directory, { create: false })).recovery.isNew).toBe(false)
 })
 
-test('a batch is there after a crash if it was synced, and `durable` says so', async () => {
+test('reports synced batches as durable and recovers them after a crash', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [
@@ -71,17 +71,17 @@ test('a batch is there after a crash if it was synced, and `durable` says so', a
   ])
   expect(backend.durable.index).toBe(0)
   await backend.sync()
-  expect(backend.durable).toEqual(backend.head.applied)
-  const before = stateOf(backend)
+  expect(backend.durable).toEqual(backend.metadata.applied)
+  const before = serializeState(backend)
   await applyCommands(backend, [put('c', 'lost')])
-  backend.abandon()
+  backend.simulateCrash()
   const reopened = await openBackend(directory)
   expect(reopened.recovery.replayedEntries).toBe(5)
-  expect(stateOf(reopened.backend)).toBe(before)
-  expect(reopened.backend.head.membership).toEqual({ at: { index: 3, term: 1 }, bytes: bytes('three') })
+  expect(serializeState(reopened.backend)).toBe(before)
+  expect(reopened.backend.metadata.membership).toEqual({ at: { index: 3, term: 1 }, bytes: bytes('three') })
 })
 
-test('sync() while another one is under way', async () => {
+test('allows concurrent sync() calls', async () => {
   const { backend } = await openBackend(fastDirectory())
   await applyCommands(backend, [put('a', '1')])
   const first = backend.sync()
@@ -91,7 +91,7 @@ test('sync() while another one is under way', async () => {
   expect(backend.durable.index).toBe(1)
 })
 
-test('what is applied during a flush waits for the next one', async () => {
+test('leaves a batch applied during a flush for the next flush', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
@@ -99,11 +99,11 @@ test('what is applied during a flush waits for the next one', async () => {
   await setImmediate()
   await applyCommands(backend, [put('a', '2')])
   await flushed
-  backend.abandon()
+  backend.simulateCrash()
   expect(storedIn((await openBackend(directory)).backend, 'a')).toBe('1')
 })
 
-test('checkpoint() replaces the older one, and the journal before it', async () => {
+test('checkpoint() frees the previous checkpoint and obsolete segments', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory, { segmentBytes: 4096 })
   for (let round = 0; round < 3; round++) {
@@ -112,14 +112,14 @@ test('checkpoint() replaces the older one, and the journal before it', async () 
   }
   await eventually(() => expect(checkpointsIn(directory)).toHaveLength(1))
   await eventually(() => expect(backend.sizeBytes()).toBeLessThan(3 * 16_384 + 6 * 4096))
-  const before = stateOf(backend)
-  backend.abandon()
+  const before = serializeState(backend)
+  backend.simulateCrash()
   const { backend: reopened, recovery } = await openBackend(directory)
   expect(recovery.replayedEntries).toBe(0)
-  expect(stateOf(reopened)).toBe(before)
+  expect(serializeState(reopened)).toBe(before)
 })
 
-test('what is applied while a checkpoint is written is not lost', async () => {
+test('keeps batches applied during a checkpoint', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory, { segmentBytes: 4096 })
   await applyCommands(backend, [put('a', 'before')])
@@ -129,31 +129,31 @@ test('what is applied while a checkpoint is written is not lost', async () => {
   await fill(backend, 2)
   await checkpoint
   await backend.sync()
-  backend.abandon()
+  backend.simulateCrash()
   const { backend: reopened, recovery } = await openBackend(directory)
   expect(recovery.replayedEntries).toBe(3)
   expect(storedIn(reopened, 'a')).toBe('meanwhile')
 })
 
-test('a checkpoint is written when the journal has grown, and one that fails is tried again', async () => {
+test('writes a checkpoint when the journal has grown, and retries after a failure', async () => {
   const directory = fastDirectory()
-  const told: string[] = []
+  const events: string[] = []
   const observer: StoreObserver = {
-    onCheckpoint: ({ bytes }) => told.push(bytes > 0 ? 'written' : 'empty'),
-    onCheckpointFailure: ({ reason }) => told.push(reason),
+    onCheckpoint: ({ bytes }) => events.push(bytes > 0 ? 'written' : 'empty'),
+    onCheckpointFailure: ({ reason }) => events.push(reason),
   }
   const { backend, failpoints } = await openBackend(directory, { segmentBytes: 4096, observer })
   failpoints.arm('state.files.checkpoint.written', '1*return(ENOSPC)')
   await fill(backend, 4)
-  expect(told).toEqual([])
+  expect(events).toEqual([])
   await fill(backend, 1)
-  await eventually(() => expect(told).toEqual(['no_space']))
+  await eventually(() => expect(events).toEqual(['no_space']))
   await eventually(() => expect(checkpointsIn(directory)).toEqual([]))
   await fill(backend, 4)
-  await eventually(() => expect(told).toEqual(['no_space', 'written']))
+  await eventually(() => expect(events).toEqual(['no_space', 'written']))
 })
 
-test('another owner, and another format, are refused', async () => {
+test('rejects a second owner, another cluster ID and another TTL setting', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
@@ -163,38 +163,40 @@ test('another owner, and another format, are refused', async () => {
     { ...format, clusterId: 'other' },
     { ...format, isTtlEnabled: false },
   ])
-    await expect(new FilesBackend(directory).recover(other)).rejects.toBeInstanceOf(ForeignStateError)
+    await expect(new FilesBackend(directory).recover(other)).rejects.toBeInstanceOf(
+      StateIdentityMismatchError,
+    )
   expect(storedIn((await openBackend(directory)).backend, 'a')).toBe('1')
 })
 
-test('the state of a builder takes the place of the present one at publish(), and pins stay as they were', async () => {
+test('publish() replaces the state without affecting existing pins', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', 'old')])
   const pin = backend.pin()
-  const before = stateOf(pin)
+  const before = serializeState(pin)
   const builder = backend.build()
   const row = { key: bytes('n'), value: bytes('new'), createIndex: 3, modIndex: 4, expireAt: 77 }
   await builder.add([row])
-  const head = { ...later, membership: { at: { index: 8, term: 2 }, bytes: bytes('member') } }
-  await Promise.all([builder.finish(head), backend.checkpoint()])
+  const metadata = { ...later, membership: { at: { index: 8, term: 2 }, bytes: bytes('member') } }
+  await Promise.all([builder.finish(metadata), backend.checkpoint()])
   expect(storedIn(backend, 'a')).toBe('old')
   await builder.publish()
   await builder.discard()
-  expect(backend.durable).toEqual(head.applied)
-  expect(stateOf(pin)).toBe(before)
+  expect(backend.durable).toEqual(metadata.applied)
+  expect(serializeState(pin)).toBe(before)
   await applyCommands(backend, [put('b', 'later')], 3)
   await backend.sync()
-  const after = stateOf(backend)
-  backend.abandon()
+  const after = serializeState(backend)
+  backend.simulateCrash()
   const { backend: reopened } = await openBackend(directory)
-  expect(stateOf(reopened)).toBe(after)
+  expect(serializeState(reopened)).toBe(after)
   expect(reopened.row(row.key)).toEqual(row)
   expect(storedIn(reopened, 'a')).toBeUndefined()
 })
 
-/** A state of several pages, of which none is in memory. */
-async function openUnread(directory: string): Promise<FilesBackend> {
+/** Opens a state of several pages, none of which is loaded yet. */
+async function openUnloaded(directory: string): Promise<FilesBackend> {
   const { backend } = await openBackend(directory)
   const names = Array.from({ length: 200 }, (_, at) => `key ${at + 100}`)
   await applyCommands(
@@ -206,12 +208,12 @@ async function openUnread(directory: string): Promise<FilesBackend> {
   return (await openBackend(directory)).backend
 }
 
-test('a damaged part of a checkpoint is told to whoever needs it, and to nobody else', async () => {
+test('fails only the reads that touch a corrupt checkpoint page', async () => {
   const directory = fastDirectory()
-  const backend = await openUnread(directory)
+  const backend = await openUnloaded(directory)
   const [file = ''] = checkpointsIn(directory)
   const descriptor = openSync(join(directory, file), 'r+')
-  writeSync(descriptor, 'damaged', 1000)
+  writeSync(descriptor, 'corrupt', 1000)
   closeSync(descriptor)
   expect(storedIn(backend, 'key 299')).toBe('key 299'.repeat(100))
   for (let time = 0; time < 2; time++) {
@@ -225,8 +227,8 @@ test('a damaged part of a checkpoint is told to whoever needs it, and to nobody 
   expect(storedIn(backend, 'key 299')).toBe('key 299'.repeat(100))
 })
 
-test('a part of a checkpoint that the disk cannot read is damaged too', () => {
-  // Of a directory nothing can be read.
+test('reports a checkpoint read error as corruption', () => {
+  // Reading from a directory always fails.
   const reader = new CheckpointReader(new Path(fastDirectory()), { log: 'state', file: 'checkpoint-1' })
   expect(thrownBy(() => reader.readSync({ offset: 7, bytes: 1, checksum: 0 }))).toMatchObject({
     code: 'HOLDFAST_CORRUPTION',
@@ -236,35 +238,35 @@ test('a part of a checkpoint that the disk cannot read is damaged too', () => {
   reader.release()
 })
 
-describe.runIf(existsSync('/proc/self/fd'))('a checkpoint that was replaced is closed', () => {
+describe.runIf(existsSync('/proc/self/fd'))('closes the file of a replaced checkpoint', () => {
   const closed = (directory: string) =>
     eventually(() => expect(openFiles().join()).not.toContain(join(directory, 'checkpoint-')))
 
-  test('when its state is in the next one', async () => {
+  test('after the next checkpoint is written', async () => {
     const directory = fastDirectory()
-    const backend = await openUnread(directory)
+    const backend = await openUnloaded(directory)
     await backend.checkpoint()
     await closed(directory)
     expect(storedIn(backend, 'key 299')).toBe('key 299'.repeat(100))
   })
 
-  test('when no pin of another state reads from it', async () => {
+  test('after the last pin of the replaced state is released', async () => {
     const directory = fastDirectory()
-    const backend = await openUnread(directory)
+    const backend = await openUnloaded(directory)
     const pin = backend.pin()
     const builder = backend.build()
     await builder.finish(later)
     await builder.publish()
     await eventually(() => expect(checkpointsIn(directory)).toHaveLength(1))
     expect(backend.counts().keys).toBe(0)
-    expect(pin.leases({ from: 0, to: 1000 }, 1000)).toHaveLength(200)
+    expect(pin.expiries({ from: 0, to: 1000 }, 1000)).toHaveLength(200)
     expect(pin.row(bytes('key 299'))?.value).toHaveLength(700)
     pin.release()
     await closed(directory)
   })
 })
 
-test('a builder that is discarded leaves nothing', async () => {
+test('removes the checkpoint of a discarded builder', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   const builder = backend.build()
@@ -274,7 +276,7 @@ test('a builder that is discarded leaves nothing', async () => {
   await eventually(() => expect(checkpointsIn(directory)).toEqual([]))
 })
 
-test.each(['close', 'abandon'] as const)('%s() ends a checkpoint that is being written', async (end) => {
+test.each(['close', 'simulateCrash'] as const)('%s() aborts a checkpoint in progress', async (end) => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
@@ -288,25 +290,25 @@ test.each(['close', 'abandon'] as const)('%s() ends a checkpoint that is being w
 })
 
 test.each(['ENOSPC', 'EMFILE'])(
-  'a batch that is refused for %s leaves nothing, and the next one succeeds',
+  'leaves the state unchanged when a batch fails with %s, and accepts the next batch',
   async (code) => {
     const directory = fastDirectory()
     const { backend, failpoints } = await openBackend(directory, { segmentBytes: 4096 })
     await fill(backend, 1)
-    const before = stateOf(backend)
+    const before = serializeState(backend)
     const armed = failpoints.arm('state.files.segment.next', `return(${code})`)
-    const refused = await fill(backend, 1).catch((error: unknown) => error)
-    expect(refused).toBeInstanceOf(WriteFailedError)
-    expect(refused).toMatchObject({ inDoubt: false })
-    expect(stateOf(backend)).toBe(before)
+    const rejection = await fill(backend, 1).catch((error: unknown) => error)
+    expect(rejection).toBeInstanceOf(WriteFailedError)
+    expect(rejection).toMatchObject({ inDoubt: false })
+    expect(serializeState(backend)).toBe(before)
     armed.disarm()
     await fill(backend, 1)
     await backend.close()
-    expect((await openBackend(directory)).backend.head.applied.index).toBe(2)
+    expect((await openBackend(directory)).backend.metadata.applied.index).toBe(2)
   },
 )
 
-test('after a flush that failed nothing goes on', async () => {
+test('rejects writes and syncs after a failed flush', async () => {
   const directory = fastDirectory()
   const { backend, failpoints } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
@@ -319,7 +321,7 @@ test('after a flush that failed nothing goes on', async () => {
   await openBackend(directory)
 })
 
-test('a state without one of its files, or with the checkpoint of another, is refused', async () => {
+test('fails to open with a missing file or a checkpoint from another store', async () => {
   const [directory, other] = [fastDirectory(), fastDirectory()]
   for (const each of [directory, other]) {
     const { backend } = await openBackend(each, { segmentBytes: 4096 })
@@ -333,7 +335,7 @@ test('a state without one of its files, or with the checkpoint of another, is re
   for (const name of [checkpoint, first, second]) {
     copyFileSync(join(directory, name), join(directory, 'aside'))
     rmSync(join(directory, name))
-    const error = await openBackend(directory).catch((thrown: unknown) => thrown)
+    const error = await openBackend(directory).catch((caught: unknown) => caught)
     expect(error, name).toBeInstanceOf(CorruptionError)
     expect(error).toMatchObject({ file: name })
     copyFileSync(join(directory, 'aside'), join(directory, name))
@@ -345,30 +347,30 @@ test('a state without one of its files, or with the checkpoint of another, is re
   })
 })
 
-test('a touch keeps the value of a row that an earlier entry of its batch moves', async () => {
+test('preserves the value of a touched row that an earlier entry of the batch moved within its page', async () => {
   const { backend } = await openBackend(fastDirectory())
   await applyCommands(backend, [put('b', 'kept')])
   await applyCommands(backend, [put('a', 'in front'), { kind: 'touch', key: bytes('b'), ttlMs: 9000 }])
   expect(storedIn(backend, 'b')).toBe('kept')
 })
 
-test('a piece of a snapshot stays as it is while another snapshot is taken', async () => {
+test('keeps a snapshot chunk valid while another snapshot is encoded', async () => {
   const { backend } = await openBackend(fastDirectory())
   await applyCommands(backend, [put('a', 'old')])
-  const before = stateOf(backend)
-  const pieces: Buffer[] = []
+  const before = serializeState(backend)
+  const chunks: Buffer[] = []
   const pin = backend.pin()
   await applyCommands(backend, [put('a', 'new')])
-  for (const piece of encodeState(pin, format)) {
-    stateOf(backend)
-    pieces.push(Buffer.from(piece))
+  for (const chunk of encodeState(pin, format)) {
+    serializeState(backend)
+    chunks.push(Buffer.from(chunk))
   }
-  expect(Buffer.concat(pieces).toString('base64')).toBe(before)
+  expect(Buffer.concat(chunks).toString('base64')).toBe(before)
 })
 
-test('a checkpoint of another format is refused', async () => {
+test('rejects a checkpoint with another format version', async () => {
   const files = new CheckpointFiles(new Path(fastDirectory()), 'state', undefined)
-  const { version = 0, ...first } = await files.write(new MapState(), new AbortController().signal)
+  const { version = 0, ...first } = await files.write(new MemoryState(), new AbortController().signal)
   for (const other of [first, { ...first, version: version + 1 }])
     await expect(files.read(other, false)).rejects.toBeInstanceOf(FormatVersionError)
 })

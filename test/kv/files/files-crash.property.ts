@@ -1,4 +1,4 @@
-/** What a process leaves when it is killed: at each failpoint the files are copied, and every copy has to open. */
+/** Simulates SIGKILL by copying the files at each failpoint, and checks that every copy recovers. */
 import { copyFileSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
@@ -8,33 +8,33 @@ import type { Command } from '../../../src/kv/core/command.ts'
 import type { FilesBackend } from '../../../src/kv/files/files-backend.ts'
 import { removeDirectory, temporaryDirectory } from '../../log/temporary-directories.ts'
 import { propertyParameters } from '../../property-parameters.ts'
-import { applyCommands, bytes, openBackend, put, stateOf } from './files-rig.ts'
+import { applyCommands, bytes, openBackend, put, serializeState } from './fixtures.ts'
 
 type Step =
   | { readonly kind: 'apply'; readonly commands: readonly Command[] }
   | { readonly kind: 'sync' }
-  /** A batch is applied meanwhile. */
+  /** Writes a checkpoint while applying a batch. */
   | { readonly kind: 'checkpoint' }
-  /** As an installed snapshot does. */
+  /** Replaces the entire state, like a snapshot install. */
   | { readonly kind: 'replace' }
   | { readonly kind: 'reopen' }
 
 interface Copy {
   readonly site: string
   readonly directory: string
-  /** How many of the states were known to be durable. */
+  /** Number of states known to be durable when the copy was taken. */
   readonly durable: number
 }
 
-/** Runs a history. Returns the states that it went through, and the copies. */
+/** Runs a history. Returns each intermediate state and the copies taken at failpoints. */
 async function run(home: string, steps: readonly Step[]): Promise<{ states: string[]; copies: Copy[] }> {
   const directory = join(home, 'state')
   const states: string[] = []
   const copies: Copy[] = []
   let { backend, failpoints } = await openBackend(directory, { segmentBytes: 4096 })
   let durable = 0
-  const note = (): void => void states.push(stateOf(backend))
-  const isDurable = async (done: void | Promise<void>): Promise<void> => {
+  const recordState = (): void => void states.push(serializeState(backend))
+  const markDurable = async (done: void | Promise<void>): Promise<void> => {
     const count = states.length
     await done
     durable = Math.max(durable, count)
@@ -42,77 +42,84 @@ async function run(home: string, steps: readonly Step[]): Promise<{ states: stri
   const watch = (): void => {
     for (const { name } of fileStateSites)
       failpoints.arm(name, () => {
-        copies.push({ site: name, directory: copyOf(directory, join(home, `${copies.length}`)), durable })
+        copies.push({
+          site: name,
+          directory: copyDirectory(directory, join(home, `${copies.length}`)),
+          durable,
+        })
       })
   }
-  note()
+  recordState()
   watch()
   for (const step of steps) {
     if (step.kind === 'apply') {
       await applyCommands(backend, step.commands)
-      note()
-    } else if (step.kind === 'sync') await isDurable(backend.sync())
+      recordState()
+    } else if (step.kind === 'sync') await markDurable(backend.sync())
     else if (step.kind === 'checkpoint') {
-      const checkpoint = isDurable(backend.checkpoint())
+      const checkpoint = markDurable(backend.checkpoint())
       await applyCommands(backend, [put('meanwhile', 'v'.repeat(2000))])
-      note()
+      recordState()
       await checkpoint
     } else if (step.kind === 'replace') {
       await replace(backend)
-      note()
-      await isDurable(undefined)
+      recordState()
+      await markDurable(undefined)
     } else {
       await backend.close()
       ;({ backend, failpoints } = await openBackend(directory, { segmentBytes: 4096 }))
-      expect(stateOf(backend)).toBe(states.at(-1))
-      await isDurable(undefined)
+      expect(serializeState(backend)).toBe(states.at(-1))
+      await markDurable(undefined)
       watch()
     }
   }
-  backend.abandon()
+  backend.simulateCrash()
   return { states, copies }
 }
 
 async function replace(backend: FilesBackend): Promise<void> {
-  const { index } = backend.head.applied
+  const { index } = backend.metadata.applied
   const builder = backend.build()
   await builder.add([
     { key: bytes('n'), value: bytes('new'), createIndex: 1, modIndex: index, expireAt: undefined },
   ])
-  await builder.finish({ applied: { index: index + 5, term: 1, clock: 1, chain: 7 }, membership: undefined })
+  await builder.finish({
+    applied: { index: index + 5, term: 1, clock: 1, rollingChecksum: 7 },
+    membership: undefined,
+  })
   await builder.publish()
 }
 
-function copyOf(from: string, to: string): string {
+function copyDirectory(from: string, to: string): string {
   mkdirSync(to)
   for (const name of readdirSync(from)) {
     try {
       copyFileSync(join(from, name), join(to, name))
     } catch (error) {
-      // Another thread was just removing it.
+      // A background task may have removed the file concurrently.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     }
   }
   return to
 }
 
-/** Returns the sites that were visited. */
+/** Checks recovery at every crash point of a history. Returns the failpoints that were hit. */
 async function check(steps: readonly Step[]): Promise<Set<string>> {
   const home = temporaryDirectory()
   try {
     const { states, copies } = await run(home, steps)
     for (const { site, directory, durable } of copies) {
       const { backend } = await openBackend(directory, { create: false })
-      expect(states.lastIndexOf(stateOf(backend)) + 1, `killed at ${site}`).toBeGreaterThanOrEqual(
+      expect(states.lastIndexOf(serializeState(backend)) + 1, `killed at ${site}`).toBeGreaterThanOrEqual(
         Math.max(durable, 1),
       )
       await applyCommands(backend, [put('after', 'it')])
       await backend.sync()
-      const after = stateOf(backend)
-      backend.abandon()
+      const after = serializeState(backend)
+      backend.simulateCrash()
       const again = await openBackend(directory, { create: false })
-      expect(stateOf(again.backend), `killed at ${site}, and again`).toBe(after)
-      again.backend.abandon()
+      expect(serializeState(again.backend), `killed at ${site}, and again after recovery`).toBe(after)
+      again.backend.simulateCrash()
     }
     return new Set(copies.map(({ site }) => site))
   } finally {
@@ -120,7 +127,7 @@ async function check(steps: readonly Step[]): Promise<Set<string>> {
   }
 }
 
-test('a process that is killed at any failpoint leaves what was synced, or a later state', async () => {
+test('recovers the last synced state or a later one after a kill at each failpoint', async () => {
   const large: Step = { kind: 'apply', commands: [put('large', 'v'.repeat(3000))] }
   const visited = await check([
     large,
@@ -133,7 +140,7 @@ test('a process that is killed at any failpoint leaves what was synced, or a lat
     ...Array<Step>(6).fill(large),
     { kind: 'checkpoint' },
   ])
-  // Nobody was ever killed at a site that no history comes by.
+  // The history must cover every failpoint.
   expect([...visited].sort()).toEqual(fileStateSites.map(({ name }) => name).sort())
 })
 
@@ -156,7 +163,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   ...(['sync', 'checkpoint', 'replace', 'reopen'] as const).map((kind) => fc.constant<Step>({ kind })),
 )
 
-test('so does one in any history', async () => {
+test('recovers the last synced state or a later one in random histories', async () => {
   const histories = fc.array(step, { minLength: 1, maxLength: 20 })
   await fc.assert(
     fc.asyncProperty(histories, async (steps) => void (await check(steps))),

@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../../src/codec/index.ts'
-import { bytesOfText, type Row, textOfKey } from '../../../src/kv/core/values.ts'
+import { keyToString, type Row, stringToKey } from '../../../src/kv/core/values.ts'
 import { overheadBytes, pageBytes, RowPage } from '../../../src/kv/files/row-page.ts'
-import { type KeyRange, RowTree } from '../../../src/kv/files/row-tree.ts'
+import { RowTree, type TreeRange } from '../../../src/kv/files/row-tree.ts'
 import { propertyParameters } from '../../property-parameters.ts'
 
-/** Few keys, so that they meet. Some are the beginning of others. */
+/** A small key space, so that keys collide. Some keys are prefixes of others. */
 const key = fc.nat(3000).map((number) => number.toString(3).replaceAll('0', '\0').replaceAll('2', '\xff'))
-/** Rows of which a page holds many, a few, just one, or just none. */
+/** Value sizes for which a page holds many rows or a few, and sizes close to the page limit. */
 const valueBytes = fc.oneof(
   { weight: 6, arbitrary: fc.nat(20) },
   { weight: 2, arbitrary: fc.nat(pageBytes) },
@@ -18,7 +18,7 @@ const step = fc.oneof(
   { weight: 80, arbitrary: fc.record({ kind: fc.constant('set'), key, valueBytes }) },
   { weight: 20, arbitrary: fc.record({ kind: fc.constant('delete'), key }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('deleteRange'), key, count: fc.nat(300) }) },
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant('copy'), goesOnWithCopy: fc.boolean() }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('copy'), switchToCopy: fc.boolean() }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('release'), which: fc.nat() }) },
 )
 const bound = fc.option(key, { nil: undefined })
@@ -29,32 +29,32 @@ interface Modelled {
   readonly model: Map<string, Row>
 }
 
-function rowOf(text: string, bytes: number, index = 1): Row {
+function createRow(text: string, bytes: number, index = 1): Row {
   const value = noise.subarray(index, index + bytes)
-  return { key: bytesOfText(text), value, createIndex: 1, modIndex: index, expireAt: undefined }
+  return { key: stringToKey(text), value, createIndex: 1, modIndex: index, expireAt: undefined }
 }
 
-function show(row: Row | undefined): string | undefined {
+function formatRow(row: Row | undefined): string | undefined {
   return row && `${row.key} ${row.modIndex} ${crc32(row.value, 0)}`
 }
 
 function set({ tree, model }: Modelled, text: string, row: Row | undefined): void {
-  expect(show(tree.get(bytesOfText(text), text))).toBe(show(model.get(text)))
+  expect(formatRow(tree.get(stringToKey(text), text))).toBe(formatRow(model.get(text)))
   tree.set(text, row)
   if (row === undefined) model.delete(text)
   else model.set(text, row)
 }
 
-function keysIn({ model }: Modelled, { from = '', to, reverse }: KeyRange): string[] {
+function keysIn({ model }: Modelled, { from = '', to, reverse }: TreeRange): string[] {
   const keys = [...model.keys()].filter((text) => from <= text && (to === undefined || text < to)).sort()
   return reverse ? keys.reverse() : keys
 }
 
-function expectSame({ tree, model }: Modelled, asked: KeyRange): void {
-  for (const range of [asked, {}]) {
+function expectSame({ tree, model }: Modelled, requested: TreeRange): void {
+  for (const range of [requested, {}]) {
     const found: unknown[] = []
-    tree.walk(range, (row) => found.push(show(row)) > 0)
-    expect(found).toEqual(keysIn({ tree, model }, range).map((text) => show(model.get(text))))
+    tree.walk(range, (row) => found.push(formatRow(row)) > 0)
+    expect(found).toEqual(keysIn({ tree, model }, range).map((text) => formatRow(model.get(text))))
   }
   expect(tree.size).toBe(model.size)
   expect(tree.bytes).toBe(
@@ -62,17 +62,17 @@ function expectSame({ tree, model }: Modelled, asked: KeyRange): void {
   )
 }
 
-/** The same rows in pages that are not read yet. `read` gets the position of each page that is read. */
-function unread(tree: RowTree, read: number[] = []): RowTree {
+/** Rebuilds `tree` with lazy pages. The position of each page is appended to `read` when it is loaded. */
+function lazyCopy(tree: RowTree, read: number[] = []): RowTree {
   const pages = [...tree.pages()]
-  const unreadPage = (page: RowPage, at: number) =>
-    RowPage.unread(() => {
+  const lazyPage = (page: RowPage, at: number) =>
+    RowPage.lazy(() => {
       expect(read).not.toContain(at)
       read.push(at)
       return page.bytes
     })
-  const keys = pages.map((page) => textOfKey(page.row(0).key))
-  return RowTree.of(keys, pages.map(unreadPage), { rows: tree.size, bytes: tree.bytes })
+  const keys = pages.map((page) => keyToString(page.row(0).key))
+  return RowTree.fromPages(keys, pages.map(lazyPage), { rows: tree.size, bytes: tree.bytes })
 }
 
 function ascending(count: number): string[] {
@@ -80,11 +80,12 @@ function ascending(count: number): string[] {
 }
 
 function fill(keys: readonly string[], rowsPerPage: number, tree = new RowTree()): RowTree {
-  for (const text of keys) tree.set(text, rowOf(text, pageBytes / rowsPerPage - overheadBytes - text.length))
+  for (const text of keys)
+    tree.set(text, createRow(text, pageBytes / rowsPerPage - overheadBytes - text.length))
   return tree
 }
 
-test('a tree and its copies behave like a Map that is copied and sorted', () => {
+test('a tree and its copies match a sorted Map', () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(key, valueBytes), { size: 'max', maxLength: 1000 }),
@@ -92,42 +93,42 @@ test('a tree and its copies behave like a Map that is copied and sorted', () => 
       fc.record({ from: bound, to: bound, reverse: fc.boolean() }),
       (stored, steps, range) => {
         let live: Modelled = { tree: new RowTree(), model: new Map() }
-        for (const [text, bytes] of stored) set(live, text, rowOf(text, bytes))
-        live = { ...live, tree: unread(live.tree) }
+        for (const [text, bytes] of stored) set(live, text, createRow(text, bytes))
+        live = { ...live, tree: lazyCopy(live.tree) }
         const copies: Modelled[] = []
-        for (const [index, each] of steps.entries()) {
-          if (each.kind === 'set') set(live, each.key, rowOf(each.key, each.valueBytes, index))
-          else if (each.kind === 'delete') set(live, each.key, undefined)
-          else if (each.kind === 'deleteRange')
-            for (const text of keysIn(live, { from: each.key }).slice(0, each.count))
+        for (const [index, item] of steps.entries()) {
+          if (item.kind === 'set') set(live, item.key, createRow(item.key, item.valueBytes, index))
+          else if (item.kind === 'delete') set(live, item.key, undefined)
+          else if (item.kind === 'deleteRange')
+            for (const text of keysIn(live, { from: item.key }).slice(0, item.count))
               set(live, text, undefined)
-          else if (each.kind === 'release') copies.splice(each.which % copies.length, 1)[0]?.tree.release()
+          else if (item.kind === 'release') copies.splice(item.which % copies.length, 1)[0]?.tree.release()
           else {
             const copy = { tree: live.tree.copy(), model: new Map(live.model) }
-            copies.push(each.goesOnWithCopy ? live : copy)
-            if (each.goesOnWithCopy) live = copy
+            copies.push(item.switchToCopy ? live : copy)
+            if (item.switchToCopy) live = copy
           }
         }
-        for (const each of [...copies, live]) expectSame(each, range)
+        for (const item of [...copies, live]) expectSame(item, range)
       },
     ),
     propertyParameters(30),
   )
 })
 
-test('a walk reads no page outside its range, and none after its visitor has had enough', () => {
+test('a walk loads no page outside its range or after the visitor stops', () => {
   const read: number[] = []
-  const tree = unread(fill(ascending(100), 1), read)
+  const tree = lazyCopy(fill(ascending(100), 1), read)
   tree.walk({ from: '000048', to: '000050' }, () => true)
   for (const reverse of [false, true]) tree.walk({ reverse }, () => false)
   expect(read).toEqual([48, 49, 0, 99])
 })
 
-test('a tree of three levels finds every key, and is empty when all are removed', () => {
+test('a three-level tree finds every key, and is empty after all are removed', () => {
   const keys = ascending(2500)
   const tree = fill(keys, 1)
   for (const text of keys) {
-    expect(tree.get(bytesOfText(text), text)).toBeDefined()
+    expect(tree.get(stringToKey(text), text)).toBeDefined()
     tree.set(text, undefined)
   }
   expect([tree.size, tree.bytes, ...tree.pages()]).toEqual([0, 0])
@@ -143,7 +144,7 @@ test.each([
   expect([...tree.pages()].length).toBe(1)
 })
 
-test('the pages of a released copy are used again, unless the tree has shrunk', () => {
+test('reuses the pages of a released copy, unless the tree has shrunk', () => {
   const keys = ascending(200)
   const tree = fill(keys, 2)
   const seen = new Set(tree.pages())
@@ -157,12 +158,12 @@ test('the pages of a released copy are used again, unless the tree has shrunk', 
   expect([...fill(keys, 2, tree).pages()].filter((page) => seen.has(page)).length).toBeLessThan(10)
 })
 
-test('a released copy cannot be read, and releasing it again takes nothing from the others', () => {
+test('release() is idempotent and invalidates only the released copy', () => {
   const tree = fill(['a'], 2)
   const [released, kept] = [tree.copy(), tree.copy()]
   released.release()
   released.release()
   tree.set('a', undefined)
-  expect(kept.get(bytesOfText('a'), 'a')).toBeDefined()
-  expect(() => released.get(bytesOfText('a'), 'a')).toThrow('released')
+  expect(kept.get(stringToKey('a'), 'a')).toBeDefined()
+  expect(() => released.get(stringToKey('a'), 'a')).toThrow('released')
 })

@@ -5,7 +5,7 @@ import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { fileStateSites, replicaSites, stateSites } from '../../../src/kv/index.ts'
 import { snapshotSites } from '../../../src/raft/index.ts'
 import { propertyParameters } from '../../property-parameters.ts'
-import { fastDirectory } from '../files/files-rig.ts'
+import { fastDirectory } from '../files/fixtures.ts'
 import {
   append,
   expectedStates,

@@ -5,22 +5,22 @@ import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { decodeCommand } from '../../../src/kv/core/command.ts'
 import { planBatch } from '../../../src/kv/core/plan-batch.ts'
-import { MapState } from '../../../src/kv/files/map-state.ts'
+import { MemoryState } from '../../../src/kv/files/memory-state.ts'
 import {
   type AppliedState,
   type Command,
   encodeCommand,
   FileStateMachine,
   type FileStateMachineOptions,
-  nothingApplied,
+  initialAppliedState,
   Replica,
   type ReplicaOptions,
   raftReplicatedLog,
-  type StateMachine,
+  type KeyValueStore,
 } from '../../../src/kv/index.ts'
 import { MemoryLog } from '../../../src/log/index.ts'
 import { type RaftEntry, RaftStorage, SnapshotStore } from '../../../src/raft/index.ts'
-import { bytes, put } from '../files/files-rig.ts'
+import { bytes, put } from '../files/fixtures.ts'
 
 /** What stays over the deaths of a node. */
 export interface NodeHome {
@@ -78,8 +78,8 @@ export async function openNode(home: NodeHome, options: NodeOptions = {}): Promi
     })
     return { raft, machine, replica, failpoints }
   } catch (error) {
-    machine.abandon()
-    raft.abandon()
+    machine.simulateCrash()
+    raft.simulateCrash()
     throw error
   }
 }
@@ -122,8 +122,8 @@ export function append({ raft }: Pick<OpenedNode, 'raft'>, lastIndex: number, te
 
 /** What is applied after each index of the one log, from 0 on, worked out without any file. */
 export function expectedStates(lastIndex: number): AppliedState[] {
-  const state = new MapState()
-  const states: AppliedState[] = [nothingApplied]
+  const state = new MemoryState()
+  const states: AppliedState[] = [initialAppliedState]
   for (let index = 1; index <= lastIndex; index++) {
     const { term, kind, data } = entryAt(index)
     const decoded =
@@ -136,7 +136,7 @@ export function expectedStates(lastIndex: number): AppliedState[] {
       if (after === undefined) state.remove(key)
       else state.put(after)
     }
-    state.setHead(plan.after)
+    state.setMetadata(plan.after)
     states.push(plan.after.applied)
   }
   return states
@@ -144,7 +144,7 @@ export function expectedStates(lastIndex: number): AppliedState[] {
 
 /** Sends the newest snapshot of `from`, or a new one. */
 export async function sendSnapshot(
-  from: StateMachine,
+  from: KeyValueStore,
   to: Pick<Replica, 'beginInstall'>,
 ): Promise<AppliedState> {
   const manifest = await from.createSnapshot()

@@ -9,7 +9,7 @@ import { FileStateMachine, LmdbStateMachine, Replica, raftReplicatedLog } from '
 import { RaftStorage } from '../../../src/raft/index.ts'
 import { SeededRandom } from '../../seeded-random.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
-import { bytes } from '../files/files-rig.ts'
+import { bytes } from '../files/fixtures.ts'
 
 const killsMin = 4
 /** A kill may come before a snapshot is done, and then nothing is purged: so often in a row that is no bad luck. */

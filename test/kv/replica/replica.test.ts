@@ -22,7 +22,7 @@ import {
 import { MemoryLog } from '../../../src/log/index.ts'
 import { PaxosStorage } from '../../../src/paxos/index.ts'
 import type { RaftEntry } from '../../../src/raft/index.ts'
-import { bytes, eventually, fastDirectory, put } from '../files/files-rig.ts'
+import { bytes, eventually, fastDirectory, put } from '../files/fixtures.ts'
 import {
   append,
   entryAt,
@@ -206,7 +206,7 @@ test('open() refuses a state that is ahead of the log', async () => {
   const other = newHome(home.directory)
   const raft = openRaft(other)
   append({ raft }, 3)
-  raft.abandon()
+  raft.simulateCrash()
   await expect(node(other)).rejects.toMatchObject({ ...mismatch('ahead'), index: 5 })
 })
 
@@ -217,7 +217,7 @@ test('open() refuses a log with another term at the applied index', async () => 
   const other = newHome(home.directory)
   const raft = openRaft(other)
   append({ raft }, 9, 2)
-  raft.abandon()
+  raft.simulateCrash()
   await expect(node(other)).rejects.toMatchObject({ ...mismatch('term'), index: 5 })
 })
 
@@ -232,7 +232,7 @@ test('open() refuses a log whose boundary has another term than what is applied 
   writer.end('of another history')
   await writer.finish()
   raft.log.installSnapshot({ index: 5, term: 2 })
-  raft.abandon()
+  raft.simulateCrash()
   await expect(node(other)).rejects.toMatchObject(mismatch('term'))
 })
 
@@ -243,10 +243,10 @@ test('open() refuses a log that begins after what the state has, and changes not
   await replica.close()
   rmSync(join(home.directory, 'state'), { recursive: true })
   const raft = openRaft(home)
-  onTestFinished(() => raft.abandon())
+  onTestFinished(() => raft.simulateCrash())
   // Its snapshots are elsewhere.
   const machine = new FileStateMachine(join(home.directory, 'state'), { create: true })
-  onTestFinished(() => machine.abandon())
+  onTestFinished(() => machine.simulateCrash())
   const refused = await Replica.open(raftReplicatedLog(raft), machine).catch((error: unknown) => error)
   expect(refused).toBeInstanceOf(ReplicaMismatchError)
   expect(refused).toMatchObject({ ...mismatch('gap'), index: 1 })

@@ -1,4 +1,5 @@
-// Ends, in an orderly way, while a snapshot is being written. Usage: exit-unfinished.mjs <directory>
+// Calls process.exit() while a snapshot is being written.
+// Usage: exit-unfinished.mjs <directory>
 import { SnapshotStore } from '../../../dist/src/snapshots/index.js'
 
 const store = SnapshotStore.open(process.argv[2])

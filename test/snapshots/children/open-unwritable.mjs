@@ -1,5 +1,6 @@
-// Opens and writes snapshots where it may not, as nobody when this is root: root may write anywhere.
-// Usage: open-unwritable.mjs <directory> <new directory in it, or nothing>
+// Tries to open a store and create a snapshot in a read-only directory. Drops root privileges first, because
+// root bypasses permission checks.
+// Usage: open-unwritable.mjs <directory> [new subdirectory]
 import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import { SnapshotStore } from '../../../dist/src/snapshots/index.js'

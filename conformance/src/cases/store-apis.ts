@@ -1,0 +1,194 @@
+/** Describes each store API with sample calls, so that generic rules can exercise all of its methods. */
+import { bytesCodec, type LogStore, type StoreObserver } from 'holdfast'
+import type { FailpointRegistry } from 'holdfast/failpoints'
+import type { KeyValueStore } from 'holdfast/kv'
+import { type Ballot, PaxosStorage, type StopSign } from 'holdfast/paxos'
+import { MemorySnapshotStore, type RaftEntry, RaftStorage } from 'holdfast/raft'
+import type { Awaitable } from '../core/subject.ts'
+
+export interface FixtureOptions {
+  readonly failpoints: FailpointRegistry
+  readonly observer: StoreObserver
+}
+
+export type MethodCall = readonly [method: string, ...args: unknown[]]
+
+/** Opens or creates a backing store. */
+export type OpenBackingStore = (directory: string, options: FixtureOptions) => LogStore | KeyValueStore
+
+export interface StoreApi {
+  /** Builds the objects that expose the API on top of a backing store. Closing the first closes them all. */
+  make(store: never, options: FixtureOptions): Awaitable<readonly object[]>
+  /** Calls that populate a new store so that each of `writes` has an effect. */
+  readonly setup: readonly MethodCall[]
+  readonly writes: readonly MethodCall[]
+  readonly reads: readonly MethodCall[]
+  /** Names of the write methods whose durability is deferred. */
+  readonly deferred: readonly string[]
+  /** Calls that have no effect after `setup`. */
+  readonly noOps?: readonly MethodCall[]
+  /**
+   * Operation names used by errors and observers, keyed by method. Default: the method name in snake case.
+   */
+  readonly operations?: Readonly<Record<string, string>>
+  /** Log metadata keys, each mapped to the method that reads it. */
+  readonly records?: Readonly<Record<string, string>>
+  /** A failpoint that makes opening fail. */
+  readonly openFailpoint: string
+  /** A failpoint that leaves a write in doubt. */
+  readonly inDoubtFailpoint: string
+}
+
+const value = Uint8Array.of(1, 2, 3)
+const [append, replace] = [
+  { kind: 'append', entries: [value] },
+  { kind: 'replaceSuffix', from: 2, entries: [value, value] },
+]
+const deferrable = [
+  { kind: 'trim', upTo: 1 },
+  { kind: 'compact', index: 1 },
+  { kind: 'setMeta', key: 'a', value },
+  { kind: 'deleteMeta', key: 'b' },
+]
+
+const log: StoreApi = {
+  make: (store: LogStore) => [store],
+  setup: [
+    [
+      'commit',
+      [
+        { kind: 'append', entries: [value, value, value] },
+        { kind: 'setMeta', key: 'b', value },
+      ],
+    ],
+  ],
+  writes: [
+    ['commit', [append, replace, ...deferrable]],
+    ['write', [replace, append, ...deferrable]],
+    ['defer', deferrable],
+  ],
+  reads: [
+    ['get', 1],
+    ['read', 1, 2],
+    ['entries', 0, 3],
+    ['getMeta', 'a'],
+  ],
+  deferred: ['defer'],
+  noOps: [['commit', []], ['defer', []], ['flush']],
+  openFailpoint: 'log.open',
+  inDoubtFailpoint: 'log.commit.inside',
+}
+
+const ballot: Ballot = { configId: 1, n: 2, priority: 3, pid: 4 }
+const stopSign: StopSign = {
+  nextConfig: {
+    configurationId: 1,
+    nodes: [1, 2],
+    flexibleQuorum: { readQuorumSize: 1, writeQuorumSize: 2 },
+  },
+  metadata: value,
+}
+
+const paxos: StoreApi = {
+  make: (store: LogStore, options) => [
+    new PaxosStorage(store, { entryCodec: bytesCodec, snapshotCodec: bytesCodec, ...options }),
+  ],
+  setup: [
+    ['setPromise', ballot],
+    ['appendEntries', [value, value, value]],
+  ],
+  writes: [
+    ['appendEntry', value],
+    ['appendEntries', [value, value]],
+    ['appendOnPrefix', 1, [value]],
+    ['setPromise', ballot],
+    ['setAcceptedRound', ballot],
+    ['setStopsign', stopSign],
+    ['setDecidedIdx', 3],
+    ['setCompactedIdx', 1],
+    ['trim', 1],
+    ['setSnapshot', value],
+    [
+      'writeAtomically',
+      [
+        { kind: 'appendEntry', entry: value },
+        { kind: 'setDecidedIdx', index: 1 },
+      ],
+    ],
+  ],
+  reads: [
+    ['getEntries', 1, 2],
+    ['getSuffix', 0],
+    ...['getPromise', 'getAcceptedRound', 'getDecidedIdx', 'getSnapshot', 'getStopsign'].map(
+      (name): MethodCall => [name],
+    ),
+  ],
+  deferred: ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot'],
+  noOps: [['writeAtomically', []], ['appendEntries', []], ['appendOnPrefix', 9, []], ['flush']],
+  records: {
+    'paxos.promise': 'getPromise',
+    'paxos.accepted_round': 'getAcceptedRound',
+    'paxos.decided_idx': 'getDecidedIdx',
+    'paxos.stopsign': 'getStopsign',
+  },
+  openFailpoint: 'log.open',
+  inDoubtFailpoint: 'log.commit.inside',
+}
+
+const entry = (index: number, term: number): RaftEntry => ({ index, term, kind: 'command', data: value })
+const hardState = { currentTerm: 4, votedFor: 'a', commit: 0 }
+
+const raft: StoreApi = {
+  make(store: LogStore, options) {
+    const storage = new RaftStorage({ log: store, snapshots: new MemorySnapshotStore() }, options)
+    storage.attachStateMachine({ durableApplied: () => ({ index: 9, term: 2 }) })
+    return [storage.log, storage.hardState, storage]
+  },
+  setup: [['saveWith', { currentTerm: 3, votedFor: undefined }, [entry(1, 1), entry(2, 1), entry(3, 2)]]],
+  writes: [
+    ['append', [entry(3, 3), entry(4, 3)]],
+    ['replaceSuffix', 3, [entry(3, 3)]],
+    ['saveWith', hardState, [entry(4, 4)]],
+    ['save', { ...hardState, currentTerm: 5 }],
+    ['truncate', 3],
+    ['purge', { index: 2, term: 1 }],
+    ['installSnapshot', { index: 9, term: 2 }],
+  ],
+  reads: [['term', 1], ['entry', 1], ['entries', 1, 3], ['load']],
+  deferred: ['purge'],
+  noOps: [
+    ['append', []],
+    ['append', [entry(1, 1), entry(2, 1)]],
+    ['truncate', 9],
+    ['purge', { index: 0, term: 0 }],
+    ['flush'],
+  ],
+  operations: { save: 'save_hard_state', saveWith: 'save' },
+  records: { 'raft.vote': 'load', 'raft.commit': 'load' },
+  openFailpoint: 'log.open',
+  inDoubtFailpoint: 'log.commit.inside',
+}
+
+const commands = [
+  { kind: 'delete', key: value },
+  { kind: 'put', key: value, value },
+  { kind: 'cas', key: value, expected: null, value },
+  { kind: 'config', membership: value },
+]
+const stateMachine: StoreApi = {
+  async make(machine: KeyValueStore) {
+    await machine.start()
+    return [machine]
+  },
+  setup: [['applyBatch', [{ index: 1, term: 1, time: 1, command: { kind: 'put', key: value, value } }]]],
+  writes: [['applyBatch', commands.map((command, at) => ({ index: 2 + at, term: 1, time: 1, command }))]],
+  reads: [
+    ['get', value],
+    ['waitApplied', 0],
+  ],
+  deferred: [],
+  openFailpoint: 'state.open',
+  inDoubtFailpoint: 'state.apply.after',
+}
+
+export const storeApis = { log, paxos, raft, 'state-machine': stateMachine }

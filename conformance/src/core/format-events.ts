@@ -1,0 +1,51 @@
+/** Formats events as the human-readable trace shown in reports. */
+import type { Event } from './oracle.ts'
+
+/** Formats a call, for example `append(v1.0:16, v1.1:16)`. A sole argument is printed without its name. */
+export function formatModelCall(call: unknown): string {
+  if (Array.isArray(call)) return call.map(formatModelCall).join(', ')
+  if (typeof call !== 'object' || call === null) return String(call)
+  const { kind, ...fields } = call as Readonly<Record<string, unknown>>
+  const entries = Object.entries(fields).filter(([, value]) => value !== undefined)
+  const [only] = entries.length === 1 && kind !== undefined ? entries : []
+  if (only !== undefined) return `${kind}(${formatModelCall(only[1])})`
+  const args = entries.map(
+    ([name, value]) =>
+      `${name}: ${Array.isArray(value) ? `[${formatModelCall(value)}]` : formatModelCall(value)}`,
+  )
+  return kind === undefined ? `{ ${args.join(', ')} }` : `${kind}(${args.join(', ')})`
+}
+
+/** Returns one line per step, including its outcome. */
+export function formatEvents(events: readonly Event[]): string[] {
+  const lines: string[] = []
+  const calls = new Map<number, string>()
+  /** Lines to print after the call in flight has ended. */
+  const queued: string[] = []
+  let isInFlight = false
+  const end = (outcome: string): void => {
+    if (isInFlight) lines.push(`${lines.pop()}${outcome}`)
+    isInFlight = false
+    lines.push(...queued.splice(0))
+  }
+  for (const event of events) {
+    if (event.kind === 'started') {
+      const { kind, call } = event.action
+      if (kind === 'wait' || kind === 'tick') continue
+      calls.set(event.at, formatModelCall(call))
+      lines.push(kind === 'call' ? formatModelCall(call) : kind === 'reopen' ? 'close and reopen' : 'crash')
+      isInFlight = kind === 'call'
+    } else if (event.kind === 'faulted') {
+      lines.push(`${lines.pop() ?? ''} (${event.text})`)
+    } else if (event.kind === 'settled') {
+      const outcome = 'threw' in event.result ? `threw ${event.result.threw}` : 'was acknowledged as durable'
+      ;(isInFlight ? queued : lines).push(`${calls.get(event.at)} ${outcome}`)
+    } else if (event.kind === 'ended') {
+      end('threw' in event.result ? ` threw ${event.result.threw}` : ' returned')
+    } else if (event.kind === 'opened') {
+      end(' was interrupted by a crash')
+    }
+  }
+  end(' was in flight')
+  return lines
+}

@@ -1,0 +1,298 @@
+/**
+ * Checks a store against its model. The same two rules apply to every storage kind and fault mode:
+ * - While the store runs, its results and visible state match the model.
+ * - After a crash, it recovers the state left by the last durable call or by a later one, including the call
+ *   in flight.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { StepChoices } from './draw.ts'
+import type { AnySubject, CallResult, ObservedState, Transition } from './subject.ts'
+
+export interface Violation {
+  readonly rule: 'lost' | 'resurrected' | 'phantom-write' | 'partial' | 'wrong-result' | 'unusable'
+  /** A one-sentence description of the mismatch. */
+  readonly text: string
+}
+
+/** One step of a history. */
+export interface Action {
+  /** `wait` awaits all pending writes. `tick` yields to the event loop once. */
+  readonly kind: 'call' | 'wait' | 'tick' | 'reopen' | 'crash'
+  readonly call?: unknown
+  /** The choices that generated this action. Empty if it was constructed directly. */
+  readonly choices: StepChoices
+}
+
+/**
+ * An event in a run. Events are plain data so that they can come from a child process or a system call trace.
+ */
+export type Event =
+  /** A step started. `at` is its zero-based position in the history. */
+  | { readonly kind: 'started'; readonly at: number; readonly action: Action }
+  /**
+   * The call returned or threw. `isFaulted` is set if a fault was injected. `observed` is absent if the store
+   * was unreadable or was not read.
+   */
+  | ({
+      readonly kind: 'ended'
+      readonly result: CallResult
+      readonly isFaulted: boolean
+      /** The store was deliberately not read, so that its caches stay as the call left them. */
+      readonly isUnobserved?: boolean
+    } & Partial<Observation>)
+  /** The asynchronous write of step `at` settled. On success, it and all earlier writes are durable. */
+  | {
+      readonly kind: 'settled'
+      readonly at: number
+      readonly result: CallResult
+      readonly isFaulted: boolean
+    }
+  | { readonly kind: 'closed' }
+  /** The store was opened and read. */
+  | ({ readonly kind: 'opened' } & Observation)
+  | { readonly kind: 'unusable'; readonly text: string }
+  /** A failpoint injected a fault, for example `log.commit.before fails`. */
+  | { readonly kind: 'faulted'; readonly text: string }
+
+export interface Observation {
+  readonly observed: ObservedState
+  /** The durable index reported by the store. */
+  readonly durable?: number | undefined
+}
+
+/** A state that recovery may produce, and the step that created it. */
+interface Candidate {
+  readonly state: unknown
+  readonly at: number
+}
+
+interface InFlight {
+  readonly at: number
+  readonly transition: Transition<unknown>
+  /**
+   * Returns the states that a crash or failure of this call may leave, ending with the fully applied one.
+   * Computed lazily because there can be thousands.
+   */
+  outcomes(): readonly Candidate[]
+}
+
+export class Oracle {
+  readonly #subject: AnySubject
+  // Collections are replaced rather than mutated, because `copy()` shares them.
+  /** The states that recovery may produce, oldest first. */
+  #recoverable: readonly Candidate[]
+  /** Every state so far, used to distinguish resurrected data from phantom writes. */
+  #seen: readonly unknown[]
+  #inFlight: InFlight | undefined
+  /** The expected transition of each step, kept for writes that settle later. */
+  #transitions: ReadonlyMap<number, Transition<unknown>> = new Map()
+  /** Whether an already visible write has failed. The store may then roll back to any recoverable state. */
+  #mayRollBack = false
+  /** The states from which {@link state} was chosen at the last observation. */
+  #candidates: readonly Candidate[] = []
+  events: readonly Event[] = []
+  /** The model state that the store is currently in. */
+  state: unknown
+  /** The first violation detected. */
+  violation: Violation | undefined
+
+  /** @param start The initial model state, assumed to be durable. */
+  constructor(subject: AnySubject, start: unknown = subject.initial) {
+    this.#subject = subject
+    this.#recoverable = [{ state: start, at: -1 }]
+    this.#seen = [start]
+    this.state = start
+  }
+
+  copy(): Oracle {
+    const copy = new Oracle(this.#subject)
+    copy.#recoverable = this.#recoverable
+    copy.#seen = this.#seen
+    copy.#inFlight = this.#inFlight
+    copy.#transitions = this.#transitions
+    copy.#mayRollBack = this.#mayRollBack
+    copy.events = this.events
+    copy.state = this.state
+    copy.violation = this.violation
+    return copy
+  }
+
+  /** Whether the observation just made also fits another state, which may answer later calls differently. */
+  isAmbiguous(): boolean {
+    const { observe } = this.#subject
+    return this.#candidates.some(
+      ({ state }) => !isDeepStrictEqual(state, this.state) && isSame(observe(state), observe(this.state)),
+    )
+  }
+
+  record(event: Event): void {
+    this.events = [...this.events, event]
+    switch (event.kind) {
+      case 'started':
+        if (event.action.kind !== 'reopen' && event.action.kind !== 'crash') this.#begin(event)
+        break
+      case 'ended':
+        this.#end(event)
+        break
+      case 'settled':
+        this.#settle(event)
+        break
+      case 'closed':
+        this.#recoverable = [{ state: this.state, at: -1 }]
+        break
+      case 'opened':
+        this.#matchObservation([...this.#recoverable, ...(this.#inFlight?.outcomes() ?? [])], event)
+        this.#inFlight = undefined
+        this.#recoverable = [{ state: this.state, at: -1 }]
+        break
+      case 'unusable':
+        this.#report('unusable', event.text)
+        break
+      case 'faulted':
+        break
+      default:
+        event satisfies never
+    }
+  }
+
+  #begin({ at, action }: Extract<Event, { kind: 'started' }>): void {
+    const { state: current } = this
+    const isCall = action.kind === 'call'
+    const transition = isCall
+      ? this.#subject.apply(current, action.call)
+      : { state: current, result: { returned: undefined }, isDurable: false }
+    const partialStates = () => (isCall ? (this.#subject.partialStates?.(current, action.call) ?? []) : [])
+    let outcomes: readonly Candidate[] | undefined
+    this.#inFlight = {
+      ...{ at, transition },
+      outcomes: () => (outcomes ??= [...partialStates(), transition.state].map((state) => ({ state, at }))),
+    }
+    this.#transitions = new Map([...this.#transitions, [at, transition]])
+    this.#seen = [...this.#seen, transition.state]
+  }
+
+  #end({ result, isFaulted, isUnobserved, ...observation }: Extract<Event, { kind: 'ended' }>): void {
+    if (this.#inFlight === undefined) throw new Error('Received an "ended" event with no call in flight')
+    const call = this.#inFlight
+    const { at, transition } = call
+    this.#inFlight = undefined
+    const isExpected = 'isPending' in result || isSameResult(transition.result, result)
+    if (isExpected) this.#advance(call, 'isPending' in result)
+    else if (!isFaulted || 'returned' in result)
+      this.#reportWrongResult('the call', result, transition.result)
+    // A failed call may have taken effect, unless the store reports `inDoubt: false` and is still readable.
+    const isInDoubt =
+      !isExpected &&
+      (!('inDoubt' in result) || result.inDoubt !== false || observation.observed === undefined)
+    const outcomes = isInDoubt ? call.outcomes() : []
+    this.#recoverable = [...this.#recoverable, ...outcomes]
+    const visible = [...(this.#mayRollBack ? this.#recoverable : []), { state: this.state, at }, ...outcomes]
+    this.#mayRollBack = false
+    if (observation.observed !== undefined) this.#matchObservation(visible, observation as Observation)
+    else if (!isFaulted && !isUnobserved) this.#report('unusable', 'the store is no longer readable')
+  }
+
+  #advance({ at, transition, outcomes }: InFlight, isPending: boolean): void {
+    const { state, isDurable } = transition
+    if (isDurable && !isPending) this.#recoverable = [{ state, at }]
+    else if (state !== this.state) this.#recoverable = [...this.#recoverable, ...outcomes()]
+    this.state = state
+  }
+
+  #settle({ at, result, isFaulted }: Extract<Event, { kind: 'settled' }>): void {
+    const transition = this.#transitions.get(at)
+    if (transition === undefined) throw new Error('Received a "settled" event for a step that never started')
+    if (!isSameResult(transition.result, result)) {
+      if (!isFaulted || 'returned' in result)
+        this.#reportWrongResult(`the write of step ${at + 1}`, result, transition.result)
+      this.#mayRollBack = true
+    } else if (transition.isDurable) {
+      // This write is durable, so earlier states are no longer valid after recovery.
+      const last = this.#recoverable.findLastIndex((candidate) => candidate.at <= at)
+      this.#recoverable =
+        this.#inFlight?.at === at
+          ? [{ state: transition.state, at }]
+          : this.#recoverable.slice(Math.max(0, last))
+    }
+  }
+
+  /** Moves to the newest candidate that matches the observation, or reports a violation if none does. */
+  #matchObservation(candidates: readonly Candidate[], { observed, durable }: Observation): void {
+    const { summarize } = this.#subject
+    const found = candidates.findLast(
+      ({ state }) =>
+        (summarize === undefined || isSubset(summarize(state), observed)) &&
+        isSame(this.#subject.observe(state), observed),
+    )
+    if (found === undefined) {
+      this.#reportMismatch(candidates, observed)
+      return
+    }
+    this.state = found.state
+    this.#candidates = candidates
+    const { canRecoverTo } = this.#subject
+    if (durable === undefined || canRecoverTo === undefined) return
+    if (!canRecoverTo(this.state, this.state, durable))
+      this.#report('wrong-result', `the durable index ${durable} is beyond the end of the stored data`)
+    this.#recoverable = this.#recoverable.filter(({ state }) => canRecoverTo(state, this.state, durable))
+  }
+
+  #reportMismatch(candidates: readonly Candidate[], found: ObservedState): void {
+    const expected = candidates.map(({ state }) => this.#subject.observe(state))
+    const seen = this.#seen.map((state) => this.#subject.observe(state))
+    for (const name of new Set([...expected, found].flatMap(Object.keys))) {
+      const values = new Set(expected.map((observed) => observed[name]))
+      const actual = found[name]
+      if (values.has(actual)) continue
+      const existedBefore = seen.some((observed) => observed[name] === actual)
+      const expectedText = [...values].map((value) => value ?? 'missing').join(' or ')
+      this.#report(
+        actual === undefined ? 'lost' : existedBefore ? 'resurrected' : 'phantom-write',
+        `${name} is ${actual ?? 'missing'}, expected ${expectedText}`,
+      )
+    }
+    this.#report('partial', 'each value is valid on its own, but they never existed together')
+  }
+
+  #reportWrongResult(label: string, result: CallResult, expected: CallResult): void {
+    const [actualText, expectedText] = excerptDifference(
+      formatCallResult(result, 'threw'),
+      formatCallResult(expected, 'thrown'),
+    )
+    this.#report('wrong-result', `${label} ${actualText}, but should have ${expectedText}`)
+  }
+
+  #report(rule: Violation['rule'], text: string): void {
+    this.violation ??= { rule, text }
+  }
+}
+
+const isSubset = (part: ObservedState, superset: ObservedState): boolean =>
+  Object.keys(part).every((name) => part[name] === superset[name])
+
+const isSame = (a: ObservedState, b: ObservedState): boolean =>
+  Object.keys(a).length === Object.keys(b).length && isSubset(a, b)
+
+function isSameResult(expected: CallResult, actual: CallResult): boolean {
+  if ('threw' in expected) return 'threw' in actual && expected.threw === actual.threw
+  return (
+    'returned' in expected &&
+    'returned' in actual &&
+    JSON.stringify(expected.returned ?? null) === JSON.stringify(actual.returned ?? null)
+  )
+}
+
+/** Shortens long strings to the region around their first difference. */
+function excerptDifference(a: string, b: string): readonly [string, string] {
+  if (a.length + b.length < 400) return [a, b]
+  const at = [...a].findIndex((character, index) => character !== b[index])
+  const from = Math.max(0, at - 60)
+  const part = (text: string): string =>
+    text.length < 200 ? text : `returned ... ${text.slice(from, from + 200)} ...`
+  return [part(a), part(b)]
+}
+
+function formatCallResult(result: CallResult, threw: 'threw' | 'thrown'): string {
+  if ('threw' in result) return `${threw} ${result.threw}`
+  return 'returned' in result ? `returned ${JSON.stringify(result.returned ?? null)}` : 'not returned yet'
+}

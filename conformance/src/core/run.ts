@@ -1,0 +1,272 @@
+/**
+ * Runs a history against a store in the current process, injecting faults at failpoints and reopening the
+ * store after each close or crash. Child processes use the same code and pass `kill` to crash for real.
+ */
+import { setImmediate } from 'node:timers/promises'
+import { FailpointRegistry } from 'holdfast/failpoints'
+import { Draw, recorded, type Source, type StepChoices } from './draw.ts'
+import { formatEvents } from './format-events.ts'
+import { type Action, type Event, type Observation, Oracle, type Violation } from './oracle.ts'
+import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from './subject.ts'
+import { startWatchdog } from './watchdog.ts'
+
+/**
+ * The first choice of a step selects its fault. 0 injects none, 1 to 3 inject these faults at the step's
+ * first failpoint hit, 4 to 6 at the second hit, and so on.
+ */
+const faults = ['crashes', 'fails', 'fails with EIO'] as const
+
+/** Lists every non-zero fault choice for a step that hits failpoints `hits` times. */
+export const listFaultChoices = (hits: number): number[] =>
+  Array.from({ length: hits * faults.length }, (_, at) => at + 1)
+
+const actionWeights = { call: 28, wait: 1, tick: 1, reopen: 2, crash: 2 } as const
+
+/** Returns the simplest choices that generate an action of this kind. */
+export function choicesForAction(kind: Action['kind']): StepChoices {
+  const names = Object.keys(actionWeights) as Action['kind'][]
+  return [0, names.slice(0, names.indexOf(kind)).reduce((sum, name) => sum + actionWeights[name], 0)]
+}
+
+/** Returns the action for the zero-based step `at`, given the model state. `undefined` ends the history. */
+export type Script = (state: unknown, at: number) => Action | undefined
+
+/** Creates a script that draws each step from `sourceAt(at)`. */
+export function drawScript(subject: AnySubject, sourceAt: (at: number) => Source | undefined): Script {
+  return (state, at) => {
+    const source = sourceAt(at)
+    if (source === undefined) return undefined
+    const draw = new Draw(source)
+    draw.below(Number.MAX_SAFE_INTEGER)
+    const kind = draw.weighted(actionWeights)
+    const call = kind === 'call' ? subject.next(state, draw, at + 1) : undefined
+    return { kind, call, choices: draw.choices }
+  }
+}
+
+export const replayScript = (subject: AnySubject, steps: readonly StepChoices[]): Script =>
+  drawScript(subject, (at) => steps[at] && recorded(steps[at]))
+
+export interface RunResult {
+  readonly violation: Violation | undefined
+  /** The steps that were executed. */
+  readonly steps: readonly StepChoices[]
+  /** A human-readable description of the steps. */
+  readonly trace: readonly string[]
+  /** The number of failpoint hits in each step. */
+  readonly hits: readonly number[]
+}
+
+export interface RunOptions {
+  /** The initial model state, assumed to be durable. Default: an empty store. */
+  readonly start?: unknown
+  /** The position of the first step. Default 0. */
+  readonly from?: number
+  readonly onEvent?: (event: Event) => void
+  /** Kills the process at each crash in the history. Default: simulate the crash and reopen the store. */
+  readonly kill?: (() => never) | undefined
+  /** Whether transient system call errors are injected from outside the process, bypassing the failpoints. */
+  readonly hasExternalFaults?: boolean | undefined
+}
+
+const callTimeoutSeconds = 20
+
+class HangError extends Error {
+  override readonly name = 'HangError'
+}
+
+export class Run {
+  readonly #subject: AnySubject
+  readonly #directory: string
+  readonly #options: RunOptions
+  readonly #failpoints = new FailpointRegistry({ seed: 0 })
+  readonly #oracle: Oracle
+  #storage: StoreDriver<unknown> | undefined
+  /** Writes whose promise has not settled. */
+  readonly #pending = new Set<Promise<unknown>>()
+  /** Failpoint hits in the current step. `undefined` suspends counting and fault injection. */
+  #hits: number | undefined
+  #fault = 0
+  #isFaulted = false
+  /** Whether an injected fault has yet to surface. A fault in background work only fails a later call. */
+  #hasLatentFault = false
+  /** The name of the error from the last failed observation. */
+  #readError = ''
+  /** Whether a failpoint simulated a crash. Later results from that store instance are ignored. */
+  #hasCrashed = false
+
+  constructor(subject: AnySubject, directory: string, options: RunOptions = {}) {
+    this.#subject = subject
+    this.#directory = directory
+    this.#options = options
+    this.#oracle = new Oracle(subject, options.start)
+  }
+
+  async execute(script: Script): Promise<RunResult> {
+    const [steps, hits]: [StepChoices[], number[]] = [[], []]
+    await this.#open()
+    for (let at = this.#options.from ?? 0; this.#oracle.violation === undefined; at++) {
+      const action = script(this.#oracle.state, at)
+      if (action === undefined) break
+      steps.push(action.choices)
+      this.#emit({ kind: 'started', at, action })
+      this.#fault = action.choices[0] ?? 0
+      this.#hits = 0
+      this.#isFaulted = this.#hasLatentFault || this.#options.hasExternalFaults === true
+      await this.#perform(at, action)
+      hits.push(this.#hits)
+    }
+    this.#hits = undefined
+    await this.#release('close')
+    await waitForThreadPool()
+    return { violation: this.#oracle.violation, steps, trace: formatEvents(this.#oracle.events), hits }
+  }
+
+  async #perform(at: number, { kind, call }: Action): Promise<void> {
+    if (kind === 'reopen') await this.#reopen()
+    else if (kind === 'crash') await this.#crash(this.#options.kill)
+    else if (kind === 'call') await this.#end(await this.#call(at, call))
+    else {
+      await (kind === 'wait' ? Promise.all(this.#pending) : setImmediate())
+      await this.#end({ returned: undefined })
+    }
+  }
+
+  async #call(at: number, call: unknown): Promise<CallResult> {
+    const result = await attempt(() => this.#storage?.perform(call))
+    if (!('returned' in result && result.returned instanceof PendingResult)) return result
+    this.#trackPending(at, result.returned)
+    return { isPending: true }
+  }
+
+  #trackPending(at: number, { durable }: PendingResult): void {
+    const storage = this.#storage
+    const settled = attempt(() => durable).then((result) => {
+      this.#pending.delete(settled)
+      // Ignore writes that settle after their store has crashed or been replaced.
+      if (storage === this.#storage && !this.#hasCrashed)
+        this.#emit({ kind: 'settled', at, result, isFaulted: this.#isFaulted })
+    })
+    this.#pending.add(settled)
+  }
+
+  async #end(result: CallResult): Promise<void> {
+    // Writes queued after a fault fail too. Await them so that their failures are attributed to this step.
+    if (this.#fault > 0) await Promise.all(this.#pending)
+    const observation = this.#hasCrashed ? undefined : await this.#observe()
+    if (!this.#hasCrashed) this.#emit({ kind: 'ended', result, isFaulted: this.#isFaulted, ...observation })
+    this.#hasLatentFault = this.#isFaulted && 'returned' in result && observation !== undefined
+    if (observation === undefined) await this.#crash()
+  }
+
+  async #reopen(): Promise<void> {
+    const result = await attempt(() => this.#storage?.close())
+    if (this.#hasCrashed) return await this.#crash()
+    // After a fault, closing does not guarantee that all data is durable.
+    if (!this.#isFaulted)
+      this.#emit(
+        'returned' in result
+          ? { kind: 'closed' }
+          : { kind: 'unusable', text: `close failed: ${result.threw}` },
+      )
+    await this.#open()
+  }
+
+  async #crash(kill?: () => never): Promise<void> {
+    kill?.()
+    await this.#release('simulateCrash')
+    await this.#open()
+  }
+
+  async #open(): Promise<void> {
+    await waitForThreadPool()
+    const wasFaulted = this.#isFaulted
+    const open = () =>
+      attempt(async () => {
+        this.#storage = await this.#subject.open(this.#directory, this.#failpoints)
+      })
+    let result = await open()
+    // Retry once if an injected fault may have caused the failure.
+    if ('threw' in result && (this.#isFaulted !== wasFaulted || this.#options.hasExternalFaults === true))
+      result = await open()
+    this.#hasCrashed = false
+    this.#hasLatentFault = false
+    if ('threw' in result) {
+      this.#emit({ kind: 'unusable', text: `open failed: ${result.threw}` })
+      return
+    }
+    this.#armAll()
+    const observation = await this.#observe()
+    if (observation === undefined)
+      this.#emit({ kind: 'unusable', text: `read failed after opening: ${this.#readError}` })
+    else this.#emit({ kind: 'opened', ...observation })
+  }
+
+  /** Arms new failpoints. Called after each open, because that is when a store declares them. */
+  #armAll(): void {
+    for (const { name, armed } of this.#failpoints.sites())
+      if (armed === undefined) this.#failpoints.arm(name, () => this.#hit(name))
+  }
+
+  #hit(site: string): { value: string | undefined } | undefined {
+    if (this.#hits === undefined || this.#isFaulted) return undefined
+    this.#hits += 1
+    if (Math.ceil(this.#fault / faults.length) !== this.#hits) return undefined
+    this.#isFaulted = true
+    const fault = faults[(this.#fault - 1) % faults.length]
+    this.#emit({ kind: 'faulted', text: `${site} ${fault}` })
+    if (fault !== 'crashes') return { value: fault === 'fails' ? undefined : 'EIO' }
+    this.#options.kill?.()
+    this.#hasCrashed = true
+    throw new Error('Simulated crash')
+  }
+
+  /** Reads the entire store with fault injection suspended. Returns `undefined` if the read fails. */
+  async #observe(): Promise<Observation | undefined> {
+    const hits = this.#hits
+    this.#hits = undefined
+    try {
+      const observed = await this.#storage?.observe()
+      return observed && { observed, durable: await this.#storage?.durable?.() }
+    } catch (error) {
+      this.#readError = (error as Error).name
+      return undefined
+    } finally {
+      this.#hits = hits
+    }
+  }
+
+  /** Closes or crashes the store, ignoring errors and the results of its pending writes. */
+  async #release(method: 'close' | 'simulateCrash'): Promise<void> {
+    const storage = this.#storage
+    this.#storage = undefined
+    this.#pending.clear()
+    await attempt(() => storage?.[method]())
+  }
+
+  #emit(event: Event): void {
+    this.#options.onEvent?.(event)
+    this.#oracle.record(event)
+  }
+}
+
+/** Waits for thread pool I/O, because a closed or crashed store keeps its lock until its writes finish. */
+async function waitForThreadPool(): Promise<void> {
+  while (process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'))) await setImmediate()
+}
+
+/** Returns the outcome of `body`, or a `HangError` if it does not settle. */
+export async function attempt(body: () => unknown): Promise<Exclude<CallResult, { isPending: true }>> {
+  let stop: (() => void) | undefined
+  const timeout = new Promise<never>((_, reject) => {
+    stop = startWatchdog(callTimeoutSeconds, () => reject(new HangError()))
+  })
+  try {
+    return { returned: await Promise.race([body(), timeout]) }
+  } catch (error) {
+    const { name, inDoubt } = error as Error & { readonly inDoubt?: boolean }
+    return { threw: name, inDoubt }
+  } finally {
+    stop?.()
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Corrupts the files of a closed store. When reopened, the store must either return the original data or
+ * report an error. It must not return wrong data or crash the process.
+ */
+
+import { join } from 'node:path'
+import type { DiskState } from 'holdfast/disk'
+import { loadAdapter, loadSubject } from '../core/adapter.ts'
+import { Draw, recorded, type Source, type StepChoices, seeded } from '../core/draw.ts'
+import { formatEvents } from '../core/format-events.ts'
+import { Oracle } from '../core/oracle.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
+import type { AnySubject } from '../core/subject.ts'
+import { loadDisk } from '../trace/disk-image.ts'
+import { checkRecovery, storeName } from './check-recovery.ts'
+import { drawSteps } from './draw-steps.ts'
+import type { FaultMode, Target, Trial } from './fault-mode.ts'
+import { childProcessSkipReason, StorageProcess } from './storage-process.ts'
+
+const corruptionsPerHistory = 100
+const pageBytes = 4096
+
+/**
+ * Built-in errors indicate missing validation rather than detected corruption. Errors from `defineAdapter`
+ * stores never match, because their names include the message.
+ */
+const programmingErrors: readonly string[] = ['TypeError', 'RangeError', 'ReferenceError', 'SyntaxError']
+
+interface ClosedStore {
+  readonly target: Target
+  readonly subject: AnySubject
+  readonly steps: readonly StepChoices[]
+  readonly oracle: Oracle
+  readonly disk: DiskState
+}
+
+async function runAndClose(target: Target, steps: readonly StepChoices[]): Promise<ClosedStore> {
+  const { volatileFiles } = await loadAdapter(target.adapterUrl)
+  const subject = await loadSubject(target.kind, target.adapterUrl)
+  const oracle = new Oracle(subject)
+  const process = StorageProcess.acquire(target)
+  const disk = await withScratchDirectory(async (root) => {
+    const request = { directory: join(root, storeName), steps }
+    const hits = await process.run(request, (event) => oracle.record(event))
+    if (hits !== undefined) process.release()
+    return loadDisk(root, new Set(volatileFiles))
+  })
+  return { target, subject, steps, oracle, disk }
+}
+
+/** Applies one random corruption. Returns its description and the resulting disk state. */
+function corrupt(disk: DiskState, draw: Draw): readonly [string, DiskState] {
+  const files = [...disk.paths()].filter(({ node }) => (disk.contentOf(node)?.size ?? 0) > 0)
+  const file = files[draw.below(files.length)]
+  const content = file && disk.contentOf(file.node)
+  if (file === undefined || content === undefined) return ['no corruption', disk]
+  const { path, node } = file
+  // Bias the offset towards the start of the file, because a uniform choice would rarely hit a header.
+  const offset = draw.below(Math.min(content.size, draw.pick([content.size, 65_536, pageBytes, 64])))
+  const kind = draw.weighted({ flip: 8, cut: 2, erase: 2, remove: 1, swap: 1 })
+  if (kind === 'flip') {
+    const bit = draw.below(8)
+    const byte = Buffer.of((content.read(offset, 1)[0] ?? 0) ^ (1 << bit))
+    return [`flip bit ${bit} of byte ${offset} in ${path}`, disk.write(node, offset, byte, '')]
+  }
+  if (kind === 'cut') return [`truncate ${path} to ${offset} bytes`, disk.resize(node, offset, '')]
+  if (kind === 'erase') {
+    const from = offset - (offset % pageBytes)
+    const zeros = Buffer.alloc(Math.min(pageBytes, content.size - from))
+    return [`zero ${zeros.length} bytes at offset ${from} in ${path}`, disk.write(node, from, zeros, '')]
+  }
+  const other = files[draw.below(files.length)]
+  // Never delete the only file, because an empty directory is indistinguishable from a new store.
+  if (kind === 'remove' && files.length > 1)
+    return [`delete ${path}`, disk.setName(file.directory, file.name, undefined, '')]
+  if (kind === 'remove' || other === undefined) return ['no corruption', disk]
+  const swapped = disk.setName(file.directory, file.name, other.node, '')
+  return [`swap ${path} and ${other.path}`, swapped.setName(other.directory, other.name, node, '')]
+}
+
+async function checkCorruption(
+  { target, subject, steps, oracle, disk }: ClosedStore,
+  source: Source,
+): Promise<Trial> {
+  const draw = new Draw(source)
+  const [text, corrupted] = corrupt(disk, draw)
+  const trial = {
+    steps,
+    faultParams: draw.choices,
+    trace: [],
+    violation: undefined,
+    counts: { corruptions: 1 },
+  }
+  if (corrupted.hash() === disk.hash()) return { ...trial, counts: {} }
+  const recoveryOracle = new Oracle(subject, oracle.state)
+  const { error } = await checkRecovery({
+    target,
+    subject,
+    disk: corrupted,
+    oracle: recoveryOracle,
+    seed: draw.below(1_000),
+  })
+  const isDetected = error !== undefined && !programmingErrors.includes(error.name)
+  if (recoveryOracle.violation === undefined || isDetected) return trial
+  const errorLines = error === undefined ? [] : [`the store threw ${error.name}: ${error.message}`]
+  return {
+    ...trial,
+    violation: recoveryOracle.violation,
+    trace: [...formatEvents(oracle.events), 'close', text, ...errorLines],
+  }
+}
+
+export const corruptionMode: FaultMode = {
+  name: 'corruption',
+  async skipReason(target) {
+    const { detectsCorruption } = await loadAdapter(target.adapterUrl)
+    return detectsCorruption
+      ? await childProcessSkipReason(target)
+      : 'the adapter does not set detectsCorruption'
+  },
+  async *trials(target, seed, signal) {
+    const subject = await loadSubject(target.kind, target.adapterUrl)
+    const source = seeded(seed)
+    for (let at = 0; !signal.aborted; at++) {
+      const closed = await runAndClose(target, drawSteps(subject, { seed: seed + at, length: 30 }))
+      for (let count = 0; count < corruptionsPerHistory && !signal.aborted; count++)
+        yield await checkCorruption(closed, source)
+    }
+  },
+  async replay(target, steps, faultParams) {
+    const closed = await runAndClose(target, steps)
+    // Shrinking changes the file layout, so try other corruptions if the recorded one no longer fails.
+    const source = seeded(1)
+    let trial = await checkCorruption(closed, recorded(faultParams))
+    for (let count = 0; count < corruptionsPerHistory && trial.violation === undefined; count++)
+      trial = await checkCorruption(closed, source)
+    return trial
+  },
+}

@@ -1,0 +1,119 @@
+/**
+ * Persists the engine's entries, hard state and snapshot positions in order.
+ *
+ * While the disk is fast, small writes are synchronous, because a round trip to another thread takes longer
+ * than the write itself. After a slow write, writes are asynchronous until one is fast again, so that a slow
+ * disk does not block the event loop.
+ */
+import type { RaftSave, RaftStorage } from '../raft/index.ts'
+
+const maxSyncWriteBytes = 256 * 1024
+const slowWriteMs = 2
+
+type Changes = RaftSave<Uint8Array>
+type Done = () => void | Promise<void>
+
+export interface LogWriterOptions {
+  readonly storage: RaftStorage
+  /** Returns the time in milliseconds. */
+  readonly now: () => number
+  readonly onFailed: (error: unknown) => void
+}
+
+export class LogWriter {
+  readonly #options: LogWriterOptions
+  /** Latest hard state from the engine. Its commit index may not be durable yet. */
+  #hardState: Changes['hardState']
+  /** Number of asynchronous writes in progress. */
+  #inFlight = 0
+  #lastWrite: Promise<void> = Promise.resolve()
+  #isFast = true
+  #hasFailed = false
+
+  constructor(options: LogWriterOptions) {
+    this.#options = options
+  }
+
+  /** Resolves when the writes started so far have finished. */
+  get idle(): Promise<void> {
+    return this.#lastWrite
+  }
+
+  /** Calls `done` once `changes` and all earlier changes are durable. Never calls it synchronously. */
+  save(changes: Changes, done: Done): void {
+    // Defer the write so that messages that do not depend on it are sent first.
+    process.nextTick(() => this.#save(changes, done))
+  }
+
+  #save(changes: Changes, done: Done): void {
+    if (this.#hasFailed) return
+    const { storage, now } = this.#options
+    try {
+      const needed = this.#changesToWrite(changes)
+      const canWriteSync = needed === undefined || (isSmall(needed) && this.#isFast)
+      if (this.#inFlight === 0 && canWriteSync) {
+        if (needed !== undefined) {
+          const startedAt = now()
+          storage.saveSync(needed)
+          this.#recordLatency(now() - startedAt)
+        }
+        void done()
+        return
+      }
+      const writing = this.#write(needed)
+      writing.catch((error) => this.#fail(error))
+      this.#inFlight += 1
+      this.#lastWrite = this.#finish(this.#lastWrite, writing, done)
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  async #write(needed: Changes | undefined): Promise<void> {
+    if (needed === undefined) return
+    const { storage, now } = this.#options
+    const startedAt = now()
+    await storage.save(needed)
+    this.#recordLatency(now() - startedAt)
+  }
+
+  async #finish(previous: Promise<void>, writing: Promise<void>, done: Done): Promise<void> {
+    await previous
+    try {
+      await writing
+      await done()
+    } catch (error) {
+      this.#fail(error)
+    }
+    this.#inFlight -= 1
+  }
+
+  #recordLatency(ms: number): void {
+    this.#isFast = ms < slowWriteMs
+  }
+
+  /** Reports the error and drops all further writes. */
+  #fail(error: unknown): void {
+    this.#hasFailed = true
+    this.#options.onFailed(error)
+  }
+
+  /**
+   * Returns the changes to write, or `undefined` if at most the commit index changed. Raft recovers the
+   * commit index after a crash, so it can wait for the next write instead of costing a flush.
+   */
+  #changesToWrite({ hardState, snapshot, entries }: Changes): Changes | undefined {
+    const stored = this.#options.storage.hardState.load()
+    const isVoteSame =
+      hardState === undefined ||
+      (hardState.currentTerm === stored?.currentTerm && hardState.votedFor === stored.votedFor)
+    this.#hardState = hardState ?? this.#hardState
+    if (isVoteSame && snapshot === undefined && entries?.length === 0) return undefined
+    return { hardState: this.#hardState, snapshot, entries }
+  }
+}
+
+function isSmall({ snapshot, entries = [] }: Changes): boolean {
+  const bytes = entries.reduce((sum, { data }) => sum + data.length, 0)
+  return snapshot === undefined && bytes <= maxSyncWriteBytes
+}

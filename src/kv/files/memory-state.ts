@@ -1,0 +1,181 @@
+/** The in-memory state: rows, expiry index and metadata, with constant-time copy-on-write pins. */
+import { TimeSlice } from '../../base/index.ts'
+import type { ExpiryRange, PinnedState, RowLimit, RowRange } from '../backend.ts'
+import type { AppliedEntry } from '../core/effects.ts'
+import { decodeExpiryKey, encodeExpiryKey } from '../core/expiry-key.ts'
+import {
+  type AppliedState,
+  copyRow,
+  type ExpiryEntry,
+  emptyMetadata,
+  keyToString,
+  type Row,
+  type StateMetadata,
+  type StoredCounts,
+} from '../core/values.ts'
+import type { CheckpointReader } from './checkpoint-reader.ts'
+import { RowTree } from './row-tree.ts'
+
+interface MemoryStateInit {
+  /** The rows by key, and the expiry index, which holds empty rows ordered by expiry time and then key. */
+  readonly trees: readonly [RowTree, RowTree]
+  readonly metadata: StateMetadata
+  /** The checkpoint file that backs the pages not yet loaded. */
+  readonly file?: Pick<CheckpointReader, 'retain' | 'release'> | undefined
+}
+
+/** A state that must be released after use, because it may hold a checkpoint file open. */
+export class MemoryState implements PinnedState {
+  readonly #rows: RowTree
+  readonly #expiryIndex: RowTree
+  #metadata: StateMetadata
+  #file: MemoryStateInit['file']
+
+  /** Creates an empty state by default. */
+  constructor(init: MemoryStateInit = { trees: [new RowTree(), new RowTree()], metadata: emptyMetadata }) {
+    ;[this.#rows, this.#expiryIndex] = init.trees
+    this.#metadata = init.metadata
+    this.#file = init.file
+  }
+
+  get trees(): MemoryStateInit['trees'] {
+    return [this.#rows, this.#expiryIndex]
+  }
+
+  get metadata(): StateMetadata {
+    return this.#metadata
+  }
+
+  get counts(): StoredCounts {
+    return { keys: this.#rows.size, expiringKeys: this.#expiryIndex.size, bytes: this.#rows.bytes }
+  }
+
+  row(key: Uint8Array): Row | undefined {
+    const row = this.#rows.get(key, keyToString(key))
+    return row && copyRow(row)
+  }
+
+  /** Returns a row without copying it. The value is valid until the state changes. */
+  borrowRow(key: Uint8Array, text: string): Row | undefined {
+    return this.#rows.get(key, text)
+  }
+
+  rows({ from, to, reverse }: RowRange, limit: RowLimit): Row[] {
+    const rows: Row[] = []
+    let bytes = 0
+    const range = { from: from && keyToString(from), to: to && keyToString(to), reverse }
+    this.#rows.walk(range, (row) => {
+      rows.push(copyRow(row))
+      bytes += row.key.length + row.value.length
+      return rows.length < limit.rows && bytes < limit.bytes
+    })
+    return rows
+  }
+
+  forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined {
+    let nextKey: Uint8Array | undefined
+    this.#rows.walk({ from: from && keyToString(from) }, (row) => {
+      if (visit(row)) return true
+      nextKey = row.key.slice()
+      return false
+    })
+    return nextKey
+  }
+
+  expiries({ from, to }: ExpiryRange, limit: number): ExpiryEntry[] {
+    const entries: ExpiryEntry[] = []
+    // Fast path: this runs for every batch, and most states have no TTLs.
+    if (limit < 1 || this.#expiryIndex.size === 0) return entries
+    const end = Number.isSafeInteger(to) ? expiryKeyText(to) : undefined
+    this.#expiryIndex.walk({ from: expiryKeyText(from), to: end }, ({ key }) => {
+      entries.push(decodeExpiryKey(key))
+      return entries.length < limit
+    })
+    return entries
+  }
+
+  /** Returns a point-in-time view that later writes do not affect. */
+  pin(): MemoryState {
+    this.#file?.retain()
+    const trees: MemoryStateInit['trees'] = [this.#rows.copy(), this.#expiryIndex.copy()]
+    return new MemoryState({ trees, metadata: this.#metadata, file: this.#file })
+  }
+
+  /** Releases the pages and the checkpoint file. The state cannot be read afterwards. Idempotent. */
+  release(): void {
+    for (const map of this.trees) map.release()
+    this.releaseFile()
+  }
+
+  /** Releases the checkpoint file. Call it once all pages are loaded or no more reads follow. Idempotent. */
+  releaseFile(): void {
+    this.#file?.release()
+    this.#file = undefined
+  }
+
+  /** Inserts or replaces a row, copying its bytes. `text` is its key as a Latin-1 string. */
+  put(row: Row, text: string = keyToString(row.key)): void {
+    this.#removeExpiry(row.key, text)
+    this.#rows.set(text, row)
+    if (row.expireAt === undefined) return
+    const key = encodeExpiryKey({ expireAt: row.expireAt, key: row.key })
+    this.#expiryIndex.set(keyToString(key), {
+      key,
+      value: noBytes,
+      createIndex: 0,
+      modIndex: 0,
+      expireAt: undefined,
+    })
+  }
+
+  /** Calls {@link put} for each row, yielding to the event loop every few milliseconds. */
+  async putAll(rows: readonly Row[]): Promise<void> {
+    const slice = new TimeSlice()
+    for (const row of rows) {
+      this.put(row)
+      if (slice.isOver) await slice.next()
+    }
+  }
+
+  remove(key: Uint8Array): void {
+    const text = keyToString(key)
+    this.#removeExpiry(key, text)
+    this.#rows.set(text, undefined)
+  }
+
+  /** Removes an expired row, unless its expiry time has since been changed or cleared. */
+  collect({ expireAt, key }: ExpiryEntry): void {
+    if (this.#rows.get(key, keyToString(key))?.expireAt === expireAt) this.remove(key)
+  }
+
+  setMetadata(metadata: StateMetadata): void {
+    this.#metadata = metadata
+  }
+
+  /** Replays the effects of an entry. `applied` is the applied state after that entry. */
+  replay({ index, term, effects }: AppliedEntry, applied: AppliedState): void {
+    let { membership } = this.#metadata
+    for (const effect of effects) {
+      if (effect.kind === 'put') this.put(effect.row)
+      else if (effect.kind === 'delete') this.remove(effect.key)
+      else if (effect.kind === 'membership')
+        membership = Object.freeze({ at: { index, term }, bytes: new Uint8Array(effect.bytes) })
+      else {
+        const row = this.row(effect.key)
+        if (row !== undefined) this.put({ ...row, expireAt: effect.expireAt })
+      }
+    }
+    this.#metadata = Object.freeze({ applied: Object.freeze(applied), membership })
+  }
+
+  #removeExpiry(key: Uint8Array, text: string): void {
+    const expireAt = this.#expiryIndex.size === 0 ? undefined : this.#rows.get(key, text)?.expireAt
+    if (expireAt !== undefined) this.#expiryIndex.set(expiryKeyText(expireAt, key), undefined)
+  }
+}
+
+const noBytes = new Uint8Array()
+
+function expiryKeyText(expireAt: number, key: Uint8Array = noBytes): string {
+  return keyToString(encodeExpiryKey({ expireAt, key }))
+}

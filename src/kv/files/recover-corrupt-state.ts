@@ -1,0 +1,36 @@
+import { CorruptionError } from '../../base/index.ts'
+import { salvageJournal } from '../../journal/index.ts'
+import { MemoryState } from './memory-state.ts'
+import { replayBatch, type StateRecoveryContext } from './recover-state.ts'
+import { decodeRecoveryPoint, type RecoveryPoint } from './recovery-point.ts'
+
+/**
+ * Salvages the newest consistent state from a corrupt journal by replaying batches up to the first gap. Later
+ * entries must be reapplied from the consensus log.
+ *
+ * @throws {CorruptionError} If the checkpoint is corrupt or no recovery point is readable.
+ */
+export async function recoverCorruptState({
+  directory,
+  log,
+  checkpoints,
+}: StateRecoveryContext): Promise<{ readonly recoveryPoint: RecoveryPoint; readonly state: MemoryState }> {
+  const identity = { log, kind: 'state machine' } as const
+  let recoveryPoint: RecoveryPoint | undefined
+  for (const segment of salvageJournal(directory, identity)) {
+    for (const body of [segment.segmentCheckpoint?.body, ...segment.records.map((record) => record.body)])
+      recoveryPoint = (body && decodeRecoveryPoint(body)) ?? recoveryPoint
+  }
+  if (recoveryPoint === undefined)
+    throw new CorruptionError({ log }, 'the journal has no readable recovery point')
+  const { checkpoint, from } = recoveryPoint
+  const state = checkpoint === undefined ? new MemoryState() : await checkpoints.read(checkpoint, true)
+  for (const { sequence, records } of salvageJournal(directory, identity)) {
+    for (const { offset, body } of records) {
+      const isNeeded = sequence > from.sequence || (sequence === from.sequence && offset >= from.offset)
+      if (isNeeded && decodeRecoveryPoint(body) === undefined && !replayBatch(state, body))
+        return { recoveryPoint, state }
+    }
+  }
+  return { recoveryPoint, state }
+}

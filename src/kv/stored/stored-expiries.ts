@@ -1,0 +1,77 @@
+/** Expiry and size queries, evaluated at the state's replicated clock. */
+
+import type { StateReader } from '../backend.ts'
+import { isVisible, type StoredCounts } from '../core/values.ts'
+import type { ExpiryView, StateSize } from '../key-value-store.ts'
+import { checkKey, checkLimit, storedRow } from './reads.ts'
+
+interface CountedState extends StateReader {
+  counts(): StoredCounts
+}
+
+const noLimit = Number.MAX_SAFE_INTEGER
+
+export class StoredExpiries implements ExpiryView {
+  readonly #state: () => CountedState
+
+  /** @param state Returns the current state, or throws if the store is not serving. Called per query. */
+  constructor(state: () => CountedState) {
+    this.#state = state
+  }
+
+  get size(): number {
+    return visibleSize(this.#state()).expiringKeys
+  }
+
+  nextExpiry(): number | undefined {
+    const state = this.#state()
+    return state.expiries({ from: appliedClock(state) + 1, to: Number.POSITIVE_INFINITY }, 1)[0]?.expireAt
+  }
+
+  expireAt(key: Uint8Array): number | undefined {
+    checkKey('key', key)
+    const state = this.#state()
+    const row = storedRow(state, key)
+    return row !== undefined && isVisible(row, appliedClock(state)) ? row.expireAt : undefined
+  }
+
+  isExpired(key: Uint8Array): boolean {
+    checkKey('key', key)
+    const state = this.#state()
+    const row = storedRow(state, key)
+    return row !== undefined && !isVisible(row, appliedClock(state))
+  }
+
+  mayHaveExpired(): boolean {
+    return findExpired(this.#state(), 1).length > 0
+  }
+
+  expired(limit: number): Uint8Array[] {
+    checkLimit(limit)
+    return findExpired(this.#state(), limit).map(({ key }) => key)
+  }
+}
+
+/** Returns up to `limit` expiry index entries for rows that await garbage collection. */
+export function findExpired(state: StateReader, limit: number): ReturnType<StateReader['expiries']> {
+  return state.expiries({ from: 0, to: appliedClock(state) + 1 }, limit)
+}
+
+/** Returns the stored totals minus the expired rows. */
+export function visibleSize(state: CountedState): StateSize {
+  const { keys, expiringKeys, bytes } = state.counts()
+  const expired = findExpired(state, noLimit)
+  const expiredBytes = expired.reduce(
+    (sum, { key }) => sum + key.length + (state.row(key)?.value.length ?? 0),
+    0,
+  )
+  return {
+    keys: keys - expired.length,
+    expiringKeys: expiringKeys - expired.length,
+    bytes: bytes - expiredBytes,
+  }
+}
+
+function appliedClock(state: StateReader): number {
+  return state.metadata.applied.clock
+}

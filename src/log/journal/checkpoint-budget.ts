@@ -1,0 +1,63 @@
+/**
+ * Keeps the segment checkpoint small enough for the journal's reserve files, so that votes still succeed on a
+ * full disk. Entries and bulky metadata may grow it to half a file, and new small keys to three quarters.
+ */
+import { isFile, type MetaValue } from './change.ts'
+
+/**
+ * Every value is charged at least the size of the largest vote, so that changing a vote never counts as
+ * growth.
+ */
+const smallValueBytes = 320
+
+interface Budgeted {
+  readonly checkpointBudget: number
+  readonly meta: ReadonlyMap<string, MetaValue>
+}
+
+type MetaChanges = ReadonlyMap<string, MetaValue | undefined>
+
+/** Returns an upper bound on the bytes that a key occupies in the checkpoint or in a commit. */
+export function budgetOf(key: string, value: MetaValue | undefined): number {
+  return value === undefined ? 0 : 8 + 3 * key.length + Math.max(smallValueBytes, inlineBytes(value))
+}
+
+/** Returns the size of reserve file that must exist before a commit is accepted. */
+export function requiredReserveBytes(
+  content: Budgeted,
+  changes: MetaChanges | undefined,
+  addsEntries: boolean,
+): number {
+  let growth = 0
+  let bulkGrowth = 0
+  for (const [key, value] of changes ?? []) {
+    const added = budgetOf(key, value) - budgetOf(key, content.meta.get(key))
+    growth += added
+    if (value !== undefined && inlineBytes(value) > smallValueBytes) bulkGrowth += added
+  }
+  const { checkpointBudget } = content
+  if (addsEntries) return 2 * (checkpointBudget + growth)
+  if (growth <= 0) return 0
+  return Math.max(
+    (4 / 3) * (checkpointBudget + growth),
+    bulkGrowth > 0 ? 2 * (checkpointBudget + bulkGrowth) : 0,
+  )
+}
+
+/** Returns whether `changes` can be committed together with a vote, without allocating any space. */
+export function fitsReserve(content: Budgeted, changes: MetaChanges, reserveBytes: number): boolean {
+  let commitBytes = 0
+  let growth = 0
+  for (const [key, value] of changes) {
+    commitBytes += budgetOf(key, value ?? new Uint8Array())
+    growth += Math.max(0, budgetOf(key, value) - budgetOf(key, content.meta.get(key)))
+  }
+  return (
+    commitBytes <= reserveBytes / 8 &&
+    (growth === 0 || 2 * (content.checkpointBudget + growth) <= reserveBytes)
+  )
+}
+
+function inlineBytes(value: MetaValue): number {
+  return isFile(value) ? 0 : value.length
+}

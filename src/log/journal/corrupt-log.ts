@@ -1,0 +1,209 @@
+/** Reads a log that recovery rejects, and cuts it down to an intact range. */
+import { CorruptionError } from '../../base/index.ts'
+import { type Path, readLockFile } from '../../files/index.ts'
+import {
+  appendSegment,
+  defaultSegmentBytes,
+  type JournalRecord,
+  readSegmentRange,
+  recordBytes,
+  type SealedSegment,
+  salvageJournal,
+  segmentCorruption,
+} from '../../journal/index.ts'
+import { afterAppend, type Cursor, nextIndex } from '../cursor.ts'
+import { StoredLog } from '../stored-log.ts'
+import { decodeChange, isFile, type MetaValue } from './change.ts'
+import { ContentBackend } from './content-backend.ts'
+import { type EntryRange, lostSequence } from './entry-index.ts'
+import { readPart } from './entry-records.ts'
+import { emptyLogCheckpoint, encodeLogCheckpoint, LogContent } from './log-content.ts'
+import type { LogView } from './log-view.ts'
+import { ValueFiles } from './value-files.ts'
+
+const log = 'log'
+
+/** The log just before the first lost commit whose effect no later checkpoint records. */
+interface LastCertainState {
+  /** Entries from here on may not follow from the ones before, which the lost commit may have replaced. */
+  readonly nextIndex: number
+  readonly meta: ReadonlyMap<string, Uint8Array>
+}
+
+export interface CorruptLog {
+  /** Has the original bounds, as far as they are known. Reading a lost entry throws `CorruptionError`. */
+  readonly view: LogView
+  /** The regions that held commits with unknown effects. */
+  readonly lostCommits: readonly CorruptionError[]
+  readonly lastCertain: LastCertainState | undefined
+}
+
+/** The part of a log to keep, and the metadata changes that go with it. */
+export interface LogCut {
+  readonly from: number
+  readonly to: number
+  readonly compactedIndex: number
+  /** `undefined` deletes a key. */
+  readonly meta: ReadonlyMap<string, Uint8Array | undefined>
+}
+
+/**
+ * Opens a view of every intact record, including those after corrupt ones. Changes nothing.
+ * @throws {CorruptionError} If the journal cannot be identified.
+ */
+export function openCorruptLog(directory: Path): CorruptLog {
+  const { content, segments, lostCommits, lastCertain } = replaySalvaged(directory)
+  const total = (field: keyof SealedSegment): number =>
+    [...segments.values()].reduce((sum, segment) => sum + segment[field], 0)
+  const sizes = () => ({ fileBytes: total('fileBytes'), usedBytes: total('end') })
+  const values = new ValueFiles(directory, log)
+  return {
+    view: new StoredLog(new ContentBackend({ name: log, directory, content, values, sizes })),
+    lostCommits,
+    lastCertain,
+  }
+}
+
+/**
+ * Applies `cut` atomically and durably, by starting a new segment. The caller holds the owner lock.
+ * @throws {CorruptionError} If an entry in the range is lost. Nothing has changed.
+ */
+export function cutLog(directory: Path, { from, to, compactedIndex, meta }: LogCut): void {
+  const { content } = replaySalvaged(directory)
+  const denseFrom = Math.min(Math.max(content.cursor.denseFrom, from), to)
+  content.change({
+    cursor: { first: from, denseFrom, end: to, floor: compactedIndex },
+    truncateFrom: to,
+    meta,
+  })
+  const { ranges, sequences } = content.entries
+  for (const range of ranges) for (let index = range.from; index < range.to; index++) content.entry(index)
+  const sealed = new Map<number, SealedSegment>()
+  for (const { sequence, fileBytes, records } of salvageJournal(directory, { log, kind: 'log' })) {
+    // End each segment at its last needed record, so that later reads do not touch a bad sector after it.
+    const last = records.findLast(({ body }) => readPart(body).count > 0 && readPart(body).from < to)
+    if (last && sequences.has(sequence))
+      sealed.set(sequence, { end: last.offset + recordBytes(last.body.length), fileBytes })
+  }
+  appendSegment(directory, {
+    kind: 'log',
+    fileBytes: defaultSegmentBytes(directory, 0),
+    segmentCheckpoint: { sealed, body: content.encodeCheckpoint() },
+  })
+}
+
+function replaySalvaged(directory: Path) {
+  const segments = new Map<number, SealedSegment>()
+  let journalId: Buffer = Buffer.alloc(0)
+  const source = {
+    endOf: (sequence: number) => segments.get(sequence)?.end ?? 0,
+    read: (sequence: number, from: number, to: number) =>
+      readSegmentRange(directory, { journalId, sequence, from, to }),
+  }
+  let content = new LogContent(log, source, emptyLogCheckpoint)
+  let checkpointSequence = 0
+  let lostCommits: CorruptionError[] = []
+  let lastCertain: LastCertainState | undefined
+  const currentState = (): LastCertainState => ({
+    nextIndex: nextIndex(content.cursor),
+    meta: inlineValues(content.meta),
+  })
+  for (const found of salvageJournal(directory, { log, kind: 'log' })) {
+    const { sequence, end, fileBytes, segmentCheckpoint, records, gaps } = found
+    journalId = found.journalId
+    segments.set(sequence, { end, fileBytes })
+    if (segmentCheckpoint !== undefined) {
+      content = new LogContent(log, source, segmentCheckpoint.body)
+      for (const [number, sealed] of segmentCheckpoint.sealed)
+        if (segments.has(number)) segments.set(number, sealed)
+      checkpointSequence = sequence
+      lostCommits = []
+      lastCertain = undefined
+    }
+    for (const { from, to } of gaps) {
+      const problem = `has lost the commits in bytes ${from} to ${to - 1}, with any votes, metadata and truncations in them`
+      lostCommits.push(segmentCorruption(log, sequence, problem, from))
+    }
+    for (const record of records) {
+      if (record.offset > (gaps[0]?.from ?? end)) lastCertain ??= currentState()
+      const truncatedFrom = replay(
+        content,
+        sequence,
+        record,
+        gaps.some(({ to }) => to === record.offset),
+      )
+      if (lastCertain && truncatedFrom < lastCertain.nextIndex)
+        lastCertain = { ...lastCertain, nextIndex: truncatedFrom }
+    }
+    if (gaps.length > 0) lastCertain ??= currentState()
+  }
+  if (lastCertain !== undefined)
+    lostCommits.push(
+      new CorruptionError(
+        { log },
+        `from entry ${lastCertain.nextIndex} on the log may be discontinuous, and earlier uncommitted entries may be stale`,
+      ),
+    )
+  const [durableSequence = 0, durableOffset = 0] = readLockFile(directory).durableEnd ?? []
+  if (durableSequence >= checkpointSequence && source.endOf(durableSequence) < durableOffset)
+    lostCommits.push(
+      new CorruptionError(
+        { log },
+        `the last commits are lost, with any votes in them and everything from entry ${nextIndex(content.cursor)} on`,
+      ),
+    )
+  const ranges = content.entries.ranges.map((range) => ({
+    ...range,
+    sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
+    // After the last checkpoint, `lastCertain` accounts for lost replacements.
+    hasReplaced: range.hasReplaced && range.sequence < checkpointSequence,
+  }))
+  const body = encodeLogCheckpoint(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
+  return { content: new LogContent(log, source, body), segments, lostCommits, lastCertain }
+}
+
+/**
+ * Applies a record whose predecessors may be lost. Returns the index from which it supersedes earlier
+ * entries.
+ */
+function replay(
+  content: LogContent,
+  sequence: number,
+  { offset, body }: JournalRecord,
+  followsGap: boolean,
+): number {
+  const { change: encoded, from, count } = readPart(body)
+  const change = encoded && decodeChange(encoded)
+  let cursor = change?.cursor ?? content.cursor
+  if (change === undefined && from === nextIndex(cursor)) cursor = afterAppend(cursor, count)
+  else if (change === undefined && (followsGap || from + count > cursor.end))
+    cursor = {
+      ...cursor,
+      first: Math.min(cursor.first, from),
+      denseFrom: Math.min(cursor.denseFrom, from),
+      end: from + count,
+    }
+  const truncateFrom = Math.min(change?.truncateFrom ?? cursor.end, count > 0 ? from : cursor.end)
+  content.change({ cursor, truncateFrom, meta: change?.meta ?? new Map() })
+  content.addEntries(sequence, offset, from, count)
+  return truncateFrom
+}
+
+/** Adds a placeholder for each run of entries that the cursor promises but no record holds. */
+function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Cursor): EntryRange[] {
+  const all: EntryRange[] = []
+  const fillUpTo = (to: number): void => {
+    const from = Math.max(denseFrom, all.at(-1)?.to ?? 0)
+    if (from < to) all.push({ sequence: lostSequence, from, to, hasReplaced: false })
+  }
+  for (const range of ranges) {
+    fillUpTo(range.from)
+    all.push(range)
+  }
+  fillUpTo(end)
+  return all
+}
+
+function inlineValues(meta: ReadonlyMap<string, MetaValue>): Map<string, Uint8Array> {
+  return new Map([...meta].flatMap(([key, value]) => (isFile(value) ? [] : [[key, value] as const])))
+}

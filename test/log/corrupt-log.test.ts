@@ -1,0 +1,103 @@
+/** Salvaging entries from a corrupt log, and cutting it down to an intact range. */
+
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { CorruptionError } from '../../src/base/index.ts'
+import { Path } from '../../src/files/index.ts'
+import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
+import { cutLog, openCorruptLog } from '../../src/log/journal/corrupt-log.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { errorOf, thrownBy } from '../thrown-by.ts'
+
+const entry = (index: number): Buffer => Buffer.from(`entry ${index}.`.padEnd(200, '-'))
+
+/** Creates a closed log with entries 3 to 99 in several segments. Returns its directory. */
+function writtenLog(): string {
+  const directory = temporaryDirectory()
+  const log = openLog(directory, { create: true, segmentBytes: 4096 })
+  for (let index = 0; index < 100; index++) log.commit([{ kind: 'append', entries: [entry(index)] }])
+  log.commit([
+    { kind: 'trim', upTo: 3 },
+    { kind: 'setMeta', key: 'term', value: Buffer.from('7') },
+  ])
+  log.close()
+  return directory
+}
+
+/** Flips a bit in entry `index`. Returns the name of its segment file. */
+function corruptEntry(directory: string, index: number): string {
+  const name = readdirSync(directory).find((file) =>
+    readFileSync(join(directory, file)).includes(`entry ${index}.`),
+  ) as string
+  const bytes = readFileSync(join(directory, name))
+  const at = bytes.indexOf(`entry ${index}.`)
+  bytes[at] = (bytes[at] ?? 0) ^ 1
+  writeFileSync(join(directory, name), bytes)
+  return name
+}
+
+/** Lists the readable entries. A lost entry must throw, not read as absent. */
+function readableIndexes(log: LogStore): number[] {
+  const indexes = Array.from({ length: log.nextIndex - log.firstIndex }, (_, at) => log.firstIndex + at)
+  return indexes.filter((index) => !(thrownBy(() => log.get(index)) instanceof CorruptionError))
+}
+const all = Array.from({ length: 97 }, (_, at) => at + 3)
+
+test('openCorruptLog() reads past a corrupt record and recovers the latest bounds and metadata', () => {
+  const directory = writtenLog()
+  corruptEntry(directory, 97)
+  expect(errorOf(() => openLogView(directory))).toBeInstanceOf(CorruptionError)
+  const view = openCorruptLog(new Path(directory)).view
+  expect(readableIndexes(view)).toEqual(all.filter((index) => index !== 97))
+  expect(view.get(99)).toEqual(new Uint8Array(entry(99)))
+  expect([view.firstIndex, view.nextIndex]).toEqual([3, 100])
+  expect(view.getMeta('term')).toEqual(new Uint8Array(Buffer.from('7')))
+})
+
+test('openCorruptLog() reads past a missing segment', () => {
+  const directory = writtenLog()
+  const missing = corruptEntry(directory, 50)
+  const bytes = readFileSync(join(directory, missing)).toString('latin1')
+  rmSync(join(directory, missing))
+  expect(errorOf(() => openLogView(directory))).toBeInstanceOf(CorruptionError)
+  expect(readableIndexes(openCorruptLog(new Path(directory)).view)).toEqual(
+    all.filter((index) => index !== 50 && !bytes.includes(`entry ${index}.`)),
+  )
+})
+
+test('cutLog() removes a corrupt suffix, so that the log can be opened and written again', () => {
+  const directory = writtenLog()
+  corruptEntry(directory, 97)
+  cutLog(new Path(directory), {
+    from: 3,
+    to: 97,
+    compactedIndex: 0,
+    meta: new Map([['term', Buffer.from('8')]]),
+  })
+  for (let opening = 0; opening < 2; opening++) {
+    using log = openLog(directory)
+    expect(readableIndexes(log)).toEqual(all.filter((index) => index < 97 + opening))
+    expect(log.nextIndex).toBe(97 + opening)
+    expect(log.audit()).toEqual([])
+    expect(log.getMeta('term')).toEqual(new Uint8Array(Buffer.from('8')))
+    log.commit([{ kind: 'append', entries: [entry(97)] }])
+  }
+})
+
+test('cutLog() rejects a range with lost entries and changes nothing', () => {
+  const directory = writtenLog()
+  corruptEntry(directory, 97)
+  const before = readdirSync(directory)
+  expect(
+    errorOf(() => cutLog(new Path(directory), { from: 3, to: 99, compactedIndex: 0, meta: new Map() })),
+  ).toMatchObject({ index: 97 })
+  expect(readdirSync(directory)).toEqual(before)
+})
+
+test('cutLog() preserves firstIndex when it removes all entries', () => {
+  const directory = writtenLog()
+  cutLog(new Path(directory), { from: 3, to: 3, compactedIndex: 0, meta: new Map() })
+  using log = openLog(directory)
+  expect([log.firstIndex, log.nextIndex, readableIndexes(log).length]).toEqual([3, 3, 0])
+})

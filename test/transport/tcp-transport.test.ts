@@ -1,0 +1,178 @@
+import { connect } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import type { TlsIdentity } from '../../src/cluster/index.ts'
+import { Authority } from './certificates.ts'
+import {
+  eventually,
+  expectToReach,
+  freeAddress,
+  recordedWarnings,
+  startMember,
+  type TestMemberOptions,
+} from './transports.ts'
+
+async function addresses(count: number): Promise<Map<number, string>> {
+  const members = new Map<number, string>()
+  for (let id = 1; id <= count; id++) members.set(id, await freeAddress())
+  return members
+}
+
+test.each(['plain TCP', 'TLS'])(
+  'delivers messages in order and connects both ways over %s',
+  async (protocol) => {
+    const tls = protocol === 'TLS' ? { tls: new Authority().identity('127.0.0.1') } : {}
+    const members = await addresses(2)
+    const member1 = await startMember({ id: 1, members, ...tls })
+    const member2 = await startMember({ id: 2, members, ...tls })
+    await expectToReach(member1, member2, 2)
+    await expectToReach(member2, member1, 1)
+    member2.received.length = 0
+    const texts = Array.from({ length: 1000 }, (_, at) => `${at}`)
+    for (const text of texts) member1.transport.send(2, Buffer.from(text))
+    await eventually(() => expect(member2.received).toContain('1: 999'))
+    expect(member2.received.filter((text) => text !== '1: hello')).toEqual(texts.map((text) => `1: ${text}`))
+  },
+)
+
+test('reconnects to a restarted member', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members })
+  const before = await startMember({ id: 2, members })
+  await expectToReach(member1, before, 2)
+  await before.transport.close()
+  const after = await startMember({ id: 2, members })
+  await expectToReach(member1, after, 2)
+  await expectToReach(after, member1, 1)
+})
+
+interface Fixture {
+  readonly members: ReadonlyMap<number, string>
+  readonly authority: Authority
+  /** Valid credentials, shared by all members in the test. */
+  readonly tls: TlsIdentity
+}
+
+/** Peers that member 1 must reject, with the warning expected on each side. */
+const rejections: Record<
+  string,
+  {
+    readonly options: (scene: Fixture) => Partial<TestMemberOptions>
+    readonly serverWarning: string
+    readonly clientWarning?: string
+  }
+> = {
+  'a member of another cluster': {
+    options: () => ({ cluster: 'other' }),
+    serverWarning: 'cluster name mismatch: expected "test", got "other"',
+  },
+  'a connection intended for another member': {
+    options: ({ members }) => ({ members: new Map([[3, members.get(1) ?? '']]) }),
+    serverWarning: 'a connection for member 3 reached member 1',
+  },
+  'a member that was never added': {
+    options: () => ({ id: 4 }),
+    serverWarning: 'member 4 is unknown or was removed',
+  },
+  'a member whose disk was replaced': {
+    options: () => ({ storageId: 17 }),
+    serverWarning: 'the storage id of member 2 has changed',
+  },
+  'a certificate for another host': {
+    options: ({ authority }) => ({ tls: authority.identity('127.0.0.9') }),
+    serverWarning: 'invalid certificate for member 2 at 127.0.0.1',
+  },
+  'a certificate from another CA': {
+    options: ({ tls }) => ({ tls: { ...new Authority().identity('127.0.0.1'), ca: tls.ca } }),
+    serverWarning: "not trusted by the cluster's CA",
+  },
+  'a member that trusts another CA': {
+    options: ({ tls }) => ({ tls: { ...tls, ca: new Authority().identity('127.0.0.1').ca } }),
+    serverWarning: 'TLS handshake failed',
+    clientWarning: 'self-signed certificate in certificate chain',
+  },
+}
+
+test.each(Object.entries(rejections))('rejects %s and warns on both sides', async (_, rejection) => {
+  const { options, serverWarning, clientWarning = serverWarning } = rejection
+  const warnings = recordedWarnings()
+  const members = await addresses(3)
+  const address = members.get(2) ?? ''
+  const authority = new Authority()
+  const tls = authority.identity('127.0.0.1')
+  await startMember({ id: 1, members, tls })
+  const other = await startMember({ id: 2, members, address, tls, ...options({ members, authority, tls }) })
+  await eventually(() => {
+    expect(
+      warnings.find((text) => !text.startsWith('No connection to') && text.includes(serverWarning)),
+    ).toBeDefined()
+    expect(
+      warnings.find((text) => text.startsWith('No connection to') && text.includes(clientWarning)),
+    ).toBeDefined()
+  })
+  expect(other.received).toEqual([])
+})
+
+test('rejects a second process with the same member id and stays connected to the first', async () => {
+  const warnings = recordedWarnings()
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members })
+  const member2 = await startMember({ id: 2, members })
+  await expectToReach(member1, member2, 2)
+  await expectToReach(member2, member1, 1)
+  const second = await startMember({ id: 2, members, address: await freeAddress() })
+  await eventually(() => expect(warnings.join()).toContain('Check for a duplicate member id'))
+  await expectToReach(member1, member2, 2)
+  second.transport.send(1, Buffer.from('my vote'))
+  await expectToReach(member2, member1, 1)
+  expect(member1.received).not.toContain('2: my vote')
+  expect(second.received).toEqual([])
+})
+
+test('disconnects and rejects a removed member', async () => {
+  const warnings = recordedWarnings()
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members })
+  const member2 = await startMember({ id: 2, members })
+  await expectToReach(member2, member1, 1)
+  member1.transport.setMembers(new Map([...members].slice(0, 1)), 7)
+  await eventually(() => expect(warnings.join()).toContain('member 2 is unknown or was removed'))
+  const before = member1.received.length
+  member2.transport.send(1, Buffer.from('hello'))
+  expect(member1.received).toHaveLength(before)
+})
+
+test('accepts an unknown peer that has a newer membership', async () => {
+  recordedWarnings()
+  const members = await addresses(3)
+  const old = new Map([...members].slice(0, 2))
+  const stale = await startMember({ id: 1, members: old, index: 3 })
+  const leader = await startMember({ id: 3, members, index: 8 })
+  await expectToReach(leader, stale, 1)
+  await expectToReach(stale, leader, 3)
+  // While catching up, the member applies older memberships that do not include the leader.
+  stale.transport.setMembers(old, 5)
+  await expectToReach(stale, leader, 3)
+})
+
+test('accepts members during a flood of idle connections', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members })
+  const port = Number(members.get(1)?.split(':')[1])
+  const silent = Array.from({ length: 300 }, () => connect(port, '127.0.0.1').on('error', () => {}))
+  onTestFinished(() => silent.forEach((socket) => void socket.destroy()))
+  const member2 = await startMember({ id: 2, members })
+  await expectToReach(member1, member2, 2)
+  await eventually(() =>
+    expect(silent.filter((socket) => socket.destroyed).length).toBeGreaterThanOrEqual(200),
+  )
+})
+
+test('rejects a listen address that is in use and suggests a fix', async () => {
+  const members = await addresses(1)
+  await startMember({ id: 1, members })
+  await expect(startMember({ id: 1, members })).rejects.toThrow(
+    /Cannot listen on .*EADDRINUSE.*Assign member 1/,
+  )
+})

@@ -1,0 +1,81 @@
+/** Test fixtures: TCP transports on the loopback interface that record the messages they receive. */
+import { createServer } from 'node:net'
+import { onTestFinished, vi } from 'vitest'
+import { type TcpTransportOptions, type Transport, tcpTransport } from '../../src/cluster/index.ts'
+
+/** Returns a loopback address with an unused port. */
+export async function freeAddress(): Promise<string> {
+  const server = createServer()
+  const port = await new Promise<number>((resolve) =>
+    server.listen(0, '127.0.0.1', () => resolve((server.address() as { port: number }).port)),
+  )
+  await new Promise((resolve) => server.close(resolve))
+  return `127.0.0.1:${port}`
+}
+
+export interface TestMember {
+  readonly transport: Transport
+  /** Received messages, formatted as `from: text`. */
+  readonly received: string[]
+}
+
+export interface TestMemberOptions extends TcpTransportOptions {
+  readonly id: number
+  readonly members: ReadonlyMap<number, string>
+  /** Log index of the membership. Default: 0. */
+  readonly index?: number
+  readonly cluster?: string
+  /** Listen address. Default: this member's address in `members`. */
+  readonly address?: string
+  /** Storage id. Default: the member id. */
+  readonly storageId?: number
+  readonly snapshot?: Parameters<Transport['start']>[1]['snapshot']
+}
+
+export async function startMember(options: TestMemberOptions): Promise<TestMember> {
+  const {
+    id,
+    members,
+    index = 0,
+    cluster = 'test',
+    address = members.get(id),
+    snapshot = rejectSnapshot,
+    storageId = id,
+  } = options
+  const transport = tcpTransport(options)
+  onTestFinished(() => transport.close())
+  const received: string[] = []
+  const message = (from: number, bytes: Uint8Array) => received.push(`${from}: ${Buffer.from(bytes)}`)
+  const verifyPeerStorageId = (peerId: number, peerStorageId: number): boolean => peerStorageId === peerId
+  await transport.start({ id, address, cluster, storageId }, { message, snapshot, verifyPeerStorageId })
+  transport.setMembers(members, index)
+  return { transport, received }
+}
+
+async function rejectSnapshot(): Promise<never> {
+  throw new Error('unexpected snapshot')
+}
+
+/** Retries `check` until it stops throwing. The timeout is long to allow for heavily loaded machines. */
+export function eventually(check: () => void): Promise<void> {
+  return vi.waitFor(check, 60_000)
+}
+
+/** Resends a message until it arrives, because messages are dropped while there is no connection. */
+export async function expectToReach(from: TestMember, to: TestMember, id: number): Promise<void> {
+  const before = to.received.length
+  await eventually(() => {
+    from.transport.send(id, Buffer.from('hello'))
+    if (to.received.length === before) throw new Error(`member ${id} received no message`)
+  })
+}
+
+/** Captures process warnings until the current test ends. */
+export function recordedWarnings(): string[] {
+  const texts: string[] = []
+  const spy = vi
+    .spyOn(process, 'emitWarning')
+    .mockImplementation((warning) => void texts.push(String(warning)))
+  onTestFinished(() => spy.mockRestore())
+  return texts
+}

@@ -2,21 +2,21 @@ import { resolve } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { plantBug } from './test/model/planted-bugs.ts'
 
-/** Where to write what happened to each test, for `.ci/run`, which counts them. */
+/** Path of the JSON report from which `.ci/run` counts the tests. */
 const report = process.env['HOLDFAST_TEST_REPORT']
 
-/** A test that hangs is ended then. It says nothing of how fast one is: the machine may be busy. */
+/** Generous, because it only detects hangs and the machine may be busy. */
 const hangsAfterMs = 120_000
 
-/** Of those that take half a minute where nothing else is going on. */
+/** Timeout for tests that take about 30 seconds on an idle machine. */
 const slowHangsAfterMs = 10 * hangsAfterMs
 
-/** Tests that start processes. */
+/** Defines a project whose tests start child processes. */
 function processes(name: string, testTimeout: number) {
   return {
     test: {
       name,
-      // What is built runs as users run it: as Node loads it.
+      // Let Node load the built files untransformed, as it does for users.
       server: { deps: { external: [/\/dist\//] } },
       include: [`test/**/*.${name}.ts`],
       testTimeout,
@@ -26,7 +26,7 @@ function processes(name: string, testTimeout: number) {
 
 export default defineConfig({
   test: {
-    // Most tests wait for a disk or a child: without this, two cores would run one file at a time.
+    // Most tests wait for I/O. By default, two cores would run only one file at a time.
     maxWorkers: 3,
     reporters: report === undefined ? ['default'] : ['default', ['json', { outputFile: report }]],
     projects: [
@@ -51,7 +51,7 @@ export default defineConfig({
         test: { name: 'model', include: ['test/**/*.model.ts'], testTimeout: slowHangsAfterMs },
       },
       processes('crash', hangsAfterMs),
-      // Not in `npm test`: `npm run test:slow`.
+      // Run only by `npm run test:slow`.
       processes('slow', slowHangsAfterMs),
     ],
   },

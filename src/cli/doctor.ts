@@ -4,7 +4,7 @@ import { closeSync, constants, mkdtempSync, openSync, rmSync, writeSync } from '
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Path } from '../files/index.ts'
-import { maxAddressSpace, maxFileSize } from '../lmdb/process-limits.ts'
+import { maxAddressSpace, maxFileSize } from '../lmdb/index.ts'
 import {
   type Diagnosis,
   diagnoseDirectory,

@@ -12,5 +12,6 @@ export {
   type TransactionSites,
 } from './environment.ts'
 export { NoSpaceError } from './preallocator.ts'
+export { maxAddressSpace, maxFileSize } from './process-limits.ts'
 export type { EnvironmentStats } from './stats.ts'
 export { LmdbView } from './view.ts'

@@ -16,6 +16,7 @@ import {
 import type { StoreOptions } from '../journal/index.ts'
 import { type LogStore, openLog } from '../log/index.ts'
 import {
+  checkMeta,
   type ReadSnapshotOptions,
   type SnapshotInfo,
   type SnapshotMeta,
@@ -23,7 +24,6 @@ import {
   type SnapshotWriter,
   type UnusableSnapshot,
 } from '../snapshots/index.ts'
-import { checkMeta } from '../snapshots/snapshot-info.ts'
 import { RaftCore, type RaftLogOptions } from './core.ts'
 import type { HardStateStore } from './hard-state-store.ts'
 import { RaftLog } from './raft-log.ts'

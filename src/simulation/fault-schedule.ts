@@ -3,7 +3,7 @@
  * before the run starts, so that it can be printed and shrunk.
  */
 import { inspect } from 'node:util'
-import { createRandom, type Random } from '../../failpoints/random.ts'
+import { createRandom, type Random } from '../../failpoints/index.ts'
 import type { LinkFault } from './network.ts'
 
 /** Failpoints at which a member can crash. */

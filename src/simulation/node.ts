@@ -1,8 +1,8 @@
 /** A simulated member with an in-memory store that survives crashes. */
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import type { Machine } from '../cluster/index.ts'
-import type { RunningMember } from '../cluster/running-member.ts'
-import { type MemberSettings, startMember } from '../cluster/start-member.ts'
+import type { RunningMember } from '../cluster/internal.ts'
+import { type MemberSettings, startMember } from '../cluster/internal.ts'
 import { EtcdRaftFactory } from '../engines/index.ts'
 import { MemoryLog } from '../log/index.ts'
 import { MemorySnapshotStore, RaftStorage } from '../raft/index.ts'

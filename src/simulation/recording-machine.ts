@@ -1,7 +1,7 @@
 /** Wraps the application's state machine and records each applied command in the history. */
 
 import type { Machine } from '../cluster/index.ts'
-import { PrefixReader } from '../cluster/prefix-reader.ts'
+import { PrefixReader } from '../cluster/internal.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { History } from './history.ts'
 

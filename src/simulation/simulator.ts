@@ -3,17 +3,17 @@
  * removes all faults and checks that the members converge.
  */
 import { setImmediate } from 'node:timers/promises'
-import { createRandom } from '../../failpoints/random.ts'
+import { createRandom } from '../../failpoints/index.ts'
 import { messageOf } from '../base/index.ts'
+import type { Machine } from '../cluster/index.ts'
 import {
   MemberClosedError,
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
   ResultLostError,
-} from '../cluster/errors.ts'
-import type { Machine } from '../cluster/index.ts'
-import type { RunningMember } from '../cluster/running-member.ts'
+} from '../cluster/index.ts'
+import type { RunningMember } from '../cluster/internal.ts'
 import type { EtcdRaftFactory } from '../engines/index.ts'
 import type { FaultEvent, FaultSchedule } from './fault-schedule.ts'
 import { History } from './history.ts'

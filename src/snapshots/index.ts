@@ -1,7 +1,10 @@
 /** Snapshot storage with atomic publication and checksummed reads. See `docs/snapshots.md`. */
 export { type SnapshotSite, snapshotSites } from '../base/index.ts'
+export { listSnapshotDirectories, stripStateSuffix } from './directory-names.ts'
 export type { SnapshotFile } from './snapshot-file.ts'
+export { parseSnapshotId } from './snapshot-id.ts'
 export {
+  checkMeta,
   maxMembershipBytes,
   type SnapshotInfo,
   type SnapshotMeta,
@@ -18,3 +21,4 @@ export {
   type SnapshotStoreOptions,
 } from './snapshot-store.ts'
 export type { SnapshotWriter } from './snapshot-writer.ts'
+export { StagedDirectory } from './staged-directory.ts'

@@ -4,9 +4,9 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { put, realEntry, text } from '../../conformance/src/subjects/state-machine-entries.ts'
 import {
   applyEntry,
+  emptyModelView,
   type ModelEntry,
   type ModelView,
-  emptyModelView,
 } from '../../conformance/src/subjects/state-machine-model.ts'
 import { WriteFailedError } from '../../src/base/index.ts'
 import { BufferedBackend } from '../../src/kv/buffered/buffered-backend.ts'

@@ -1,10 +1,10 @@
 /** Shared operations and assertions for key-value store tests. */
 import assert from 'node:assert/strict'
 import {
-  entriesFrom,
-  realEntry,
   type CommandStep,
+  entriesFrom,
   readModelView,
+  realEntry,
 } from '../../conformance/src/subjects/state-machine-entries.ts'
 import type { ModelEntry, ModelView } from '../../conformance/src/subjects/state-machine-model.ts'
 import type { ApplyOptions, ApplyReport, KeyValueStore, SnapshotManifest } from '../../src/kv/index.ts'

@@ -8,7 +8,7 @@ import { killMode } from './kill.ts'
 import { powerLossMode } from './power-loss.ts'
 import { simulatedDiskMode } from './simulated-disk.ts'
 
-export { type FaultMode, SkipError, type Target, type Trial } from './fault-mode.ts'
+export type { FaultMode, Target, Trial } from './fault-mode.ts'
 
 /** All fault modes, starting with those that find bugs fastest. */
 export const faultModes: readonly FaultMode[] = [

@@ -8,7 +8,6 @@ export {
   failsRun,
   type HostInfo,
   type ReportWriter,
-  type TestFailure,
   type TestResult,
 } from './test-result.ts'
 export { formatResultLine, formatTotals, summarizeModes } from './text.ts'

@@ -1,25 +1,25 @@
 /** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
 
 import { CorruptionError } from '../../base/index.ts'
-import { identityCodec, identityKey } from '../../cluster/identity.ts'
-import { decodeProposal, formatProposalId } from '../../cluster/proposal.ts'
-import type { LogEntry, LogView } from '../../log/index.ts'
-import type { CorruptLog, LogCut } from '../../log/journal/corrupt-log.ts'
+import { decodeProposal, formatProposalId, identityCodec, identityKey } from '../../cluster/internal.ts'
+import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
-import { paxosMetaKeys as paxosKeys } from '../../paxos/paxos-storage.ts'
-import { decodeEntryHeader, entryData } from '../../raft/entry.ts'
+import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
 import type { LogId, LogTermView } from '../../raft/index.ts'
-import { committedIndex, type RaftState } from '../../raft/raft-state.ts'
 import {
+  committedIndex,
+  decodeEntryHeader,
   decodeNumber,
   decodeRaftLogMetadata,
   decodeVote,
   encodeNumber,
   encodeRaftLogMetadata,
   encodeVote,
+  entryData,
   noLogId,
+  type RaftState,
   raftMetaKeys,
-} from '../../raft/records.ts'
+} from '../../raft/internal.ts'
 import { type Item, isIntegrityError, tryRead } from './store.ts'
 
 export interface CutRequest {

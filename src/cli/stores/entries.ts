@@ -1,6 +1,6 @@
 import { CorruptionError } from '../../base/index.ts'
 import type { LogEntry, LogView } from '../../log/index.ts'
-import { LostEntriesError } from '../../log/journal/entry-index.ts'
+import { LostEntriesError } from '../../log/index.ts'
 import type { EngineAdapter } from './engines.ts'
 import type { IndexRange } from './store.ts'
 

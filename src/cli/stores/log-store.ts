@@ -2,8 +2,16 @@
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
-import { type LogOp, type LogStore, type LogView, openLog, openLogView } from '../../log/index.ts'
-import { type CorruptLog, type LogCut, openCorruptLog } from '../../log/journal/corrupt-log.ts'
+import {
+  type CorruptLog,
+  type LogCut,
+  type LogOp,
+  type LogStore,
+  type LogView,
+  openCorruptLog,
+  openLog,
+  openLogView,
+} from '../../log/index.ts'
 import type { Progress } from '../progress.ts'
 import { type CutRequest, detectEngine, type EngineAdapter } from './engines.ts'
 import { scanEntries } from './entries.ts'

@@ -1,14 +1,14 @@
 /** Adapts a file or LMDB state machine to the {@link Store} interface. */
+
 import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
-import type { Row } from '../../kv/core/values.ts'
-import type { StateOnDisk } from '../../kv/state-on-disk.ts'
+import type { Row, StateOnDisk } from '../../kv/internal.ts'
+import { openFileState, openLmdbState, salvageFileState } from '../../kv/internal.ts'
 import { type IntegrityError, isIntegrityError, type Store } from './store.ts'
 
 const rowsPerStep = 1000
 
 export async function openStateInFiles(directory: Path): Promise<Store> {
-  const { salvageFileState, openFileState } = await import('../../kv/state-on-disk.ts')
   try {
     return toStore(await openFileState(directory), 'state machine on files')
   } catch (error) {
@@ -24,7 +24,6 @@ export async function openStateInFiles(directory: Path): Promise<Store> {
 
 /** Opens the LMDB state in a generation directory, such as `gen-00000001`. */
 export async function openStateInLmdb(directory: string): Promise<Store> {
-  const { openLmdbState } = await import('../../kv/state-on-disk.ts')
   return toStore(openLmdbState(directory), 'state machine on LMDB')
 }
 

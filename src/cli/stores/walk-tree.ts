@@ -2,8 +2,7 @@
 import { join } from 'node:path'
 import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../files/index.ts'
 import { isTemporaryName } from '../../journal/index.ts'
-import { stripStateSuffix } from '../../snapshots/directory-names.ts'
-import { parseSnapshotId } from '../../snapshots/snapshot-id.ts'
+import { parseSnapshotId, stripStateSuffix } from '../../snapshots/index.ts'
 
 export const manifestName = 'holdfast.manifest'
 export const stagingInfix = '.unfinished-'

@@ -1,6 +1,6 @@
 /** Applies what is committed, in order, a batch at a time, until there is no more, it is paused, or something fails. */
 import { setImmediate } from 'node:timers/promises'
-import { hitFailpoint, HoldfastError, notify, reasonOf, WriteFailedError } from '../../base/index.ts'
+import { HoldfastError, hitFailpoint, notify, reasonOf, WriteFailedError } from '../../base/index.ts'
 import type { ApplyEntry } from '../core/check-batch.ts'
 import type { ApplyReport, KeyValueStore } from '../key-value-store.ts'
 import type { ReplicaSettings } from './options.ts'

@@ -1,8 +1,8 @@
 /** Brings a log and a state machine to where a replica can go on, whatever a crash left between them. */
 import { hitFailpoint, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
 import { assertConsistent, isInstallPending, type UnusableSnapshot } from '../../raft/index.ts'
+import type { KeyValueStore, RecoveryInfo } from '../key-value-store.ts'
 import type { SnapshotManifest } from '../snapshots/manifest.ts'
-import type { RecoveryInfo, KeyValueStore } from '../key-value-store.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicatedLog } from './replicated-log.ts'
 

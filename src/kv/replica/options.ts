@@ -1,14 +1,14 @@
 /** What a replica can be told. */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
-  resolveFailpoints,
-  InvalidArgumentError,
-  type StoreObserver,
   formatValue,
+  InvalidArgumentError,
+  resolveFailpoints,
+  type StoreObserver,
   silentObserver,
 } from '../../base/index.ts'
-import type { SnapshotManifest } from '../snapshots/manifest.ts'
 import type { ApplyReport } from '../key-value-store.ts'
+import type { SnapshotManifest } from '../snapshots/manifest.ts'
 
 /** Told of what a replica does by itself. What a listener throws changes nothing. Failures that it gets over are told to the `observer`. */
 export interface ReplicaListener {
@@ -105,5 +105,8 @@ function checkSettings({ batch, snapshots, purge, keepEntries }: ReplicaSettings
 
 function checkAtLeast(argument: string, value: unknown, least: number): void {
   if (typeof value === 'number' && value >= least) return
-  throw new InvalidArgumentError(argument, `Cannot use ${formatValue(value)} as ${argument}: give ${least} or more`)
+  throw new InvalidArgumentError(
+    argument,
+    `Cannot use ${formatValue(value)} as ${argument}: give ${least} or more`,
+  )
 }

@@ -2,7 +2,7 @@
  * The port: what a replica needs of a log, whichever engine writes it. Indexes are safe integers from 1 on. Calls are synchronous
  * but for `flushed`.
  */
-import type { LogTermView, DurableState, LogId } from '../../raft/index.ts'
+import type { DurableState, LogId, LogTermView } from '../../raft/index.ts'
 import type { ApplyEntry } from '../core/check-batch.ts'
 
 export interface EntriesLimit {

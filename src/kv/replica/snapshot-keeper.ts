@@ -2,8 +2,8 @@
 
 import type { ReplicaSite } from '../../base/index.ts'
 import { hitFailpoint, notify, PurgeRefusedError, reasonOf } from '../../base/index.ts'
-import type { SnapshotManifest } from '../snapshots/manifest.ts'
 import type { KeyValueStore } from '../key-value-store.ts'
+import type { SnapshotManifest } from '../snapshots/manifest.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicatedLog } from './replicated-log.ts'
 

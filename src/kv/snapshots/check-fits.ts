@@ -31,5 +31,10 @@ export function checkFits(backend: StateBackend, manifest: SnapshotManifest): vo
   if (term !== applied.term)
     throw new DivergenceError({ kind: 'term', index, local: applied.term, received: term })
   if (rollingChecksum !== applied.rollingChecksum)
-    throw new DivergenceError({ kind: 'rollingChecksum', index, local: applied.rollingChecksum, received: rollingChecksum })
+    throw new DivergenceError({
+      kind: 'rollingChecksum',
+      index,
+      local: applied.rollingChecksum,
+      received: rollingChecksum,
+    })
 }

@@ -1,5 +1,5 @@
 /** What is known of a state machine's snapshot, and the two ends of its way to another replica. */
-import type { AppliedState, AppliedMembership, StateFormat, StoredCounts } from '../core/values.ts'
+import type { AppliedMembership, AppliedState, StateFormat, StoredCounts } from '../core/values.ts'
 
 /** Bytes of every block but the last. */
 export const blockBytes: number = 1024 * 1024

@@ -3,8 +3,8 @@
 import type { StateSite } from '../../base/index.ts'
 import {
   classifyWriteFailure,
-  hitFailpoint,
   HoldfastError,
+  hitFailpoint,
   notify,
   reasonOf,
   SnapshotError,
@@ -15,10 +15,10 @@ import { Path } from '../../files/index.ts'
 import { SnapshotStore, type UnusableSnapshot } from '../../raft/index.ts'
 import type { StateBackend, StateBuilder } from '../backend.ts'
 import { type AppliedState, emptyMetadata } from '../core/values.ts'
-import { MarkerFile } from '../marker-file.ts'
 import type { CreateSnapshotRequest } from '../key-value-store.ts'
-import type { StateMachineSettings } from '../stored/options.ts'
+import { MarkerFile } from '../marker-file.ts'
 import type { Mutex } from '../stored/mutex.ts'
+import type { StateMachineSettings } from '../stored/options.ts'
 import { buildState } from './build-state.ts'
 import { checkFits } from './check-fits.ts'
 import { InstallDirectory } from './install-directory.ts'

@@ -1,5 +1,11 @@
 /** The receiving end of a snapshot's way. */
-import { toRecoverableError, checkIndex, InvalidArgumentError, SnapshotError, formatValue } from '../../base/index.ts'
+import {
+  checkIndex,
+  formatValue,
+  InvalidArgumentError,
+  SnapshotError,
+  toRecoverableError,
+} from '../../base/index.ts'
 import { crc32 } from '../../codec/index.ts'
 import type { AppliedState } from '../core/values.ts'
 import type { InstallDirectory } from './install-directory.ts'

@@ -1,6 +1,6 @@
 /** An image into the store of snapshots: its bytes, then its manifest, then all of it published as one. */
 import type { SnapshotInfo, SnapshotStore, SnapshotWriter } from '../../raft/index.ts'
-import type { AppliedState, AppliedMembership, StateFormat, StoredCounts } from '../core/values.ts'
+import type { AppliedMembership, AppliedState, StateFormat, StoredCounts } from '../core/values.ts'
 import { BlockChecksums } from './block-checksums.ts'
 import type { SnapshotManifest } from './manifest.ts'
 import { encodeTrailer, rootOf } from './manifest-codec.ts'

@@ -13,10 +13,10 @@ import {
   FileStateMachine,
   type FileStateMachineOptions,
   initialAppliedState,
+  type KeyValueStore,
   Replica,
   type ReplicaOptions,
   raftReplicatedLog,
-  type KeyValueStore,
 } from '../../../src/kv/index.ts'
 import { MemoryLog } from '../../../src/log/index.ts'
 import { type RaftEntry, RaftStorage, SnapshotStore } from '../../../src/raft/index.ts'
@@ -41,7 +41,7 @@ export interface OpenedNode {
   readonly failpoints: FailpointRegistry
 }
 
-export const noPolicy: ReplicaOptions = { snapshots: false, keepEntries: 0 }
+const noPolicy: ReplicaOptions = { snapshots: false, keepEntries: 0 }
 
 export function newHome(directory: string): NodeHome {
   return { directory, disk: new SimulatedDisk() }

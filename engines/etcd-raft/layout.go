@@ -30,7 +30,7 @@ func (w *writer) bytes(value []byte) {
 //   - messages to send immediately
 //   - messages to send once the save is durable
 //   - whether the host must call saved
-//   - committed entries
+//   - index of the last newly committed entry, or 0
 //   - read states
 //   - whether any messages were deferred
 func (w *writer) ready(rd raft.Ready) {
@@ -48,7 +48,7 @@ func (w *writer) ready(rd raft.Ready) {
 	}
 	w.number(rd.Snapshot.GetMetadata().GetIndex())
 	w.number(rd.Snapshot.GetMetadata().GetTerm())
-	w.entries(rd.Entries, (*pb.Entry).GetData)
+	w.entries(rd.Entries)
 
 	var immediate, afterSave []*pb.Message
 	needsSaveAck, due := uint64(0), deferred
@@ -85,7 +85,11 @@ func (w *writer) ready(rd raft.Ready) {
 	w.messages(immediate)
 	w.messages(afterSave)
 	w.number(needsSaveAck)
-	w.entries(rd.CommittedEntries, dataToApply)
+	committed := uint64(0)
+	if count := len(rd.CommittedEntries); count > 0 {
+		committed = rd.CommittedEntries[count-1].GetIndex()
+	}
+	w.number(committed)
 	w.number(uint64(len(rd.ReadStates)))
 	for _, state := range rd.ReadStates {
 		w.number(state.Index)
@@ -114,22 +118,42 @@ func isCommitOnly(message *pb.Message) bool {
 	return message.GetType() == pb.MsgApp && len(message.GetEntries()) == 0
 }
 
-func (w *writer) entries(entries []*pb.Entry, data func(*pb.Entry) []byte) {
+func (w *writer) entries(entries []*pb.Entry) {
 	w.number(uint64(len(entries)))
 	for _, entry := range entries {
 		w.number(entry.GetIndex())
 		w.number(entry.GetTerm())
 		w.number(uint64(entry.GetType()))
-		w.bytes(data(entry))
+		w.bytes(payload(entry))
 	}
 }
 
-// dataToApply returns the host's payload: the context of a membership change, or the data of a normal entry.
-func dataToApply(entry *pb.Entry) []byte {
-	if change := decodeConfChange(entry); change != nil {
-		return change.GetContext()
+// payload returns the bytes that the host proposed. The library needs a membership change wrapped in a
+// ConfChange, but only the host interprets it, so the log stores it unwrapped.
+func payload(entry *pb.Entry) []byte {
+	if entry.GetType() != pb.EntryConfChange {
+		return entry.GetData()
 	}
-	return entry.GetData()
+	change := &pb.ConfChange{}
+	if err := proto.Unmarshal(entry.GetData(), change); err != nil {
+		panic(err)
+	}
+	return change.GetContext()
+}
+
+// entry decodes a stored entry and reverses payload.
+func (r *reader) entry() *pb.Entry {
+	entry := &pb.Entry{
+		Index: new(r.number()), Term: new(r.number()), Type: pb.EntryType(r.number()).Enum(), Data: r.bytes(),
+	}
+	if entry.GetType() == pb.EntryConfChange {
+		wrapped, err := proto.Marshal(&pb.ConfChange{Context: entry.Data})
+		if err != nil {
+			panic(err)
+		}
+		entry.Data = wrapped
+	}
+	return entry
 }
 
 type reader struct{ rest []byte }

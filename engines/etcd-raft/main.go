@@ -39,8 +39,6 @@ var (
 	// entries in the meantime carries the commit index too and replaces it, which saves the follower a
 	// wakeup.
 	deferred = map[uint64]*pb.Message{}
-	// Log indexes of the membership changes that the host has rejected.
-	rejected = map[uint64]bool{}
 )
 
 func main() {}
@@ -84,7 +82,7 @@ func start(self, applied, term, vote, commit float64, electionTicks int32) {
 		ID: id, Storage: store, Applied: uint64(applied), AsyncStorageWrites: true,
 		ElectionTick: int(electionTicks), HeartbeatTick: 1, CheckQuorum: true, PreVote: true,
 		StepDownOnRemoval: true, MaxSizePerMsg: maxMessageBytes, MaxInflightMsgs: maxInflightMessages,
-		MaxUncommittedEntriesSize: maxUncommittedBytes,
+		MaxUncommittedEntriesSize: maxUncommittedBytes, DisableProposalForwarding: true,
 	})
 	if err != nil {
 		panic(err)
@@ -101,38 +99,25 @@ func tick() {
 //go:wasmexport campaign
 func campaign() { _ = node.Campaign() }
 
-// propose proposes each byte string in the input. It returns false if all were dropped, because there is no
-// leader or too much data is uncommitted.
+// propose appends the input as one entry. It returns false if the entry was dropped, because this node is not
+// the leader or too much data is uncommitted.
 //
 //go:wasmexport propose
-func propose() bool {
-	message := &pb.Message{Type: pb.MsgProp.Enum(), From: number(float64(id))}
-	for proposals := (reader{bytes.Clone(input)}); len(proposals.rest) > 0; {
-		message.Entries = append(message.Entries, &pb.Entry{Data: proposals.bytes()})
+func propose(isConfig bool) bool {
+	if isConfig {
+		return node.ProposeConfChange(&pb.ConfChange{Context: input}) == nil
 	}
-	return node.Step(message) == nil
+	return node.Propose(bytes.Clone(input)) == nil
 }
 
-// proposeMember proposes adding or removing a voter, with the input as the context. It returns false if the
-// proposal was dropped.
-//
-//go:wasmexport proposeMember
-func proposeMember(member float64, isAdded bool) bool {
-	kind := pb.ConfChangeRemoveNode
-	if isAdded {
-		kind = pb.ConfChangeAddNode
-	}
-	change := &pb.ConfChange{Type: kind.Enum(), NodeId: number(member), Context: input}
-	return node.ProposeConfChange(change) == nil
-}
-
-// step processes the peer message in the input. It returns false if the message is malformed, has a local-
-// only type, or names a different sender.
+// step processes the peer message in the input. It returns false if the message is malformed, is a
+// proposal or local message, or names a different sender.
 //
 //go:wasmexport step
 func step(from float64) bool {
 	message := &pb.Message{}
-	if proto.Unmarshal(input, message) != nil || message.GetFrom() != uint64(from) || raft.IsLocalMsg(message.GetType()) {
+	if proto.Unmarshal(input, message) != nil || message.GetFrom() != uint64(from) ||
+		raft.IsLocalMsg(message.GetType()) || message.GetType() == pb.MsgProp {
 		return false
 	}
 	_ = node.Step(message)
@@ -173,25 +158,21 @@ func saved() {
 	saving = saving[1:]
 }
 
-// rejectMemberChange cancels the membership change at index. It must be called before applied.
+// changeMember applies a committed membership change. The kind is a pb.ConfChangeType.
 //
-//go:wasmexport rejectMemberChange
-func rejectMemberChange(index float64) { rejected[uint64(index)] = true }
+//go:wasmexport changeMember
+func changeMember(member float64, kind int32) {
+	node.ApplyConfChange(&pb.ConfChange{Type: pb.ConfChangeType(kind).Enum(), NodeId: number(member)})
+}
 
 // applied acknowledges that the oldest outstanding batch of committed entries has been applied.
 //
 //go:wasmexport applied
 func applied() {
 	for _, message := range applying[0] {
-		for _, entry := range message.GetEntries() {
-			if change := decodeConfChange(entry); change != nil && !rejected[entry.GetIndex()] {
-				node.ApplyConfChange(change)
-			}
-		}
 		_ = node.Step(message)
 	}
 	applying = applying[1:]
-	clear(rejected)
 }
 
 // ready returns the next batch of work, encoded as described in layout.go, or nil if there is none.
@@ -222,18 +203,6 @@ func progress() unsafe.Pointer {
 func outputPointer() unsafe.Pointer {
 	result.address, result.length = uint32(uintptr(unsafe.Pointer(unsafe.SliceData(output)))), uint32(len(output))
 	return unsafe.Pointer(&result)
-}
-
-// decodeConfChange returns the membership change in entry, or nil if entry has another type.
-func decodeConfChange(entry *pb.Entry) *pb.ConfChange {
-	if entry.GetType() != pb.EntryConfChange {
-		return nil
-	}
-	change := &pb.ConfChange{}
-	if err := proto.Unmarshal(entry.GetData(), change); err != nil {
-		panic(err)
-	}
-	return change
 }
 
 func number(value float64) *uint64 { return new(uint64(value)) }

@@ -81,9 +81,7 @@ func (s *storage) Entries(low, high, maxBytes uint64) ([]*pb.Entry, error) {
 	reply, err := take(hostEntries(float64(low), float64(high), float64(maxBytes)))
 	var entries []*pb.Entry
 	for len(reply.rest) > 0 {
-		entries = append(entries, &pb.Entry{
-			Index: new(reply.number()), Term: new(reply.number()), Type: pb.EntryType(reply.number()).Enum(), Data: reply.bytes(),
-		})
+		entries = append(entries, reply.entry())
 	}
 	return entries, err
 }

@@ -47,3 +47,20 @@ export function formatValue(value: unknown): string {
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
 }
+
+/** @throws {InvalidArgumentError} If `value` is not a number above 0. */
+export function checkPositive(argument: string, value: unknown): asserts value is number {
+  if (typeof value === 'number' && value > 0) return
+  throw new InvalidArgumentError(
+    argument,
+    `Invalid ${argument}: expected a positive number, got ${formatValue(value)}`,
+  )
+}
+
+/** @throws {InvalidArgumentError} If `options` is not an object, or sets a property that is not in `names`. */
+export function checkOptions(options: unknown, names: readonly string[]): void {
+  checkObject('options', options, 'an object')
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined && !names.includes(name))
+      throw new InvalidArgumentError(name, `Unknown option "${name}": expected one of ${names.join(', ')}`)
+}

@@ -7,8 +7,8 @@ import type { RaftStorage } from '../raft/index.ts'
 import { IdentityMismatchError } from './errors.ts'
 import type { ClusterMembership } from './membership.ts'
 
-/** Version of the cluster's stored records: the identity, proposals and the session table. */
-const formatVersion = 2
+/** Version of the cluster's stored records: the identity, the membership and its changes. */
+const formatVersion = 3
 
 export interface MemberIdentity {
   /** Format version of the store's cluster records. Absent in version 1, and in the identities of peers. */
@@ -20,8 +20,8 @@ export interface MemberIdentity {
   /** Whether the store was restored from a backup and is waiting to bootstrap a new cluster. */
   readonly isRestored?: boolean
   /**
-   * Initial membership of a cluster bootstrapped from a backup. Membership changes up to its index belong to
-   * the old cluster and are ignored.
+   * Founding membership, absent on members that joined later. After a restore from backup, changes up to its
+   * index belong to the old cluster and are ignored.
    */
   readonly bootstrapMembership?: ClusterMembership
 }
@@ -58,7 +58,13 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
  * @throws {InvalidArgumentError} If a restored store is opened with the old cluster name, or if this member
  *   is not its only initial member.
  */
-export function claimStore({ storage, cluster, id, members, random }: ClaimOptions): MemberIdentity {
+export async function claimStore({
+  storage,
+  cluster,
+  id,
+  members,
+  random,
+}: ClaimOptions): Promise<MemberIdentity> {
   const log = storage.logStore
   const stored = readIdentity(log, identityKey)
   if (stored !== undefined && stored.formatVersion !== formatVersion)
@@ -71,13 +77,14 @@ export function claimStore({ storage, cluster, id, members, random }: ClaimOptio
         'members',
         `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
       )
-    const index = Math.max(storage.log.lastIndex, storage.snapshots.list()[0]?.index ?? 0)
+    if (stored) await installNewerSnapshot(storage)
+    const index = Math.max(storage.log.lastIndex, 1)
     const identity = {
       formatVersion,
       cluster,
       id,
       storageId: random(),
-      ...(stored && { bootstrapMembership: { index, members, removed: [] } }),
+      ...(members.has(id) && { bootstrapMembership: { index, members, removed: [] } }),
     }
     log.commit([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(identity) }])
     return identity
@@ -87,6 +94,12 @@ export function claimStore({ storage, cluster, id, members, random }: ClaimOptio
     formatIdentity({ cluster, id }),
     stored === undefined ? 'another program' : formatIdentity(stored),
   )
+}
+
+/** Completes an install that was in progress during the backup, since no leader will repeat it. */
+async function installNewerSnapshot(storage: RaftStorage): Promise<void> {
+  const { info } = await storage.snapshots.latestUsable()
+  if (info !== undefined && storage.log.match(info).kind !== 'same') storage.log.installSnapshot(info)
 }
 
 function bootstrapError(argument: string, detail: string): InvalidArgumentError {

@@ -1,5 +1,20 @@
 /** State machine replication built on etcd's raft library. See `docs/cluster.md`. */
 
+export {
+  type CommittedCommand,
+  type Machine,
+  MachineFailedError,
+  MachineVersionError,
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  OverloadedError,
+  type Position,
+  type ProposeOptions,
+  ResultLostError,
+  type SimpleMachine,
+  type StateMachine,
+} from '../replica/index.ts'
 export type {
   IncomingSnapshot,
   TlsIdentity,
@@ -9,6 +24,5 @@ export type {
 } from '../transport/index.ts'
 export { type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
 export * from './errors.ts'
-export type { Machine } from './machine.ts'
-export { type Member, type MemberOptions, openMember, type ProposeOptions } from './open-member.ts'
+export { type Member, type MemberOptions, openMember } from './open-member.ts'
 export type { MemberStatus } from './running-member.ts'

@@ -1,6 +1,4 @@
 /** Exports for higher layers of this package. Not part of the public API. */
 export { identityCodec, identityKey } from './identity.ts'
-export { PrefixReader } from './prefix-reader.ts'
-export { decodeProposal, formatProposalId } from './proposal.ts'
 export { RunningMember } from './running-member.ts'
 export { type MemberSettings, startMember } from './start-member.ts'

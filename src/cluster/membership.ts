@@ -1,4 +1,5 @@
 /** Cluster membership, and the rules for changing it. */
+import assert from 'node:assert/strict'
 import { type Codec, createCborCodec } from '../codec/index.ts'
 
 export interface ClusterMembership {
@@ -33,4 +34,21 @@ export function changeMembership(
   // The last member cannot be removed, because an empty cluster cannot elect a leader.
   if (!next.delete(id) || next.size === 0) return undefined
   return { index, members: next, removed: [...removed, id] }
+}
+
+export const memberChangeCodec: Codec<MemberChange> = createCborCodec<MemberChange>()
+
+/** Applies {@link changeMembership} to encoded values, as the replica requires. */
+export function reduceMembership(
+  current: Uint8Array | undefined,
+  change: Uint8Array,
+  index: number,
+): Uint8Array | undefined {
+  assert(current !== undefined, 'a member learns the membership before it applies any entry')
+  const next = changeMembership(membershipCodec.decode(current), memberChangeCodec.decode(change), index)
+  return next && membershipCodec.encode(next)
+}
+
+export function decodeMemberIds(membership: Uint8Array | undefined): number[] {
+  return membership === undefined ? [] : [...membershipCodec.decode(membership).members.keys()]
 }

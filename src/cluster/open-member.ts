@@ -1,14 +1,21 @@
 /** Public API of `holdfast/cluster`. See `docs/cluster.md`. */
-import { randomInt } from 'node:crypto'
-import { formatValue, InvalidArgumentError, reportOpenFailure, type StoreObserver } from '../base/index.ts'
+import { checkOptions, formatValue, InvalidArgumentError, reportOpenFailure } from '../base/index.ts'
 import { RaftStorage } from '../raft/index.ts'
+import {
+  type Machine,
+  type ProposeOptions,
+  type ReplicaTuning,
+  replicaTuningNames,
+  resolveReplicaTuning,
+  systemRuntime,
+  toStateMachine,
+} from '../replica/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { tcpTransport } from '../transport/index.ts'
-import type { Machine } from './machine.ts'
 import type { MemberStatus } from './running-member.ts'
 import { startMember } from './start-member.ts'
 
-export interface MemberOptions<C, R> {
+export interface MemberOptions<C, R> extends ReplicaTuning {
   /** Directory of this member's store, created with `holdfast init`. */
   readonly directory: string
   /** Id of this member: a positive integer that is unique in the cluster and never reused. */
@@ -26,20 +33,8 @@ export interface MemberOptions<C, R> {
   readonly cluster?: string | undefined
   /** Transport between members. Default: TCP without TLS, which is safe only on a trusted network. */
   readonly transport?: Transport | undefined
-  /** Timeout for proposals and reads in milliseconds, including retries. Default: 10,000. */
-  readonly timeoutMs?: number | undefined
-  /**
-   * Observer from `createMetrics`; see [metrics](../../docs/metrics.md). Events use the log name
-   * `<cluster>-<id>`.
-   */
-  readonly observer?: StoreObserver | undefined
   /** Called when the member stops after a fatal error. Default: emits a process warning. */
   readonly onFailed?: ((error: unknown) => void) | undefined
-}
-
-export interface ProposeOptions {
-  /** The `id` of an `OutcomeUnknownError`, to retry that proposal without applying it twice. */
-  readonly id?: string | undefined
 }
 
 /**
@@ -51,9 +46,10 @@ export interface Member<C, R> {
    * Replicates and applies `command`. May be called on any member: followers forward it to the leader.
    *
    * @returns The result of `apply` on this member. By then the command is durable on a quorum.
-   * @throws {InvalidArgumentError} If the command cannot be encoded as CBOR or exceeds 4 MiB.
+   * @throws {InvalidArgumentError} If the command cannot be encoded or exceeds 4 MiB.
    * @throws {NotCommittedError} If the command was not committed and never will be.
-   * @throws {OutcomeUnknownError} If the command may be committed, now or later. Retry with the error's `id`.
+   * @throws {OutcomeUnknownError} If the command may be committed, now or later.
+   * @throws {OverloadedError} If too many proposals are pending.
    * @throws {ResultLostError} If the command was applied but its result is no longer available.
    */
   propose(command: C, options?: ProposeOptions): Promise<R>
@@ -64,6 +60,8 @@ export interface Member<C, R> {
    * @throws {NoQuorumError} If no quorum responds within `timeoutMs`. `read` is not called.
    */
   read<T>(read: () => T): Promise<T>
+  /** Writes a snapshot of this member's state. It is durable when the promise resolves. */
+  snapshot(): Promise<void>
   readonly status: MemberStatus
   readonly members: {
     /**
@@ -89,8 +87,6 @@ export interface Member<C, R> {
 /** Tick interval. A member starts an election after 10 to 20 ticks without hearing from a leader. */
 const tickMs = 100
 
-const snapshotAfterBytes = 64 * 1024 * 1024
-
 /**
  * Opens a cluster member and recovers its state from disk.
  *
@@ -100,20 +96,25 @@ const snapshotAfterBytes = 64 * 1024 * 1024
  * @throws {FeatureDisabledError} If the WebAssembly build of etcd's raft library is missing.
  */
 export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Member<C, R>> {
-  const {
-    directory,
-    id,
-    machine,
-    address,
-    cluster = 'cluster',
-    timeoutMs = 10_000,
-    observer,
-    onFailed = warn,
-  } = options
+  checkOptions(options, [
+    ...replicaTuningNames,
+    'directory',
+    'id',
+    'members',
+    'machine',
+    'address',
+    'cluster',
+    'transport',
+    'onFailed',
+  ])
+  const { directory, id, address, cluster = 'cluster', onFailed = warn } = options
+  const machine = toStateMachine(options.machine)
+  const tuning = resolveReplicaTuning(options)
+  const { observer, failpoints } = tuning
   const members = checkMembers(options)
   const transport = options.transport ?? tcpTransport()
   const name = `${cluster}-${id}`
-  const storage = RaftStorage.open(directory, { name, observer })
+  const storage = RaftStorage.open(directory, { name, observer, failpoints })
   let tickTimer: NodeJS.Timeout | undefined
   const running = await startMember({
     id,
@@ -123,11 +124,8 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
     storage,
     machine,
     transport,
-    observer,
-    snapshotAfterBytes,
-    timeoutTicks: Math.ceil(timeoutMs / tickMs),
-    random: () => randomInt(2 ** 48 - 1),
-    now: () => performance.now(),
+    ...tuning,
+    runtime: systemRuntime,
     onFailed: (error) => {
       clearInterval(tickTimer)
       onFailed(error)
@@ -143,7 +141,8 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
     await running.close()
   }
   return {
-    propose: (command, { id: retryId } = {}) => running.propose(command, retryId),
+    propose: (command, proposeOptions) => running.propose(command, proposeOptions),
+    snapshot: () => running.takeSnapshot(),
     read: (read) => running.read(read),
     get status() {
       return running.status

@@ -4,39 +4,46 @@
  *
  * @see Ongaro 2014, section 6.4
  */
+
 import type { ReadState } from '../engines/index.ts'
-import { NoQuorumError } from './errors.ts'
+import { NoQuorumError } from '../replica/index.ts'
 
 interface Read {
-  readonly run: () => void
+  readonly read: () => unknown
+  readonly resolve: (value: unknown) => void
   readonly reject: (error: unknown) => void
-  /** Tick at which the read times out. */
   readonly deadline: number
+}
+
+interface ReadBatch {
+  reads: Read[]
+  sentAt: number
 }
 
 export interface ReadsOptions {
   readonly requestReadIndex: (context: number) => void
+  /** Calls `run` once `index` has been applied. */
+  readonly whenApplied: (index: number, run: () => void) => Promise<void>
   /**
    * Initial value of the request counter. Must be random, so that a response meant for another member, or for
    * this member before a restart, cannot match a current request.
    */
   readonly firstContext: number
-  readonly timeoutTicks: number
-  /** Delay before an unanswered request is retried. */
-  readonly retryTicks: number
+  readonly timeoutMs: number
+  readonly now: () => number
 }
+
+const retryMs = 500
 
 export class Reads {
   readonly #options: ReadsOptions
   /** Reads waiting for the next ReadIndex request. */
-  #waiting: Read[] = []
-  #inFlight:
-    | { readonly context: number; readonly reads: readonly Read[]; readonly sentAt: number }
-    | undefined
+  #waiting: ReadBatch = { reads: [], sentAt: 0 }
+  /** Unanswered requests by ascending context. */
+  readonly #inFlight = new Map<number, ReadBatch>()
   /** Reads waiting for their read index to be applied. */
-  #confirmed: { readonly index: number; readonly reads: readonly Read[] }[] = []
+  readonly #confirmed = new Set<ReadBatch>()
   #context: number
-  #now = 0
 
   constructor(options: ReadsOptions) {
     this.#options = options
@@ -44,59 +51,69 @@ export class Reads {
   }
 
   add<T>(read: () => T): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const run = (): void => {
-        try {
-          resolve(read())
-        } catch (error) {
-          reject(error)
-        }
-      }
-      this.#waiting.push({ run, reject, deadline: this.#now + this.#options.timeoutTicks })
-    })
+    const deadline = this.#options.now() + this.#options.timeoutMs
+    return new Promise<unknown>((resolve, reject) => {
+      this.#waiting.reads.push({ read, resolve, reject, deadline })
+    }) as Promise<T>
   }
 
-  /** Sends one ReadIndex request for all waiting reads, unless a request is already in flight. */
+  /** Sends one ReadIndex request for all unconfirmed reads, unless a recent request is still in flight. */
   requestReadIndex(): void {
-    if (this.#inFlight !== undefined || this.#waiting.length === 0) return
+    if (this.#waiting.reads.length === 0 && this.#inFlight.size === 0) return
+    const now = this.#options.now()
+    const latest = this.#inFlight.get(this.#context)
+    if (latest !== undefined && now < latest.sentAt + retryMs) return
     this.#context += 1
-    this.#inFlight = { context: this.#context, reads: this.#waiting, sentAt: this.#now }
-    this.#waiting = []
+    this.#inFlight.set(this.#context, { reads: this.#waiting.reads, sentAt: now })
+    this.#waiting = { reads: [], sentAt: 0 }
     this.#options.requestReadIndex(this.#context)
   }
 
+  /** Confirms every read that started before the request was sent, however late the response is. */
   confirm({ index, context }: ReadState): void {
-    if (context !== this.#inFlight?.context) return
-    this.#confirmed.push({ index, reads: this.#inFlight.reads })
-    this.#inFlight = undefined
-  }
-
-  /**
-   * Runs the reads whose read index is at most `index`. Must not be called while entries are being applied.
-   */
-  applied(index: number): void {
-    while (this.#confirmed[0] !== undefined && this.#confirmed[0].index <= index)
-      for (const { run } of this.#confirmed.shift()?.reads ?? []) run()
+    if (!this.#inFlight.has(context)) return
+    for (const [sent, batch] of this.#inFlight) {
+      if (sent > context) break
+      this.#inFlight.delete(sent)
+      this.#confirmed.add(batch)
+      void this.#options
+        .whenApplied(index, () => runReads(batch))
+        .catch((error) => rejectReads(batch.reads, error))
+        .finally(() => this.#confirmed.delete(batch))
+    }
   }
 
   tick(): void {
-    this.#now += 1
-    if (this.#inFlight !== undefined && this.#inFlight.sentAt + this.#options.retryTicks <= this.#now) {
-      this.#waiting = [...this.#inFlight.reads, ...this.#waiting]
-      this.#inFlight = undefined
+    const now = this.#options.now()
+    for (const batch of this.#batches()) {
+      const expired = batch.reads.filter(({ deadline }) => deadline <= now)
+      if (expired.length > 0) rejectReads(batch.reads.splice(0, expired.length), new NoQuorumError())
     }
-    this.#waiting = this.#waiting.filter(({ deadline, reject }) => {
-      if (deadline > this.#now) return true
-      reject(new NoQuorumError())
-      return false
-    })
+    for (const [context, { reads }] of this.#inFlight) {
+      if (reads.length > 0) break
+      this.#inFlight.delete(context)
+    }
   }
 
   rejectAll(error: unknown): void {
-    const confirmed = this.#confirmed.flatMap(({ reads }) => reads)
-    for (const { reject } of [...this.#waiting, ...(this.#inFlight?.reads ?? []), ...confirmed]) reject(error)
-    this.#waiting = []
-    this.#inFlight = undefined
-    this.#confirmed = []
+    for (const { reads } of this.#batches()) rejectReads(reads.splice(0), error)
   }
+
+  #batches(): ReadBatch[] {
+    return [this.#waiting, ...this.#inFlight.values(), ...this.#confirmed]
+  }
+}
+
+function runReads({ reads }: ReadBatch): void {
+  for (const { read, resolve, reject } of reads.splice(0)) {
+    try {
+      resolve(read())
+    } catch (error) {
+      reject(error)
+    }
+  }
+}
+
+function rejectReads(reads: readonly Read[], error: unknown): void {
+  for (const { reject } of reads) reject(error)
 }

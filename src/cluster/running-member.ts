@@ -1,5 +1,5 @@
 /**
- * The Ready loop of a cluster member, which connects the engine, store, transport and state machine.
+ * The Ready loop of a cluster member, which connects the engine, store, transport and replica.
  *
  * Messages that acknowledge a write are sent once it is durable. All others are sent immediately, so that the
  * followers write in parallel with the leader. Input that arrives in one event loop iteration is processed
@@ -7,50 +7,49 @@
  */
 
 import {
+  CorruptionError,
+  FormatVersionError,
   InvalidArgumentError,
   type MemberStats,
   notify,
-  type ProposalOutcome,
-  type StoreObserver,
 } from '../base/index.ts'
-import { createCborCodec } from '../codec/index.ts'
+import { encodeFields, FieldReader } from '../codec/index.ts'
+import type { ConsensusEngine, EngineMessage, Ready, Role } from '../engines/index.ts'
+import type { RaftStorage } from '../raft/index.ts'
 import {
-  type ConsensusEngine,
-  type EngineMessage,
-  maxProposalBytes,
-  type Ready,
-  type Role,
-} from '../engines/index.ts'
-import type { RaftEntry, RaftStorage } from '../raft/index.ts'
+  NotCommittedError,
+  type OutgoingSnapshot,
+  type ProposeOptions,
+  type Replica,
+  type ReplicaRuntime,
+  type ReplicaTuning,
+  resolveReplicaTuning,
+} from '../replica/index.ts'
 import type { IncomingSnapshot, Transport } from '../transport/index.ts'
-import { Applier, type ApplierState } from './applier.ts'
-import { MemberClosedError, NotCommittedError, OutcomeUnknownError } from './errors.ts'
+import { MemberClosedError } from './errors.ts'
 import { verifyPeerIdentity } from './identity.ts'
 import { LogWriter } from './log-writer.ts'
-import type { Machine } from './machine.ts'
-import { changeMembership, type MemberChange } from './membership.ts'
-import type { Session } from './proposal.ts'
-import { Proposals } from './proposals.ts'
+import {
+  type ClusterMembership,
+  changeMembership,
+  type MemberChange,
+  memberChangeCodec,
+  membershipCodec,
+} from './membership.ts'
 import { Reads } from './reads.ts'
-import { decodeOffer, encodeOffer, readBlocks, SnapshotInbox } from './snapshots.ts'
 
 /** Election timeout in ticks, randomized to between one and two times this value. */
 export const electionTicks = 10
 
-export interface MemberDeps<C, R> {
+/** The first byte of each message between members. */
+const messageKinds = { raft: 0, proposal: 1 } as const
+
+export interface MemberDeps extends ReplicaTuning {
   readonly id: number
   readonly cluster: string
   readonly storage: RaftStorage
-  readonly machine: Machine<C, R>
   readonly transport: Transport
-  readonly observer?: StoreObserver | undefined
-  readonly timeoutTicks: number
-  /** Log bytes to apply between snapshots. The size of the last snapshot is used instead if it is larger. */
-  readonly snapshotAfterBytes: number
-  /** Returns a random integer in [0, 2^48). */
-  readonly random: () => number
-  /** Returns the time in milliseconds. Used to measure write latency. */
-  readonly now: () => number
+  readonly runtime: ReplicaRuntime
   /** Called when the member stops after a fatal error. */
   readonly onFailed: (error: unknown) => void
 }
@@ -70,53 +69,51 @@ export interface MemberStatus {
 }
 
 export class RunningMember<C, R> {
-  readonly #deps: MemberDeps<C, R>
+  readonly #deps: MemberDeps
   readonly #engine: ConsensusEngine
-  readonly #commands = createCborCodec<C>()
-  readonly #changes = createCborCodec<MemberChange>()
-  readonly #proposals: Proposals
-  readonly #propose = (data: readonly Uint8Array[]): boolean => this.#engine.propose(data)
+  readonly #replica: Replica<C, R>
   readonly #reads: Reads
-  /** Term of the last entry applied since the member started. */
-  #appliedTerm: number | undefined
-  readonly #inbox: SnapshotInbox
   readonly #writer: LogWriter
-  readonly #applier: Applier<C, R>
+  /** Commit indexes from the engine that have not been acknowledged as applied, oldest first. */
+  readonly #unapplied: number[] = []
+  #membership: ClusterMembership
+  /** Index of the last snapshot from which the engine took its membership. */
+  #engineSnapshotIndex = 0
+  #outgoingSnapshot: OutgoingSnapshot | undefined
   #leaderChanges = 0
   #raftState: Pick<Ready, 'leader' | 'term' | 'role'> = { leader: undefined, term: 0, role: 'follower' }
-  /** Promise chain that serializes applying entries, taking snapshots and installing them. */
-  #applying: Promise<void> = Promise.resolve()
   #isScheduled = false
   #isSnapshotScheduled = false
   #stopped: { readonly cause: unknown } | undefined
   #closing: Promise<void> | undefined
 
-  constructor(deps: MemberDeps<C, R>, engine: ConsensusEngine, initialState: ApplierState) {
-    const { storage, transport, timeoutTicks } = deps
+  constructor(
+    deps: MemberDeps,
+    engine: ConsensusEngine,
+    replica: Replica<C, R>,
+    membership: ClusterMembership,
+  ) {
+    const { storage, runtime } = deps
     const onFailed = (error: unknown): void => this.#fail(error)
+    const now = (): number => runtime.now()
     this.#deps = deps
     this.#engine = engine
-    this.#inbox = new SnapshotInbox(storage)
-    this.#writer = new LogWriter({ storage, now: deps.now, onFailed })
-    const retryTicks = electionTicks
-    const startSession = (): Session => ({ startIndex: this.#applier.applied, nonce: deps.random() })
-    this.#proposals = new Proposals({ startSession, timeoutTicks, retryTicks })
+    this.#replica = replica
+    this.#membership = membership
+    this.#writer = new LogWriter({ storage, now, onFailed })
     this.#reads = new Reads({
       requestReadIndex: (context) => engine.readIndex(context),
-      firstContext: deps.random(),
-      timeoutTicks,
-      retryTicks: retryTicks / 2,
+      whenApplied: (index, run) => replica.read(index, run),
+      firstContext: runtime.random(),
+      timeoutMs: resolveReplicaTuning(deps).timeoutMs,
+      now,
     })
-    this.#applier = new Applier(
-      {
-        ...deps,
-        engine,
-        proposals: this.#proposals,
-        onMembership: ({ members, index }) => transport.setMembers(members, index),
-        onFailed,
-      },
-      initialState,
-    )
+    replica.listen({
+      onProposals: () => this.#schedule(),
+      onMembership: ({ bytes }) => this.#setMembership(membershipCodec.decode(bytes)),
+      onApplied: () => this.#schedule(),
+      onFailed,
+    })
   }
 
   get status(): MemberStatus {
@@ -125,19 +122,24 @@ export class RunningMember<C, R> {
     return {
       id: this.#deps.id,
       ...this.#raftState,
-      applied: this.#applier.applied,
-      members: this.#applier.membership.members,
+      applied: this.#replica.applied.index,
+      members: this.#membership.members,
       get progress() {
         return engine.progress()
       },
     }
   }
 
-  /** Replicates and applies a command. To retry an earlier proposal, pass its `id`. */
-  async propose(command: C, id?: string): Promise<R> {
+  propose(command: C, options?: ProposeOptions): Promise<R> {
+    if (this.#stopped) return Promise.reject(new MemberClosedError(this.#deps.id, this.#stopped.cause))
+    // With no other proposal pending there is little to batch, so do not wait for setImmediate.
+    if (this.#replica.pendingBytes === 0) process.nextTick(() => this.#processIfScheduled())
+    return this.#replica.propose(command, options)
+  }
+
+  async takeSnapshot(): Promise<void> {
     this.#assertOpen()
-    const data = this.#encode(command)
-    return (await this.#awaitProposal(this.#proposals.add(data, this.#propose, id))) as R
+    await this.#replica.takeSnapshot()
   }
 
   async read<T>(read: () => T): Promise<T> {
@@ -150,7 +152,7 @@ export class RunningMember<C, R> {
     this.#assertOpen()
     const { id, address } = change
     // Validate inside a linearizable read, because this member's view of the membership may be stale.
-    if ((await this.read(() => changeMembership(this.#applier.membership, change, 0))) === undefined) {
+    if ((await this.read(() => changeMembership(this.#membership, change, 0))) === undefined) {
       const detail =
         address === undefined
           ? 'it is not a member, or is the last member'
@@ -160,12 +162,7 @@ export class RunningMember<C, R> {
         `Cannot ${address === undefined ? 'remove' : 'add'} member ${id}: ${detail}`,
       )
     }
-    const isApplied = await this.#awaitProposal(
-      this.#proposals.add(this.#changes.encode(change), ([proposal = new Uint8Array()]) =>
-        this.#engine.proposeMember(id, address !== undefined, proposal),
-      ),
-    )
-    if (isApplied !== true)
+    if (!(await this.#replica.proposeMembership(memberChangeCodec.encode(change))))
       throw new NotCommittedError(`the change to member ${id} conflicts with a concurrent membership change`)
   }
 
@@ -182,30 +179,11 @@ export class RunningMember<C, R> {
     return { role, leader, term, leaderChanges: this.#leaderChanges, followerLags }
   }
 
-  /** Waits for a proposal's result and reports its outcome and duration to the observer. */
-  async #awaitProposal(result: Promise<unknown>): Promise<unknown> {
-    this.#schedule()
-    // With no other proposal pending there is nothing to batch, so do not wait for setImmediate.
-    if (this.#proposals.count === 1) process.nextTick(() => this.#processIfScheduled())
-    const startedAt = performance.now()
-    let outcome: ProposalOutcome = 'applied'
-    try {
-      return await result
-    } catch (error) {
-      if (error instanceof NotCommittedError) outcome = 'not_committed'
-      if (error instanceof OutcomeUnknownError) outcome = 'unknown'
-      throw error
-    } finally {
-      const event = { log: this.#name, outcome, durationMs: performance.now() - startedAt }
-      notify(() => this.#deps.observer?.onProposal?.(event))
-    }
-  }
-
   /** Advances the logical clock by one tick. */
   tick(): void {
     this.#input(() => {
       this.#engine.tick()
-      this.#proposals.tick()
+      this.#replica.tick()
       this.#reads.tick()
     })
   }
@@ -216,7 +194,10 @@ export class RunningMember<C, R> {
   }
 
   message(from: number, message: Uint8Array): void {
-    this.#input(() => void this.#engine.step(from, message))
+    this.#input(() => {
+      if (message[0] === messageKinds.raft) this.#engine.step(from, message.subarray(1))
+      if (message[0] === messageKinds.proposal) this.#admitForwarded(message.subarray(1))
+    })
   }
 
   verifyPeerStorageId(id: number, storageId: number): boolean {
@@ -225,30 +206,34 @@ export class RunningMember<C, R> {
     return verifyPeerIdentity(storage.logStore, { cluster, id, storageId })
   }
 
-  async snapshot(from: number, bytes: Uint8Array, length: number): Promise<IncomingSnapshot> {
+  async snapshot(from: number, bytes: Uint8Array): Promise<IncomingSnapshot> {
     this.#assertOpen()
-    const offer = decodeOffer(bytes)
-    const onDone = (): void => this.message(from, offer.message)
-    // Skip the transfer of an obsolete snapshot. The engine still replies to the leader with its progress.
-    if (offer.index <= this.#applier.applied)
-      return { offset: length, write: async () => undefined, done: async () => onDone() }
-    return await this.#inbox.receive(offer, onDone)
+    const fields = new FieldReader(bytes)
+    const [offer, message] = [fields.bytes(), fields.bytes()]
+    const incoming = this.#replica.receiveSnapshot(offer)
+    const finish = async (): Promise<void> => {
+      await incoming.finish()
+      this.#input(() => {
+        this.#engine.step(from, message)
+        // Learn at once whether the engine took the snapshot's membership, before another change is applied.
+        this.#process()
+      })
+    }
+    return { ...incoming, finish }
   }
 
-  /** Schedules a snapshot. Called when the latest one predates the addition of a member that needs it. */
-  scheduleSnapshot(): void {
+  /** Returns the snapshot to send to a lagging member. If none is suitable, starts writing one. */
+  snapshotToSend(): OutgoingSnapshot | undefined {
     // The engine repeats its request until the snapshot exists.
-    if (this.#isSnapshotScheduled) return
+    if (this.#isSnapshotScheduled) return undefined
+    this.#outgoingSnapshot = this.#replica.sendSnapshot()
+    if (this.#outgoingSnapshot !== undefined) return this.#outgoingSnapshot
     this.#isSnapshotScheduled = true
-    this.#applying = this.#runAfter(this.#applying, async () => {
-      await this.#applier.takeSnapshot()
+    // The replica reports a failure to the observer.
+    void Promise.allSettled([this.#replica.takeSnapshot()]).then(() => {
       this.#isSnapshotScheduled = false
     })
-  }
-
-  /** Log index of the last membership change. */
-  get membershipIndex(): number {
-    return this.#applier.membership.index
+    return undefined
   }
 
   /** Stops the member and closes its transport and store. Idempotent. */
@@ -261,14 +246,15 @@ export class RunningMember<C, R> {
   /** Stops without flushing, as if killed by SIGKILL. For tests. */
   simulateCrash(): void {
     this.#stop(undefined)
+    this.#replica.simulateCrash()
     this.#deps.storage.simulateCrash()
   }
 
   async #close(): Promise<void> {
     const { transport, storage } = this.#deps
-    await transport.close()
-    await Promise.all([this.#writer.idle, this.#applying, this.#applier.idle])
+    const outcomes = await Promise.allSettled([this.#replica.close(), transport.close(), this.#writer.idle])
     storage.close()
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 
   #fail(error: unknown): void {
@@ -284,28 +270,11 @@ export class RunningMember<C, R> {
     const hasFailed = cause !== undefined
     notify(() => this.#deps.observer?.onMemberClose?.({ log: this.#name, hasFailed }))
     const error = new MemberClosedError(this.#deps.id, cause)
-    this.#proposals.rejectAll(error)
     this.#reads.rejectAll(error)
   }
 
   #assertOpen(): void {
     if (this.#stopped !== undefined) throw new MemberClosedError(this.#deps.id, this.#stopped.cause)
-  }
-
-  #encode(command: C): Uint8Array {
-    let data: Uint8Array
-    try {
-      data = this.#commands.encode(command)
-    } catch (cause) {
-      throw new InvalidArgumentError('command', `Cannot encode the command: ${(cause as Error).message}`, {
-        cause,
-      })
-    }
-    if (data.length <= maxProposalBytes) return data
-    throw new InvalidArgumentError(
-      'command',
-      `Command is too large: expected at most ${maxProposalBytes} bytes, got ${data.length}`,
-    )
   }
 
   #guard(work: () => void): void {
@@ -338,10 +307,14 @@ export class RunningMember<C, R> {
   }
 
   #process(): void {
-    if (this.#raftState.leader !== undefined) this.#proposals.send()
+    const { applied } = this.#replica
+    for (; (this.#unapplied[0] ?? Number.POSITIVE_INFINITY) <= applied.index; this.#unapplied.shift())
+      this.#engine.applied()
+    const { leader } = this.#raftState
+    if (leader !== undefined) this.#replica.sendProposals((entry) => this.#sendProposal(leader, entry))
     // A sole voter answers reads from its commit index at once, but after a restart that index is stale until
     // an entry of the new term commits (Ongaro 2014, section 6.4).
-    if (this.#applier.membership.members.size > 1 || this.#appliedTerm === this.#raftState.term)
+    if (this.#membership.members.size > 1 || applied.term === this.#raftState.term)
       this.#reads.requestReadIndex()
     const ready = this.#engine.ready()
     if (ready !== undefined) this.#handleReady(ready)
@@ -352,28 +325,48 @@ export class RunningMember<C, R> {
     for (const message of messages) this.#send(message)
     if (hasDeferredMessages) this.#schedule()
     if (needsSaveAck) this.#writer.save(save, () => this.#saved(ready))
-    if (committed.length > 0) this.#applying = this.#runAfter(this.#applying, () => this.#apply(committed))
-    const hasNewLeader =
-      ready.leader !== undefined &&
-      (ready.leader !== this.#raftState.leader || ready.term !== this.#raftState.term)
-    this.#raftState = { leader: ready.leader, term: ready.term, role: ready.role }
-    if (hasNewLeader) {
-      this.#leaderChanges += 1
-      this.#proposals.resendAll()
-      this.#schedule()
+    if (save.snapshot !== undefined) this.#engineSnapshotIndex = save.snapshot.index
+    if (committed > 0) {
+      this.#unapplied.push(committed)
+      this.#replica.committed(committed)
     }
+    const hasLeaderChanged = ready.leader !== this.#raftState.leader || ready.term !== this.#raftState.term
+    this.#raftState = { leader: ready.leader, term: ready.term, role: ready.role }
+    if (hasLeaderChanged) this.#replica.leaderChanged(ready.role === 'leader')
+    if (hasLeaderChanged && ready.leader !== undefined) this.#leaderChanges += 1
     for (const read of reads) this.#reads.confirm(read)
-    if (!this.#applier.isBusy) this.#reads.applied(this.#applier.applied)
+    // Reads that arrived during the last request need a new one.
+    if (reads.length > 0) this.#schedule()
   }
 
-  async #runAfter(previous: Promise<void>, work: () => Promise<void>): Promise<void> {
-    await previous
-    if (this.#stopped !== undefined) return
+  #sendProposal(leader: number, entry: Uint8Array): boolean {
+    if (leader === this.#deps.id) return this.#admit(entry)
+    this.#sendMessage(leader, 'proposal', entry)
+    return true
+  }
+
+  #admit(entry: Uint8Array): boolean {
+    return this.#replica.admit(entry, (data, change) =>
+      this.#engine.propose(data, change ? 'config' : 'command'),
+    )
+  }
+
+  #admitForwarded(entry: Uint8Array): void {
     try {
-      await work()
+      this.#admit(entry)
     } catch (error) {
-      this.#fail(error)
+      // Drop an unreadable entry, because committing it would stop every member. Its proposer times out.
+      if (!(error instanceof CorruptionError || error instanceof FormatVersionError)) throw error
     }
+  }
+
+  #setMembership(next: ClusterMembership): void {
+    const previous = this.#membership.members
+    this.#membership = next
+    this.#deps.transport.setMembers(next.members, next.index)
+    if (next.index <= this.#engineSnapshotIndex) return
+    for (const id of next.members.keys()) if (!previous.has(id)) this.#engine.changeMember(id, 'addVoter')
+    for (const id of previous.keys()) if (!next.members.has(id)) this.#engine.changeMember(id, 'remove')
   }
 
   #saved({ save: { snapshot }, messagesWhenSaved }: Ready): void | Promise<void> {
@@ -383,41 +376,30 @@ export class RunningMember<C, R> {
         this.#engine.saved()
       })
     if (snapshot === undefined) return acknowledge()
-    this.#applying = this.#runAfter(this.#applying, () => this.#install(snapshot.index))
-    return this.#applying.then(acknowledge)
+    return this.#replica.install(snapshot).then(acknowledge)
   }
 
   #send({ to, snapshot, data }: EngineMessage): void {
-    if (snapshot === 0) this.#deps.transport.send(to, data)
+    if (snapshot === 0) this.#sendMessage(to, 'raft', data)
     else void this.#sendSnapshot(to, snapshot, data)
   }
 
+  #sendMessage(to: number, kind: keyof typeof messageKinds, data: Uint8Array): void {
+    this.#deps.transport.send(to, Buffer.concat([Uint8Array.of(messageKinds[kind]), data]))
+  }
+
   async #sendSnapshot(to: number, index: number, message: Uint8Array): Promise<void> {
-    const { storage, transport } = this.#deps
+    const snapshot = this.#outgoingSnapshot
     let isReceived = false
     try {
-      const info = storage.snapshots.list().find((snapshot) => snapshot.index === index)
-      if (info?.membership !== undefined) {
-        const offer = encodeOffer({ ...info, membership: info.membership, message })
-        await transport.sendSnapshot(to, offer, info.bytes, (from) => readBlocks(storage, info.id, from))
+      if (snapshot?.info.index === index) {
+        const { offer, info, read } = snapshot
+        await this.#deps.transport.sendSnapshot(to, encodeFields([offer, message]), info.bytes, read)
         isReceived = true
       }
     } catch {
-      // The failure is reported to the engine below, which retries. The transport emits its own warnings.
+      // The engine retries. The transport and the snapshot store report their own failures.
     }
     this.#input(() => this.#engine.snapshotSent(to, isReceived))
-  }
-
-  async #install(index: number): Promise<void> {
-    await this.#applier.install(index)
-    this.#reads.applied(index)
-  }
-
-  async #apply(entries: readonly RaftEntry[]): Promise<void> {
-    await this.#applier.apply(entries)
-    this.#appliedTerm = entries.at(-1)?.term
-    this.#input(() => this.#engine.applied())
-    this.#reads.applied(this.#applier.applied)
-    await this.#applier.snapshotIfDue()
   }
 }

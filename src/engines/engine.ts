@@ -2,14 +2,14 @@
  * Interface for a consensus engine that performs no I/O except reading its store. The engine returns batches
  * of work, and the caller persists state, sends messages, applies entries and drives the clock.
  */
-import type { RaftEntry, RaftSave } from '../raft/index.ts'
+import type { RaftSave } from '../raft/index.ts'
 
 export const roles = ['follower', 'candidate', 'leader', 'precandidate'] as const
 
 export type Role = (typeof roles)[number]
 
-/** Maximum size of a command, or of the payload of a membership change. */
-export const maxProposalBytes: number = 4 * 1024 * 1024
+/** Effects of a membership change, in the order of etcd's `ConfChangeType`. */
+export const memberChangeKinds = ['addVoter', 'remove', 'update', 'addLearner'] as const
 
 /**
  * Once a method throws {@link EngineFailedError}, all later calls throw it too. Discard the engine and start
@@ -21,13 +21,11 @@ export interface ConsensusEngine {
   /** Starts an election immediately. */
   campaign(): void
   /**
-   * Proposes each element of `data`, in order. A follower forwards them to the leader.
+   * Appends an entry. If a membership change is still unapplied, a second one becomes an empty entry.
    *
-   * @returns `false` if all were dropped, because there is no leader or too much data is uncommitted.
+   * @returns `false` if it was dropped, because this member is not the leader or too much is uncommitted.
    */
-  propose(data: readonly Uint8Array[]): boolean
-  /** Proposes adding or removing member `id`, with `data` as the payload. Returns `false` if dropped. */
-  proposeMember(id: number, isMember: boolean, data: Uint8Array): boolean
+  propose(data: Uint8Array, kind: 'command' | 'config'): boolean
   /** Processes a message from a peer. Returns `false` if it is malformed or its sender is not `from`. */
   step(from: number, message: Uint8Array): boolean
   /** Requests a {@link ReadState}. The request may be lost, in which case retry with a new context. */
@@ -36,11 +34,8 @@ export interface ConsensusEngine {
   ready(): Ready | undefined
   /** Acknowledges that the oldest outstanding {@link Ready.save} is durable. */
   saved(): void
-  /**
-   * Cancels the membership change at `index`. Must be called before {@link applied}, and every member must
-   * make the same decision.
-   */
-  rejectMemberChange(index: number): void
+  /** Applies a committed membership change. Must be called before {@link applied} acknowledges its entry. */
+  changeMember(id: number, kind: (typeof memberChangeKinds)[number]): void
   /** Acknowledges that the oldest outstanding {@link Ready.committed} batch has been applied. */
   applied(): void
   /** Reports that messages to member `id` cannot be delivered. */
@@ -64,8 +59,8 @@ export interface Ready {
   readonly messagesWhenSaved: readonly EngineMessage[]
   /** Whether the caller must acknowledge this batch with {@link ConsensusEngine.saved}. */
   readonly needsSaveAck: boolean
-  /** Entries to apply in order. If there are any, call {@link ConsensusEngine.applied} afterwards. */
-  readonly committed: readonly RaftEntry[]
+  /** Index to apply up to, or 0. Acknowledge each non-zero value with {@link ConsensusEngine.applied}. */
+  readonly committed: number
   readonly reads: readonly ReadState[]
   /**
    * Whether commit index updates were deferred so that they can piggyback on the next append. If so, call

@@ -1,6 +1,7 @@
 /**
  * A {@link ConsensusEngine} backed by etcd's raft library, compiled to WebAssembly from `engines/etcd-raft`.
  */
+
 import { randomFillSync } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
@@ -8,7 +9,7 @@ import { dirname, join } from 'node:path'
 import { CompactedError, EngineFailedError, FeatureDisabledError, UnavailableError } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { EtcdRaftStorage, RaftEntry } from '../raft/index.ts'
-import { type ConsensusEngine, type EngineMessage, type Ready, roles } from './engine.ts'
+import { type ConsensusEngine, type EngineMessage, memberChangeKinds, type Ready, roles } from './engine.ts'
 import { Wasi, type WasmMemory } from './wasi.ts'
 
 export interface EtcdRaftOptions {
@@ -112,15 +113,14 @@ interface Exports {
   ): void
   tick(): void
   campaign(): void
-  propose(): number
-  proposeMember(member: number, isAdded: number): number
+  propose(isConfig: number): number
   step(from: number): number
   readIndex(context: number): void
   unreachable(member: number): void
   snapshotSent(member: number, isReceived: number): void
   transferLeader(member: number): void
   saved(): void
-  rejectMemberChange(index: number): void
+  changeMember(member: number, kind: number): void
   applied(): void
   ready(): number
   progress(): number
@@ -212,12 +212,8 @@ class EtcdRaft implements ConsensusEngine {
     this.#call((exports) => exports.campaign())
   }
 
-  propose(data: readonly Uint8Array[]): boolean {
-    return this.#callWith(encodeFields(data), (exports) => exports.propose()) !== 0
-  }
-
-  proposeMember(id: number, isMember: boolean, data: Uint8Array): boolean {
-    return this.#callWith(data, (exports) => exports.proposeMember(id, Number(isMember))) !== 0
+  propose(data: Uint8Array, kind: 'command' | 'config'): boolean {
+    return this.#callWith(data, (exports) => exports.propose(Number(kind === 'config'))) !== 0
   }
 
   step(from: number, message: Uint8Array): boolean {
@@ -244,8 +240,8 @@ class EtcdRaft implements ConsensusEngine {
     this.#call((exports) => exports.saved())
   }
 
-  rejectMemberChange(index: number): void {
-    this.#call((exports) => exports.rejectMemberChange(index))
+  changeMember(id: number, kind: (typeof memberChangeKinds)[number]): void {
+    this.#call((exports) => exports.changeMember(id, memberChangeKinds.indexOf(kind)))
   }
 
   applied(): void {
@@ -310,7 +306,7 @@ function readReady(reader: FieldReader): Ready {
     messages: reader.list(() => readMessage(reader)),
     messagesWhenSaved: reader.list(() => readMessage(reader)),
     needsSaveAck: reader.number() === 1,
-    committed: reader.list(() => readEntry(reader)),
+    committed: reader.number(),
     reads: reader.list(() => ({ index: reader.number(), context: reader.number() })),
     hasDeferredMessages: reader.number() === 1,
   }

@@ -50,7 +50,7 @@ export class Network {
           this.#receiver(localId, to)
           await incoming.write(chunk)
         }
-        await incoming.done()
+        await incoming.finish()
       },
       close: async () => {
         // The member may have crashed and restarted with a new transport, which must stay connected.

@@ -1,6 +1,6 @@
 /** A simulated member with an in-memory store that survives crashes. */
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import type { Machine } from '../cluster/index.ts'
+import type { SimpleMachine } from '../cluster/index.ts'
 import type { RunningMember } from '../cluster/internal.ts'
 import { type MemberSettings, startMember } from '../cluster/internal.ts'
 import { EtcdRaftFactory } from '../engines/index.ts'
@@ -8,7 +8,7 @@ import { MemoryLog } from '../log/index.ts'
 import { MemorySnapshotStore, RaftStorage } from '../raft/index.ts'
 import type { Network } from './network.ts'
 
-export interface NodeOptions<C, R, M extends Machine<C, R>> {
+export interface NodeOptions<C, R, M extends SimpleMachine<C, R>> {
   readonly id: number
   readonly members: ReadonlyMap<number, string>
   readonly network: Network
@@ -22,9 +22,7 @@ export interface NodeOptions<C, R, M extends Machine<C, R>> {
   readonly onFailed?: (error: unknown) => void
 }
 
-const timeoutTicks = 100
-
-export class SimulatedNode<C, R, M extends Machine<C, R> = Machine<C, R>> {
+export class SimulatedNode<C, R, M extends SimpleMachine<C, R> = SimpleMachine<C, R>> {
   readonly id: number
   /** Failpoints of the log and the snapshot store. */
   readonly failpoints: FailpointRegistry = new FailpointRegistry({ seed: 0 })
@@ -33,6 +31,7 @@ export class SimulatedNode<C, R, M extends Machine<C, R> = Machine<C, R>> {
   #log = new MemoryLog({ failpoints: this.failpoints })
   #snapshots = new MemorySnapshotStore({ failpoints: this.failpoints })
   storage: RaftStorage = new RaftStorage({ log: this.#log, snapshots: this.#snapshots })
+  #now = 0
   machine: M
   /** The running member, or `undefined` while the node is down. */
   member: RunningMember<C, R> | undefined
@@ -50,23 +49,22 @@ export class SimulatedNode<C, R, M extends Machine<C, R> = Machine<C, R>> {
     const { id, members, network, machine, random, snapshotAfterBytes, onFailed } = this.#options
     this.storage = new RaftStorage({ log: this.#log, snapshots: this.#snapshots })
     this.machine = machine()
-    // Simulate both fast and slow disks, to cover the synchronous and asynchronous write paths.
-    const writeMs = random() < 0.5 ? 0 : 10
-    let now = 0
     this.member = await startMember({
       id,
       members,
       storage: this.storage,
       snapshotAfterBytes,
-      timeoutTicks,
       startEngine: (options) => this.#engines.start({ ...options, now: () => 0 }),
       cluster: 'simulated',
       address: `${id}`,
       machine: this.machine,
       transport: network.connect(),
-      // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
-      random: () => Math.floor(random() * 2 ** 32),
-      now: () => (now += writeMs),
+      runtime: {
+        // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
+        random: () => Math.floor(random() * 2 ** 32),
+        now: () => this.#now,
+        wallTime: () => this.#now,
+      },
       onFailed: (error) => {
         this.failure = error
         onFailed?.(error)
@@ -74,6 +72,11 @@ export class SimulatedNode<C, R, M extends Machine<C, R> = Machine<C, R>> {
       ...overrides,
     })
     return this.member
+  }
+
+  tick(): void {
+    this.#now += 100
+    this.member?.tick()
   }
 
   /** Crashes the node and discards unflushed writes. */

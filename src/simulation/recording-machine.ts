@@ -1,9 +1,9 @@
 /** Wraps the application's state machine and records each applied command in the history. */
 
-import type { Machine } from '../cluster/index.ts'
-import { PrefixReader } from '../cluster/internal.ts'
+import type { Position, SimpleMachine } from '../cluster/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { History } from './history.ts'
+import { PrefixReader } from './prefix-reader.ts'
 
 /** A command with a number that is unique within the simulation. */
 export interface NumberedCommand<C> {
@@ -11,30 +11,30 @@ export interface NumberedCommand<C> {
   readonly command: C
 }
 
-export class RecordingMachine<C, R> implements Machine<NumberedCommand<C>, R> {
+export class RecordingMachine<C, R> implements SimpleMachine<NumberedCommand<C>, R> {
   /** Number of commands applied to the state, including those loaded from a snapshot. */
   count = 0
   readonly #id: number
-  readonly #machine: Machine<C, R>
+  readonly #machine: SimpleMachine<C, R>
   readonly #history: History
 
-  constructor(id: number, machine: Machine<C, R>, history: History) {
+  constructor(id: number, machine: SimpleMachine<C, R>, history: History) {
     this.#id = id
     this.#machine = machine
     this.#history = history
   }
 
-  async apply({ number, command }: NumberedCommand<C>): Promise<R> {
-    const result = await this.#machine.apply(command)
+  async apply({ number, command }: NumberedCommand<C>, at: Position): Promise<R> {
+    const result = await this.#machine.apply(command, at)
     this.#history.recordApplied(this.count, { number, member: this.#id, result })
     this.count += 1
     return result
   }
 
   /** Serializes the command count, followed by the wrapped machine's state. */
-  save(): Iterable<Uint8Array> | AsyncIterable<Uint8Array> {
+  save(at: Position): Iterable<Uint8Array> | AsyncIterable<Uint8Array> {
     const header = encodeFields([this.count])
-    const state = this.#machine.save()
+    const state = this.#machine.save(at)
     if (Array.isArray(state)) return [header, ...state]
     return (async function* () {
       yield header
@@ -42,17 +42,18 @@ export class RecordingMachine<C, R> implements Machine<NumberedCommand<C>, R> {
     })()
   }
 
-  async load(data: AsyncIterable<Uint8Array>): Promise<void> {
+  async load(data: AsyncIterable<Uint8Array>, at: Position): Promise<void> {
     const reader = new PrefixReader(data)
     const header = (await reader.take(8)) as Uint8Array
-    await this.#machine.load(reader.rest())
+    await this.#machine.load(reader.rest(), at)
     this.count = new FieldReader(header).number()
   }
 
   /** Returns the entire serialized state, for comparison between members. */
   async state(): Promise<Buffer> {
-    const deps: Uint8Array[] = []
-    for await (const chunk of this.save()) deps.push(chunk)
-    return Buffer.concat(deps)
+    const chunks: Uint8Array[] = []
+    for await (const chunk of this.save({ index: 0, term: 0, time: 0, revision: this.count, version: 1 }))
+      chunks.push(chunk)
+    return Buffer.concat(chunks)
   }
 }

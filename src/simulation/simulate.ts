@@ -1,7 +1,7 @@
 /** Public API of `holdfast/simulation`. See `docs/cluster.md`. */
 import { randomInt } from 'node:crypto'
 import { HoldfastError } from '../base/index.ts'
-import type { Machine } from '../cluster/index.ts'
+import type { SimpleMachine } from '../cluster/index.ts'
 import { EtcdRaftFactory } from '../engines/index.ts'
 import { type FaultSchedule, formatSchedule, generateSchedule } from './fault-schedule.ts'
 import { shrinkEvents } from './shrink.ts'
@@ -9,7 +9,7 @@ import { runSchedule, type SimulationDeps } from './simulator.ts'
 
 export interface SimulateOptions<C, R> {
   /** Creates a state machine in its initial state. Called every time a member starts. */
-  readonly machine: () => Machine<C, R>
+  readonly machine: () => SimpleMachine<C, R>
   /** Generates a command. `random` returns a number in [0, 1) and must be the only source of randomness. */
   readonly commands: (random: () => number) => C
   /** Cluster size. Default: 3. */

@@ -5,7 +5,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { createRandom } from '../../failpoints/index.ts'
 import { messageOf } from '../base/index.ts'
-import type { Machine } from '../cluster/index.ts'
+import type { SimpleMachine } from '../cluster/index.ts'
 import {
   MemberClosedError,
   NoQuorumError,
@@ -34,7 +34,7 @@ const stepsPerTick = 3
 const maxHealingSteps = 3000
 
 export interface SimulationDeps<C, R> {
-  readonly machine: () => Machine<C, R>
+  readonly machine: () => SimpleMachine<C, R>
   /** One engine factory per member. */
   readonly engines: readonly EtcdRaftFactory[]
 }
@@ -152,7 +152,7 @@ class Simulator<C, R> implements ScheduleResult {
   }
 
   #tick({ node }: Host<C, R>, ticks: number): void {
-    for (let tick = 0; tick < ticks; tick++) node.member?.tick()
+    for (let tick = 0; tick < ticks; tick++) node.tick()
     this.events += ticks
   }
 
@@ -249,7 +249,7 @@ class Simulator<C, R> implements ScheduleResult {
   /** Proposes a command, retrying on successive members until the outcome is known. */
   async #propose({ member, number, command }: Extract<FaultEvent<C>, { kind: 'propose' }>): Promise<void> {
     const observedAtStart = this.#history.observed
-    let id: string | undefined
+    let isInDoubt = false
     for (let index = member; !this.#isClosed; index++) {
       const running = this.#running(index)
       if (running === undefined) {
@@ -257,13 +257,12 @@ class Simulator<C, R> implements ScheduleResult {
         continue
       }
       try {
-        await running.propose({ number, command }, id)
+        await running.propose({ number, command }, { idempotencyKey: `${number}` })
         return this.#history.recordAcknowledged(number, observedAtStart)
       } catch (error) {
         if (error instanceof ResultLostError) return this.#history.recordAcknowledged(number, observedAtStart)
-        if (error instanceof OutcomeUnknownError) id = error.id
-        else if (error instanceof NotCommittedError && id === undefined)
-          return this.#history.recordRejected(number)
+        if (error instanceof OutcomeUnknownError) isInDoubt = true
+        else if (error instanceof NotCommittedError && !isInDoubt) return this.#history.recordRejected(number)
         else if (!(error instanceof NotCommittedError || error instanceof MemberClosedError)) throw error
       }
     }

@@ -22,3 +22,4 @@ export {
 } from './snapshot-store.ts'
 export type { SnapshotWriter } from './snapshot-writer.ts'
 export { StagedDirectory } from './staged-directory.ts'
+export * from './transfer.ts'

@@ -8,6 +8,7 @@ import {
 } from '../base/index.ts'
 
 export const maxMembershipBytes: number = 1024 * 1024
+export const maxControlBytes: number = 16 * 1024 * 1024
 
 /** Metadata that the caller supplies when creating a snapshot. */
 export interface SnapshotMeta {
@@ -17,6 +18,8 @@ export interface SnapshotMeta {
   readonly term: number
   /** Cluster membership at that entry, in the engine's encoding. At most 1 MiB. Default: none. */
   readonly membership?: Uint8Array | undefined
+  /** The control record of a `Replica`: time, version and sessions. At most 16 MiB. Default: none. */
+  readonly control?: Uint8Array | undefined
 }
 
 /** Metadata of a published snapshot, which is complete and durable. */
@@ -51,12 +54,15 @@ export function checkMeta(meta: SnapshotMeta): void {
   }
   checkIndex('index', meta.index)
   checkIndex('term', meta.term)
-  const { membership } = meta
-  if (membership === undefined) return
-  if (membership instanceof Uint8Array && membership.length <= maxMembershipBytes) return
-  const actual = membership instanceof Uint8Array ? `${membership.length} bytes` : formatValue(membership)
+  checkOptionalBytes('membership', meta.membership, maxMembershipBytes)
+  checkOptionalBytes('control', meta.control, maxControlBytes)
+}
+
+function checkOptionalBytes(argument: string, value: unknown, maxBytes: number): void {
+  if (value === undefined || (value instanceof Uint8Array && value.length <= maxBytes)) return
+  const actual = value instanceof Uint8Array ? `${value.length} bytes` : formatValue(value)
   throw new InvalidArgumentError(
-    'membership',
-    `Invalid membership: expected a Uint8Array of at most ${maxMembershipBytes} bytes, got ${actual}`,
+    argument,
+    `Invalid ${argument}: expected a Uint8Array of at most ${maxBytes} bytes, got ${actual}`,
   )
 }

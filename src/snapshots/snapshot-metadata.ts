@@ -1,6 +1,6 @@
 /**
- * Encoding of the metadata file: a checksummed frame containing a version, fixed-size fields and the
- * membership. The checksum also covers the snapshot ID, so a file copied from another snapshot is rejected.
+ * Encoding of the metadata file: a checksummed frame containing a version, fixed-size fields, the membership
+ * and the control record. The checksum covers the snapshot ID, so another snapshot's file is rejected.
  */
 import { strict as assert } from 'node:assert'
 import { FormatVersionError, type SnapshotError } from '../base/index.ts'
@@ -15,10 +15,10 @@ import {
 } from '../codec/index.ts'
 import { unusableSnapshotError } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
-import { maxMembershipBytes, type SnapshotInfo } from './snapshot-info.ts'
+import { maxControlBytes, maxMembershipBytes, type SnapshotInfo } from './snapshot-info.ts'
 
 /** Payload format version. The enclosing frame is versioned separately. */
-const metadataVersion = 1
+const metadataVersion = 2
 const offsets = {
   index: 1,
   term: 9,
@@ -26,15 +26,17 @@ const offsets = {
   createdAt: 25,
   sha256: 33,
   hasMembership: 65,
-  membership: 66,
+  controlBytes: 66,
+  membership: 74,
 } as const
 
 /** Maximum size of a valid metadata file. Larger files are rejected without being read. */
-export const maxSnapshotMetadataBytes: number = frameOverheadBytes + offsets.membership + maxMembershipBytes
+export const maxSnapshotMetadataBytes: number =
+  frameOverheadBytes + offsets.membership + maxMembershipBytes + maxControlBytes
 
 export function encodeSnapshotMetadata(info: SnapshotInfo): Uint8Array {
-  const { membership = new Uint8Array() } = info
-  const payload = new Uint8Array(offsets.membership + membership.length)
+  const { membership = new Uint8Array(), control = new Uint8Array() } = info
+  const payload = new Uint8Array(offsets.membership + membership.length + control.length)
   payload[0] = metadataVersion
   writeU64(payload, offsets.index, info.index)
   writeU64(payload, offsets.term, info.term)
@@ -43,6 +45,8 @@ export function encodeSnapshotMetadata(info: SnapshotInfo): Uint8Array {
   payload.set(Buffer.from(info.sha256, 'hex'), offsets.sha256)
   payload[offsets.hasMembership] = info.membership === undefined ? 0 : 1
   payload.set(membership, offsets.membership)
+  writeU64(payload, offsets.controlBytes, control.length)
+  payload.set(control, offsets.membership + membership.length)
   return encodeFrame(frameKey(info.id), payload)
 }
 
@@ -55,10 +59,10 @@ export function encodeSnapshotMetadata(info: SnapshotInfo): Uint8Array {
  */
 export function decodeSnapshotMetadata(name: string, id: string, frame: Uint8Array): SnapshotInfo {
   const { payload, error } = decodeFrame(frameKey(id), frame)
-  if (error?.kind === 'version') throw newerFormat(name, id, error.found, frameVersion)
+  if (error?.kind === 'version') throw unsupportedFormat(name, id, error.found, frameVersion)
   if (error !== undefined) throw corrupt(id, `has ${formatFrameError(error)}`)
   const version = payload[0] ?? 0
-  if (version > metadataVersion) throw newerFormat(name, id, version, metadataVersion)
+  if (version > 0 && version !== metadataVersion) throw unsupportedFormat(name, id, version, metadataVersion)
   if (version === 0 || payload.length < offsets.membership)
     throw corrupt(id, `has an invalid payload (version ${version}, ${payload.length} bytes)`)
   return decodePayload(id, payload)
@@ -79,8 +83,14 @@ function decodePayload(id: string, payload: Uint8Array): SnapshotInfo {
     idFields?.index === info.index && idFields.term === info.term,
     `metadata of ${id} does not match its ID`,
   )
-  if (payload[offsets.hasMembership] === 0) return info
-  return { ...info, membership: new Uint8Array(payload.subarray(offsets.membership)) }
+  const controlStart = payload.length - readU64(payload, offsets.controlBytes)
+  const membership = new Uint8Array(payload.subarray(offsets.membership, controlStart))
+  const control = new Uint8Array(payload.subarray(controlStart))
+  return {
+    ...info,
+    ...(payload[offsets.hasMembership] !== 0 && { membership }),
+    ...(control.length > 0 && { control }),
+  }
 }
 
 function frameKey(id: string): Uint8Array {
@@ -91,6 +101,6 @@ function corrupt(id: string, detail: string): SnapshotError {
   return unusableSnapshotError(id, 'corrupt', `its metadata ${detail}`)
 }
 
-function newerFormat(name: string, id: string, found: number, supported: number): FormatVersionError {
+function unsupportedFormat(name: string, id: string, found: number, supported: number): FormatVersionError {
   return new FormatVersionError(name, found, supported, `the metadata of snapshot ${id}`)
 }

@@ -40,6 +40,8 @@ export interface SnapshotStoreOptions extends FileSystemOptions {
 export interface CreateSnapshotOptions {
   /** Operation reported to the observer: `create` (default) for local state, `install` for a leader's. */
   readonly operation?: Extract<SnapshotOperation, 'create' | 'install'> | undefined
+  /** Expected SHA-256 in hexadecimal. On a mismatch, `finish` publishes nothing and throws `SnapshotError`. */
+  readonly sha256?: string | undefined
 }
 
 export interface ReadSnapshotOptions {
@@ -137,17 +139,18 @@ export class SnapshotStore {
   create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
     this.#assertOpen('create a snapshot')
     checkMeta(meta)
-    const { operation = 'create' } = options
+    const { operation = 'create', sha256 } = options
     const startedAt = performance.now()
-    const { index, term, membership } = meta
+    const { index, term, membership, control } = meta
     const createdAt = Date.now()
     const timestamp = Math.min(Math.max(createdAt, this.#nextTimestamp), Number.MAX_SAFE_INTEGER)
     this.#nextTimestamp = timestamp + 1
     const id = createSnapshotId({ index, term, timestamp })
     const members = membership && { membership: new Uint8Array(membership) }
-    const stage = () => this.#backend.stage({ id, index, term, createdAt, ...members })
+    const record = control && { control: new Uint8Array(control) }
+    const stage = () => this.#backend.stage({ id, index, term, createdAt, ...members, ...record })
     try {
-      const deps = { context: this.#context, id, operation, stage, hiddenIds: this.#hiddenIds }
+      const deps = { context: this.#context, id, operation, sha256, stage, hiddenIds: this.#hiddenIds }
       return this.#track(new SnapshotWriter(deps))
     } catch (error) {
       const failure = this.#context.asWriteFailure(`${operation} a snapshot`, error)
@@ -167,6 +170,11 @@ export class SnapshotStore {
   /** Lists the snapshots whose metadata or files are invalid, newest first, without reading their data. */
   unusable(): readonly UnusableSnapshot[] {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
+  }
+
+  /** Returns whether a read has found snapshot `id` to be corrupt since the store was opened. */
+  isKnownCorrupt(id: string): boolean {
+    return this.#corruptIds.has(id)
   }
 
   /**

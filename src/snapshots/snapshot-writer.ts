@@ -4,7 +4,7 @@ import { finished } from 'node:stream/promises'
 import type { SnapshotOperation, SnapshotSite } from '../base/index.ts'
 import { HoldfastError } from '../base/index.ts'
 import type { ReportedOperation, SnapshotContext } from './snapshot-context.ts'
-import { snapshotAborted } from './snapshot-errors.ts'
+import { snapshotAborted, unusableSnapshotError } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
 import type { StagedDirectory } from './staged-directory.ts'
 
@@ -15,6 +15,7 @@ interface SnapshotWriterDeps {
   readonly context: SnapshotContext
   readonly id: string
   readonly operation: SnapshotOperation & ('create' | 'install')
+  readonly sha256: string | undefined
   readonly stage: () => StagedDirectory
   /** IDs that the store must hide because their publication is not known to be durable. */
   readonly hiddenIds: Set<string>
@@ -142,9 +143,15 @@ export class SnapshotWriter extends Writable {
   }
 
   async #publish(): Promise<SnapshotInfo> {
-    const { context, hiddenIds } = this.#deps
+    const { context, hiddenIds, sha256 } = this.#deps
     this.#hitFailpoint('snapshot.finish.before_sync')
     const info = await this.#staged.seal()
+    if (sha256 !== undefined && info.sha256 !== sha256)
+      throw unusableSnapshotError(
+        this.id,
+        'corrupt',
+        `its data has SHA-256 ${info.sha256}, expected ${sha256}`,
+      )
     this.#hitFailpoint('snapshot.finish.before_publish')
     // Do not await between this check and the rename: once the store closes, the directory may have a new
     // owner.

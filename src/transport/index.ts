@@ -1,8 +1,9 @@
 /** Message and snapshot delivery between cluster members. */
+
+export type { IncomingSnapshot } from '../snapshots/index.ts'
 export { type TcpTransportOptions, tcpTransport } from './tcp-transport.ts'
 export type { TlsIdentity } from './tls-identity.ts'
 export type {
-  IncomingSnapshot,
   Transport,
   TransportMember,
   TransportReceiver,

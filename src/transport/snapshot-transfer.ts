@@ -1,10 +1,10 @@
 /** Resumable snapshot transfer. Each transfer has its own connection, so that it does not block messages. */
 import type { Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import type { IncomingSnapshot } from '../snapshots/index.ts'
 import type { Connection } from './dial.ts'
 import { keepaliveFrame, nextFrame, toFrame } from './frames.ts'
 import { readReply } from './handshake.ts'
-import type { IncomingSnapshot } from './transport.ts'
 
 /** The receiving end of a snapshot connection. */
 export interface IncomingConnection {
@@ -58,7 +58,7 @@ export async function receiveData(
         throw new Error(`snapshot size mismatch: expected ${bytes} bytes, received ${received}`)
       await snapshot.write(chunk)
     }
-    await snapshot.done()
+    await snapshot.finish()
     acknowledge(bytes)
   } finally {
     clearInterval(keepalive)

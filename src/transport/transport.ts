@@ -1,4 +1,5 @@
 /** Interface for message and snapshot delivery between cluster members. */
+import type { IncomingSnapshot } from '../snapshots/index.ts'
 
 /** Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages. */
 export interface Transport {
@@ -50,12 +51,4 @@ export interface TransportReceiver {
   message(from: number, message: Uint8Array): void
   /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>
-}
-
-export interface IncomingSnapshot {
-  /** Number of bytes already received. The transfer resumes at this offset. */
-  readonly offset: number
-  write(chunk: Uint8Array): Promise<void>
-  /** Completes the transfer after the last write. Resolves when the snapshot is durable. */
-  done(): Promise<void>
 }

@@ -1,5 +1,6 @@
 import { expect, vi } from 'vitest'
 import { HoldfastError, InvalidArgumentError } from '../../src/base/index.ts'
+import { identityCodec, identityKey } from '../../src/cluster/identity.ts'
 import {
   IdentityMismatchError,
   MachineFailedError,
@@ -8,8 +9,7 @@ import {
   NotCommittedError,
   OutcomeUnknownError,
   ResultLostError,
-} from '../../src/cluster/errors.ts'
-import { identityCodec, identityKey } from '../../src/cluster/identity.ts'
+} from '../../src/cluster/index.ts'
 import { startEtcdRaft } from '../../src/engines/index.ts'
 import type { SimulatedNode } from '../../src/simulation/node.ts'
 import { engineTest } from '../engines/engine-test.ts'

@@ -1,7 +1,7 @@
 /** An in-process cluster without random faults. Simulated time advances only while a test waits. */
 import { setImmediate } from 'node:timers/promises'
 import { createRandom } from '../../failpoints/random.ts'
-import type { Machine } from '../../src/cluster/machine.ts'
+import type { SimpleMachine } from '../../src/cluster/index.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
 import { Network } from '../../src/simulation/network.ts'
 import { SimulatedNode } from '../../src/simulation/node.ts'
@@ -12,7 +12,7 @@ export interface Put {
 }
 
 /** Key-value state machine whose `apply` returns the total number of puts. */
-export class Puts implements Machine<Put, number> {
+export class Puts implements SimpleMachine<Put, number> {
   readonly values = new Map<string, string>()
   count = 0
 
@@ -95,7 +95,7 @@ export class TestCluster {
   }
 
   async step(isTick: boolean): Promise<void> {
-    if (isTick) for (const { member } of this.nodes.values()) member?.tick()
+    if (isTick) for (const node of this.nodes.values()) node.tick()
     this.network.deliver()
     await setImmediate()
   }

@@ -50,7 +50,7 @@ test('resumes an interrupted snapshot transfer', async () => {
       if (calls.length === 1 && received.length === 2) throw new Error('the disk is full')
       received.push(chunk)
     },
-    done: async () => void calls.push(`done: ${bytes}`),
+    finish: async () => void calls.push(`done: ${bytes}`),
   }))
   const send = () =>
     sender.transport.sendSnapshot(2, message, data.length, (from) => {
@@ -72,7 +72,7 @@ test('applies backpressure to a snapshot transfer without blocking messages', as
   const data = Buffer.alloc(400 * chunkBytes)
   let readBytes = 0
   const write = vi.fn(() => released)
-  const [sender, receiver] = await pair(() => ({ offset: 0, write, done: async () => {} }))
+  const [sender, receiver] = await pair(() => ({ offset: 0, write, finish: async () => {} }))
   const sent = sender.transport.sendSnapshot(2, message, data.length, (from) =>
     readChunks(data, from, (through) => {
       readBytes = through
@@ -90,7 +90,7 @@ test('applies backpressure to a snapshot transfer without blocking messages', as
 
 test('rejects a snapshot that is shorter than announced', async () => {
   const warnings = recordedWarnings()
-  const [sender] = await pair(() => ({ offset: 0, write: async () => {}, done: async () => {} }))
+  const [sender] = await pair(() => ({ offset: 0, write: async () => {}, finish: async () => {} }))
   await expect(
     sender.transport.sendSnapshot(2, message, 10, (from) => readChunks(Buffer.alloc(9), from)),
   ).rejects.toThrow('snapshot size mismatch: expected 10 bytes, read 9')

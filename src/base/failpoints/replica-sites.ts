@@ -5,6 +5,9 @@ export type ReplicaSite =
   | 'replica.open.checked'
   | 'replica.apply.before'
   | 'replica.apply.after'
+  | 'replica.checkpoint.captured'
+  | 'replica.checkpoint.synced'
+  | 'replica.checkpoint.written'
   | 'replica.snapshot.before'
   | 'replica.snapshot.after'
   | 'replica.purge.before'
@@ -19,12 +22,13 @@ interface ReplicaFailpointSite extends FailpointSite {
 
 const openFails = 'opening the replica fails'
 const applyStalls = 'the apply loop stalls and retries'
+const checkpointFails = 'the checkpoint is reported as failed and the log is not purged'
 const snapshotFails = 'the snapshot is reported as failed and the log is not purged'
 
 export const replicaSites: readonly ReplicaFailpointSite[] = [
   {
     name: 'replica.open.checked',
-    description: 'After the log and state machine are found consistent, before interrupted work is resumed.',
+    description: 'After the log and state machine are found consistent, before entries are applied.',
     onReturn: openFails,
   },
   {
@@ -36,6 +40,21 @@ export const replicaSites: readonly ReplicaFailpointSite[] = [
     name: 'replica.apply.after',
     description: 'After entries are applied, before their results are delivered.',
     onReturn: 'the replica fails and the results are lost',
+  },
+  {
+    name: 'replica.checkpoint.captured',
+    description: 'After the control record is captured, before the machine is synced.',
+    onReturn: checkpointFails,
+  },
+  {
+    name: 'replica.checkpoint.synced',
+    description: 'After the machine is synced, before the control record is written.',
+    onReturn: checkpointFails,
+  },
+  {
+    name: 'replica.checkpoint.written',
+    description: 'After the control record is written as a deferred write.',
+    onReturn: checkpointFails,
   },
   {
     name: 'replica.snapshot.before',
@@ -59,17 +78,17 @@ export const replicaSites: readonly ReplicaFailpointSite[] = [
   },
   {
     name: 'replica.install.before',
-    description: 'Before a received snapshot is activated.',
+    description: 'After a received snapshot is published, before the log is updated.',
     onReturn: 'the installation fails and the old state remains active',
   },
   {
     name: 'replica.install.committed',
-    description: 'After a received snapshot is activated, before the log is updated.',
-    onReturn: 'the replica fails, and the next open updates the log',
+    description: 'After the log durably starts at a received snapshot, before the machine is restored.',
+    onReturn: 'the replica fails, and the next open restores the machine',
   },
   {
     name: 'replica.install.after',
-    description: 'After a received snapshot is activated and the log is updated to start after it.',
+    description: 'After the machine is restored from a received snapshot.',
     onReturn: 'the replica fails, and the next open resumes normally',
   },
 ]

@@ -1,7 +1,7 @@
 /** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
 
 import { CorruptionError } from '../../base/index.ts'
-import { decodeProposal, formatProposalId, identityCodec, identityKey } from '../../cluster/internal.ts'
+import { identityCodec, identityKey } from '../../cluster/internal.ts'
 import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
@@ -20,6 +20,7 @@ import {
   type RaftState,
   raftMetaKeys,
 } from '../../raft/internal.ts'
+import { decodeEnvelope } from '../../replica/internal.ts'
 import { type Item, isIntegrityError, tryRead } from './store.ts'
 
 export interface CutRequest {
@@ -200,8 +201,8 @@ function readCommitIndex(view: LogView, key: string, salvaged: CorruptLog | unde
 
 /** Decodes an entry written by `holdfast/cluster`. */
 function decodeProposalItem(data: Uint8Array): Item {
-  const { command, ...id } = decodeProposal(data)
-  return { proposal: formatProposalId(id), data: command }
+  const { session, sequence, proposals } = decodeEnvelope(data, 'log')
+  return { proposal: `${session}-${sequence}`, data: proposals[0]?.payload }
 }
 
 const entriesPerStep = 1000

@@ -1,0 +1,244 @@
+/** The single queue through which batches, restores, checkpoints and reads reach the state machine. */
+import assert from 'node:assert/strict'
+import { setImmediate } from 'node:timers/promises'
+import { notify, reasonOf, SnapshotError } from '../base/index.ts'
+import type { SnapshotInfo } from '../snapshots/index.ts'
+import { callMachine, isRecoverable } from './compactor.ts'
+import type { ControlState, EntryEffect } from './control-state.ts'
+import { MachineFailedError } from './errors.ts'
+import type { ReplicaSettings } from './options.ts'
+import { assertVersionSupported, matchingSnapshots, restoreSnapshot } from './recovery.ts'
+import type { CommittedCommand, Position } from './state-machine.ts'
+
+const maxBatchBytes = 256 * 1024
+const sliceMs = 5
+const stallRetryMs = 1000
+
+export interface ApplyLoopDeps {
+  /** Receives the effects of a batch, and the results of its new commands in order. */
+  readonly onBatch: (effects: readonly EntryEffect[], results: readonly unknown[]) => void
+  /** Resolves when the machine's state may be replaced. */
+  readonly beforeRestore: () => Promise<unknown>
+  readonly onRestored: (snapshot: SnapshotInfo) => void
+  readonly onFailed: (error: unknown) => void
+}
+
+interface Job {
+  readonly run: () => unknown
+  readonly reject: (error: unknown) => void
+}
+
+/** A batch that the control state already includes. */
+interface PreparedBatch {
+  readonly effects: readonly EntryEffect[]
+  readonly through: Position
+}
+
+export class ApplyLoop {
+  readonly #settings: ReplicaSettings
+  readonly #deps: ApplyLoopDeps
+  readonly #tasks: Job[] = []
+  #reads: (Job & { readonly index: number })[] = []
+  #control: ControlState
+  #applied: Position
+  #committedIndex: number
+  /** Kept after a recoverable error, because preparing it again would drop its commands as duplicates. */
+  #prepared: PreparedBatch | undefined
+  #stall: { readonly error: unknown; readonly retryAt: number } | undefined
+  #running: Promise<void> | undefined
+  /** Whether the machine may be in an intermediate state that reads must not see. */
+  #isMutating = false
+  #stopError: Error | undefined
+
+  constructor(settings: ReplicaSettings, deps: ApplyLoopDeps, control: ControlState) {
+    this.#settings = settings
+    this.#deps = deps
+    this.#control = control
+    this.#applied = control.position
+    this.#committedIndex = control.position.index
+  }
+
+  /** The control state, which is ahead of {@link applied} while a batch is in progress. */
+  get control(): ControlState {
+    return this.#control
+  }
+
+  get applied(): Position {
+    return this.#applied
+  }
+
+  get committedIndex(): number {
+    return this.#committedIndex
+  }
+
+  /** The recoverable error that currently prevents progress, if any. */
+  get stallError(): unknown {
+    return this.#stall?.error
+  }
+
+  /** Resolves when the loop has run out of work, stalled or stopped. */
+  async idle(): Promise<void> {
+    await this.#running
+  }
+
+  advance(committedIndex: number): void {
+    this.#committedIndex = Math.max(this.#committedIndex, committedIndex)
+    this.#wake()
+  }
+
+  tick(): void {
+    if (this.#stall === undefined || this.#settings.runtime.now() < this.#stall.retryAt) return
+    this.#stall = undefined
+    this.#wake()
+  }
+
+  /** Runs `task` between two batches. Reads continue meanwhile. */
+  exclusive<T>(task: (control: ControlState) => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#stopError) throw this.#stopError
+      this.#tasks.push({ run: () => task(this.#control).then(resolve, reject), reject })
+      this.#wake()
+    })
+  }
+
+  /** Calls `read` between two batches, once `index` is applied. */
+  read<T>(index: number, read: () => T): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#stopError) throw this.#stopError
+      if (index <= this.#applied.index && !this.#isMutating) resolve(read())
+      else this.#reads.push({ index, run: () => resolve(read()), reject })
+    })
+  }
+
+  /** Rejects waiting tasks and reads. A machine call in progress runs to completion. */
+  stop(error: Error): void {
+    this.#stopError = error
+    for (const { reject } of [...this.#tasks.splice(0), ...this.#reads.splice(0)]) reject(error)
+  }
+
+  #wake(): void {
+    // Start in a microtask, so that listeners never run inside the engine's own call.
+    this.#running ??= Promise.resolve().then(() => this.#run())
+  }
+
+  async #run(): Promise<void> {
+    const { runtime, log } = this.#settings
+    try {
+      for (let sliceEnd = runtime.now() + sliceMs; !this.#stopError && !this.#stall; ) {
+        const { index } = this.#applied
+        if (this.#prepared) await this.#apply(this.#prepared)
+        else if (this.#tasks.length > 0) await this.#tasks.shift()?.run()
+        else if (index >= this.#committedIndex) break
+        else if (runtime.now() >= sliceEnd)
+          sliceEnd = await setImmediate().then(() => runtime.now() + sliceMs)
+        else if (index < log.purgeBoundary.index) await this.#restore()
+        // Rule R1: the machine must not get ahead of the log that survives a power failure.
+        else if (index >= log.durableIndex) await log.flush(0)
+        else this.#prepared = this.#prepare(Math.min(this.#committedIndex, log.durableIndex))
+      }
+    } catch (error) {
+      this.#deps.onFailed(error)
+    }
+    this.#running = undefined
+  }
+
+  #prepare(lastIndex: number): PreparedBatch {
+    const entries = this.#settings.log.entries(this.#applied.index + 1, lastIndex + 1, maxBatchBytes)
+    assert(entries.length > 0, 'the log must contain every committed entry after its purge boundary')
+    const effects = entries.flatMap((entry) => this.#control.advance(entry) ?? [])
+    return { effects, through: this.#control.position }
+  }
+
+  async #apply({ effects, through }: PreparedBatch): Promise<void> {
+    const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
+    let results: readonly unknown[]
+    try {
+      // Without the commit index, a restart would resume with an outdated membership or version.
+      if (through.version !== this.#applied.version || effects.some(({ membership }) => membership))
+        await log.flush(through.index)
+      for (const { position } of effects) assertVersionSupported(this.#settings, position)
+      hitFailpoint('replica.apply.before')
+      this.#isMutating = true
+      results = await callMachine(through.index, () => machine.applyBatch(this.#decode(effects), through))
+    } catch (error) {
+      if (!isRecoverable(error)) throw error
+      this.#stall = { error, retryAt: runtime.now() + stallRetryMs }
+      notify(() => observer.onReplicaStall?.({ log: name, reason: reasonOf(error), error }))
+      return this.#resumeReads()
+    }
+    const expected = through.revision - this.#applied.revision
+    if (results?.length !== expected)
+      throw new MachineFailedError(
+        through.index,
+        new TypeError(`applyBatch must return an array of ${expected} results`),
+      )
+    hitFailpoint('replica.apply.after')
+    this.#prepared = undefined
+    this.#applied = through
+    if (!this.#stopError) this.#deps.onBatch(effects, results)
+    this.#resumeReads()
+  }
+
+  #decode(effects: readonly EntryEffect[]): CommittedCommand<unknown>[] {
+    const commands: CommittedCommand<unknown>[] = []
+    for (const { envelope, position, revisions } of effects) {
+      const { index, term, time, version } = position
+      envelope.proposals.forEach(({ payload }, offset) => {
+        const revision = revisions[offset]
+        if (!revision) return
+        // Copy the payload, so that a retained command does not keep its entire entry in memory.
+        const command = this.#settings.codec.decode(new Uint8Array(payload))
+        commands.push({ command, index, term, time, revision, version })
+      })
+    }
+    return commands
+  }
+
+  async #restore(): Promise<void> {
+    const { log, name, observer, runtime, hitFailpoint } = this.#settings
+    await this.#deps.beforeRestore()
+    const startedAt = runtime.now()
+    const { index } = log.purgeBoundary
+    try {
+      // Rule R4: the log is the commit point of an install, so it must be durable before the machine changes.
+      await log.flush(index)
+      if (this.#stopError || log.purgeBoundary.index !== index) return
+      const snapshot = matchingSnapshots(this.#settings).find((info) => info.index === index)
+      if (snapshot === undefined) throw missingSnapshotError(index)
+      hitFailpoint('replica.install.committed')
+      this.#isMutating = true
+      this.#control = await restoreSnapshot(this.#settings, snapshot)
+      hitFailpoint('replica.install.after')
+      this.#applied = this.#control.position
+      this.#committedIndex = Math.max(this.#committedIndex, index)
+      notify(() =>
+        observer.onInstall?.({ log: name, bytes: snapshot.bytes, durationMs: runtime.now() - startedAt }),
+      )
+      if (!this.#stopError) this.#deps.onRestored(snapshot)
+    } catch (error) {
+      notify(() => observer.onInstallFailure?.({ log: name, reason: reasonOf(error), error }))
+      throw error
+    }
+    this.#resumeReads()
+  }
+
+  #resumeReads(): void {
+    this.#isMutating = false
+    const ready = this.#reads.filter(({ index }) => index <= this.#applied.index)
+    this.#reads = this.#reads.filter(({ index }) => index > this.#applied.index)
+    for (const { run, reject } of ready) {
+      try {
+        run()
+      } catch (error) {
+        reject(error)
+      }
+    }
+  }
+}
+
+export function missingSnapshotError(index: number): SnapshotError {
+  return new SnapshotError(
+    { snapshot: undefined, kind: 'notFound' },
+    `Cannot install the snapshot at index ${index}: it is not in the snapshot store. Receive it first`,
+  )
+}

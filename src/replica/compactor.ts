@@ -1,0 +1,233 @@
+/** Writes checkpoints and snapshots, and deletes the log entries and snapshots that they make obsolete. */
+import {
+  HoldfastError,
+  notify,
+  PurgeRefusedError,
+  reasonOf,
+  SnapshotError,
+  WriteFailedError,
+} from '../base/index.ts'
+import { encodeFields, FieldReader } from '../codec/index.ts'
+import { type SnapshotInfo, writeChunk } from '../snapshots/index.ts'
+import { type ControlState, decodeControlRecord, replicaCheckpointKey } from './control-state.ts'
+import { ReplicaClosedError, toMachineFailure } from './errors.ts'
+import type { ReplicaSettings } from './options.ts'
+import { matchingSnapshots } from './recovery.ts'
+import type { Awaitable, MachineSnapshot } from './state-machine.ts'
+
+/** The log metadata key of the index and cumulative log size at the last compaction. */
+const compactionKey = 'replica.compaction'
+const retainedSnapshots = 2
+
+export interface CompactorDeps {
+  /** Runs `task` between two batches. */
+  readonly exclusive: <T>(task: (control: ControlState) => Promise<T>) => Promise<T>
+  readonly onFailed: (error: unknown) => void
+}
+
+export class Compactor {
+  readonly #settings: ReplicaSettings
+  readonly #deps: CompactorDeps
+  #checkpointIndex = 0
+  #checkpointAttemptIndex = 0
+  #lastCompaction = { index: 0, logBytes: 0 }
+  #snapshotBytes: number
+  /** Serializes the public operations. Never rejects. */
+  #queue: Promise<unknown> = Promise.resolve()
+  #queued = 0
+  #writing: Promise<unknown> = Promise.resolve()
+  #isStopped = false
+
+  constructor(settings: ReplicaSettings, deps: CompactorDeps, appliedIndex: number) {
+    const { log, name, machine } = settings
+    this.#settings = settings
+    this.#deps = deps
+    this.#snapshotBytes = this.newestSnapshot()?.bytes ?? 0
+    const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
+    const index = checkpoint ? decodeControlRecord(checkpoint, name).position.index : 0
+    // A checkpoint ahead of the machine describes a state directory that was lost.
+    if (index <= appliedIndex) this.#checkpointIndex = index
+    const compaction = log.metadata.getMeta(compactionKey)
+    const fields = compaction && new FieldReader(compaction)
+    if (fields) this.#lastCompaction = { index: fields.number(), logBytes: fields.number() }
+  }
+
+  /** The highest index that recovery does not need from the log (rule R3). */
+  get coveredIndex(): number {
+    return Math.max(this.#checkpointIndex, this.newestSnapshot()?.index ?? 0)
+  }
+
+  /** Resolves when no snapshot is reading from the machine. */
+  get machineReleased(): Promise<unknown> {
+    return this.#writing
+  }
+
+  newestSnapshot(): SnapshotInfo | undefined {
+    return this.#intactSnapshots()[0]
+  }
+
+  /** Starts a compaction or checkpoint in the background if one is due. */
+  runIfDue({ logBytes, position }: ControlState): void {
+    if (this.#queued > 0) return
+    const { machine, snapshotAfterBytes, checkpointAfterEntries } = this.#settings
+    const checkpointedAt = Math.max(this.#checkpointIndex, this.#checkpointAttemptIndex)
+    if (logBytes - this.#lastCompaction.logBytes >= Math.max(snapshotAfterBytes, this.#snapshotBytes))
+      void this.#enqueue(() => this.#compact(logBytes))
+    else if (machine.disk && position.index - checkpointedAt >= checkpointAfterEntries)
+      void this.#enqueue(() => this.#deps.exclusive((control) => this.checkpoint(control)))
+  }
+
+  takeSnapshot(): Promise<SnapshotInfo> {
+    return this.#enqueue(async () => {
+      const info = await this.#snapshot()
+      await this.#removeObsoleteSnapshots()
+      return info
+    })
+  }
+
+  /** Cleans up in the background after a received snapshot was restored. */
+  restored({ position, logBytes }: ControlState, snapshot: SnapshotInfo): void {
+    this.#lastCompaction = { index: position.index, logBytes }
+    this.#snapshotBytes = snapshot.bytes
+    void this.#enqueue(() => this.#removeObsoleteSnapshots())
+  }
+
+  /** Syncs an on-disk machine and records the control state. The caller must exclude concurrent batches. */
+  async checkpoint(control: ControlState): Promise<void> {
+    const { machine, log, hitFailpoint } = this.#settings
+    const { index } = control.position
+    if (machine.disk === undefined || index === this.#checkpointIndex) return
+    this.#checkpointAttemptIndex = index
+    // Rule R2: sync before writing the record, so that it is never ahead of the machine's durable state.
+    const record = control.encode()
+    hitFailpoint('replica.checkpoint.captured')
+    await callMachine(index, () => machine.disk?.sync())
+    hitFailpoint('replica.checkpoint.synced')
+    log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }])
+    this.#checkpointIndex = index
+    hitFailpoint('replica.checkpoint.written')
+  }
+
+  purge(index: number): void {
+    const { log, name, hitFailpoint } = this.#settings
+    if (log.purge === undefined || index <= log.purgeBoundary.index) return
+    if (index > this.coveredIndex) throw new PurgeRefusedError(name, index, this.coveredIndex)
+    hitFailpoint('replica.purge.before')
+    log.purge({ index, term: log.term(index) })
+    hitFailpoint('replica.purge.after')
+  }
+
+  /** Aborts any snapshot in progress, and resolves when background work has ended. */
+  stop(): Promise<unknown> {
+    this.#isStopped = true
+    return this.#queue
+  }
+
+  #intactSnapshots(): SnapshotInfo[] {
+    return matchingSnapshots(this.#settings).filter(({ id }) => !this.#settings.snapshots.isKnownCorrupt(id))
+  }
+
+  #enqueue<T>(task: () => Promise<T>): Promise<T> {
+    const { observer, name } = this.#settings
+    this.#queued += 1
+    const result = this.#queue.then(task).finally(() => {
+      this.#queued -= 1
+    })
+    this.#queue = result.catch((error) => {
+      if (this.#isStopped) return
+      notify(() => observer.onReplicaSnapshotFailure?.({ log: name, reason: reasonOf(error), error }))
+      if (!isRecoverable(error) && !(error instanceof SnapshotError)) this.#deps.onFailed(error)
+    })
+    return result
+  }
+
+  /** Purges only up to the previous compaction, so that slightly lagging followers need no snapshot. */
+  async #compact(logBytes: number): Promise<void> {
+    const { machine, log } = this.#settings
+    const previous = this.#lastCompaction.index
+    // Advance the schedule first, so that a failure is not retried after every batch.
+    this.#lastCompaction = { index: previous, logBytes }
+    if (machine.disk) await this.#deps.exclusive((control) => this.checkpoint(control))
+    else await this.#snapshot()
+    const index = this.coveredIndex
+    this.#lastCompaction = { index, logBytes }
+    log.metadata.defer([{ kind: 'setMeta', key: compactionKey, value: encodeFields([index, logBytes]) }])
+    this.purge(Math.min(previous, index))
+    await this.#removeObsoleteSnapshots()
+  }
+
+  async #snapshot(): Promise<SnapshotInfo> {
+    const { machine, hitFailpoint } = this.#settings
+    hitFailpoint('replica.snapshot.before')
+    const { written } = await this.#deps.exclusive(async (control) => {
+      const { position } = control
+      await this.checkpoint(control)
+      const image = await callMachine(position.index, () => machine.snapshot(position))
+      const written = this.#write(control, image).finally(() =>
+        callMachine(position.index, () => image.release?.()),
+      )
+      this.#writing = written.catch(() => undefined)
+      if (image?.blocksApply) await this.#writing
+      return { written }
+    })
+    const info = await written
+    this.#snapshotBytes = info.bytes
+    hitFailpoint('replica.snapshot.after')
+    return info
+  }
+
+  async #write(control: ControlState, image: MachineSnapshot): Promise<SnapshotInfo> {
+    const { snapshots, log, name } = this.#settings
+    const { index, term } = control.position
+    const writer = snapshots.create({
+      index,
+      term,
+      membership: control.membership?.bytes,
+      control: control.encode(),
+    })
+    try {
+      for await (const chunk of image.data) {
+        if (this.#isStopped) throw new ReplicaClosedError(name)
+        if (!(chunk instanceof Uint8Array))
+          throw new TypeError('snapshot data must consist of Uint8Array chunks')
+        await writeChunk(writer, Buffer.from(chunk))
+      }
+      // A Paxos log recognizes the snapshot only if the decided index has reached it.
+      await log.flush(index)
+      return await writer.finish()
+    } catch (error) {
+      await writer.abort()
+      throw error instanceof HoldfastError ? error : toMachineFailure(index, error)
+    }
+  }
+
+  async #removeObsoleteSnapshots(): Promise<void> {
+    const { snapshots, log } = this.#settings
+    const retained = this.#intactSnapshots()
+      .slice(0, retainedSnapshots)
+      .map(({ id }) => id)
+    const { coveredIndex } = this
+    // Keep newer snapshots, because they were just received and may be about to be installed.
+    const obsolete = snapshots
+      .list()
+      .filter(({ id, index }) => index <= coveredIndex && !retained.includes(id))
+    if (obsolete.length === 0) return
+    // The checkpoint and purge that made them obsolete may still be deferred.
+    await log.flush(0)
+    for (const { id } of obsolete) await snapshots.remove(id)
+  }
+}
+
+/** Returns whether a write failed without any effect, so that it can be retried. */
+export function isRecoverable(error: unknown): boolean {
+  return error instanceof WriteFailedError && !error.inDoubt
+}
+
+/** Calls the machine, and converts all but recoverable errors to `MachineFailedError`. */
+export async function callMachine<T>(index: number, call: () => Awaitable<T>): Promise<T> {
+  try {
+    return await call()
+  } catch (error) {
+    throw isRecoverable(error) ? error : toMachineFailure(index, error)
+  }
+}

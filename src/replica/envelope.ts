@@ -1,0 +1,131 @@
+/**
+ * The format of a replica's log entries: a fixed header followed by any number of proposals. Each proposal is
+ * a u32 length, whose high bit announces a key digest, then that digest, then the payload.
+ */
+import { createHash } from 'node:crypto'
+import { CorruptionError, FormatVersionError } from '../base/index.ts'
+import { readU32, readU64, writeU32, writeU64 } from '../codec/index.ts'
+
+const formatVersion = 1
+const offsets = {
+  isConfig: 1,
+  time: 2,
+  agreedVersion: 10,
+  minVersion: 14,
+  maxVersion: 18,
+  member: 22,
+  session: 30,
+  sequence: 38,
+  ackedBelow: 46,
+  baseIndex: 54,
+  proposals: 62,
+} as const
+const keyFlag = 2 ** 31
+
+export const keyDigestBytes = 16
+
+export interface EncodedProposal {
+  readonly payload: Uint8Array
+  /** Digest of the idempotency key, from {@link digestKey}. */
+  readonly key: string | undefined
+}
+
+/** Identifies an entry across retransmissions. */
+export interface EnvelopeId {
+  /** Random number chosen each time a replica opens. */
+  readonly session: number
+  readonly sequence: number
+  /** The proposer's applied index when it created the entry. No copy can be at or before this index. */
+  readonly baseIndex: number
+}
+
+/** The fields that the leader assigns. */
+export interface LeaderStamp {
+  readonly time: number
+  /** A machine version that every member supports, or 0. */
+  readonly agreedVersion: number
+}
+
+export interface Envelope extends EnvelopeId, LeaderStamp {
+  /** Whether the entry holds exactly one membership change instead of commands. */
+  readonly isConfig: boolean
+  /** The proposer's ID and the machine versions that it implements. */
+  readonly member: number
+  readonly minVersion: number
+  readonly maxVersion: number
+  /** The session's low-water mark: the proposer has settled all lower sequence numbers. */
+  readonly ackedBelow: number
+  readonly proposals: readonly EncodedProposal[]
+}
+
+/** Hashes an idempotency key to a fixed-size latin1 string, which bounds the deduplication table. */
+export function digestKey(key: string): string {
+  return createHash('sha256').update(key, 'utf16le').digest().toString('latin1', 0, keyDigestBytes)
+}
+
+export function encodeEnvelope(envelope: Omit<Envelope, keyof LeaderStamp>): Uint8Array {
+  let length = offsets.proposals
+  for (const { payload, key } of envelope.proposals) length += 4 + (key?.length ?? 0) + payload.length
+  const bytes = Buffer.allocUnsafe(length)
+  bytes[0] = formatVersion
+  bytes[offsets.isConfig] = Number(envelope.isConfig)
+  stampEnvelope(bytes, { time: 0, agreedVersion: 0 })
+  for (const field of ['minVersion', 'maxVersion'] as const) writeU32(bytes, offsets[field], envelope[field])
+  for (const field of ['member', 'session', 'sequence', 'ackedBelow', 'baseIndex'] as const)
+    writeU64(bytes, offsets[field], envelope[field])
+  let offset = offsets.proposals
+  for (const { payload, key } of envelope.proposals) {
+    writeU32(bytes, offset, payload.length + (key === undefined ? 0 : keyFlag))
+    offset += 4
+    if (key !== undefined) offset += bytes.write(key, offset, 'latin1')
+    bytes.set(payload, offset)
+    offset += payload.length
+  }
+  return bytes
+}
+
+/** Overwrites the leader's fields in place. */
+export function stampEnvelope(bytes: Uint8Array, { time, agreedVersion }: LeaderStamp): void {
+  writeU64(bytes, offsets.time, time)
+  writeU32(bytes, offsets.agreedVersion, agreedVersion)
+}
+
+/**
+ * Decodes an entry. The payloads are views of `bytes`.
+ *
+ * @throws {FormatVersionError} If a newer version of Holdfast wrote the entry.
+ * @throws {CorruptionError} If it is malformed.
+ */
+export function decodeEnvelope(bytes: Uint8Array, log: string, index?: number): Envelope {
+  const subject = (): string => (index === undefined ? 'a proposed entry' : `entry ${index}`)
+  const malformed = () => new CorruptionError({ log, index }, `${subject()} is not a valid replica entry`)
+  const found = bytes[0] ?? 0
+  if (found > formatVersion) throw new FormatVersionError(log, found, formatVersion, subject())
+  if (found === 0 || bytes.length < offsets.proposals) throw malformed()
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const proposals: EncodedProposal[] = []
+  for (let offset: number = offsets.proposals; offset < bytes.length; ) {
+    if (offset + 4 > bytes.length) throw malformed()
+    const prefix = readU32(bytes, offset)
+    const start = offset + 4 + (prefix < keyFlag ? 0 : keyDigestBytes)
+    const key = prefix < keyFlag ? undefined : buffer.toString('latin1', offset + 4, start)
+    offset = start + (prefix % keyFlag)
+    if (offset > bytes.length) throw malformed()
+    proposals.push({ key, payload: bytes.subarray(start, offset) })
+  }
+  const isConfig = bytes[offsets.isConfig] === 1
+  if (isConfig ? proposals.length !== 1 : bytes[offsets.isConfig] !== 0) throw malformed()
+  return {
+    isConfig,
+    time: readU64(bytes, offsets.time),
+    agreedVersion: readU32(bytes, offsets.agreedVersion),
+    minVersion: readU32(bytes, offsets.minVersion),
+    maxVersion: readU32(bytes, offsets.maxVersion),
+    member: readU64(bytes, offsets.member),
+    session: readU64(bytes, offsets.session),
+    sequence: readU64(bytes, offsets.sequence),
+    ackedBelow: readU64(bytes, offsets.ackedBelow),
+    baseIndex: readU64(bytes, offsets.baseIndex),
+    proposals,
+  }
+}

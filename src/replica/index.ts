@@ -1,0 +1,33 @@
+/** Runs a state machine on any Raft or Paxos engine. See `docs/replica.md`. */
+export { PurgeRefusedError, type ReplicaMismatch, ReplicaMismatchError, replicaSites } from '../base/index.ts'
+export {
+  type IncomingSnapshot,
+  type OutgoingSnapshot,
+  type SnapshotInfo,
+  SnapshotStore,
+} from '../snapshots/index.ts'
+export type { MembershipReducer, ReplicaMembership } from './control-state.ts'
+export {
+  MachineFailedError,
+  MachineVersionError,
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  OverloadedError,
+  ReplicaClosedError,
+  ResultLostError,
+} from './errors.ts'
+export { idempotencyWindow } from './idempotency.ts'
+export type { AppendEntry } from './leadership.ts'
+export {
+  type ReplicaListener,
+  type ReplicaOptions,
+  type ReplicaRuntime,
+  type ReplicaTuning,
+  replicaTuningNames,
+  resolveReplicaTuning,
+  systemRuntime,
+} from './options.ts'
+export { maxCommandBytes, type ProposeOptions, Replica } from './replica.ts'
+export { paxosLog, type ReplicaEntry, type ReplicaLog, raftLog } from './replica-log.ts'
+export * from './state-machine.ts'

@@ -50,7 +50,7 @@ engineTest('rejects an unencodable or oversized command and keeps running', asyn
   await expect(member.propose({ key: 'a', value: (() => 'a') as never })).rejects.toThrow(
     InvalidArgumentError,
   )
-  await expect(member.propose(put('a', 'a'.repeat(5e6)))).rejects.toThrow(/at most 4194304/)
+  await expect(member.propose(put('a', 'a'.repeat(5e6)))).rejects.toThrow(/limit is 4194304/)
   expect(await cluster.until(member.propose(put('a')))).toBe(1)
 })
 
@@ -130,7 +130,7 @@ engineTest('reports each outcome without a quorum, and applies a retried proposa
   const other = 3 - leader
   cluster.network.isolate(other)
   const unknown = (await caught(
-    cluster.until(cluster.member(leader).propose(put('b'))),
+    cluster.until(cluster.member(leader).propose(put('b'), { idempotencyKey: 'b' })),
   )) as OutcomeUnknownError
   expect(unknown).toBeInstanceOf(OutcomeUnknownError)
   expect(await caught(cluster.until(cluster.member(leader).propose(put('c'))))).toBeInstanceOf(
@@ -142,7 +142,7 @@ engineTest('reports each outcome without a quorum, and applies a retried proposa
   await cluster.while(() => cluster.machine(other).count < 2)
   // Retry on both members, including the one that did not submit the original proposal.
   for (const id of [leader, other])
-    expect(await cluster.until(cluster.member(id).propose(put('b'), unknown.id))).toBe(2)
+    expect(await cluster.until(cluster.member(id).propose(put('b'), { idempotencyKey: 'b' }))).toBe(2)
   cluster.nodes.get(other)?.crash()
   await cluster.nodes.get(other)?.start()
   expect(await cluster.until(cluster.member(other).propose(put('d')))).toBe(3)
@@ -171,13 +171,16 @@ engineTest('does not reuse ReadIndex contexts after a restart', async () => {
 
 engineTest('deduplicates a proposal that is covered by a snapshot', async () => {
   const cluster = await TestCluster.start(1)
-  const [command, id] = [put('again'), '1-17-1']
-  for (let at = 0; at < 2; at++) expect(await cluster.until(cluster.member(1).propose(command, id))).toBe(1)
+  const [command, options] = [put('again'), { idempotencyKey: 'again' }]
+  for (let at = 0; at < 2; at++)
+    expect(await cluster.until(cluster.member(1).propose(command, options))).toBe(1)
   for (let at = 0; at < 12; at++) await cluster.until(cluster.member(1).propose(put('a', 'x'.repeat(1000))))
   await cluster.while(() => cluster.nodes.get(1)?.storage.snapshots.list()[0]?.index === 1)
   cluster.nodes.get(1)?.crash()
   await cluster.nodes.get(1)?.start()
-  expect(await caught(cluster.until(cluster.member(1).propose(command, id)))).toBeInstanceOf(ResultLostError)
+  expect(await caught(cluster.until(cluster.member(1).propose(command, options)))).toBeInstanceOf(
+    ResultLostError,
+  )
   expect(cluster.machine(1).count).toBe(13)
 })
 
@@ -199,7 +202,7 @@ engineTest('stops writing after a failed write, even while an earlier write is i
   node.crash()
   let now = 0
   // Simulate a slow disk, so that writes are asynchronous.
-  await node.start({ now: () => (now += 10) })
+  await node.start({ runtime: { now: () => (now += 3), wallTime: () => 0, random: () => 1 } })
   await cluster.until(cluster.member(1).propose(put('a')))
   const { storage } = node
   const full = new Error('the disk is full')
@@ -219,7 +222,9 @@ engineTest('loses no data when two of three disks fill up, and resumes once spac
   const cluster = await TestCluster.start(1, 2, 3)
   await cluster.until(cluster.member(1).propose(put('a')))
   for (const id of [1, 2]) cluster.nodes.get(id)?.failpoints.arm('log.commit.before', 'return(ENOSPC)')
-  const failed = (await caught(cluster.until(cluster.member(3).propose(put('b'))))) as OutcomeUnknownError
+  const failed = (await caught(
+    cluster.until(cluster.member(3).propose(put('b'), { idempotencyKey: 'b' })),
+  )) as OutcomeUnknownError
   expect(failed.code).toMatch(/OUTCOME_UNKNOWN|NOT_COMMITTED/)
   const full = [1, 2].map((id) => cluster.nodes.get(id)) as SimulatedNode<Put, number, Puts>[]
   await cluster.while(() => full.some(({ failure }) => failure === undefined))
@@ -228,7 +233,7 @@ engineTest('loses no data when two of three disks fill up, and resumes once spac
     node.crash()
     await node.start()
   }
-  expect(await cluster.until(cluster.member(1).propose(put('b'), failed.id))).toBe(2)
+  expect(await cluster.until(cluster.member(1).propose(put('b'), { idempotencyKey: 'b' }))).toBe(2)
   expect(await cluster.until(cluster.member(3).read(() => cluster.machine(3).count))).toBe(2)
 })
 
@@ -245,7 +250,7 @@ engineTest('close() settles all pending operations', async () => {
     ]
     const settled = Promise.allSettled(calls)
     for (let step = 0; step < steps; step++) await cluster.step(step % 5 === 4)
-    member.scheduleSnapshot()
+    void caught(member.takeSnapshot())
     await Promise.all([member.close(), member.close()])
     for (const [at, call] of (await settled).entries())
       if (call.status === 'rejected') expect(call.reason).toBeInstanceOf(HoldfastError)

@@ -4,7 +4,7 @@
  */
 import { inspect } from 'node:util'
 import { createRandom, type Random } from '../../failpoints/index.ts'
-import type { LinkFault } from './network.ts'
+import type { LinkFault } from './memory-network.ts'
 
 /** Failpoints at which a member can crash. */
 export const diskSites = [

@@ -6,12 +6,13 @@ import { type MemberSettings, startMember } from '../cluster/internal.ts'
 import { EtcdRaftFactory } from '../engines/index.ts'
 import { MemoryLog } from '../log/index.ts'
 import { MemorySnapshotStore, RaftStorage } from '../raft/index.ts'
-import type { Network } from './network.ts'
+import type { Transport } from '../transport/index.ts'
+import type { MemoryNetwork } from './memory-network.ts'
 
 export interface NodeOptions<C, R, M extends SimpleMachine<C, R>> {
   readonly id: number
   readonly members: ReadonlyMap<number, string>
-  readonly network: Network
+  readonly network: MemoryNetwork
   readonly machine: () => M
   /** Returns a random number in [0, 1). */
   readonly random: () => number
@@ -32,6 +33,7 @@ export class SimulatedNode<C, R, M extends SimpleMachine<C, R> = SimpleMachine<C
   #snapshots = new MemorySnapshotStore({ failpoints: this.failpoints })
   storage: RaftStorage = new RaftStorage({ log: this.#log, snapshots: this.#snapshots })
   #now = 0
+  #transport: Transport | undefined
   machine: M
   /** The running member, or `undefined` while the node is down. */
   member: RunningMember<C, R> | undefined
@@ -49,6 +51,7 @@ export class SimulatedNode<C, R, M extends SimpleMachine<C, R> = SimpleMachine<C
     const { id, members, network, machine, random, snapshotAfterBytes, onFailed } = this.#options
     this.storage = new RaftStorage({ log: this.#log, snapshots: this.#snapshots })
     this.machine = machine()
+    this.#transport = network.transport()
     this.member = await startMember({
       id,
       members,
@@ -58,7 +61,7 @@ export class SimulatedNode<C, R, M extends SimpleMachine<C, R> = SimpleMachine<C
       cluster: 'simulated',
       address: `${id}`,
       machine: this.machine,
-      transport: network.connect(),
+      transport: this.#transport,
       runtime: {
         // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
         random: () => Math.floor(random() * 2 ** 32),
@@ -81,7 +84,7 @@ export class SimulatedNode<C, R, M extends SimpleMachine<C, R> = SimpleMachine<C
 
   /** Crashes the node and discards unflushed writes. */
   crash(): void {
-    this.#options.network.disconnect(this.id)
+    void this.#transport?.close()
     this.member?.simulateCrash()
     this.member = undefined
     this.storage.simulateCrash()

@@ -17,7 +17,7 @@ import type { RunningMember } from '../cluster/internal.ts'
 import type { EtcdRaftFactory } from '../engines/index.ts'
 import type { FaultEvent, FaultSchedule } from './fault-schedule.ts'
 import { History } from './history.ts'
-import { Network } from './network.ts'
+import { MemoryNetwork } from './memory-network.ts'
 import { SimulatedNode } from './node.ts'
 import { type NumberedCommand, RecordingMachine } from './recording-machine.ts'
 
@@ -67,9 +67,10 @@ class Simulator<C, R> implements ScheduleResult {
   crashes = 0
   readonly #schedule: FaultSchedule<C>
   readonly #history = new History()
-  readonly #network = new Network()
+  readonly #network = new MemoryNetwork({ manual: true })
   readonly #hosts: readonly Host<C, R>[]
   readonly #leaders = new Map<number, number>()
+  readonly #repairs: [step: number, repair: () => void][] = []
   #step = 0
   #isClosed = false
   /** Number of clients waiting for a response. */
@@ -106,7 +107,7 @@ class Simulator<C, R> implements ScheduleResult {
         this.#perform(remaining.shift() as FaultEvent<C>)
       await this.#advance()
     }
-    this.#network.faults = []
+    this.#network.heal()
     for (const host of this.#hosts) {
       host.node.failpoints.disarmAll()
       host.startsAt = 0
@@ -134,11 +135,12 @@ class Simulator<C, R> implements ScheduleResult {
 
   async #advance(): Promise<void> {
     this.#step += 1
+    for (const [step, repair] of this.#repairs) if (step === this.#step) repair()
     for (const host of this.#hosts) {
       if (host.node.member === undefined && host.startsAt <= this.#step) await this.#start(host)
       if (this.#step % stepsPerTick === 0 && host.pausedUntil <= this.#step) this.#tick(host, 1)
     }
-    this.events += this.#network.deliver()
+    this.events += this.#network.step()
     await setImmediate()
     this.#checkLeaders()
   }
@@ -171,8 +173,7 @@ class Simulator<C, R> implements ScheduleResult {
   #perform(event: FaultEvent<C>): void {
     this.events += 1
     if (event.kind === 'link') {
-      const until = this.#step + event.durationSteps
-      this.#network.faults.push({ ...event.fault, until })
+      this.#repairs.push([this.#step + event.durationSteps, this.#network.inject(event.fault)])
       return
     }
     const host = this.#hosts[event.member - 1] as Host<C, R>
@@ -196,7 +197,7 @@ class Simulator<C, R> implements ScheduleResult {
       case 'pause': {
         host.pausedUntil = this.#step + event.durationSteps
         const delay = { kind: 'delay', every: 1, delaySteps: event.durationSteps } as const
-        this.#network.faults.push({ ...delay, from: undefined, to: host.node.id, until: host.pausedUntil })
+        this.#repairs.push([host.pausedUntil, this.#network.inject({ ...delay, to: host.node.id })])
         break
       }
       case 'clock':

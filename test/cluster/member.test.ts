@@ -138,7 +138,7 @@ engineTest('reports each outcome without a quorum, and applies a retried proposa
   )
   expect(await caught(cluster.until(cluster.member(leader).read(() => 1)))).toBeInstanceOf(NoQuorumError)
 
-  cluster.network.faults = []
+  cluster.network.heal()
   await cluster.while(() => cluster.machine(other).count < 2)
   // Retry on both members, including the one that did not submit the original proposal.
   for (const id of [leader, other])

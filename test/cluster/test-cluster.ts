@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { createRandom } from '../../failpoints/random.ts'
 import type { SimpleMachine } from '../../src/cluster/index.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
-import { Network } from '../../src/simulation/network.ts'
+import { MemoryNetwork } from '../../src/simulation/memory-network.ts'
 import { SimulatedNode } from '../../src/simulation/node.ts'
 
 export interface Put {
@@ -38,7 +38,7 @@ export class Puts implements SimpleMachine<Put, number> {
 }
 
 export class TestCluster {
-  readonly network = new Network()
+  readonly network = new MemoryNetwork({ manual: true })
   readonly nodes = new Map<number, SimulatedNode<Put, number, Puts>>()
   readonly #members: ReadonlyMap<number, string>
 
@@ -96,7 +96,7 @@ export class TestCluster {
 
   async step(isTick: boolean): Promise<void> {
     if (isTick) for (const node of this.nodes.values()) node.tick()
-    this.network.deliver()
+    this.network.step()
     await setImmediate()
   }
 }

@@ -1,0 +1,145 @@
+/**
+ * One member's end of a {@link MemoryNetwork}.
+ *
+ * It connects by the same rules as the TCP transport, so that configuration mistakes have the same effects: a
+ * member receives messages only from the peers that it has dialed, at the addresses in its membership.
+ */
+import type { Transport, TransportMember, TransportReceiver } from '../transport/index.ts'
+
+/** The services of the network to its transports. */
+export interface Wires {
+  attach(transport: MemoryTransport): void
+  detach(transport: MemoryTransport): void
+  listenerAt(address: string): MemoryTransport | undefined
+  /** Returns whether every message from `from` to `to` is dropped. */
+  isCut(from: number, to: number): boolean
+  /** Calls `arrive` once for each copy of a message that gets through. */
+  carry(from: number, to: number, arrive: () => void): void
+  /** Resolves after the latency of the link. */
+  traverse(from: number, to: number): Promise<void>
+  /** Requests a step, in which the transports dial their peers. */
+  wake(): void
+}
+
+export class MemoryTransport implements Transport {
+  readonly #wires: Wires
+  /** The peers that have dialed this member, by id. */
+  readonly #subscribers = new Map<number, MemoryTransport>()
+  #addresses = new Map<number, string>()
+  #membershipIndex = 0
+  #isClosed = false
+  /** Both fields are assigned by {@link start}, which must be called first. */
+  self!: TransportMember
+  #receiver!: TransportReceiver
+
+  constructor(wires: Wires) {
+    this.#wires = wires
+  }
+
+  async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
+    this.self = self
+    this.#receiver = receiver
+    if (!this.#isClosed) this.#wires.attach(this)
+  }
+
+  setMembers(members: ReadonlyMap<number, string>, index: number): void {
+    this.#addresses = new Map([...members].filter(([id]) => id !== this.self.id))
+    this.#membershipIndex = index
+    this.#wires.wake()
+  }
+
+  send(to: number, message: Uint8Array): void {
+    const peer = this.#subscribers.get(to)
+    if (peer === undefined || !this.#feeds(peer)) return
+    const bytes = Buffer.from(message)
+    this.#wires.carry(this.self.id, to, () => {
+      // Copy again, because the receiver owns each copy of a duplicated message.
+      if (!peer.#isClosed) peer.#receiver.message(this.self.id, Buffer.from(bytes))
+    })
+  }
+
+  async sendSnapshot(
+    to: number,
+    message: Uint8Array,
+    bytes: number,
+    read: (from: number) => AsyncIterable<Uint8Array>,
+  ): Promise<void> {
+    const peer = this.#listenerOf(to)
+    if (peer === undefined || !this.#handshake(peer)) throw new Error(`Member ${to} is unreachable`)
+    await this.#traverse(peer)
+    const incoming = await peer.#receiver.snapshot(this.self.id, Buffer.from(message), bytes)
+    for await (const chunk of read(incoming.offset)) {
+      await this.#traverse(peer)
+      await incoming.write(Buffer.from(chunk))
+    }
+    await incoming.finish()
+    await peer.#traverse(this)
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#wires.detach(this)
+  }
+
+  dropBrokenConnections(): void {
+    for (const [id, peer] of this.#subscribers) if (!this.#feeds(peer)) this.#subscribers.delete(id)
+  }
+
+  /** Dials the peers that are not connected. */
+  reconnect(): void {
+    this.dropBrokenConnections()
+    for (const id of this.#addresses.keys()) {
+      const peer = this.#listenerOf(id)
+      if (peer === undefined || peer.#subscribers.get(this.self.id) === this) continue
+      if (!this.#handshake(peer)) continue
+      peer.#subscribers.set(this.self.id, this)
+      // The peer may only now have learned this member's address.
+      this.#wires.wake()
+    }
+  }
+
+  #listenerOf(id: number): MemoryTransport | undefined {
+    const address = this.#addresses.get(id)
+    const listener = address === undefined ? undefined : this.#wires.listenerAt(address)
+    return listener?.self.id === id ? listener : undefined
+  }
+
+  /** Returns whether the connection that `peer` opened to this member still works. */
+  #feeds(peer: MemoryTransport): boolean {
+    return this.#reaches(peer) && this.#addresses.has(peer.self.id) && peer.#listenerOf(this.self.id) === this
+  }
+
+  #reaches(peer: MemoryTransport): boolean {
+    return !this.#isClosed && !peer.#isClosed && !this.#wires.isCut(this.self.id, peer.self.id)
+  }
+
+  async #traverse(peer: MemoryTransport): Promise<void> {
+    await this.#wires.traverse(this.self.id, peer.self.id)
+    if (!this.#reaches(peer)) throw new Error(`Member ${peer.self.id} is unreachable`)
+  }
+
+  #handshake(listener: MemoryTransport): boolean {
+    return (
+      this.#reaches(listener) && listener.#reaches(this) && listener.#admit(this) && this.#verify(listener)
+    )
+  }
+
+  #admit(dialer: MemoryTransport): boolean {
+    const { id, address } = dialer.self
+    const isNew = dialer.#membershipIndex > this.#membershipIndex
+    const known = this.#addresses.get(id) ?? (isNew ? address : undefined)
+    if (known === undefined || (this.#listenerOf(id) ?? dialer) !== dialer || !this.#verify(dialer))
+      return false
+    this.#addresses.set(id, known)
+    return true
+  }
+
+  #verify({ self: { cluster, id, storageId } }: MemoryTransport): boolean {
+    try {
+      return cluster === this.self.cluster && this.#receiver.verifyPeerStorageId(id, storageId)
+    } catch {
+      // The member is stopping or cannot write. As with TCP, the connection fails and is tried again.
+      return false
+    }
+  }
+}

@@ -12,6 +12,7 @@ type Bug = readonly [test: readonly [file: string, name: string], file: string, 
 
 const log = ['stores', 'the log matches'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
+const replica = ['replica', 'a replica recovers'] as const
 const reads = ['journal', 'a read returns'] as const
 const fullDisk = ['journal', 'a full disk'] as const
 const usage = ['journal', 'disk usage'] as const
@@ -178,6 +179,20 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '',
   ],
   'asynchronous directory flush skipped': [snapshots, 'files/flush.ts', 'await directory.flush()', ''],
+  'R1: entries applied before they are durable': [
+    replica,
+    'replica/replica-log.ts',
+    'log.durable.index',
+    'log.lastIndex',
+  ],
+  'R2: checkpoint without a sync': [replica, 'replica/compactor.ts', 'machine.disk?.sync()', 'undefined'],
+  'R3: purge behind the machine without a record': [
+    replica,
+    'replica/compactor.ts',
+    'key: replicaCheckpointKey',
+    "key: 'unused'",
+  ],
+  'R4: restore before the log is durable': [replica, 'replica/apply-loop.ts', 'await log.flush(index)', ''],
   'value file name not flushed': [
     log,
     'log/journal/value-files.ts',

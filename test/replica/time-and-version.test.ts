@@ -1,0 +1,91 @@
+import { expect, test } from 'vitest'
+import { MachineVersionError } from '../../src/replica/index.ts'
+import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
+
+test('time keeps advancing when the wall clock jumps backward', async () => {
+  const node = await openLeader()
+  await node.run('a')
+  node.time.wall = 0
+  node.lead()
+  node.advance(50)
+  await node.run('b')
+  expect(node.machine.list.map(({ time }) => time)).toEqual([1000, 1050])
+})
+
+test.for([
+  ['wall', 60_000],
+  ['uptime', 50],
+] as const)('the %s clock after downtime', async ([clock, time]) => {
+  const before = await openLeader({ clock })
+  before.advance(50)
+  await before.run('a')
+  const after = await openLeader({ clock, logDisk: before.logDisk.crash() })
+  after.time.wall = 60_000
+  await after.run('b')
+  expect(after.replica.applied.time).toBe(time)
+})
+
+const withDeadline = () => ({ machine: Object.assign(new ListMachine(), { nextDeadline: () => 1500 }) })
+
+test("the leader commits an entry when the machine's deadline passes, and not before", async () => {
+  const node = await openLeader(withDeadline())
+  node.advance(499)
+  expect(node.drain()).toEqual([])
+  node.advance(1)
+  await node.commit()
+  expect(node.replica.applied).toMatchObject({ index: 1, time: 1500, revision: 0 })
+})
+
+test('a read after an overdue deadline waits for the time to advance', async () => {
+  const node = await openLeader(withDeadline())
+  node.time.wall = 2000
+  const read = node.replica.read(0, () => node.replica.applied.time)
+  await node.logDisk.idle()
+  await node.commit()
+  expect(await read).toBe(2000)
+})
+
+const release = (id: number, version: number, minVersion = 1) => ({
+  id,
+  memberIds: () => [1, 2],
+  machine: Object.assign(new ListMachine(), { version, minVersion }),
+})
+
+test('the version rises once every member supports it, and history keeps its versions', async () => {
+  const leader = await openLeader(release(1, 2))
+  await leader.run('a')
+  const upgraded = await openTestReplica(release(2, 3))
+  upgraded.advance(100)
+  await leader.commit(upgraded.drain())
+  await leader.run('b')
+  await upgraded.follow(leader)
+  expect(await upgraded.replica.read(3, () => upgraded.machine.list.map(({ version }) => version))).toEqual([
+    1, 2,
+  ])
+  for (const code of [release(2, 1), release(2, 2, 2)])
+    await expect(openTestReplica({ ...code, logDisk: upgraded.logDisk.crash() })).rejects.toThrow(
+      MachineVersionError,
+    )
+  await upgraded.replica.takeSnapshot()
+  const withoutOldRules = await openTestReplica({ ...release(2, 2, 2), logDisk: upgraded.logDisk.crash() })
+  expect(withoutOldRules.machine.commands).toEqual(['a', 'b'])
+})
+
+test('a member that was rolled back withdraws its support', async () => {
+  const old = await openLeader(release(1, 1))
+  for (const version of [2, 1]) {
+    const peer = await openTestReplica(release(2, version))
+    await peer.follow(old)
+    peer.advance(100)
+    await old.commit(peer.drain())
+  }
+  const leader = await openLeader({ ...release(1, 2), logDisk: old.logDisk.crash() })
+  for (const command of 'ab') await leader.run(command)
+  expect(leader.replica.applied).toMatchObject({ index: 4, version: 1 })
+})
+
+test('a new cluster starts at minVersion', async () => {
+  const node = await openLeader(release(1, 4, 3))
+  await node.run('a')
+  expect(node.machine.list).toMatchObject([{ version: 3 }])
+})

@@ -18,17 +18,17 @@ const log: Bugs = {
     find: 'Math.min(upTo, cursor.end)',
     replace: 'Math.min(upTo + 1, cursor.end)',
   },
-  'a floor beyond the end does not move the next index': {
+  'a compaction floor beyond the end does not move the next index': {
     file: 'log/cursor.ts',
     find: 'return Math.max(cursor.end, cursor.floor)',
     replace: 'return cursor.end',
   },
-  'the floor cannot be lowered': {
+  'the compaction floor cannot be lowered': {
     file: 'log/cursor.ts',
     find: 'floor: Math.max(0, index)',
     replace: 'floor: Math.max(cursor.floor, index)',
   },
-  'appending to an emptied log does not move firstIndex to the floor': {
+  'appending to an emptied log does not move firstIndex to the compaction floor': {
     file: 'log/cursor.ts',
     find: 'const isEmpty = cursor.first === cursor.end',
     replace: 'const isEmpty = cursor.end === 0',
@@ -54,7 +54,7 @@ const log: Bugs = {
     replace: 'changedMeta?.delete(op.key)',
   },
   "deferred metadata aliases the caller's buffer": {
-    file: 'log/own-bytes.ts',
+    file: 'log/defensive-copy.ts',
     find: 'value: new Uint8Array(op.value)',
     replace: 'value: op.value',
   },
@@ -83,9 +83,9 @@ const files: Bugs = {
     replace: 'bytes.readUInt32LE(at)',
   },
   'lookups use only the first sparse index entry': {
-    file: 'log/journal/landmarks.ts',
-    find: '[this.#marks[low - 1], this.#marks[low]]',
-    replace: '[this.#marks[0], this.#marks[1]]',
+    file: 'log/journal/sparse-index.ts',
+    find: '[this.#entries[low - 1], this.#entries[low]]',
+    replace: '[this.#entries[0], this.#entries[1]]',
   },
   'truncation across segments affects only the last segment': {
     file: 'log/journal/entry-index.ts',
@@ -97,10 +97,10 @@ const files: Bugs = {
 const paxos: Bugs = {
   'a promise is stored as an accepted round': {
     file: 'paxos/paxos-storage.ts',
-    find: '[setMeta(metaKeys.promise, encodeBallot(op.ballot))]',
-    replace: '[setMeta(metaKeys.acceptedRound, encodeBallot(op.ballot))]',
+    find: '[setMeta(paxosMetaKeys.promise, encodeBallot(op.ballot))]',
+    replace: '[setMeta(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]',
   },
-  'the log length is measured from firstIndex instead of the floor': {
+  'the log length is measured from firstIndex instead of the compaction floor': {
     file: 'paxos/paxos-storage.ts',
     find: 'this.#log.nextIndex - this.#log.compactedIndex',
     replace: 'this.#log.nextIndex - this.#log.firstIndex',
@@ -145,7 +145,7 @@ const raft: Bugs = {
   },
   'hard state is dropped when saved with entries': {
     file: 'raft/save.ts',
-    find: 'hardState === undefined ? before : vote(before, hardState)',
+    find: 'hardState === undefined ? before : withVote(before, hardState)',
     replace: 'before',
   },
   'a second vote in the same term is accepted': {
@@ -173,13 +173,13 @@ const stateMachine: Bugs = {
   },
   'a command sees the state before its batch': {
     file: 'kv/core/plan-batch.ts',
-    find: 'return changed === undefined ? this.#stored(text, key) : changed.after',
-    replace: 'return this.#stored(text, key)',
+    find: 'return changed === undefined ? this.#stored(keyString, key) : changed.after',
+    replace: 'return this.#stored(keyString, key)',
   },
   'a rewritten key is reported as expired': {
     file: 'kv/core/plan-batch.ts',
-    find: 'leases.filter(({ key }) => !this.#rows.has(textOfKey(key)))',
-    replace: 'leases',
+    find: 'expiries.filter(({ key }) => !this.#rows.has(keyToString(key)))',
+    replace: 'expiries',
   },
   'a gap in the log is accepted': {
     file: 'kv/core/check-batch.ts',
@@ -187,24 +187,24 @@ const stateMachine: Bugs = {
     replace: 'if (index <= applied.index)',
   },
   'keys that have expired are counted': {
-    file: 'kv/stored/stored-leases.ts',
+    file: 'kv/stored/stored-expiries.ts',
     find: 'keys: keys - expired.length',
     replace: 'keys',
   },
   'a stale TTL expires a key rewritten without one': {
-    file: 'kv/files/map-state.ts',
-    find: 'this.#endLease(row.key, text);',
+    file: 'kv/files/memory-state.ts',
+    find: 'this.#removeExpiry(row.key, text);',
     replace: '',
   },
   'a TTL renewal is lost in a crash': {
-    file: 'kv/files/map-state.ts',
+    file: 'kv/files/memory-state.ts',
     find: 'if (row !== undefined)\n                    this.put({ ...row, expireAt: effect.expireAt });',
     replace: '',
   },
   'a read view sees later writes': {
-    file: 'kv/files/map-state.ts',
-    find: '[this.#rows.copy(), this.#leases.copy()]',
-    replace: '[this.#rows, this.#leases]',
+    file: 'kv/files/memory-state.ts',
+    find: '[this.#rows.copy(), this.#expiryIndex.copy()]',
+    replace: '[this.#rows, this.#expiryIndex]',
   },
   'rows not accessed since startup are lost': {
     file: 'kv/files/row-page.ts',

@@ -27,7 +27,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'stale read cursor': [
     reads,
     'log/journal/entry-reader.ts',
-    'if (from !== landmarks.next) this.forgetPlace()',
+    'if (from !== sparseIndex.next) this.resetReadCursor()',
     '',
   ],
   'shared descriptor': [
@@ -73,18 +73,18 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'path.stat()?.size !== this.#fileBytes',
     'false',
   ],
-  'large values deferred': [fullDisk, 'log/log-state.ts', '!this.#backend.canDefer(meta)', 'false'],
+  'large values deferred': [fullDisk, 'log/write-buffer.ts', '!this.#backend.canDefer(meta)', 'false'],
   'metadata outgrows the reserve': [
     fullDisk,
     'journal/journal.ts',
     '|| reserve.fileBytes < reserveBytes',
     '',
   ],
-  'segments ignore the baseline': [
+  'segments ignore the checkpoint size': [
     usage,
     'journal/journal.ts',
     'this.#allocator.take({ minBytes, preferredBytes, priority })',
-    '((this.#baselineBytes = 0), this.#allocator.take({ minBytes, preferredBytes: minBytes, priority }))',
+    '((this.#checkpointBytes = 0), this.#allocator.take({ minBytes, preferredBytes: minBytes, priority }))',
   ],
   'backup ignores a concurrent purge': [backup, 'cli/stores/capture.ts', 'reconcile(node, earlier)', 'node'],
   'pinned segments recycled': [
@@ -97,18 +97,13 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     backup,
     'cli/stores/nodes.ts',
     'const own = exclusive(log, role)',
-    'const own = companions.filter(({ place }) => place.role === role).slice(0, 1)',
+    'const own = companions.filter(({ location }) => location.role === role).slice(0, 1)',
   ],
   'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "&& entry.name !== 'lost+found'", ''],
   'mount point replaced': [backup, 'cli/staging.ts', 'if (existing) moveContent', 'if (false) moveContent'],
   'backup checksums ignored': [manifest, 'cli/manifest.ts', '!== sha256', "=== ''"],
   'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
-  'salvage needs a header': [
-    repair,
-    'journal/journal-remains.ts',
-    'if (recorded !== undefined) return recorded',
-    '',
-  ],
+  'salvage needs a header': [repair, 'journal/salvage.ts', 'if (recorded !== undefined) return recorded', ''],
   'decided index not lowered': [
     repair,
     'cli/stores/engines.ts',
@@ -156,13 +151,13 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'this.whenDurable(() => this.#obsolete.push(sequence))',
     'this.#dispose(sequence)',
   ],
-  'record vouches for unflushed data': [
+  'record marks unflushed data as durable': [
     discarded,
     'journal/journal.ts',
     'durableBefore: durableEnd',
     'durableBefore: offset',
   ],
-  'partial commit accepted': [log, 'journal/commits.ts', "if (head.role === 'part') continue", ''],
+  'partial commit accepted': [log, 'journal/commits.ts', "if (header.role === 'part') continue", ''],
   'body checksum ignored': [
     log,
     'journal/record.ts',
@@ -205,7 +200,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'journal.whenDurable(() => values.remove(file))',
     'values.remove(file)',
   ],
-  'no sparse index entry after a truncation': [log, 'log/journal/landmarks.ts', 'from !== this.#next ||', ''],
+  'no sparse index entry after a truncation': [
+    log,
+    'log/journal/sparse-index.ts',
+    'from !== this.#next ||',
+    '',
+  ],
   'backup not flushed': [interrupted, 'cli/staging.ts', 'flushDirectorySync(staging.parent)', ''],
 }
 

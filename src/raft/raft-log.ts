@@ -134,6 +134,13 @@ export class RaftLog<T = Uint8Array> {
     this.#core.write('replace_suffix', (state) => {
       checkRaftIndex('from', from)
       checkEntries(entries)
+      const [first] = entries
+      if (first !== undefined && first.index !== from) {
+        throw new InvalidArgumentError(
+          'entries[0].index',
+          `Invalid entries[0].index ${first.index}: expected ${from}, the start of the replaced suffix`,
+        )
+      }
       return planReplaceSuffix(state, { from, entries })
     })
   }

@@ -199,3 +199,11 @@ test('accepts writes after a failure, and does not notify the observer after clo
   expect(() => log.append(commands(2, [0]))).toThrow(LogClosedError)
   expect(events).toHaveLength(1)
 })
+
+test.each([1, 3, 9])('replaceSuffix(%i) rejects entries that start at another index', (from) => {
+  const node = nodeWith([1, 1, 1])
+  expect(() => node.log.replaceSuffix(from, commands(2, [1]))).toThrow(
+    `Invalid entries[0].index 2: expected ${from}`,
+  )
+  expect(readTerms(node.crash())).toEqual([1, 1, 1])
+})

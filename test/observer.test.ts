@@ -12,6 +12,8 @@ import {
 } from '../src/base/index.ts'
 import { SimulatedDisk } from '../src/disk/index.ts'
 import { type DeferrableOp, MemoryLog } from '../src/log/index.ts'
+import { openJournalBackend } from '../src/log/journal/open-log.ts'
+import { StoredLog } from '../src/log/stored-log.ts'
 import { captureWarnings } from './captured.ts'
 import { errorOf } from './thrown-by.ts'
 
@@ -352,4 +354,23 @@ test('accepts an observer without methods', () => {
   const log = new MemoryLog({ observer: {} })
   log.commit([{ kind: 'append', entries: bytes(1) }])
   log.close()
+})
+
+test('reports onClose once even if closing the backend fails', () => {
+  const observer = new Recorder()
+  const backend = openJournalBackend('/log', {
+    name: 'log',
+    failpoints: undefined,
+    fileSystem: new SimulatedDisk(),
+    create: true,
+  })
+  const end = backend.end.bind(backend)
+  backend.end = (mode) => {
+    end(mode)
+    throw new Error('close failed')
+  }
+  const log = new StoredLog(backend, { observer })
+  assert.throws(() => log.close(), /close failed/)
+  log.close()
+  assert.equal(observer.take().filter(({ kind }) => kind === 'close').length, 1)
 })

@@ -275,8 +275,11 @@ export class StoredLog implements LogStore {
 
   #end(mode: 'close' | 'simulateCrash'): void {
     this.#isClosed = true
-    this.#backend.end(mode)
-    this.#reporter.ended(this.#backend.isPoisoned)
+    try {
+      this.#backend.end(mode)
+    } finally {
+      this.#reporter.ended(this.#backend.isPoisoned)
+    }
   }
 
   #runRead<T>(index: number | undefined, body: () => T): T {

@@ -1,7 +1,8 @@
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { LogNotFoundError, WriteFailedError } from '../../src/index.ts'
+import { LmdbView } from '../../src/lmdb/index.ts'
 import { openLmdbLog, openLmdbLogView } from '../../src/log/lmdb/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
@@ -35,6 +36,14 @@ describe('openLmdbLogView()', () => {
     using later = openLmdbLogView(directory)
     expect([later.firstIndex, later.nextIndex]).toEqual([3, 53])
     expect(later.audit()).toEqual([])
+  })
+
+  test('frees its copy if the name is invalid', () => {
+    const directory = temporaryDirectory()
+    openLmdbLog(directory, { create: true }).close()
+    using close = vi.spyOn(LmdbView.prototype, 'close')
+    expect(() => openLmdbLogView(directory, { name: 'not valid' })).toThrow('Invalid log name')
+    expect(close).toHaveBeenCalledOnce()
   })
 
   test('omits deferred writes', () => {

@@ -29,13 +29,17 @@ export interface LmdbLogView extends LogStore {
  */
 export function openLmdbLogView(directory: string, { name = 'log' }: LmdbLogViewOptions = {}): LmdbLogView {
   const environment = LmdbView.open(directory)
-  const database = environment.openDatabase(name)
-  if (database === undefined) {
+  try {
+    const database = environment.openDatabase(name)
+    if (database === undefined) {
+      throw new LogNotFoundError(name, `Log "${name}" not found in ${directory}. Check the name`)
+    }
+    const release = (): void => environment.close()
+    return new StoredLog(new LmdbBackend({ name, environment, database, failpoints: undefined, release }))
+  } catch (error) {
     environment.close()
-    throw new LogNotFoundError(name, `Log "${name}" not found in ${directory}. Check the name`)
+    throw error
   }
-  const release = (): void => environment.close()
-  return new StoredLog(new LmdbBackend({ name, environment, database, failpoints: undefined, release }))
 }
 
 /**

@@ -22,9 +22,16 @@ export class FieldReader {
     return this.#view.getFloat64(this.#offset - 8, true)
   }
 
-  /** Reads a length-prefixed byte array. The result is a copy unless the input is a `Buffer`. */
+  /**
+   * Reads a length-prefixed byte array. The result is a copy unless the input is a `Buffer`.
+   *
+   * @throws {RangeError} If the length is invalid or exceeds the remaining input.
+   */
   bytes(): Uint8Array {
     const length = this.number()
+    const remaining = this.#bytes.length - this.#offset
+    if (!Number.isInteger(length) || length < 0 || length > remaining)
+      throw new RangeError(`Invalid field length ${length}: expected an integer from 0 to ${remaining}`)
     this.#offset += length
     return this.#bytes.slice(this.#offset - length, this.#offset)
   }

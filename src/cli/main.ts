@@ -156,7 +156,7 @@ async function run(): Promise<ExitCode> {
   const [name, ...directories] = positionals
   if (values.version === true) return print(version())
   if (values.help === true || name === undefined) return print(help)
-  const command = commands[name]
+  const command = Object.hasOwn(commands, name) ? commands[name] : undefined
   if (command === undefined) throw usageError(`Unknown command ${JSON.stringify(name)}`)
   const [min, max] = command.arity
   if (directories.length < min || directories.length > max)

@@ -74,10 +74,10 @@ async function diagnoseStores(directory: string): Promise<Diagnosis[]> {
 
 async function diagnoseStore({ directory, open }: StoreLocation): Promise<Diagnosis> {
   const store = await tryReadAsync(open)
-  const error = isIntegrityError(store) ? store : store.openErrors[0]
-  if (error !== undefined) return { subject: 'store', outcome: 'fail', message: error.message }
-  if (isIntegrityError(store)) throw store
+  if (isIntegrityError(store)) return { subject: 'store', outcome: 'fail', message: store.message }
+  const [error] = store.openErrors
   store.close()
+  if (error !== undefined) return { subject: 'store', outcome: 'fail', message: error.message }
   const owner = findOwner(directory)
   const ownership = owner === undefined ? '' : `, open in ${formatLockOwner(owner).slice(0, -1)}`
   return {

@@ -1,7 +1,9 @@
 /** Tests `holdfast doctor`, and the error reported when a native module fails to load. */
 import { chownSync, existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { diagnoseDirectory } from '../../src/cli/diagnose-directory.ts'
+import { LogOnDisk } from '../../src/cli/stores/log-store.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { run } from './command.ts'
@@ -76,4 +78,13 @@ test('a command that needs lmdb exits with 3 if the native module fails to load'
     code: 3,
     stderr: 'holdfast: Cannot load lmdb. Run "holdfast doctor" for the cause and a fix\n',
   })
+})
+
+test('closes a corrupt store', async () => {
+  const directory = await stoppedNode()
+  corruptText(directory, 'value 25.')
+  using close = vi.spyOn(LogOnDisk.prototype, 'close')
+  const diagnoses = await diagnoseDirectory(directory)
+  expect(diagnoses).toContainEqual(expect.objectContaining({ subject: 'store', outcome: 'fail' }))
+  expect(close).toHaveBeenCalled()
 })

@@ -6,12 +6,17 @@ import { isIntegrityError, type ReportFields } from './stores/store.ts'
 
 type Json = string | number | boolean | null | readonly Json[] | { readonly [name: string]: Json }
 
+/** Integrity errors converted by {@link toJson}. Tracked by identity, because user data can have any shape. */
+const convertedErrors = new WeakSet<object>()
+
 /** Converts `value` to JSON. A binary `data` field is decoded, and gains `bytes` and `base64` siblings. */
 export function toJson(value: unknown, decode: Decoder): Json {
   if (value === undefined || value === null) return null
   if (isIntegrityError(value)) {
     const { code, message, file, offset, index } = value as CorruptionError
-    return toJson({ error: code, message, file, offset, index }, decode)
+    const json = toJson({ error: code, message, file, offset, index }, decode)
+    convertedErrors.add(json as object)
+    return json
   }
   if (value instanceof Uint8Array) return bytesToJson(value, decode)
   if (typeof value === 'bigint') return `${value}n`
@@ -38,8 +43,8 @@ export function formatInline(value: Json, separator = ', '): string {
   if (value === null) return 'none'
   if (typeof value !== 'object') return String(value)
   if (Array.isArray(value)) return JSON.stringify(value)
-  const { error, message, base64: _, ...fields } = value as Record<string, Json>
-  if (error !== undefined) return `unreadable: ${message}`
+  const { base64: _, ...fields } = value as Record<string, Json>
+  if (convertedErrors.has(value)) return `unreadable: ${fields['message']}`
   return Object.entries(fields)
     .map(
       ([name, child]) =>

@@ -67,6 +67,7 @@ const handshake = {
   to: 1,
   address: '127.0.0.1:1',
   processId: 'x',
+  storageId: 2,
   membershipIndex: 0,
   received: 0,
 }
@@ -109,6 +110,23 @@ function closed(socket: Socket): Promise<void> {
       .resume(),
   )
 }
+
+test('admits the unmodified handshake, so that its mutations reach admission', async () => {
+  recordedWarnings()
+  const address = await freeAddress()
+  await startMember({
+    id: 1,
+    members: new Map([
+      [1, address],
+      [2, await freeAddress()],
+    ]),
+  })
+  const initialFrames = [toFrame(Buffer.from(JSON.stringify(handshake)))]
+  const { signal } = new AbortController()
+  const { socket, reply } = await dial({ address, tls: undefined, initialFrames, signal })
+  onTestFinished(() => void socket.destroy())
+  assert.equal(reply.storageId, 1)
+})
 
 test('keeps serving peers despite arbitrary input on unauthenticated connections', async () => {
   recordedWarnings()

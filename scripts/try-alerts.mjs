@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { alertedAsExpected } from './alert-verdict.mjs'
 
 const script = fileURLToPath(import.meta.url)
 const firstPort = 9300
@@ -263,7 +264,7 @@ async function main(selectedFaults) {
     for (const { fault, fired } of nodes) {
       const alerts = [...fired].map(([alert, seconds]) => `${alert}: ${seconds}`).join('; ')
       process.stdout.write(`| ${fault} | ${alerts || 'none'} |\n`)
-      if ((alerts === '') !== silent.includes(fault)) process.exitCode = 1
+      if (!alertedAsExpected(fired, silent.includes(fault))) process.exitCode = 1
     }
   } finally {
     for (const tracer of tracers) tracer.kill()

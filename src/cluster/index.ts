@@ -1,5 +1,6 @@
 /** State machine replication built on etcd's raft library. See `docs/cluster.md`. */
 
+export type { ApplyResult, KeyValueEntry, StateDigest, WatchEvent, WatchOptions } from '../kv/index.ts'
 export {
   type CommittedCommand,
   type Machine,
@@ -24,5 +25,6 @@ export type {
 } from '../transport/index.ts'
 export { type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
 export * from './errors.ts'
+export * from './open-key-value.ts'
 export { type Member, type MemberOptions, openMember } from './open-member.ts'
 export type { MemberStatus } from './running-member.ts'

@@ -1,29 +1,22 @@
 /**
- * Storage interfaces for the key-value store. A backend only stores rows. `StoredStateMachine` validates and
+ * Storage interfaces for the key-value store. A backend only stores rows. `KeyValueStore` validates and
  * plans batches, hides expired keys, serializes writes, and creates and installs snapshots.
  *
  * Every backend follows these rules:
- * - Atomicity: rows and `metadata` change together in one synchronous step at the end of a write. A failed
+ * - Atomicity: rows and `applied` change together in one synchronous step at the end of a write. A failed
  *   write leaves the readable state unchanged.
  * - Expiry: reads include expired rows, because a backend does not interpret the clock.
  * - Ownership: the caller may reuse buffers passed to `write` once it completes. Buffers passed to a builder
  *   are never modified. Returned buffers belong to the caller unless documented as borrowed.
- * - Concurrency: methods that may return a promise are called one at a time. Reads from a pin, `native`, and
- *   all builder methods except `publish` may run concurrently with any other call.
+ * - Concurrency: methods that may return a promise are called one at a time. Reads from a pin or an image
+ *   may run concurrently with any other call.
  */
 
 import type { DiscardedTail } from '../base/index.ts'
-import type { FileSystem } from '../files/index.ts'
+import type { Path } from '../files/index.ts'
 import type { PackedRow } from './core/packed-row.ts'
 import type { BatchPlan, PlanReader } from './core/plan-batch.ts'
-import type {
-  AppliedState,
-  ExpiryEntry,
-  Row,
-  StateFormat,
-  StateMetadata,
-  StoredCounts,
-} from './core/values.ts'
+import type { AppliedState, ExpiryEntry, Row, StoredCounts } from './core/values.ts'
 
 /** A half-open range of keys, in byte order. */
 export interface RowRange {
@@ -51,8 +44,8 @@ export interface ExpiryRange {
 
 /** Read access to the live state or to a point-in-time view of it. */
 export interface StateReader {
-  /** Current metadata. The object is replaced on every change, so it can be compared by identity. */
-  readonly metadata: StateMetadata
+  /** Current position. The object is replaced on every change, so it can be compared by identity. */
+  readonly applied: AppliedState
   /** @throws {CorruptionError} If the stored row is corrupt. */
   row(key: Uint8Array): Row | undefined
   /** @throws {CorruptionError} If a stored row is corrupt. */
@@ -104,8 +97,8 @@ export interface StateBuilder {
    * completes, so the builder must copy any that it retains.
    */
   add(rows: readonly Row[]): void | Promise<void>
-  /** Makes the added rows and the metadata durable, without activating the new state. */
-  finish(metadata: StateMetadata): void | Promise<void>
+  /** Makes the added rows and their position durable, without activating the new state. */
+  finish(applied: AppliedState): void | Promise<void>
   /**
    * Atomically replaces the current state with the new one. The switch is durable when the call completes.
    * Existing pins continue to read the old state.
@@ -118,64 +111,55 @@ export interface StateBuilder {
   discard(): void | Promise<void>
 }
 
-/** Summary of the state in a snapshot image, read from the image itself. */
-export interface ImageContent {
-  readonly metadata: StateMetadata
-  readonly format: StateFormat
-  readonly counts: StoredCounts
-}
-
-/** A snapshot image in the backend's own file format. */
-export interface NativeImage extends ImageContent {
-  /**
-   * Image data, iterable once. Each chunk is valid until the next is requested. The underlying state stays
-   * pinned until `release`.
-   *
-   * @throws {CorruptionError} If the backend's files are corrupt.
-   */
+/** A point-in-time encoding of the state. */
+export interface StateImage {
+  /** Iterable once, until `release`. Each chunk is valid until the next is requested. */
   readonly chunks: AsyncIterable<Uint8Array>
   /** Unpins the state. Idempotent. */
   release(): void
 }
 
-/** Snapshots that copy the backend's files. Only a backend of the same kind can install them. */
-export interface NativeImages {
-  /** Value of `kind` in the snapshot manifest, such as `lmdb`. */
-  readonly kind: string
-  /** Captures an image of the current state without blocking reads or writes. */
-  take(): NativeImage
-  /**
-   * Returns a builder preloaded with the image at `path`. Do not call its `add` method; `finish` only makes
-   * the image durable.
-   *
-   * @throws {SnapshotError} `corrupt` if the image is corrupt or truncated. Such an image is never mapped.
-   */
-  build(path: string): Promise<StateBuilder & ImageContent>
+/** A builder that holds all of its rows, and their position. */
+export interface LoadedState<B = StateBuilder> {
+  readonly builder: B
+  readonly applied: AppliedState
+}
+
+/** Snapshots that copy LMDB's data file. */
+export interface NativeImages<B = StateBuilder> {
+  /** Captures the durable state without blocking reads or writes. */
+  take(): StateImage
+  /** @throws {CorruptionError} If the image is corrupt or truncated. */
+  load(chunks: AsyncIterable<Uint8Array>): Promise<LoadedState<B>>
+}
+
+export interface RecoverOptions {
+  /** Whether to create an empty state if none exists. */
+  readonly create: boolean
+  /** The owner to record in a new state. */
+  readonly storeId: string
 }
 
 export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'> {
   /** Name used in errors and metrics. */
   readonly name: string
-  /** Absolute path of the store's directory, which also holds staging files and snapshots. */
-  readonly directory: string
-  /** The file system of `directory`. Default: `nodeFileSystem`. */
-  readonly fileSystem?: FileSystem | undefined
-  /** Settings fixed when the state was created. */
-  readonly format: StateFormat
+  readonly directory: Path
+  /** ID of the log that owns the state, fixed at creation. Empty for a standalone store. */
+  readonly storeId: string
   /** Last applied position that would survive a power failure. */
   readonly durable: AppliedState
   readonly native?: NativeImages | undefined
   /**
-   * Locks the directory and opens the existing state, or creates an empty one with `format`. Must be called
+   * Locks the directory and opens the existing state, or creates an empty one. Must be called
    * once, before any other method.
    *
    * @throws {LogLockedError} If the directory is already in use.
    * @throws {CorruptionError} If the stored state is corrupt.
    * @throws {FormatVersionError} If the stored state has an unsupported format version.
    * @throws {WriteFailedError} If a write fails.
-   * @throws {StateIdentityMismatchError} If the state was created with another `format`. It is not modified.
+   * @throws {StateIdentityMismatchError} If the directory holds the other backend's state.
    */
-  recover(format: StateFormat): BackendRecovery | Promise<BackendRecovery>
+  recover(options: RecoverOptions): BackendRecovery | Promise<BackendRecovery>
   /**
    * Applies the writes of a batch atomically. They are readable when the call completes and become durable
    * later; see `durable`.
@@ -184,7 +168,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
    *   written.
    */
   write(writes: StateWrites): void | Promise<void>
-  /** Deletes expired rows returned by `expiries`. Does not change `metadata` or `durable`. */
+  /** Deletes expired rows returned by `expiries`. Does not change `applied` or `durable`. */
   collect(expiries: readonly ExpiryEntry[]): void | Promise<void>
   counts(): StoredCounts
   /** Makes all previous writes durable. */
@@ -193,7 +177,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
   checkpoint(): void | Promise<void>
   /** Returns a view of the current state that stays valid until it is released. */
   pin(): PinnedState
-  /** Starts a new state with the same format. Several builders may coexist until one is published. */
+  /** Starts a new state with the same owner. */
   build(): StateBuilder | Promise<StateBuilder>
   /** Returns the total size of the backend's files, for monitoring. */
   sizeBytes(): number
@@ -214,15 +198,22 @@ export interface BufferedRow {
 
 /** All changes since the previous flush. */
 export interface FlushBatch {
-  readonly metadata: StateMetadata
+  readonly applied: AppliedState
   readonly counts: StoredCounts
   /** Changed rows, indexed by `keyToString(key)`. */
   readonly rows: ReadonlyMap<string, BufferedRow>
 }
 
+/** A builder that publishes synchronously, so that the write buffer can be dropped in the same step. */
+export interface DiskBuilder extends StateBuilder {
+  publish(): undefined
+}
+
 /** On-disk state that is written in large transactions. `BufferedBackend` adapts it to `StateBackend`. */
 export interface StateDisk
-  extends Omit<StateBackend, 'durable' | 'write' | 'collect' | 'sync' | 'checkpoint'> {
+  extends Omit<StateBackend, 'durable' | 'write' | 'collect' | 'sync' | 'checkpoint' | 'build' | 'native'> {
+  readonly native?: NativeImages<DiskBuilder> | undefined
+  build(): DiskBuilder
   /**
    * Writes the changes atomically. They are durable and readable by the time the promise resolves.
    *

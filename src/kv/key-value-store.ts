@@ -1,234 +1,443 @@
-/** The backend-independent interface of the key-value store. See `docs/state-machine.md`. */
-
-import type { UnusableSnapshot } from '../raft/index.ts'
-import type { BackendRecovery } from './backend.ts'
-import type { ApplyEntry } from './core/check-batch.ts'
+/** The API shared by both backends. A mutex serializes writes, and reads are synchronous. */
+import { createHash } from 'node:crypto'
+import { checkOptions, notify, reportOpenFailure, type StateStats, stateSites } from '../base/index.ts'
+import type { Codec } from '../codec/index.ts'
+import type { MachineDisk, MachineSnapshot, StateMachine } from '../replica/index.ts'
+import type { StateBackend, StateImage, StateReader } from './backend.ts'
+import { type BatchCommand, checkCommandList, checkPosition } from './core/check-batch.ts'
+import { type Command, checkNoTtl, createCommandCodec } from './core/command.ts'
 import type { ApplyResult } from './core/plan-batch.ts'
-import type { AppliedMembership, AppliedState } from './core/values.ts'
-import type { SnapshotInstall, SnapshotManifest, SnapshotSource } from './snapshots/manifest.ts'
-
-/** Lifecycle state. A store is `created` until it is opened. A `failed` store must be closed and reopened. */
-export type StateMachineState = 'created' | 'running' | 'stopped' | 'failed' | 'closed'
-
-/** The result of `open()`. */
-export interface RecoveryInfo extends BackendRecovery {
-  readonly applied: AppliedState
-  readonly durationMs: number
-  /** Snapshots known to be unusable. Recovery does not read snapshot data, so there may be others. */
-  readonly unusableSnapshots: readonly UnusableSnapshot[]
-}
-
-/** A value and its metadata. The bytes are a copy that the caller owns. */
-export interface ReadValue {
-  readonly value: Uint8Array
-  /** Index of the entry that created the key. */
-  readonly createIndex: number
-  /** Index of the entry that last wrote the value. */
-  readonly modIndex: number
-  /** Expiry time on the replicated clock, in milliseconds. Absent if the key has no TTL. */
-  readonly expireAt?: number
-}
-
-export interface ApplyOptions {
-  /** Whether to include each key's previous value in the results. Default: false. */
-  readonly wantPrev?: boolean
-}
-
-export interface ApplyReport {
-  /** One result per input entry, in order. */
-  readonly results: readonly ApplyResult[]
-  readonly applied: AppliedState
-  /** Keys that expired during the batch, in expiry order, or `truncated` if there were more than 1,000. */
-  readonly expired: readonly Uint8Array[] | 'truncated'
-}
-
-export interface ScanOptions {
-  /** Inclusive lower bound. Default: unbounded. */
-  readonly gte?: Uint8Array
-  /** Exclusive upper bound. Default: unbounded. */
-  readonly lt?: Uint8Array
-  /** Required key prefix. Applies in addition to `gte` and `lt`. */
-  readonly prefix?: Uint8Array
-  /** Maximum number of items, at least 1. */
-  readonly limit: number
-  /** Whether to scan in descending key order. Default: false. */
-  readonly reverse?: boolean
-}
-
-export interface ScanResult {
-  readonly items: readonly (readonly [key: Uint8Array, value: ReadValue])[]
-  readonly at: AppliedState
-  /** Cursor for the next page, absent on the last page. Pass it as `gte`, or as `lt` in a reverse scan. */
-  readonly next?: Uint8Array
-}
-
-export interface GetMultiResult {
-  /** Values in the order of the requested keys, with `undefined` for missing keys. */
-  readonly values: readonly (ReadValue | undefined)[]
-  readonly at: AppliedState
-}
-
-/** A consistent point-in-time view. Release it promptly; it expires after `maxViewAgeMs`. */
-export interface StateView {
-  readonly at: AppliedState
-  /** @throws {SnapshotError} `closed` if the view was released or has expired. */
-  get(key: Uint8Array): ReadValue | undefined
-  /** @throws {SnapshotError} `closed` if the view was released or has expired. */
-  scan(options: ScanOptions): ScanResult
-  /** Releases the view. Idempotent. */
-  release(): void
-  [Symbol.dispose](): void
-}
-
-/** Size of the live data. Excludes expired keys, even those not yet garbage-collected. */
-export interface StateSize {
-  readonly keys: number
-  /** Number of keys that have a TTL. */
-  readonly expiringKeys: number
-  /** Total size of keys and values. */
-  readonly bytes: number
-}
-
-/** Read access to the expiry index. Times are milliseconds on the replicated clock, not the local one. */
-export interface ExpiryView {
-  /** Number of live keys that have a TTL. */
-  readonly size: number
-  /** Returns the earliest expiry time of any live key, or `undefined` if none has a TTL. */
-  nextExpiry(): number | undefined
-  /** Returns the expiry time of `key`, or `undefined` if it is missing, expired or has no TTL. */
-  expireAt(key: Uint8Array): number | undefined
-  /** Returns whether `key` has expired and awaits garbage collection. */
-  isExpired(key: Uint8Array): boolean
-  /** Returns whether any expired key awaits garbage collection. */
-  mayHaveExpired(): boolean
-  /** Returns up to `limit` keys that await garbage collection, ordered by expiry time and then key. */
-  expired(limit: number): Uint8Array[]
-}
-
-export interface CreateSnapshotRequest {
-  /**
-   * Image format. A `stream` image is byte-identical on every replica. A `native` image copies the backend's
-   * files, if the backend supports that. Default: `stream`.
-   */
-  readonly kind?: 'native' | 'stream'
-  readonly signal?: AbortSignal
-}
-
-export interface DigestOptions {
-  /** Whether to read the entire state and compute the SHA-256 of its canonical stream. Default: false. */
-  readonly deep?: boolean
-}
-
-export interface StateDigest {
-  readonly at: AppliedState
-  readonly rollingChecksum: number
-  /** SHA-256 as 64 lowercase hexadecimal digits. Present only with `deep`. */
-  readonly sha256?: string
-}
+import type { AppliedState, StatePosition } from './core/values.ts'
+import { StateIdentityMismatchError } from './errors.ts'
+import { buildEmptyState, buildState } from './snapshot/build-state.ts'
+import { encodeBlocks, encodeState } from './snapshot/encode-state.ts'
+import type { ImageFormat } from './snapshot/format.ts'
+import { Lifecycle } from './stored/lifecycle.ts'
+import { Mutex } from './stored/mutex.ts'
+import {
+  resolveStateMachineOptions,
+  type StateMachineOptions,
+  type StateMachineSettings,
+} from './stored/options.ts'
+import { PinnedView } from './stored/pinned-view.ts'
+import { checkLimit, readMany, readValue, scanState } from './stored/reads.ts'
+import { StateWriter } from './stored/state-writer.ts'
+import { StoredExpiries, visibleSize } from './stored/stored-expiries.ts'
+import { type WatchEvent, Watchers, type WatchOptions } from './stored/watchers.ts'
+import type {
+  DigestOptions,
+  ExpiryView,
+  GetMultiResult,
+  ReadValue,
+  RecoveryInfo,
+  ScanOptions,
+  ScanResult,
+  StateDigest,
+  StateMachineState,
+  StateSize,
+  StateSnapshot,
+  StateView,
+} from './types.ts'
 
 /**
- * A deterministic key-value state machine: its contents depend only on the log entries applied to it.
+ * A deterministic key-value state machine. Pass it unopened to `openMember` or `Replica.open`, which open and
+ * close it. Without a consensus log, call {@link start} and {@link execute} instead.
  *
  * All methods except `open`, `start`, `close` and `simulateCrash` throw `NotServingError` before the store is
  * open, `PoisonedError` after it has failed, and `LogClosedError` after it is closed. Reading keys and
- * applying entries also require the store to be started.
+ * applying commands also require the store to be started.
  */
-export interface KeyValueStore {
+export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /** Name used in errors and metrics. */
   readonly name: string
-  readonly state: StateMachineState
-  /** ID of the cluster that owns the state. Absent or empty if none was configured. */
-  readonly clusterId?: string | undefined
+  readonly expiries: ExpiryView
+  readonly codec: Codec<Command>
+  /** Called by the replica. `open` throws `StateIdentityMismatchError` for a state that another log created. */
+  readonly disk: MachineDisk = {
+    open: async ({ storeId }) => {
+      this.#owner = storeId
+      await this.start()
+      // Check again, because the caller may have opened the store already.
+      this.#checkOwner()
+      return this.applied()
+    },
+    sync: () => this.#whenDurable('flush', () => undefined),
+    close: () => this.close(),
+  }
+  readonly #backend: StateBackend
+  readonly #settings: StateMachineSettings
+  readonly #snapshotFormat: ImageFormat
+  readonly #lifecycle: Lifecycle
+  readonly #writer: StateWriter
+  readonly #mutex = new Mutex()
+  readonly #watchers = new Watchers()
+  /** Views and images, which closing releases. */
+  readonly #pins = new Set<{ release(): void }>()
+  /** Store ID of the replica that opened this store, if any. */
+  #owner: string | undefined
+  #opening: Promise<RecoveryInfo> | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(
+    backend: StateBackend,
+    options: StateMachineOptions = {},
+    snapshotFormat: ImageFormat = 'stream',
+  ) {
+    this.name = backend.name
+    this.#backend = backend
+    this.#settings = resolveStateMachineOptions(options)
+    this.#settings.failpoints.declare(stateSites)
+    this.#snapshotFormat = snapshotFormat
+    this.#lifecycle = new Lifecycle(this.name)
+    this.#writer = new StateWriter(backend, this.#settings, this.#lifecycle, this.#watchers)
+    this.codec = createCommandCodec(this.#settings.isTtlEnabled)
+    this.expiries = new StoredExpiries(() => this.#read('read the expiry index', (state) => state))
+  }
+
+  get state(): StateMachineState {
+    return this.#lifecycle.state
+  }
+
   /** Recovers the state from disk without starting to serve. Repeated calls return the same result. */
-  open(): Promise<RecoveryInfo>
+  open(): Promise<RecoveryInfo> {
+    if (this.state === 'closed') return Promise.reject(this.#lifecycle.unavailableError('open'))
+    this.#opening ??= this.#open().catch((error: unknown) => {
+      throw reportOpenFailure(this.#settings.observer, { log: this.name, store: 'state' }, error)
+    })
+    return this.#opening
+  }
+
   /** Starts or resumes serving, opening the store first if necessary. Idempotent. */
-  start(): Promise<void>
+  async start(): Promise<void> {
+    if (this.state === 'created') await this.open()
+    this.#lifecycle.assertOpen('start')
+    this.#lifecycle.transitionTo('running')
+  }
+
   /** Stops serving and flushes. Idempotent. */
-  stop(): Promise<void>
+  async stop(): Promise<void> {
+    this.#lifecycle.assertOpen('stop')
+    this.#lifecycle.transitionTo('stopped')
+    await this.flush()
+  }
+
   /**
-   * Flushes and closes the store once readers and snapshot operations have finished. Idempotent.
-   *
-   * A failed flush is not reported, because the entries are replayed from the log after a restart. Call
-   * {@link flush} first to confirm that the state is durable.
+   * Ends all watches, views and snapshots, then flushes and closes the store. Idempotent. A failed flush is not
+   * reported, so call {@link flush} first unless a consensus log holds the commands.
    */
-  close(): Promise<void>
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
   /** Closes the store immediately without writing anything, as SIGKILL would. Intended for tests. */
-  simulateCrash(): void
-  applied(): AppliedState
+  simulateCrash(): void {
+    if (this.state === 'closed') return
+    this.#closing ??= Promise.resolve()
+    this.#markClosed()
+    this.#backend.simulateCrash()
+  }
+
+  applied(): AppliedState {
+    this.#lifecycle.assertOpen('read the applied index')
+    return this.#backend.applied
+  }
+
+  /** Returns the last applied position that would survive a power failure. */
+  durableApplied(): AppliedState {
+    this.#lifecycle.assertOpen('read the durable index')
+    return this.#backend.durable
+  }
+
   /**
-   * Returns the last applied position that would survive a power failure. The log may be trimmed up to this
-   * position or up to a durable snapshot.
-   */
-  durableApplied(): AppliedState
-  /** Returns a copy of the membership set by the latest `config` command, if any. */
-  membership(): AppliedMembership | undefined
-  /**
-   * Applies committed entries atomically. Concurrent calls run in call order. Entries that were already
-   * applied have no effect and return `ALREADY_APPLIED`.
+   * Applies any number of committed commands atomically, and advances to `through`. Concurrent calls run in
+   * call order. The changes become durable in the background or at the next {@link flush}.
    *
-   * The changes are readable when the promise resolves. They become durable in the background or at the next
-   * {@link flush}, so the log must retain the entries until {@link durableApplied} covers them.
-   *
-   * @param entries Consecutive entries. The default limits are 4,096 entries and 16 MiB per batch. A single
-   *   entry may exceed the byte limit.
-   * @throws {InvalidArgumentError} If an entry has the wrong type. Nothing is applied.
-   * @throws {BatchRejectedError} If the batch is too large or does not continue the log. Nothing is applied.
-   * @throws {UndecodableEntryError} If a command cannot be decoded. Nothing is applied and the store fails.
-   * @throws {DivergenceError} If the term at the applied index differs. Nothing is applied and the store
-   *   fails.
+   * @param commands Revisions must be consecutive. Indexes may have gaps, and may repeat within the batch.
+   * @throws {InvalidArgumentError} If an argument has the wrong type. Nothing is applied.
+   * @throws {BatchRejectedError} If the batch does not continue from {@link applied}. Nothing is applied.
    * @throws {CorruptionError} If a stored row is corrupt. Nothing is applied and the store fails.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails. Otherwise nothing is applied.
    */
-  applyBatch(entries: readonly ApplyEntry[], options?: ApplyOptions): Promise<ApplyReport>
-  /** Resolves once `index` is applied. Rejects if `signal` aborts or the store closes or fails first. */
-  waitApplied(index: number, signal?: AbortSignal): Promise<AppliedState>
+  applyBatch(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+    return this.#mutex.run(() => {
+      this.#lifecycle.assertServing('apply')
+      return this.#writer.apply(commands, through)
+    })
+  }
+
+  /**
+   * Like {@link applyBatch}, but assigns the positions itself, for a store without a consensus log. Keys expire
+   * only when a call advances the time, which an empty list also does.
+   *
+   * @param options `time` is in milliseconds. Default: `Date.now()`.
+   * @throws {StateIdentityMismatchError} If the state belongs to a replica.
+   */
+  execute(
+    commands: readonly Command[],
+    options: { readonly time?: number | undefined } = {},
+  ): Promise<readonly ApplyResult[]> {
+    return this.#mutex.run(() => {
+      this.#lifecycle.assertServing('execute')
+      checkCommandList(commands)
+      checkOptions(options, ['time'])
+      if (this.#backend.storeId !== '')
+        throw new StateIdentityMismatchError(
+          this.name,
+          'it belongs to a replica. Propose the commands instead',
+        )
+      if (!this.#settings.isTtlEnabled) commands.forEach(checkNoTtl)
+      const { time = Date.now() } = options
+      const index = this.#backend.applied.index + 1
+      let { term, revision } = this.#backend.applied
+      const batch = commands.map((command) => ({ index, term, time, revision: ++revision, command }))
+      return this.#writer.apply(batch, { index, term, time, revision })
+    })
+  }
+
+  /** Returns the earliest expiry time of any live key, or `undefined` if none has a TTL. */
+  nextDeadline(): number | undefined {
+    return this.#read('read the expiry index', () => this.#writer.nextDeadline())
+  }
+
   /**
    * Returns the value of `key`, or `undefined` if it is missing or expired.
    *
    * @throws {CorruptionError} If the stored row is corrupt.
    */
-  get(key: Uint8Array): ReadValue | undefined
-  /** Reads several keys at the same applied index. */
-  getMulti(keys: readonly Uint8Array[]): GetMultiResult
-  scan(options: ScanOptions): ScanResult
-  view(): StateView
+  get(key: Uint8Array): ReadValue | undefined {
+    return this.#read('get', (state) => readValue(state, key))
+  }
+
+  /** Reads several keys at the same position. */
+  getMulti(keys: readonly Uint8Array[]): GetMultiResult {
+    return this.#read('get', (state) => readMany(state, keys))
+  }
+
+  /** Returns one page of keys in byte order. */
+  scan(options: ScanOptions): ScanResult {
+    return this.#read('scan', (state) => scanState(state, options))
+  }
+
+  /** Pins the current state for a series of consistent reads. */
+  view(): StateView {
+    const pin = this.#read('create a view', (state) => state.pin())
+    const view = new PinnedView(pin, this.#settings.maxViewAgeMs, () => this.#pins.delete(view))
+    this.#pins.add(view)
+    return view
+  }
+
   /** Returns the size of the live data, in time proportional to the number of uncollected expired keys. */
-  size(): StateSize
-  readonly expiries: ExpiryView
+  size(): StateSize {
+    return this.#read('read the size', visibleSize)
+  }
+
   /**
-   * Creates a snapshot while batches continue to be applied. It is durable when the promise resolves.
-   *
-   * @throws {SnapshotError} `inProgress` if another snapshot is being created.
+   * Yields a `reset` with the contents under `prefix`, and then each change in order, until the store closes.
+   * Another `reset` replaces the changes after a restore, when the consumer falls too far behind, or when more
+   * than 1,000 keys expire in one batch. A touch produces no event.
    */
-  createSnapshot(request?: CreateSnapshotRequest): Promise<SnapshotManifest>
-  /** Returns the manifest of the newest usable snapshot, if any. */
-  currentSnapshot(): Promise<SnapshotManifest | undefined>
-  /** Returns all readable snapshot manifests, newest first. */
-  listSnapshots(): Promise<SnapshotManifest[]>
+  watch(prefix: Uint8Array, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {
+    this.#lifecycle.assertServing('watch')
+    const state = (): StateReader | undefined => {
+      if (this.state === 'closed') return undefined
+      this.#lifecycle.assertOpen('watch')
+      return this.#backend
+    }
+    return this.#watchers.watch(state, prefix, options)
+  }
+
+  /** Flushes and captures the state. Batches can be applied while the image is read. */
+  snapshot(): Promise<StateSnapshot> {
+    return this.#whenDurable('create a snapshot', () => {
+      this.#writer.hitFailpoint('state.snapshot.begin', 'create a snapshot')
+      const native = this.#snapshotFormat === 'native' ? this.#backend.native : undefined
+      return this.#track(native?.take() ?? this.#encodePinned(encodeState))
+    })
+  }
+
   /**
-   * Opens a snapshot for reading.
+   * Atomically and durably replaces the state with a snapshot of either backend. Reads see the old state until
+   * then, and it remains active if the call fails.
    *
-   * @throws {SnapshotError} `notFound`, `corrupt` or `incomplete`.
+   * @throws {SnapshotError} `corrupt`, `incomplete`, or `mismatch` if the snapshot was not taken at `at`.
+   * @throws {FormatVersionError} If the snapshot has another format version.
+   * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
    */
-  openSnapshot(id: string): Promise<SnapshotSource>
-  /**
-   * Starts or resumes receiving a snapshot from another replica. The store keeps serving during the transfer.
-   *
-   * @throws {SnapshotError} `stale` if the snapshot is not newer than the applied state.
-   * @throws {StateIdentityMismatchError} If the snapshot has another cluster ID or TTL setting.
-   * @throws {FormatVersionError} If a newer version of Holdfast wrote the snapshot.
-   * @throws {DivergenceError} If the snapshot conflicts with the applied history.
-   */
-  beginInstall(manifest: SnapshotManifest): Promise<SnapshotInstall>
-  /** Makes all applied entries durable and returns the durable position. */
-  flush(): Promise<AppliedState>
+  restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
+    return this.#exclusive('restore', async () => {
+      checkPosition('at', at)
+      this.#writer.hitFailpoint('state.install.build', 'install')
+      const builder = await buildState(this.#backend, this.#whileOpen('restore', data), at)
+      await this.#writer.replace(builder, 'install')
+    })
+  }
+
+  /** Makes all applied batches durable and returns the durable position. */
+  flush(): Promise<AppliedState> {
+    return this.#whenDurable('flush', () => this.#backend.durable)
+  }
+
   /** Flushes, and writes a full checkpoint if the backend uses them. New batches wait until it completes. */
-  checkpoint(): Promise<AppliedState>
-  /** Atomically resets the store to its initial empty state and deletes all snapshots. */
-  reset(): Promise<void>
-  /** Garbage-collects up to `limit` expired keys and returns their number. Does not affect read results. */
-  collectExpired(limit: number): Promise<number>
-  /** Returns checksums for comparing replicas at the same applied index. */
-  digest(options?: DigestOptions): Promise<StateDigest>
-  [Symbol.asyncDispose](): Promise<void>
+  checkpoint(): Promise<AppliedState> {
+    return this.#exclusive('checkpoint', async () => {
+      await this.#writer.guard(() => this.#backend.checkpoint())
+      return this.#backend.durable
+    })
+  }
+
+  /**
+   * Atomically and durably returns the store to its initial empty state.
+   *
+   * @throws {StateIdentityMismatchError} If a replica has opened the store.
+   */
+  reset(): Promise<void> {
+    return this.#exclusive('reset', async () => {
+      if (this.#owner !== undefined)
+        throw new StateIdentityMismatchError(this.name, 'a replica is using it. Propose deletions instead')
+      await this.#writer.replace(await buildEmptyState(this.#backend), 'reset')
+    })
+  }
+
+  /** Garbage-collects up to `limit` expired keys and returns them in expiry order. Reads are not affected. */
+  collectExpired(limit: number): Promise<Uint8Array[]> {
+    return this.#exclusive('collect', () => {
+      checkLimit(limit)
+      return this.#writer.collect(limit)
+    })
+  }
+
+  /** Returns checksums for comparing replicas. They depend on neither the backend nor batch boundaries. */
+  async digest(options: DigestOptions = {}): Promise<StateDigest> {
+    const applied = this.applied()
+    if (options.deep !== true) return { at: applied, rollingChecksum: applied.rollingChecksum }
+    const { at, data, release } = await this.#whenDurable('compute a digest', () =>
+      this.#track(this.#encodePinned(encodeBlocks)),
+    )
+    try {
+      const hash = createHash('sha256')
+      for await (const chunk of data) hash.update(chunk)
+      return { at, rollingChecksum: at.rollingChecksum, sha256: hash.digest('hex') }
+    } finally {
+      release()
+    }
+  }
+
+  /** Calls {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #open(): Promise<RecoveryInfo> {
+    const { observer, create = this.#owner !== undefined } = this.#settings
+    const startedAt = performance.now()
+    this.#writer.hitFailpoint('state.open', 'open')
+    const recovery = await this.#backend.recover({ create, storeId: this.#owner ?? '' })
+    try {
+      if (this.state === 'closed') throw this.#lifecycle.unavailableError('open')
+      this.#checkOwner()
+    } catch (error) {
+      await this.#backend.close()
+      throw error
+    }
+    this.#lifecycle.transitionTo('stopped')
+    const { applied } = this.#backend
+    const durationMs = performance.now() - startedAt
+    const event = { log: this.name, durationMs, appliedIndex: applied.index, stats: () => this.#stats() }
+    notify(() => observer.onStateOpen?.({ ...event, discardedTail: recovery.discardedTail }))
+    return { ...recovery, applied, durationMs }
+  }
+
+  #checkOwner(): void {
+    const { storeId, directory } = this.#backend
+    if (this.#owner === undefined || this.#owner === storeId) return
+    const detail =
+      storeId === ''
+        ? 'was created without a replica. Use a new directory, and do not open the machine yourself'
+        : `belongs to another node (store ${storeId}, expected ${this.#owner}). Use this node's own state directory`
+    throw new StateIdentityMismatchError(this.name, `${directory.absolute} ${detail}`)
+  }
+
+  async #close(): Promise<void> {
+    await this.#opening?.catch(() => undefined)
+    this.#markClosed()
+    await this.#mutex.idle()
+    await this.#backend.close()
+  }
+
+  #markClosed(): void {
+    const { state, name: log } = this
+    this.#lifecycle.transitionTo('closed')
+    this.#watchers.invalidate()
+    for (const pin of this.#pins) pin.release()
+    if (state !== 'created' && state !== 'closed')
+      notify(() => this.#settings.observer.onStateClose?.({ log, hasFailed: state === 'failed' }))
+  }
+
+  #encodePinned(encode: typeof encodeState): StateImage {
+    const pin = this.#backend.pin()
+    return { chunks: encode(pin), release: () => pin.release() }
+  }
+
+  #track(image: StateImage): StateSnapshot {
+    this.#pins.add(image)
+    const release = (): void => {
+      this.#pins.delete(image)
+      image.release()
+    }
+    return { at: this.#backend.applied, data: this.#whileOpen('read a snapshot', image.chunks), release }
+  }
+
+  /** Passes `chunks` through, so that closing the store interrupts a long transfer with the usual error. */
+  async *#whileOpen(operation: string, chunks: MachineSnapshot['data']): AsyncIterable<Uint8Array> {
+    try {
+      for await (const chunk of chunks) {
+        this.#lifecycle.assertOpen(operation)
+        yield chunk
+      }
+    } catch (error) {
+      this.#lifecycle.assertOpen(operation)
+      throw error
+    }
+  }
+
+  #exclusive<T>(operation: string, body: () => Promise<T>): Promise<T> {
+    return this.#mutex.run(() => {
+      this.#lifecycle.assertOpen(operation)
+      return body()
+    })
+  }
+
+  #whenDurable<T>(operation: string, body: () => T): Promise<T> {
+    return this.#exclusive(operation, async () => {
+      await this.#writer.guard(() => this.#backend.sync())
+      // A pin taken after the store was closed would never be released.
+      this.#lifecycle.assertOpen(operation)
+      return body()
+    })
+  }
+
+  #read<T>(operation: string, read: (state: StateBackend) => T): T {
+    this.#lifecycle.assertServing(operation)
+    try {
+      return read(this.#backend)
+    } catch (error) {
+      this.#writer.reportIfUnreadable(error)
+      throw error
+    }
+  }
+
+  #stats(): StateStats {
+    const { applied, durable } = this.#backend
+    const { keys, expiringKeys } = visibleSize(this.#backend)
+    return {
+      appliedIndex: applied.index,
+      durableIndex: durable.index,
+      keys,
+      expiringKeys,
+      expiredKeys: this.#backend.counts().keys - keys,
+      sizeBytes: this.#backend.sizeBytes(),
+      hasFailed: this.state === 'failed',
+    }
+  }
 }

@@ -9,8 +9,8 @@ import type { Path } from '../files/index.ts'
 import { findJournal, readConsistentView, segmentName } from '../journal/index.ts'
 import { LmdbView } from '../lmdb/index.ts'
 import type { RowLimit, StateBackend } from './backend.ts'
-import { keyAfter } from './canonical/encode-state.ts'
-import type { Row, StateFormat, StateMetadata, StoredCounts } from './core/values.ts'
+import type { AppliedState, Row, StoredCounts } from './core/values.ts'
+import { keyAfter } from './core/values.ts'
 import { CheckpointFiles, checkpointName } from './files/checkpoint-files.ts'
 import { FilesBackend } from './files/files-backend.ts'
 import type { MemoryState } from './files/memory-state.ts'
@@ -21,9 +21,9 @@ import { stateDatabaseNames } from './lmdb/records.ts'
 import { LmdbTables } from './lmdb/tables.ts'
 
 export interface StateOnDisk {
-  readonly metadata: StateMetadata
+  readonly applied: AppliedState
   readonly counts: StoredCounts
-  readonly format: StateFormat
+  readonly storeId: string
   readonly discardedTail?: DiscardedTail | undefined
   /** Yields rows in key order. An unreadable row is yielded as its error. */
   rows(): Iterable<Row | CorruptionError | FormatVersionError>
@@ -43,7 +43,7 @@ const log = 'state'
 export async function openFileState(directory: Path): Promise<StateOnDisk> {
   const { journal, pins } = readConsistentView(directory, (pins) => {
     const journal = findJournal(directory, { log, kind: 'state machine' })
-    const { checkpoint, from } = latestRecoveryPoint(journal)
+    const { checkpoint, from } = latestRecoveryPoint(log, journal)
     const files = checkpoint === undefined ? [] : [checkpointName(checkpoint.number)]
     for (let { sequence } = from; sequence < journal.sequence; sequence++) files.push(segmentName(sequence))
     for (const file of files)
@@ -56,7 +56,7 @@ export async function openFileState(directory: Path): Promise<StateOnDisk> {
       state.release()
       pins.release()
     }
-    return { ...wrapFileState(state, recoveryPoint.format), discardedTail: journal.discardedTail, close }
+    return { ...wrapFileState(state, recoveryPoint.storeId), discardedTail: journal.discardedTail, close }
   } catch (error) {
     pins.release()
     throw error
@@ -66,7 +66,7 @@ export async function openFileState(directory: Path): Promise<StateOnDisk> {
 /** Opens the newest state that can be salvaged from a corrupt `FileStateMachine` directory. */
 export async function salvageFileState(directory: Path): Promise<StateOnDisk> {
   const { state, recoveryPoint } = await recoverCorruptState(createRecoveryContext(directory))
-  return wrapFileState(state, recoveryPoint.format)
+  return wrapFileState(state, recoveryPoint.storeId)
 }
 
 /**
@@ -85,8 +85,8 @@ export function openLmdbState(directory: string): StateOnDisk {
       stateDatabaseNames.flatMap((name) => view.openDatabase(name) ?? []),
     )
     return {
-      ...tables.metadata(),
-      format: tables.format(),
+      storeId: tables.storeId(),
+      ...tables.applied(),
       rows: () => tables.scanRows(),
       createIn: (to) =>
         new LmdbStateDisk({
@@ -94,7 +94,6 @@ export function openLmdbState(directory: string): StateOnDisk {
           directory: to.absolute,
           failpoints: undefined,
           allowUnlocked: false,
-          create: true,
         }),
       close: () => view.close(),
     }
@@ -108,13 +107,13 @@ function createRecoveryContext(directory: Path) {
   return { directory, log, checkpoints: new CheckpointFiles(directory, log, undefined) }
 }
 
-function wrapFileState(state: MemoryState, format: StateFormat): StateOnDisk {
+function wrapFileState(state: MemoryState, storeId: string): StateOnDisk {
   return {
-    metadata: state.metadata,
+    applied: state.applied,
     counts: state.counts,
-    format,
+    storeId,
     rows: () => readRows(state),
-    createIn: (to) => new FilesBackend(to.absolute, { fileSystem: to.fileSystem, create: true }),
+    createIn: (to) => new FilesBackend(to.absolute, { fileSystem: to.fileSystem }),
     close: () => state.release(),
   }
 }

@@ -7,8 +7,6 @@ export type StateSite =
   | 'state.apply.after'
   | 'state.collect'
   | 'state.snapshot.begin'
-  | 'state.snapshot.written'
-  | 'state.install.block'
   | 'state.install.build'
   | 'state.install.publish'
   | 'state.reset.publish'
@@ -19,7 +17,7 @@ interface StateFailpointSite extends FailpointSite {
 
 const failsCleanly =
   'the operation fails with no effect; return(EIO) or return(ENOSPC) simulates that disk error'
-const installFails = 'the installation fails, received blocks are kept, and the old state remains active'
+const installFails = 'the restore fails and the old state remains active'
 
 export const stateSites: readonly StateFailpointSite[] = [
   { name: 'state.open', description: 'Before the state machine starts recovery.', onReturn: 'opening fails' },
@@ -40,23 +38,13 @@ export const stateSites: readonly StateFailpointSite[] = [
     onReturn: 'the snapshot fails and leaves no files',
   },
   {
-    name: 'state.snapshot.written',
-    description: 'After the snapshot image and manifest are written, before they are published.',
-    onReturn: 'the snapshot fails and leaves no files',
-  },
-  {
-    name: 'state.install.block',
-    description: 'After a snapshot block is verified, before it is written.',
-    onReturn: 'the block is not stored',
-  },
-  {
     name: 'state.install.build',
-    description: 'After all blocks are verified, before the new state is built from them.',
+    description: 'Before a new state is built from a snapshot.',
     onReturn: installFails,
   },
   {
     name: 'state.install.publish',
-    description: 'After the new state is durable and its snapshot is published, before it is activated.',
+    description: 'After the new state is durable, before it is activated.',
     onReturn: installFails,
   },
   {

@@ -16,7 +16,7 @@ export async function openStateInFiles(directory: Path): Promise<Store> {
     const state = await salvageFileState(directory)
     const extent = new CorruptionError(
       { log: 'state' },
-      `changes after index ${state.metadata.applied.index} are lost, unless the log still has them`,
+      `changes after index ${state.applied.index} are lost, unless the log still has them`,
     )
     return { ...toStore(state, 'state machine on files'), openErrors: [error, extent] }
   }
@@ -28,8 +28,7 @@ export async function openStateInLmdb(directory: string): Promise<Store> {
 }
 
 function toStore(state: StateOnDisk, kind: string): Store {
-  const { metadata, counts, format } = state
-  const { applied, membership } = metadata
+  const { applied, counts, storeId } = state
   return {
     kind,
     unit: 'keys',
@@ -40,9 +39,8 @@ function toStore(state: StateOnDisk, kind: string): Store {
     summary: () => ({
       applied: { index: applied.index, term: applied.term },
       checksum: applied.rollingChecksum.toString(16).padStart(8, '0'),
-      ...(applied.clock > 0 && { clock: new Date(applied.clock).toISOString() }),
-      cluster: format.clusterId || undefined,
-      members: membership && { index: membership.at.index, data: membership.bytes },
+      ...(applied.time > 0 && { clock: new Date(applied.time).toISOString() }),
+      revision: applied.revision,
       ...counts,
     }),
     *items(progress) {
@@ -50,8 +48,8 @@ function toStore(state: StateOnDisk, kind: string): Store {
         progress.advance(1)
         if (row instanceof Error) yield row as IntegrityError
         else {
-          const { key, createIndex, modIndex, expireAt, value } = row
-          yield { key, createIndex, modIndex, ...(expireAt !== undefined && { expireAt }), data: value }
+          const { key, createRevision, modRevision, expireAt, value } = row
+          yield { key, createRevision, modRevision, ...(expireAt !== undefined && { expireAt }), data: value }
         }
       }
     },
@@ -68,7 +66,7 @@ function toStore(state: StateOnDisk, kind: string): Store {
             ),
           ]
       const target = state.createIn(to)
-      await target.recover(format)
+      await target.recover({ create: true, storeId })
       try {
         const builder = await target.build()
         let rows = []
@@ -79,7 +77,7 @@ function toStore(state: StateOnDisk, kind: string): Store {
           rows = []
         }
         await builder.add(rows)
-        await builder.finish(metadata)
+        await builder.finish(applied)
         await builder.publish()
         return []
       } finally {

@@ -3,12 +3,16 @@
  * the background, many per transaction (group commit). Changes that a crash loses from the buffer are
  * replayed from the log.
  */
+
 import { CorruptionError, WriteFailedError } from '../../base/index.ts'
+import type { Path } from '../../files/index.ts'
 import type {
   BackendRecovery,
+  DiskBuilder,
   ExpiryRange,
   NativeImages,
   PinnedState,
+  RecoverOptions,
   RowLimit,
   RowRange,
   StateBackend,
@@ -25,9 +29,8 @@ import {
   emptyCounts,
   keyToString,
   type Row,
-  type StateFormat,
-  type StateMetadata,
   type StoredCounts,
+  summarizeRow,
 } from '../core/values.ts'
 import { ChangeBuffer } from './change-buffer.ts'
 import { LayeredState } from './layered-state.ts'
@@ -42,7 +45,7 @@ const orphanedFlushes = new Map<string, Promise<unknown>>()
 
 export class BufferedBackend implements StateBackend {
   readonly name: string
-  readonly directory: string
+  readonly directory: Path
   readonly native: NativeImages | undefined
   readonly #disk: StateDisk
   #changes = new ChangeBuffer()
@@ -61,31 +64,29 @@ export class BufferedBackend implements StateBackend {
     this.#disk = disk
     const { native } = disk
     this.native = native && {
-      kind: native.kind,
       take: () => native.take(),
-      build: async (path) => {
-        const builder = await native.build(path)
-        const { metadata, format, counts } = builder
-        return { ...this.#wrapBuilder(builder), metadata, format, counts }
+      load: async (chunks) => {
+        const { builder, applied } = await native.load(chunks)
+        return { builder: this.#wrapBuilder(builder), applied }
       },
     }
   }
 
-  get metadata(): StateMetadata {
-    return this.#layered.metadata
+  get applied(): AppliedState {
+    return this.#layered.applied
   }
 
-  get format(): StateFormat {
-    return this.#disk.format
+  get storeId(): string {
+    return this.#disk.storeId
   }
 
   get durable(): AppliedState {
-    return this.#disk.metadata.applied
+    return this.#disk.applied
   }
 
-  async recover(format: StateFormat): Promise<BackendRecovery> {
-    await orphanedFlushes.get(this.directory)
-    const recovery = await this.#disk.recover(format)
+  async recover(options: RecoverOptions): Promise<BackendRecovery> {
+    await orphanedFlushes.get(this.directory.absolute)
+    const recovery = await this.#disk.recover(options)
     this.#resetToDisk()
     return recovery
   }
@@ -97,7 +98,7 @@ export class BufferedBackend implements StateBackend {
   borrowRow(key: Uint8Array, keyString: string): Row | undefined {
     const change = this.#changes.get(keyString)
     if (change !== undefined) return change.row === undefined ? undefined : viewPackedRow(change.row, key)
-    return this.#disk.borrowRow === undefined ? this.#disk.row(key) : this.#disk.borrowRow(key, keyString)
+    return this.#disk.borrowRow(key, keyString)
   }
 
   rows(range: RowRange, limit: RowLimit): Row[] {
@@ -118,7 +119,7 @@ export class BufferedBackend implements StateBackend {
   }
 
   collect(expiries: readonly ExpiryEntry[]): void {
-    this.#change(this.#toDeletions(expiries), this.metadata)
+    this.#change(this.#toDeletions(expiries), this.applied)
   }
 
   counts(): StoredCounts {
@@ -136,13 +137,13 @@ export class BufferedBackend implements StateBackend {
 
   pin(): PinnedState {
     const pin = this.#disk.pin()
-    if (this.#changes.size === 0) return pin
-    const state = new LayeredState(this.metadata, pin, this.#changes.copy())
+    if (this.#isFlushed) return pin
+    const state = new LayeredState(this.applied, pin, this.#changes.copy())
     return Object.assign(state, { release: () => pin.release() })
   }
 
-  async build(): Promise<StateBuilder> {
-    return this.#wrapBuilder(await this.#disk.build())
+  build(): StateBuilder {
+    return this.#wrapBuilder(this.#disk.build())
   }
 
   sizeBytes(): number {
@@ -160,8 +161,8 @@ export class BufferedBackend implements StateBackend {
     this.#markClosed()
     const inFlight = this.#inFlight
       ?.catch(() => undefined)
-      .finally(() => orphanedFlushes.delete(this.directory))
-    if (inFlight !== undefined) orphanedFlushes.set(this.directory, inFlight)
+      .finally(() => orphanedFlushes.delete(this.directory.absolute))
+    if (inFlight !== undefined) orphanedFlushes.set(this.directory.absolute, inFlight)
     this.#disk.simulateCrash()
   }
 
@@ -170,13 +171,13 @@ export class BufferedBackend implements StateBackend {
     return this.#state
   }
 
-  #wrapBuilder(builder: StateBuilder): StateBuilder {
+  #wrapBuilder(builder: DiskBuilder): StateBuilder {
     return {
       add: (rows) => builder.add(rows),
-      finish: (metadata) => builder.finish(metadata),
+      finish: (applied) => builder.finish(applied),
       publish: async () => {
         await this.#inFlight
-        await builder.publish()
+        builder.publish()
         this.#resetToDisk()
       },
       discard: () => builder.discard(),
@@ -187,7 +188,7 @@ export class BufferedBackend implements StateBackend {
   #resetToDisk(): void {
     this.#changes = new ChangeBuffer()
     this.#counts = this.#disk.counts()
-    this.#state = new LayeredState(this.#disk.metadata, this.#disk, this.#changes)
+    this.#state = new LayeredState(this.#disk.applied, this.#disk, this.#changes)
   }
 
   #toDeletions(expiries: readonly ExpiryEntry[]): [string, RowChange][] {
@@ -196,11 +197,11 @@ export class BufferedBackend implements StateBackend {
       if (before?.expireAt !== expireAt) {
         throw new CorruptionError({ log: this.name }, 'an expiry index entry does not match its row')
       }
-      return [keyToString(key), { key, before, after: undefined }]
+      return [keyToString(key), { key, before: summarizeRow(before), after: undefined }]
     })
   }
 
-  #change(rows: Iterable<[string, RowChange]>, metadata: StateMetadata): void {
+  #change(rows: Iterable<[string, RowChange]>, applied: AppliedState): void {
     const counts = new RowCounter(this.#counts)
     for (const [keyString, change] of rows) {
       if (change.before !== undefined) counts.remove(change.before)
@@ -208,7 +209,7 @@ export class BufferedBackend implements StateBackend {
       this.#changes.add(keyString, change)
     }
     this.#counts = counts.counts
-    if (metadata !== this.metadata) this.#state = new LayeredState(metadata, this.#disk, this.#changes)
+    if (applied !== this.applied) this.#state = new LayeredState(applied, this.#disk, this.#changes)
   }
 
   #reachesThreshold(factor: number): boolean {
@@ -244,7 +245,7 @@ export class BufferedBackend implements StateBackend {
     if (this.#isFlushed) return
     try {
       await this.#disk.write({
-        metadata: this.metadata,
+        applied: this.applied,
         counts: this.#counts,
         rows: this.#changes.beginFlush(),
       })
@@ -257,7 +258,7 @@ export class BufferedBackend implements StateBackend {
   }
 
   get #isFlushed(): boolean {
-    return this.#changes.size === 0 && this.metadata === this.#disk.metadata
+    return this.#changes.size === 0 && this.applied === this.#disk.applied
   }
 
   #markClosed(): void {

@@ -1,25 +1,25 @@
 /** A reader that overlays buffered changes on the on-disk state. */
 
 import type { ExpiryRange, RowLimit, RowRange, StateReader } from '../backend.ts'
-import { keyAfter } from '../canonical/encode-state.ts'
 import { unpackRow } from '../core/packed-row.ts'
 import {
+  type AppliedState,
   compareExpiries,
   type ExpiryEntry,
+  keyAfter,
   keyToString,
   type Row,
-  type StateMetadata,
 } from '../core/values.ts'
 import type { ChangeBuffer } from './change-buffer.ts'
 
 export class LayeredState implements StateReader {
-  readonly metadata: StateMetadata
+  readonly applied: AppliedState
   readonly #disk: StateReader
   readonly #changes: ChangeBuffer
 
   /** @param disk May already contain some of `changes`, or receive them while this reader is in use. */
-  constructor(metadata: StateMetadata, disk: StateReader, changes: ChangeBuffer) {
-    this.metadata = metadata
+  constructor(applied: AppliedState, disk: StateReader, changes: ChangeBuffer) {
+    this.applied = applied
     this.#disk = disk
     this.#changes = changes
   }

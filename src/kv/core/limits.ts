@@ -3,7 +3,6 @@
  * committed command is valid. They are well within the limits of every backend, so a valid command can always
  * be stored.
  */
-import { maxMembershipBytes } from '../../raft/index.ts'
 
 /** Maximum key length. The minimum is one byte. */
 export const maxKeyBytes = 1024
@@ -12,4 +11,3 @@ export const maxValueBytes: number = 8 * 1024 * 1024
 export const maxTtlMs = 9_000_000_000_000
 /** Upper bound of the replicated clock and of expiry times. */
 export const maxClockMs: number = Number.MAX_SAFE_INTEGER
-export { maxMembershipBytes }

@@ -3,12 +3,12 @@
  * pauses, which grow with the number of live objects: a `Row` is about six objects, but a short packed row is
  * one string.
  *
- * Layout: u64 createIndex, u64 modIndex, u64 expireAt (0 for no TTL), value. The key is stored separately.
+ * Layout: u64 createRevision, u64 modRevision, u64 expireAt (0 for no TTL), value. The key is stored separately.
  */
 import { readU64, writeU64 } from '../../codec/index.ts'
 import { type Row, stringToKey } from './values.ts'
 
-const offsets = { createIndex: 0, modIndex: 8, expireAt: 16, value: 24 } as const
+const offsets = { createRevision: 0, modRevision: 8, expireAt: 16, value: 24 } as const
 
 /** Size of a packed row with an empty value. */
 export const minPackedBytes: number = offsets.value
@@ -30,8 +30,8 @@ export function packRow(row: Row): PackedRow {
   const size = offsets.value + row.value.length
   const isShort = row.value.length <= maxStringValueBytes
   const bytes = isShort ? scratch : new Uint8Array(size)
-  writeU64(bytes, offsets.createIndex, row.createIndex)
-  writeU64(bytes, offsets.modIndex, row.modIndex)
+  writeU64(bytes, offsets.createRevision, row.createRevision)
+  writeU64(bytes, offsets.modRevision, row.modRevision)
   writeU64(bytes, offsets.expireAt, row.expireAt ?? 0)
   bytes.set(row.value, offsets.value)
   return isShort ? scratch.toString('latin1', 0, size) : bytes
@@ -53,8 +53,8 @@ export function viewPackedRow(packed: PackedRow, key: Uint8Array): Row {
   return {
     key,
     value: bytes.subarray(offsets.value),
-    createIndex: readU64(bytes, offsets.createIndex),
-    modIndex: readU64(bytes, offsets.modIndex),
+    createRevision: readU64(bytes, offsets.createRevision),
+    modRevision: readU64(bytes, offsets.modRevision),
     expireAt: expireAt === 0 ? undefined : expireAt,
   }
 }

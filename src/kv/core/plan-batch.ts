@@ -1,49 +1,48 @@
 /**
- * Computes the effects of a batch before anything is written. Each entry sees the effects of earlier entries,
+ * Computes the effects of a batch before anything is written. Each command sees the effects of earlier ones,
  * and the changes are merged into one write set. The resulting state is therefore independent of batch
  * boundaries.
  */
 
-import type { LogId } from '../../raft/index.ts'
-import { type ApplyState, apply, type DecodedEntry } from './apply.ts'
-import { type AppliedEntry, advanceApplied, type Effect, encodeAppliedEntry } from './effects.ts'
+import { crc32 } from '../../codec/index.ts'
+import { type ApplyState, type Decision, decide } from './apply.ts'
+import type { BatchCommand } from './check-batch.ts'
+import { type Effect, encodeEffect } from './effects.ts'
 import type { ResultCode } from './result-codes.ts'
 import {
-  type AppliedMembership,
   type AppliedState,
   compareExpiries,
   type ExpiryEntry,
   keyToString,
   type Row,
-  type StateFormat,
-  type StateMetadata,
+  type RowSummary,
+  type StatePosition,
+  summarizeRow,
 } from './values.ts'
 
 /** Read access to the state before the batch. */
 export interface PlanReader {
-  readonly metadata: StateMetadata
-  row(key: Uint8Array): Row | undefined
+  readonly applied: AppliedState
   /**
    * Returns a row without copying its value, which is valid until the state changes. The returned key must
-   * remain valid longer, because a delete or touch uses it while the batch is written. If this method is
-   * absent, the planner uses {@link row}.
+   * remain valid longer, because a delete or touch uses it while the batch is written.
    *
    * @param keyString The result of `keyToString(key)`.
    */
-  borrowRow?(key: Uint8Array, keyString: string): Row | undefined
+  borrowRow(key: Uint8Array, keyString: string): Row | undefined
   /** Returns up to `limit` expiry index entries with `from <= expireAt < to`, in index order. */
   expiries(range: { readonly from: number; readonly to: number }, limit: number): ExpiryEntry[]
 }
 
-/** The result of applying one entry. */
-export interface ApplyResult extends LogId {
+/** The result of applying one command. */
+export interface ApplyResult {
   /** Whether the code is `OK`. */
   readonly ok: boolean
   readonly code: ResultCode
-  /** Whether the command changed a key or set the membership. */
+  /** Whether the command changed a key. */
   readonly changed: boolean
-  /** Previous value, present only with `wantPrev`. `null` if the key was missing or the command has none. */
-  readonly prev?: { readonly value: Uint8Array; readonly modIndex: number } | null
+  /** Revision of the command, which is unique and increasing. Use it as a fencing token. */
+  readonly revision: number
   /** New expiry time on the replicated clock, in milliseconds. Present only if the command set a TTL. */
   readonly expireAt?: number
 }
@@ -52,62 +51,60 @@ export interface ApplyResult extends LogId {
 export interface RowChange {
   readonly key: Uint8Array
   /** Stored row before the batch, even if it has expired. */
-  readonly before: Row | undefined
+  readonly before: RowSummary | undefined
   readonly after: Row | undefined
 }
 
 export interface BatchPlan {
-  readonly after: StateMetadata
-  /** Effect record of each entry. See `encodeAppliedEntry`. */
+  readonly after: AppliedState
+  /** Effect record of each command. See `encodeEffect`. */
   readonly encoded: readonly Uint8Array[]
   /** Changed rows, indexed by `keyToString(key)`. Keys and values may alias the caller's buffers. */
   readonly rows: ReadonlyMap<string, RowChange>
   readonly results: readonly ApplyResult[]
-  /** Keys that expired during the batch, in expiry order, or `truncated` above {@link maxExpiredKeys}. */
-  readonly expired: readonly Uint8Array[] | 'truncated'
+  /** All changes in order, or `undefined` if they were not requested or too many keys expired. */
+  readonly changes: readonly KeyChange[] | undefined
 }
 
-interface PlanOptions {
-  readonly format: StateFormat
-  readonly wantPrev: boolean
-}
+/** A change that watchers see. Keys and values may alias the caller's buffers. */
+export type KeyChange =
+  | ({ readonly kind: 'put'; readonly revision: number } & Row)
+  | { readonly kind: 'delete' | 'expire'; readonly revision: number; readonly key: Uint8Array }
 
-/** Maximum number of expired keys listed in an `ApplyReport`. */
-export const maxExpiredKeys = 1000
+/** Maximum number of expiries listed per batch, because one step of the clock can expire the entire state. */
+const maxExpiredKeys = 1000
 
 export function planBatch(
   reader: PlanReader,
-  entries: readonly DecodedEntry[],
-  options: PlanOptions,
+  commands: readonly BatchCommand[],
+  through: StatePosition,
+  listsChanges: boolean,
 ): BatchPlan {
-  return new Planner(reader, options).plan(entries)
+  return new Planner(reader, listsChanges).plan(commands, through)
 }
 
 class Planner implements ApplyState {
   readonly #reader: PlanReader
-  readonly #options: PlanOptions
   readonly #rows = new Map<string, RowChange>()
-  readonly #expired: Uint8Array[] = []
+  #changes: KeyChange[] | undefined
+  #expiredKeys = 0
   #lastRead: { readonly keyString: string; readonly row: Row | undefined } | undefined
   #lastKey: Uint8Array | undefined
   #lastKeyString = ''
-  #isTruncated = false
-  #applied: AppliedState
-  #membership: AppliedMembership | undefined
+  #time: number
   /** Cached lower bound on the next expiry time of a stored row, or `undefined` if not yet looked up. */
   #nextStoredExpiry: number | undefined
   /** Lower bound on the next expiry time of a row changed by this batch. */
   #nextChangedExpiry = Number.POSITIVE_INFINITY
 
-  constructor(reader: PlanReader, options: PlanOptions) {
+  constructor(reader: PlanReader, listsChanges: boolean) {
     this.#reader = reader
-    this.#options = options
-    this.#applied = reader.metadata.applied
-    this.#membership = reader.metadata.membership
+    this.#time = reader.applied.time
+    this.#changes = listsChanges ? [] : undefined
   }
 
-  get clock(): number {
-    return this.#applied.clock
+  get time(): number {
+    return this.#time
   }
 
   row(key: Uint8Array): Row | undefined {
@@ -116,56 +113,44 @@ class Planner implements ApplyState {
     return changed === undefined ? this.#stored(keyString, key) : changed.after
   }
 
-  plan(entries: readonly DecodedEntry[]): BatchPlan {
+  plan(commands: readonly BatchCommand[], through: StatePosition): BatchPlan {
     const encoded: Uint8Array[] = []
-    const results = entries.map((entry) => {
-      const outcome = apply(this, entry, this.#options.format)
-      const bytes = encodeAppliedEntry(outcome.entry)
-      encoded.push(bytes)
-      this.#recordExpired(outcome.entry.clock)
-      this.#applyEntry(outcome.entry, bytes)
-      return toResult(entry, outcome, this.#options.wantPrev)
+    let { rollingChecksum } = this.#reader.applied
+    const results = commands.map(({ command, time, revision }) => {
+      this.#advanceTime(time, revision - 1)
+      const decision = decide(this, command, revision)
+      const record = encodeEffect(decision.code, decision.effect)
+      encoded.push(record)
+      rollingChecksum = crc32(record, rollingChecksum)
+      this.#applyEffect(decision.effect, revision)
+      return toResult(decision, revision)
     })
-    return {
-      after: Object.freeze({ applied: Object.freeze(this.#applied), membership: this.#membership }),
-      encoded,
-      rows: this.#rows,
-      results,
-      expired: this.#isTruncated ? 'truncated' : this.#expired,
-    }
+    const { index, term, time, revision } = through
+    this.#advanceTime(time, revision)
+    const after = Object.freeze({ index, term, time: this.#time, revision, rollingChecksum })
+    return { after, encoded, rows: this.#rows, results, changes: this.#changes }
   }
 
-  #applyEntry(entry: AppliedEntry, encoded: Uint8Array): void {
-    for (const effect of entry.effects) this.#applyEffect(entry, effect)
-    this.#applied = advanceApplied(this.#applied, entry, encoded)
-  }
-
-  #applyEffect({ index, term }: LogId, effect: Effect): void {
-    switch (effect.kind) {
-      case 'put':
-        this.#change(effect.row.key, effect.row)
-        return
-      case 'delete':
-        this.#change(effect.key, undefined)
-        return
-      case 'touch': {
-        const row = this.row(effect.key)
-        // Copy the value, because writing the batch may move the stored bytes.
-        this.#change(effect.key, row && { ...row, value: Buffer.from(row.value), expireAt: effect.expireAt })
-        return
-      }
-      case 'membership':
-        this.#membership = Object.freeze({ at: { index, term }, bytes: effect.bytes })
-        return
-      default:
-        effect satisfies never
+  #applyEffect(effect: Effect, revision: number): void {
+    if (effect.kind === 'put') {
+      this.#change(effect.row.key, effect.row)
+      this.#changes?.push({ kind: 'put', revision, ...effect.row })
+    } else if (effect.kind === 'delete') {
+      this.#change(effect.key, undefined)
+      this.#changes?.push({ ...effect, revision })
+    } else if (effect.kind === 'touch') {
+      const row = this.row(effect.key) as Row
+      // Copy a stored value, because writing the batch may move its bytes.
+      const value = this.#rows.has(this.#keyToString(effect.key)) ? row.value : Buffer.from(row.value)
+      this.#change(effect.key, { ...row, value, expireAt: effect.expireAt })
     }
   }
 
   #change(key: Uint8Array, after: Row | undefined): void {
     const keyString = this.#keyToString(key)
     const existing = this.#rows.get(keyString)
-    const before = existing === undefined ? this.#stored(keyString, key) : existing.before
+    const stored = existing ? undefined : this.#stored(keyString, key)
+    const before = stored ? summarizeRow(stored) : existing?.before
     this.#rows.set(keyString, { key, before, after })
     if (after?.expireAt !== undefined)
       this.#nextChangedExpiry = Math.min(this.#nextChangedExpiry, after.expireAt)
@@ -183,23 +168,20 @@ class Planner implements ApplyState {
   /** Reads a stored row. Caches the last result, because a command reads its key before changing it. */
   #stored(keyString: string, key: Uint8Array): Row | undefined {
     if (this.#lastRead?.keyString !== keyString)
-      this.#lastRead = { keyString, row: this.#read(keyString, key) }
+      this.#lastRead = { keyString, row: this.#reader.borrowRow(key, keyString) }
     return this.#lastRead.row
   }
 
-  #read(keyString: string, key: Uint8Array): Row | undefined {
-    const reader = this.#reader
-    return reader.borrowRow === undefined ? reader.row(key) : reader.borrowRow(key, keyString)
-  }
-
-  /** Records the keys that expire when the clock advances to `clock`. */
-  #recordExpired(clock: number): void {
-    if (clock === this.clock || this.#isTruncated) return
-    const range = { from: this.clock + 1, to: clock + 1 }
+  /** Advances the clock, and lists the keys that expire as a result. */
+  #advanceTime(time: number, revision: number): void {
+    if (time <= this.#time) return
+    const range = { from: this.#time + 1, to: time + 1 }
+    this.#time = time
+    if (this.#changes === undefined) return
     const expired = [...this.#storedExpiries(range), ...this.#changedExpiries(range)].sort(compareExpiries)
-    this.#isTruncated = this.#expired.length + expired.length > maxExpiredKeys
-    // Copy the keys, because they are returned to the caller and may alias its buffers.
-    this.#expired.push(...expired.map(({ key }) => new Uint8Array(key)))
+    this.#expiredKeys += expired.length
+    if (this.#expiredKeys > maxExpiredKeys) this.#changes = undefined
+    else for (const { key } of expired) this.#changes.push({ kind: 'expire', revision, key })
   }
 
   #storedExpiries(range: { readonly from: number; readonly to: number }): ExpiryEntry[] {
@@ -231,23 +213,8 @@ class Planner implements ApplyState {
   }
 }
 
-/** Copies the previous value, which aliases the caller's buffer if it was written earlier in the batch. */
-function copyPrevious({ value, modIndex }: Row): NonNullable<ApplyResult['prev']> {
-  return { value: new Uint8Array(value), modIndex }
-}
-
-function toResult({ index, term }: LogId, outcome: ReturnType<typeof apply>, wantPrev: boolean): ApplyResult {
-  const { previous, isChanged, expireAt } = outcome
-  const { code } = outcome.entry
-  // Assign the optional fields below, because object spread would cost microseconds per entry.
-  const result: { -readonly [K in keyof ApplyResult]: ApplyResult[K] } = {
-    index,
-    term,
-    ok: code === 'OK',
-    code,
-    changed: isChanged,
-  }
-  if (wantPrev) result.prev = previous ? copyPrevious(previous) : null
-  if (expireAt !== undefined) result.expireAt = expireAt
-  return result
+function toResult({ code, effect, expireAt }: Decision, revision: number): ApplyResult {
+  const ok = code === 'OK'
+  const changed = effect.kind !== 'none'
+  return expireAt === undefined ? { ok, code, changed, revision } : { ok, code, changed, revision, expireAt }
 }

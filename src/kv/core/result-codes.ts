@@ -1,19 +1,16 @@
 /**
- * Result codes of applied entries. Add new codes only at the end, because their positions are stored and feed
- * the rolling checksum. `DUPLICATE` and `SESSION_EXPIRED` are reserved for exactly-once sessions.
+ * Result codes of commands. Add new codes only at the end, because their positions are stored and feed
+ * the rolling checksum.
  */
 export const resultCodes = [
   'OK',
   'CAS_MISMATCH',
   'NOT_FOUND',
-  'ALREADY_APPLIED',
-  'DUPLICATE',
-  'SESSION_EXPIRED',
   'KEY_EMPTY',
   'KEY_TOO_LONG',
   'VALUE_TOO_LARGE',
   'TTL_INVALID',
-  'TTL_DISABLED',
+  'MALFORMED',
 ] as const
 
 export type ResultCode = (typeof resultCodes)[number]

@@ -1,12 +1,19 @@
 /**
- * Self-contained row encoding: u16 key length, u32 value length, u64 createIndex, u64 modIndex, u64 expireAt
+ * Self-contained row encoding: u16 key length, u32 value length, u64 createRevision, u64 modRevision, u64 expireAt
  * (0 for no TTL), key, value. Integers are big-endian. The enclosing record, page or block provides the
  * checksum.
  */
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../codec/index.ts'
 import type { Row } from './values.ts'
 
-const offsets = { keyBytes: 0, valueBytes: 2, createIndex: 6, modIndex: 14, expireAt: 22, key: 30 } as const
+const offsets = {
+  keyBytes: 0,
+  valueBytes: 2,
+  createRevision: 6,
+  modRevision: 14,
+  expireAt: 22,
+  key: 30,
+} as const
 
 export const rowHeaderBytes: number = offsets.key
 
@@ -18,8 +25,8 @@ export function rowBytes(row: Row): number {
 export function writeRow(bytes: Uint8Array, from: number, row: Row): number {
   writeU16(bytes, from, row.key.length)
   writeU32(bytes, from + offsets.valueBytes, row.value.length)
-  writeU64(bytes, from + offsets.createIndex, row.createIndex)
-  writeU64(bytes, from + offsets.modIndex, row.modIndex)
+  writeU64(bytes, from + offsets.createRevision, row.createRevision)
+  writeU64(bytes, from + offsets.modRevision, row.modRevision)
   writeU64(bytes, from + offsets.expireAt, row.expireAt ?? 0)
   bytes.set(row.key, from + offsets.key)
   bytes.set(row.value, from + offsets.key + row.key.length)
@@ -46,8 +53,8 @@ export function rowAt(bytes: Uint8Array, from: number, key?: Uint8Array): Row {
   return {
     key: key ?? bytes.subarray(from + offsets.key, valueFrom),
     value: bytes.subarray(valueFrom, rowEnd(bytes, from)),
-    createIndex: readU64(bytes, from + offsets.createIndex),
-    modIndex: readU64(bytes, from + offsets.modIndex),
+    createRevision: readU64(bytes, from + offsets.createRevision),
+    modRevision: readU64(bytes, from + offsets.modRevision),
     expireAt: expireAt === 0 ? undefined : expireAt,
   }
 }

@@ -1,4 +1,5 @@
-import type { Row, StoredCounts } from './values.ts'
+import { readU64, writeU64 } from '../../codec/index.ts'
+import { type Row, type RowSummary, type StoredCounts, summarizeRow } from './values.ts'
 
 /** Maintains `StoredCounts` as rows are added and removed. */
 export class RowCounter implements StoredCounts {
@@ -17,16 +18,31 @@ export class RowCounter implements StoredCounts {
   }
 
   add(row: Row): void {
-    this.#change(row, 1)
+    this.#change(summarizeRow(row), 1)
   }
 
-  remove(row: Row): void {
+  remove(row: RowSummary): void {
     this.#change(row, -1)
   }
 
-  #change({ key, value, expireAt }: Row, sign: 1 | -1): void {
+  #change({ bytes, expireAt }: RowSummary, sign: 1 | -1): void {
     this.keys += sign
-    this.bytes += sign * (key.length + value.length)
+    this.bytes += sign * bytes
     if (expireAt !== undefined) this.expiringKeys += sign
   }
+}
+
+export const countsBytes = 24
+
+/** Encodes u64 rows, u64 rows with a TTL, and u64 key and value bytes. */
+export function encodeCounts(counts: StoredCounts): Uint8Array {
+  const bytes = new Uint8Array(countsBytes)
+  writeU64(bytes, 0, counts.keys)
+  writeU64(bytes, 8, counts.expiringKeys)
+  writeU64(bytes, 16, counts.bytes)
+  return bytes
+}
+
+export function decodeCounts(bytes: Uint8Array): StoredCounts {
+  return { keys: readU64(bytes, 0), expiringKeys: readU64(bytes, 8), bytes: readU64(bytes, 16) }
 }

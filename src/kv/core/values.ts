@@ -1,11 +1,13 @@
-/** The data model of the key-value store: rows, expiry times, the applied position and the membership. */
-import type { LogId } from '../../raft/index.ts'
+/** The data model of the key-value store: rows, expiry times and the applied position. */
+import { readU32, readU64, writeU32, writeU64 } from '../../codec/index.ts'
+import type { Position } from '../../replica/index.ts'
 
-/** The position of the last applied entry, with the clock and checksum at that point. Immutable. */
-export interface AppliedState extends LogId {
-  /** Replicated clock: the highest timestamp applied so far, in milliseconds. Initially 0. */
-  readonly clock: number
-  /** Unsigned CRC-32 over the effects of all applied entries. Equal on all replicas at the same index. */
+/** A position without the machine version, which is always 1 for this store. */
+export type StatePosition = Omit<Position, 'version'>
+
+/** The position of the last applied batch. Immutable. */
+export interface AppliedState extends StatePosition {
+  /** Unsigned CRC-32 over the effects of all commands. Equal on all replicas at the same revision. */
   readonly rollingChecksum: number
 }
 
@@ -13,24 +15,40 @@ export interface AppliedState extends LogId {
 export const initialAppliedState: AppliedState = Object.freeze({
   index: 0,
   term: 0,
-  clock: 0,
+  time: 0,
+  revision: 0,
   rollingChecksum: 0,
 })
 
-/** The cluster membership in the consensus engine's own encoding, and the ID of the entry that set it. */
-export interface AppliedMembership {
-  readonly at: LogId
-  readonly bytes: Uint8Array
+export const positionFields = ['index', 'term', 'time', 'revision'] as const
+export const appliedBytes = 36
+
+/** Encodes u64 index, u64 term, u64 time, u64 revision and u32 rolling checksum. */
+export function encodeApplied(applied: AppliedState): Uint8Array {
+  const bytes = new Uint8Array(appliedBytes)
+  for (const [slot, field] of positionFields.entries()) writeU64(bytes, 8 * slot, applied[field])
+  writeU32(bytes, 32, applied.rollingChecksum)
+  return bytes
+}
+
+export function decodeApplied(bytes: Uint8Array): AppliedState {
+  return Object.freeze({
+    index: readU64(bytes, 0),
+    term: readU64(bytes, 8),
+    time: readU64(bytes, 16),
+    revision: readU64(bytes, 24),
+    rollingChecksum: readU32(bytes, 32),
+  })
 }
 
 /** A stored key with its value and metadata. Backends also return rows that have expired. */
 export interface Row {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** Index of the entry that created the key. Reset when a deleted or expired key is recreated. */
-  readonly createIndex: number
-  /** Index of the entry that last wrote the value. */
-  readonly modIndex: number
+  /** Revision of the command that created the key. Reset when a deleted or expired key is recreated. */
+  readonly createRevision: number
+  /** Revision of the command that last wrote the value. */
+  readonly modRevision: number
   /** Expiry time on the replicated clock, from 1 to 2^53 - 1 ms, or `undefined` if the key has no TTL. */
   readonly expireAt: number | undefined
 }
@@ -46,23 +64,15 @@ export interface ExpiryEntry {
   readonly key: Uint8Array
 }
 
-/** All replicated state other than the rows. */
-export interface StateMetadata {
-  readonly applied: AppliedState
-  readonly membership: AppliedMembership | undefined
+/** The part of a row that the totals and the expiry index depend on. It does not retain the value. */
+export interface RowSummary {
+  /** Size of the key and value. */
+  readonly bytes: number
+  readonly expireAt: number | undefined
 }
 
-export const emptyMetadata: StateMetadata = Object.freeze({
-  applied: initialAppliedState,
-  membership: undefined,
-})
-
-/** Settings that are fixed at creation and must match on all replicas. */
-export interface StateFormat {
-  /** Cluster ID of 0 to 64 characters. Snapshots from another cluster are rejected. */
-  readonly clusterId: string
-  /** Whether commands may set TTLs. */
-  readonly isTtlEnabled: boolean
+export function summarizeRow({ key, value, expireAt }: Row): RowSummary {
+  return { bytes: key.length + value.length, expireAt }
 }
 
 /** Totals over all stored rows, including expired rows that await garbage collection. */
@@ -76,9 +86,9 @@ export interface StoredCounts {
 
 export const emptyCounts: StoredCounts = Object.freeze({ keys: 0, expiringKeys: 0, bytes: 0 })
 
-/** Returns whether the row is still unexpired at `clock`. */
-export function isVisible(row: Pick<Row, 'expireAt'>, clock: number): boolean {
-  return row.expireAt === undefined || row.expireAt > clock
+/** Returns whether the row is still unexpired at `time`. */
+export function isVisible(row: Pick<Row, 'expireAt'>, time: number): boolean {
+  return row.expireAt === undefined || row.expireAt > time
 }
 
 /** Converts a key to a Latin-1 string for use in maps, preserving order. Inverse of {@link stringToKey}. */
@@ -90,6 +100,13 @@ export function keyToString(key: Uint8Array): string {
 
 export function stringToKey(keyString: string): Uint8Array {
   return new Uint8Array(Buffer.from(keyString, 'latin1'))
+}
+
+/** Returns the smallest key that sorts after `key`. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  const after = new Uint8Array(key.length + 1)
+  after.set(key)
+  return after
 }
 
 /** Compares by expiry time and then by key. */

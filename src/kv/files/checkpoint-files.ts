@@ -1,7 +1,7 @@
 /** Manages checkpoint files. Each holds a complete state, and takes effect once the journal references it. */
 
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { FormatVersionError, hitSite } from '../../base/index.ts'
+import { hitSite } from '../../base/index.ts'
 import { crc32, GrowingBuffer } from '../../codec/index.ts'
 import {
   assertSpace,
@@ -13,7 +13,7 @@ import {
   parseNumberedNames,
   removeFile,
 } from '../../files/index.ts'
-import { addMembership, checkpointVersion, encodePages, IndexReader } from './checkpoint-format.ts'
+import { encodePages, IndexReader } from './checkpoint-format.ts'
 import { CheckpointReader } from './checkpoint-reader.ts'
 import { MemoryState } from './memory-state.ts'
 import type { Checkpoint } from './recovery-point.ts'
@@ -47,7 +47,7 @@ export class CheckpointFiles {
    *
    * @throws The abort reason of `signal`, or a file system error.
    */
-  async write({ trees, metadata, counts }: MemoryState, signal: AbortSignal): Promise<Checkpoint> {
+  async write({ trees, applied, counts }: MemoryState, signal: AbortSignal): Promise<Checkpoint> {
     assertSpace(this.#directory, counts.bytes)
     const number = ++this.#lastNumber
     const file = new GrowingFile(this.#filePath(number))
@@ -59,14 +59,13 @@ export class CheckpointFiles {
     try {
       const index = new GrowingBuffer(initialIndexBytes)
       for await (const pages of encodePages(trees, index)) await append(pages)
-      if (metadata.membership !== undefined) addMembership(index, metadata.membership)
       const extent = { offset: file.bytes, bytes: index.length, checksum: crc32(index.bytes, 0) }
       await append([index.bytes])
       await file.seal()
       await flushDirectory(this.#directory)
       signal.throwIfAborted()
       hitSite(this.#failpoints, 'state.files.checkpoint.written')
-      return { version: checkpointVersion, number, index: extent, applied: metadata.applied, counts }
+      return { number, index: extent, applied, counts }
     } catch (error) {
       // After an abort the directory may have a new owner, so leave the cleanup to its recovery.
       if (!signal.aborted) this.remove({ number })
@@ -82,12 +81,9 @@ export class CheckpointFiles {
    *
    * @param prefetch Whether to read the pages into the OS page cache in the background.
    * @throws {CorruptionError} If the file is missing or its index is corrupt.
-   * @throws {FormatVersionError} If the format version is unsupported.
    */
   async read(checkpoint: Checkpoint, prefetch: boolean): Promise<MemoryState> {
-    const { version = 1, number, index, applied, counts } = checkpoint
-    if (version !== checkpointVersion)
-      throw new FormatVersionError(this.#log, version, checkpointVersion, checkpointName(number))
+    const { number, index, applied, counts } = checkpoint
     const file = new CheckpointReader(this.#filePath(number), {
       log: this.#log,
       file: checkpointName(number),
@@ -96,9 +92,8 @@ export class CheckpointFiles {
       const reader = new IndexReader(await file.read(index))
       const rows = await reader.tree(counts.keys, (page) => file.readSync(page))
       const expiryIndex = await reader.tree(counts.expiringKeys, (page) => file.readSync(page))
-      const metadata = Object.freeze({ applied: Object.freeze(applied), membership: reader.membership() })
       if (prefetch) file.readAhead(index.offset).catch(() => undefined)
-      return new MemoryState({ trees: [rows, expiryIndex], metadata, file })
+      return new MemoryState({ trees: [rows, expiryIndex], applied: Object.freeze(applied), file })
     } catch (error) {
       file.release()
       throw error

@@ -6,20 +6,15 @@
  *
  *     u32 page length | u32 CRC-32 | u16 key length | first key of the page
  *
- * An entry with a page length of 0 ends a tree. The membership, if any, follows the entries of both trees.
- * Integers are big-endian.
+ * An entry with a page length of 0 ends a tree. Integers are big-endian.
  */
 
 import { TimeSlice } from '../../base/index.ts'
 import { crc32, type GrowingBuffer } from '../../codec/index.ts'
-import { decodeMembership, encodeMembership } from '../core/membership-codec.ts'
 import { rowHeaderBytes } from '../core/row-codec.ts'
-import type { AppliedMembership } from '../core/values.ts'
 import type { FileExtent } from './checkpoint-reader.ts'
 import { RowPage } from './row-page.ts'
 import { RowTree } from './row-tree.ts'
-
-export const checkpointVersion = 3
 
 const chunkBytes = 1024 * 1024
 const indexEntryHeaderBytes = 10
@@ -50,10 +45,6 @@ export async function* encodePages(
     addIndexEntry(index, noBytes, noBytes)
   }
   yield chunk
-}
-
-export function addMembership(index: GrowingBuffer, membership: AppliedMembership): void {
-  index.append(encodeMembership(membership))
 }
 
 function addIndexEntry(index: GrowingBuffer, page: Uint8Array, firstKey: Uint8Array): void {
@@ -89,11 +80,6 @@ export class IndexReader {
       if (slice.isOver) await slice.next()
     }
     return RowTree.fromPages(keys, pages, { rows, bytes: this.#pageOffset - from - rows * rowHeaderBytes })
-  }
-
-  /** Decodes the membership. Must be called after both trees have been read. */
-  membership(): AppliedMembership | undefined {
-    return decodeMembership(this.#index.subarray(this.#indexOffset))
   }
 
   #nextEntry(): FileExtent & { readonly firstKey: string } {

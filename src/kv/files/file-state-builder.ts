@@ -3,7 +3,7 @@
  */
 import { strict as assert } from 'node:assert'
 import type { StateBuilder } from '../backend.ts'
-import type { Row, StateMetadata } from '../core/values.ts'
+import type { AppliedState, Row } from '../core/values.ts'
 import { MemoryState } from './memory-state.ts'
 import type { Checkpoint } from './recovery-point.ts'
 
@@ -27,8 +27,8 @@ export class FileStateBuilder implements StateBuilder {
     return this.#state.putAll(rows)
   }
 
-  async finish(metadata: StateMetadata): Promise<void> {
-    this.#state.setMetadata(metadata)
+  async finish(applied: AppliedState): Promise<void> {
+    this.#state.setApplied(applied)
     this.#checkpoint = await this.#deps.write(this.#state)
   }
 

@@ -1,10 +1,12 @@
-import { resolveFailpoints } from '../../base/index.ts'
+import { checkOptions, resolveFailpoints } from '../../base/index.ts'
 import type { StoreOptions } from '../../journal/index.ts'
-import type { StateMachineOptions } from '../stored/options.ts'
-import { StoredStateMachine } from '../stored-state-machine.ts'
+import { KeyValueStore } from '../key-value-store.ts'
+import { type StateMachineOptions, stateMachineOptionNames } from '../stored/options.ts'
 import { FilesBackend } from './files-backend.ts'
 
-export interface FileStateMachineOptions extends StateMachineOptions, StoreOptions {}
+export interface FileStateMachineOptions
+  extends StateMachineOptions,
+    Pick<StoreOptions, 'fileSystem' | 'segmentBytes'> {}
 
 /**
  * A key-value state machine that keeps its state in memory and persists it with a journal and periodic
@@ -13,12 +15,13 @@ export interface FileStateMachineOptions extends StateMachineOptions, StoreOptio
  * Startup time depends on the amount of data applied since the last checkpoint, because the checkpoint itself
  * is loaded lazily.
  */
-export class FileStateMachine extends StoredStateMachine {
+export class FileStateMachine extends KeyValueStore {
   /**
-   * @param directory A directory used only by this state machine. Created on open if `create` is set.
-   * @throws {InvalidArgumentError} If an option is out of range.
+   * @param directory A directory used only by this state machine.
+   * @throws {InvalidArgumentError} If an option is unknown or out of range.
    */
   constructor(directory: string, options: FileStateMachineOptions = {}) {
+    checkOptions(options, [...stateMachineOptionNames, 'fileSystem', 'segmentBytes'])
     const failpoints = resolveFailpoints(options.failpoints)
     super(new FilesBackend(directory, { ...options, failpoints }), { ...options, failpoints })
   }

@@ -17,7 +17,7 @@ import {
   type StoreObserver,
   toRecoverableError,
 } from '../../base/index.ts'
-import { type FileSystem, type OwnerLock, Path } from '../../files/index.ts'
+import { type OwnerLock, Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
@@ -31,28 +31,31 @@ import type {
   BackendRecovery,
   ExpiryRange,
   PinnedState,
+  RecoverOptions,
   RowLimit,
   RowRange,
   StateBackend,
   StateBuilder,
   StateWrites,
 } from '../backend.ts'
-import type {
-  AppliedState,
-  ExpiryEntry,
-  Row,
-  StateFormat,
-  StateMetadata,
-  StoredCounts,
-} from '../core/values.ts'
+import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
+import { StateIdentityMismatchError } from '../errors.ts'
+import { currentFileName } from '../lmdb/current-file.ts'
+import { removeImportedImage } from '../lmdb/lmdb-images.ts'
+import { encodeBatchRecord } from './batch-record.ts'
 import { CheckpointFiles } from './checkpoint-files.ts'
 import { FileStateBuilder } from './file-state-builder.ts'
 import { MemoryState } from './memory-state.ts'
 import { recoverState } from './recover-state.ts'
-import { type Checkpoint, checkpointFileBytes, encodeRecoveryPoint } from './recovery-point.ts'
+import {
+  type Checkpoint,
+  checkpointFileBytes,
+  encodeRecoveryPoint,
+  fileStateVersion,
+} from './recovery-point.ts'
 import { StateJournal } from './state-journal.ts'
 
-export interface FilesBackendOptions extends StoreOptions {
+export interface FilesBackendOptions extends Omit<StoreOptions, 'create'> {
   readonly name?: string | undefined
   readonly failpoints?: FailpointRegistry | undefined
   readonly observer?: StoreObserver | undefined
@@ -65,16 +68,14 @@ const flushAfterMs = 1000
 
 export class FilesBackend implements StateBackend {
   readonly name: string
-  readonly directory: string
-  readonly fileSystem: FileSystem
-  readonly #path: Path
+  readonly directory: Path
   readonly #options: FilesBackendOptions
   readonly #checkpoints: CheckpointFiles
   /** Aborted on close, to cancel a checkpoint in progress. */
   readonly #closing = new AbortController()
   #journal!: StateJournal
   #state = new MemoryState()
-  #durable: AppliedState = this.#state.metadata.applied
+  #durable: AppliedState = this.#state.applied
   #checkpointing: Promise<void> | undefined
   /** The segment in which the last checkpoint attempt started, whether or not it succeeded. */
   #lastCheckpointSegment = 0
@@ -94,30 +95,33 @@ export class FilesBackend implements StateBackend {
     checkSegmentBytes(segmentBytes)
     failpoints?.declare(fileStateSites)
     this.name = name
-    this.#path = new Path(directory, options.fileSystem)
-    this.directory = this.#path.absolute
-    this.fileSystem = this.#path.fileSystem
+    this.directory = new Path(directory, options.fileSystem)
     this.#options = options
-    this.#checkpoints = new CheckpointFiles(this.#path, name, failpoints)
+    this.#checkpoints = new CheckpointFiles(this.directory, name, failpoints)
   }
 
-  get metadata(): StateMetadata {
-    return this.#state.metadata
+  get applied(): AppliedState {
+    return this.#state.applied
   }
 
-  get format(): StateFormat {
-    return this.#journal.recoveryPoint.format
+  get storeId(): string {
+    return this.#journal.recoveryPoint.storeId
   }
 
   get durable(): AppliedState {
     return this.#durable
   }
 
-  async recover(format: StateFormat): Promise<BackendRecovery> {
+  async recover({ create, storeId }: RecoverOptions): Promise<BackendRecovery> {
     const log = this.name
-    const directory = this.#path
-    const { create = false, allowUnlocked } = this.#options
+    const { directory } = this
+    const { allowUnlocked } = this.#options
     try {
+      if (directory.join(currentFileName).exists())
+        throw new StateIdentityMismatchError(
+          log,
+          `${directory.absolute} holds an LMDB state. Use that backend`,
+        )
       const isNew = listSegments(directory).length === 0
       const lock = claimJournal(directory, {
         log,
@@ -125,10 +129,12 @@ export class FilesBackend implements StateBackend {
         create,
         allowUnlocked,
         fileBytes: () => this.#fileBytes(0),
-        segmentCheckpoint: () => encodeRecoveryPoint({ format, from: { sequence: 1, offset: 0 } }),
+        segmentCheckpoint: () =>
+          encodeRecoveryPoint({ version: fileStateVersion, storeId, from: { sequence: 1, offset: 0 } }),
       })
       try {
-        return { isNew, ...(await this.#recover(format, lock)) }
+        removeImportedImage(directory)
+        return { isNew, ...(await this.#recover(lock)) }
       } catch (error) {
         if (this.#isOpen) this.simulateCrash()
         else lock.release()
@@ -165,14 +171,16 @@ export class FilesBackend implements StateBackend {
 
   write({ after, encoded, rows, collected }: StateWrites): void | Promise<void> {
     const { sequence } = this.#journal.end
-    this.#journal.addBatch(encoded)
+    this.#journal.addBatch(encodeBatchRecord(this.applied, after, encoded))
     for (const [text, { key, after: row }] of rows) {
       if (row === undefined) this.#state.remove(key)
       else this.#state.put(row, text)
     }
     this.collect(collected)
-    this.#state.setMetadata(after)
-    this.#cancelFlushTimer ??= this.fileSystem.clock.setTimer(flushAfterMs, () => this.#flushInBackground())
+    this.#state.setApplied(after)
+    this.#cancelFlushTimer ??= this.directory.fileSystem.clock.setTimer(flushAfterMs, () =>
+      this.#flushInBackground(),
+    )
     if (this.#journal.end.sequence !== sequence) return this.#onSegmentFilled()
     // Yield to the event loop, so that a caller writing in a tight loop cannot starve the checkpoint.
     if (this.#checkpointing !== undefined) return setImmediate()
@@ -200,7 +208,7 @@ export class FilesBackend implements StateBackend {
         await this.#activate(checkpoint, this.#journal.end)
         this.#state.releaseFile()
         this.#state = state
-        this.#durable = state.metadata.applied
+        this.#durable = state.applied
       },
       remove: (checkpoint) => this.#checkpoints.remove(checkpoint),
     })
@@ -229,16 +237,12 @@ export class FilesBackend implements StateBackend {
     this.#journal.simulateCrash()
   }
 
-  async #recover(format: StateFormat, lock: OwnerLock): Promise<Omit<BackendRecovery, 'isNew'>> {
+  async #recover(lock: OwnerLock): Promise<Omit<BackendRecovery, 'isNew'>> {
     const log = this.name
-    const directory = this.#path
+    const { directory } = this
     const { failpoints } = this.#options
     const context = { directory, log, checkpoints: this.#checkpoints }
-    const recovered = await recoverState(
-      context,
-      findJournal(directory, { log, kind: 'state machine' }),
-      format,
-    )
+    const recovered = await recoverState(context, findJournal(directory, { log, kind: 'state machine' }))
     const fileBytes = (usedBytes: number): number => this.#fileBytes(usedBytes)
     try {
       this.#journal = new StateJournal(recovered, { ...context, lock, fileBytes, failpoints })
@@ -248,7 +252,7 @@ export class FilesBackend implements StateBackend {
     }
     this.#isOpen = true
     this.#state = recovered.state
-    this.#durable = recovered.state.metadata.applied
+    this.#durable = recovered.state.applied
     this.#lastCheckpointSegment = recovered.recoveryPoint.from.sequence
     return {
       replayedEntries: recovered.replayedEntries,
@@ -258,7 +262,7 @@ export class FilesBackend implements StateBackend {
   }
 
   #fileBytes(usedBytes: number): number {
-    return this.#options.segmentBytes ?? defaultSegmentBytes(this.#path, usedBytes)
+    return this.#options.segmentBytes ?? defaultSegmentBytes(this.directory, usedBytes)
   }
 
   get #checkpointBytes(): number {
@@ -267,7 +271,7 @@ export class FilesBackend implements StateBackend {
   }
 
   async #flush(operation: string): Promise<void> {
-    const { applied } = this.#state.metadata
+    const { applied } = this.#state
     await this.#journal.flush(operation)
     this.#durable = applied
   }

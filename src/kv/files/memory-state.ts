@@ -1,16 +1,15 @@
 /** The in-memory state: rows, expiry index and metadata, with constant-time copy-on-write pins. */
 import { TimeSlice } from '../../base/index.ts'
 import type { ExpiryRange, PinnedState, RowLimit, RowRange } from '../backend.ts'
-import type { AppliedEntry } from '../core/effects.ts'
+import type { Effect } from '../core/effects.ts'
 import { decodeExpiryKey, encodeExpiryKey } from '../core/expiry-key.ts'
 import {
   type AppliedState,
   copyRow,
   type ExpiryEntry,
-  emptyMetadata,
+  initialAppliedState,
   keyToString,
   type Row,
-  type StateMetadata,
   type StoredCounts,
 } from '../core/values.ts'
 import type { CheckpointReader } from './checkpoint-reader.ts'
@@ -19,7 +18,7 @@ import { RowTree } from './row-tree.ts'
 interface MemoryStateInit {
   /** The rows by key, and the expiry index, which holds empty rows ordered by expiry time and then key. */
   readonly trees: readonly [RowTree, RowTree]
-  readonly metadata: StateMetadata
+  readonly applied: AppliedState
   /** The checkpoint file that backs the pages not yet loaded. */
   readonly file?: Pick<CheckpointReader, 'retain' | 'release'> | undefined
 }
@@ -28,13 +27,15 @@ interface MemoryStateInit {
 export class MemoryState implements PinnedState {
   readonly #rows: RowTree
   readonly #expiryIndex: RowTree
-  #metadata: StateMetadata
+  #applied: AppliedState
   #file: MemoryStateInit['file']
 
   /** Creates an empty state by default. */
-  constructor(init: MemoryStateInit = { trees: [new RowTree(), new RowTree()], metadata: emptyMetadata }) {
+  constructor(
+    init: MemoryStateInit = { trees: [new RowTree(), new RowTree()], applied: initialAppliedState },
+  ) {
     ;[this.#rows, this.#expiryIndex] = init.trees
-    this.#metadata = init.metadata
+    this.#applied = init.applied
     this.#file = init.file
   }
 
@@ -42,8 +43,8 @@ export class MemoryState implements PinnedState {
     return [this.#rows, this.#expiryIndex]
   }
 
-  get metadata(): StateMetadata {
-    return this.#metadata
+  get applied(): AppliedState {
+    return this.#applied
   }
 
   get counts(): StoredCounts {
@@ -76,7 +77,7 @@ export class MemoryState implements PinnedState {
     let nextKey: Uint8Array | undefined
     this.#rows.walk({ from: from && keyToString(from) }, (row) => {
       if (visit(row)) return true
-      nextKey = row.key.slice()
+      nextKey = new Uint8Array(row.key)
       return false
     })
     return nextKey
@@ -98,7 +99,7 @@ export class MemoryState implements PinnedState {
   pin(): MemoryState {
     this.#file?.retain()
     const trees: MemoryStateInit['trees'] = [this.#rows.copy(), this.#expiryIndex.copy()]
-    return new MemoryState({ trees, metadata: this.#metadata, file: this.#file })
+    return new MemoryState({ trees, applied: this.#applied, file: this.#file })
   }
 
   /** Releases the pages and the checkpoint file. The state cannot be read afterwards. Idempotent. */
@@ -122,8 +123,8 @@ export class MemoryState implements PinnedState {
     this.#expiryIndex.set(keyToString(key), {
       key,
       value: noBytes,
-      createIndex: 0,
-      modIndex: 0,
+      createRevision: 0,
+      modRevision: 0,
       expireAt: undefined,
     })
   }
@@ -148,24 +149,17 @@ export class MemoryState implements PinnedState {
     if (this.#rows.get(key, keyToString(key))?.expireAt === expireAt) this.remove(key)
   }
 
-  setMetadata(metadata: StateMetadata): void {
-    this.#metadata = metadata
+  setApplied(applied: AppliedState): void {
+    this.#applied = applied
   }
 
-  /** Replays the effects of an entry. `applied` is the applied state after that entry. */
-  replay({ index, term, effects }: AppliedEntry, applied: AppliedState): void {
-    let { membership } = this.#metadata
-    for (const effect of effects) {
-      if (effect.kind === 'put') this.put(effect.row)
-      else if (effect.kind === 'delete') this.remove(effect.key)
-      else if (effect.kind === 'membership')
-        membership = Object.freeze({ at: { index, term }, bytes: new Uint8Array(effect.bytes) })
-      else {
-        const row = this.row(effect.key)
-        if (row !== undefined) this.put({ ...row, expireAt: effect.expireAt })
-      }
+  replay(effect: Effect): void {
+    if (effect.kind === 'put') this.put(effect.row)
+    else if (effect.kind === 'delete') this.remove(effect.key)
+    else if (effect.kind === 'touch') {
+      const row = this.row(effect.key)
+      if (row !== undefined) this.put({ ...row, expireAt: effect.expireAt })
     }
-    this.#metadata = Object.freeze({ applied: Object.freeze(applied), membership })
   }
 
   #removeExpiry(key: Uint8Array, text: string): void {

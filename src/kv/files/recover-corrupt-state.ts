@@ -1,7 +1,8 @@
 import { CorruptionError } from '../../base/index.ts'
 import { salvageJournal } from '../../journal/index.ts'
+import { replayBatch } from './batch-record.ts'
 import { MemoryState } from './memory-state.ts'
-import { replayBatch, type StateRecoveryContext } from './recover-state.ts'
+import { type StateRecoveryContext } from './recover-state.ts'
 import { decodeRecoveryPoint, type RecoveryPoint } from './recovery-point.ts'
 
 /**
@@ -19,7 +20,7 @@ export async function recoverCorruptState({
   let recoveryPoint: RecoveryPoint | undefined
   for (const segment of salvageJournal(directory, identity)) {
     for (const body of [segment.segmentCheckpoint?.body, ...segment.records.map((record) => record.body)])
-      recoveryPoint = (body && decodeRecoveryPoint(body)) ?? recoveryPoint
+      recoveryPoint = (body && decodeRecoveryPoint(log, body)) ?? recoveryPoint
   }
   if (recoveryPoint === undefined)
     throw new CorruptionError({ log }, 'the journal has no readable recovery point')
@@ -28,7 +29,7 @@ export async function recoverCorruptState({
   for (const { sequence, records } of salvageJournal(directory, identity)) {
     for (const { offset, body } of records) {
       const isNeeded = sequence > from.sequence || (sequence === from.sequence && offset >= from.offset)
-      if (isNeeded && decodeRecoveryPoint(body) === undefined && !replayBatch(state, body))
+      if (isNeeded && decodeRecoveryPoint(log, body) === undefined && !replayBatch(state, body))
         return { recoveryPoint, state }
     }
   }

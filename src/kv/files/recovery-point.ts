@@ -2,14 +2,16 @@
  * The recovery point record, which names the checkpoint to load and the journal position to replay from. It
  * is written at the start of every segment and after every checkpoint.
  */
+import { FormatVersionError } from '../../base/index.ts'
 import type { JournalPosition } from '../../journal/index.ts'
-import type { AppliedState, StateFormat, StoredCounts } from '../core/values.ts'
+import type { AppliedState, StoredCounts } from '../core/values.ts'
 import type { FileExtent } from './checkpoint-reader.ts'
+
+/** Format version of recovery points, batch records and checkpoint files. */
+export const fileStateVersion = 4
 
 /** Describes a checkpoint file. */
 export interface Checkpoint {
-  /** Format version. Absent in version 1. */
-  readonly version?: number
   /** Sequence number in the file name, starting at 1. */
   readonly number: number
   /** Location of the page index, which is at the end of the file. */
@@ -24,8 +26,8 @@ export function checkpointFileBytes({ index }: Checkpoint): number {
 }
 
 export interface RecoveryPoint {
-  /** Settings fixed when the state machine was created. */
-  readonly format: StateFormat
+  readonly version: number
+  readonly storeId: string
   readonly checkpoint?: Checkpoint
   /** Journal position at which replay starts. */
   readonly from: JournalPosition
@@ -39,7 +41,14 @@ export function encodeRecoveryPoint(recoveryPoint: RecoveryPoint): Buffer {
   return Buffer.from(JSON.stringify(recoveryPoint))
 }
 
-/** Returns `undefined` if the record is a batch. */
-export function decodeRecoveryPoint(body: Uint8Array): RecoveryPoint | undefined {
-  return body[0] === 0x7b ? (JSON.parse(Buffer.from(body).toString()) as RecoveryPoint) : undefined
+/**
+ * Returns `undefined` if the record is a batch.
+ *
+ * @throws {FormatVersionError} If the state has another format version.
+ */
+export function decodeRecoveryPoint(log: string, body: Uint8Array): RecoveryPoint | undefined {
+  if (body[0] !== 0x7b) return undefined
+  const point = JSON.parse(Buffer.from(body).toString()) as RecoveryPoint
+  if (point.version === fileStateVersion) return point
+  throw new FormatVersionError(log, point.version ?? 0, fileStateVersion, 'the state')
 }

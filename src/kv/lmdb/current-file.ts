@@ -9,7 +9,7 @@ import { CorruptionError } from '../../base/index.ts'
 import { crc32 } from '../../codec/index.ts'
 import { flushDirectorySync, flushFileSync, Path } from '../../files/index.ts'
 
-const fileName = 'CURRENT'
+export const currentFileName = 'CURRENT'
 const newFileName = 'CURRENT.new'
 const generationPattern = /^gen-(\d{8})$/
 
@@ -33,7 +33,7 @@ export function listGenerations(directory: string): number[] {
 export function readCurrent(name: string, directory: string): number | undefined {
   let text: string
   try {
-    text = readFileSync(join(directory, fileName), 'utf8')
+    text = readFileSync(join(directory, currentFileName), 'utf8')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
@@ -56,7 +56,7 @@ export function prepareCurrent(directory: string, number: number): void {
 
 /** Replaces CURRENT atomically. This is the commit point, and {@link syncCurrent} makes it durable. */
 export function renameCurrent(directory: string): void {
-  renameSync(join(directory, newFileName), join(directory, fileName))
+  renameSync(join(directory, newFileName), join(directory, currentFileName))
 }
 
 export function syncCurrent(directory: string): void {

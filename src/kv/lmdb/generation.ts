@@ -8,20 +8,19 @@ import { encodeFrame } from '../../codec/index.ts'
 import { type LmdbDatabase, LmdbEnvironment, type LmdbPin, type LmdbWrite } from '../../lmdb/index.ts'
 import type { FlushBatch, PinnedState } from '../backend.ts'
 import { encodeExpiryKey } from '../core/expiry-key.ts'
-import { encodeMembership } from '../core/membership-codec.ts'
 import { packedRowToBytes, packRow } from '../core/packed-row.ts'
 import { RowCounter } from '../core/row-counter.ts'
 import {
+  type AppliedState,
   emptyCounts,
+  initialAppliedState,
   type Row,
-  type StateFormat,
-  type StateMetadata,
   type StoredCounts,
   stringToKey,
 } from '../core/values.ts'
 import { generationName } from './current-file.ts'
 import { LmdbPinnedState } from './lmdb-pinned-state.ts'
-import { encodeApplied, encodeFormat, noValue, stateDatabaseNames, stateMetaKeys } from './records.ts'
+import { encodeAppliedRecord, encodeFormat, noValue, stateDatabaseNames, stateMetaKeys } from './records.ts'
 import { LmdbTables } from './tables.ts'
 
 export interface GenerationContext {
@@ -38,8 +37,8 @@ export class LmdbGeneration {
   readonly environment: LmdbEnvironment
   readonly #context: GenerationContext
   readonly #pins = new Set<PinnedState>()
-  #metadata: StateMetadata
-  #counts: StoredCounts
+  #applied: AppliedState
+  #counts: StoredCounts = emptyCounts
 
   /**
    * Opens an existing generation.
@@ -52,13 +51,8 @@ export class LmdbGeneration {
   }
 
   /** Creates an empty, inactive generation. It is durable on return. */
-  static create(
-    context: GenerationContext,
-    number: number,
-    format: StateFormat,
-    metadata: StateMetadata,
-  ): LmdbGeneration {
-    return LmdbGeneration.#openEnvironment(context, number, { create: true, format, metadata })
+  static create(context: GenerationContext, number: number, storeId: string): LmdbGeneration {
+    return LmdbGeneration.#openEnvironment(context, number, { create: true, storeId })
   }
 
   static #openEnvironment(context: GenerationContext, number: number, options: OpenOptions): LmdbGeneration {
@@ -86,22 +80,16 @@ export class LmdbGeneration {
       (name) => environment.openDatabase(name, { create: options.create }) ?? [],
     )
     this.tables = new LmdbTables(context.name, databases)
-    if (options.create) {
-      this.#metadata = options.metadata
-      this.#counts = emptyCounts
-      this.#transact('create', () => {
-        this.#putMeta(stateMetaKeys.format, encodeFormat(options.format))
-        this.#putApplied(options.metadata, emptyCounts)
-      })
-      return
-    }
-    const { metadata, counts } = this.tables.metadata()
-    this.#metadata = metadata
+    if (options.create) this.label(options.storeId, initialAppliedState)
+    // Check the format version before any other record is decoded.
+    this.tables.storeId()
+    const { applied, counts } = this.tables.applied()
+    this.#applied = applied
     this.#counts = counts
   }
 
-  get metadata(): StateMetadata {
-    return this.#metadata
+  get applied(): AppliedState {
+    return this.#applied
   }
 
   get counts(): StoredCounts {
@@ -109,17 +97,14 @@ export class LmdbGeneration {
   }
 
   /** Commits the changes in one background transaction. They are durable and visible when it resolves. */
-  async write({ metadata, counts, rows }: FlushBatch): Promise<void> {
+  async write({ applied, counts, rows }: FlushBatch): Promise<void> {
     const { meta } = this.tables
     const writes = await this.#encodeWrites(rows)
-    if (metadata.membership !== undefined && metadata.membership !== this.#metadata.membership) {
-      writes.push(framedWrite(meta, stateMetaKeys.membership, encodeMembership(metadata.membership)))
-    }
-    writes.push(framedWrite(meta, stateMetaKeys.applied, encodeApplied(metadata.applied, counts)))
+    writes.push(framedWrite(meta, stateMetaKeys.applied, encodeAppliedRecord(applied, counts)))
     const transaction = { log: this.#context.name, operation: 'apply' }
     hitFailpoint(this.#context.failpoints, 'state.lmdb.commit.before', transaction)
     await this.environment.transactAsync(transaction, writes)
-    this.#metadata = metadata
+    this.#applied = applied
     this.#counts = counts
   }
 
@@ -137,19 +122,18 @@ export class LmdbGeneration {
           this.tables.expiryIndex.put(encodeExpiryKey({ expireAt: row.expireAt, key: row.key }), noValue)
         counts.add(row)
       }
-      this.#putApplied(this.#metadata, counts)
+      this.#putApplied(this.#applied, counts)
     })
     this.#counts = counts.counts
   }
 
-  /** Durably stores the applied state and membership that correspond to the rows. */
-  setMetadata(metadata: StateMetadata): void {
+  /** Durably stores the owner of the rows and their position. */
+  label(storeId: string, applied: AppliedState): void {
     this.#transact('build', () => {
-      if (metadata.membership !== undefined)
-        this.#putMeta(stateMetaKeys.membership, encodeMembership(metadata.membership))
-      this.#putApplied(metadata, this.#counts)
+      this.#putMeta(stateMetaKeys.format, encodeFormat(storeId))
+      this.#putApplied(applied, this.#counts)
     })
-    this.#metadata = metadata
+    this.#applied = applied
   }
 
   pin(): PinnedState {
@@ -164,16 +148,21 @@ export class LmdbGeneration {
 
   #createPin(): { readonly state: LmdbPinnedState; readonly pin: LmdbPin } {
     const pin = this.environment.pin(stateDatabaseNames)
-    const state = new LmdbPinnedState(
-      this.#context.name,
-      new LmdbTables(this.#context.name, pin.databases),
-      () => {
-        this.#pins.delete(state)
-        pin.release()
-      },
-    )
-    this.#pins.add(state)
-    return { state, pin }
+    try {
+      const state = new LmdbPinnedState(
+        this.#context.name,
+        new LmdbTables(this.#context.name, pin.databases),
+        () => {
+          this.#pins.delete(state)
+          pin.release()
+        },
+      )
+      this.#pins.add(state)
+      return { state, pin }
+    } catch (error) {
+      pin.release()
+      throw error
+    }
   }
 
   /** Closes the environment. Resolves once all pins have been released. */
@@ -223,8 +212,8 @@ export class LmdbGeneration {
     return writes
   }
 
-  #putApplied({ applied }: StateMetadata, counts: StoredCounts): void {
-    this.#putMeta(stateMetaKeys.applied, encodeApplied(applied, counts))
+  #putApplied(applied: AppliedState, counts: StoredCounts): void {
+    this.#putMeta(stateMetaKeys.applied, encodeAppliedRecord(applied, counts))
   }
 
   #putMeta(key: Uint8Array, record: Uint8Array): void {
@@ -236,6 +225,4 @@ function framedWrite(database: LmdbDatabase, key: Uint8Array, record: Uint8Array
   return { database, key, value: encodeFrame(key, record) }
 }
 
-type OpenOptions =
-  | { readonly create: false }
-  | { readonly create: true; readonly format: StateFormat; readonly metadata: StateMetadata }
+type OpenOptions = { readonly create: false } | { readonly create: true; readonly storeId: string }

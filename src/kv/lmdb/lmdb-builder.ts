@@ -2,8 +2,8 @@
 import { setImmediate as nextTick } from 'node:timers/promises'
 import type { LmdbStateSite } from '../../base/index.ts'
 import { classifyWriteFailure, hitFailpoint, InjectedFailure, WriteFailedError } from '../../base/index.ts'
-import type { StateBuilder } from '../backend.ts'
-import type { Row, StateMetadata } from '../core/values.ts'
+import type { DiskBuilder } from '../backend.ts'
+import type { AppliedState, Row } from '../core/values.ts'
 import { discardPreparedCurrent, prepareCurrent, renameCurrent, syncCurrent } from './current-file.ts'
 import type { GenerationContext, LmdbGeneration } from './generation.ts'
 
@@ -14,14 +14,18 @@ const maxRows = 2000
 /** Target duration of a transaction. The row count adapts to it, for example when the disk is busy. */
 const targetTransactionMs = 8
 
-export class LmdbBuilder implements StateBuilder {
-  readonly #context: GenerationContext
+interface BuilderContext extends GenerationContext {
+  readonly storeId: string
+}
+
+export class LmdbBuilder implements DiskBuilder {
+  readonly #context: BuilderContext
   readonly #generation: LmdbGeneration
   readonly #activate: () => void
   #rowsPerTransaction = initialRows
   #isPublished = false
 
-  constructor(context: GenerationContext, generation: LmdbGeneration, activate: () => void) {
+  constructor(context: BuilderContext, generation: LmdbGeneration, activate: () => void) {
     this.#context = context
     this.#generation = generation
     this.#activate = activate
@@ -45,11 +49,11 @@ export class LmdbBuilder implements StateBuilder {
     else if (elapsedMs < targetTransactionMs / 2) this.#rowsPerTransaction = Math.min(maxRows, rows * 2)
   }
 
-  finish(metadata: StateMetadata): void {
-    if (this.#generation.metadata !== metadata) this.#generation.setMetadata(metadata)
+  finish(applied: AppliedState): void {
+    this.#generation.label(this.#context.storeId, applied)
   }
 
-  publish(): void {
+  publish(): undefined {
     const { directory } = this.#context
     this.#beforeCommitPoint(() => {
       prepareCurrent(directory, this.#generation.number)

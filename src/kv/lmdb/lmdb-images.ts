@@ -1,30 +1,38 @@
-/** Native snapshots: raw copies of the data file, for replicas that also use LMDB. */
-import { constants } from 'node:fs'
-import { copyFile, mkdir, open, rm } from 'node:fs/promises'
+/** Native snapshots, which are raw copies of the data file. */
+
+import { rmSync } from 'node:fs'
+import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import {
-  CorruptionError,
-  hitFailpoint,
-  LogNotFoundError,
-  messageOf,
-  SnapshotError,
-} from '../../base/index.ts'
-import type { ImageContent, NativeImage, NativeImages, StateBuilder } from '../backend.ts'
+import { setImmediate } from 'node:timers/promises'
+import { hitFailpoint } from '../../base/index.ts'
+import { flushDirectory, GrowingFile, nodeFileSystem, Path } from '../../files/index.ts'
+import type {
+  DiskBuilder,
+  LoadedState,
+  NativeImages,
+  StateBackend,
+  StateBuilder,
+  StateImage,
+} from '../backend.ts'
+import { type AppliedState, keyAfter } from '../core/values.ts'
+import { encodeSignature } from '../snapshot/format.ts'
 import { generationName } from './current-file.ts'
 import { type GenerationContext, LmdbGeneration } from './generation.ts'
-import type { LmdbBuilder } from './lmdb-builder.ts'
 
 const dataFileName = 'data.mdb'
+/** Subdirectory in which the file backend stages an image. */
+const importName = 'import'
+const importLimit = { rows: 1000, bytes: 1024 * 1024 } as const
 
 interface LmdbImagesDeps {
   readonly current: () => LmdbGeneration
-  readonly builder: (generation: LmdbGeneration) => LmdbBuilder
+  readonly builder: (generation: LmdbGeneration) => DiskBuilder
   /** Allocates the next generation number. */
   readonly nextNumber: () => number
 }
 
-export class LmdbImages implements NativeImages {
-  readonly kind = 'lmdb'
+export class LmdbImages implements NativeImages<DiskBuilder> {
   readonly #context: GenerationContext
   readonly #deps: LmdbImagesDeps
 
@@ -33,65 +41,78 @@ export class LmdbImages implements NativeImages {
     this.#deps = deps
   }
 
-  take(): NativeImage {
+  take(): StateImage {
     const { state, chunks } = this.#deps.current().takeImage()
-    const { metadata, counts, format } = state
-    return { metadata, counts, format, chunks: this.#streamChunks(chunks), release: () => state.release() }
+    return { chunks: this.#streamChunks(chunks), release: () => state.release() }
   }
 
-  async build(path: string): Promise<StateBuilder & ImageContent> {
-    const number = this.#deps.nextNumber()
-    const directory = join(this.#context.directory, generationName(number))
-    try {
-      await mkdir(directory)
-      const target = join(directory, dataFileName)
-      await copyFile(path, target, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE)
-      await flushFile(target)
-      return withSnapshotErrors(() => this.#open(number))
-    } catch (error) {
-      await rm(directory, { recursive: true, force: true })
-      throw error
-    }
+  async load(chunks: AsyncIterable<Uint8Array>): Promise<LoadedState<DiskBuilder>> {
+    const generation = await writeGeneration(this.#context, this.#deps.nextNumber(), chunks)
+    return { builder: this.#deps.builder(generation), applied: generation.applied }
   }
 
   async *#streamChunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+    yield encodeSignature('native')
     yield* chunks
     const { name, failpoints } = this.#context
     hitFailpoint(failpoints, 'state.lmdb.copy.after', { log: name, operation: 'create a snapshot' })
   }
+}
 
-  #open(number: number): StateBuilder & ImageContent {
-    const generation = LmdbGeneration.open(this.#context, number)
-    const builder = this.#deps.builder(generation)
-    const { metadata, counts } = generation
-    return {
-      metadata,
-      counts,
-      format: generation.tables.format(),
-      add: (rows) => builder.add(rows),
-      finish: (finished) => builder.finish(finished),
-      publish: () => builder.publish(),
-      discard: () => builder.discard(),
+/** Copies the rows of an image to a builder of the file backend, through a temporary environment. */
+export async function importImage(
+  backend: StateBackend,
+  chunks: AsyncIterable<Uint8Array>,
+  builder: StateBuilder,
+): Promise<AppliedState> {
+  // LMDB can open only real files.
+  const isReal = backend.directory.fileSystem === nodeFileSystem
+  const directory = isReal
+    ? backend.directory.join(importName).absolute
+    : await mkdtemp(join(tmpdir(), 'holdfast-'))
+  const context = { name: backend.name, directory, failpoints: undefined, allowUnlocked: true }
+  let generation: LmdbGeneration | undefined
+  try {
+    generation = await writeGeneration(context, 1, chunks)
+    for (let from: Uint8Array | undefined; ; await setImmediate()) {
+      const rows = generation.tables.rowsIn({ from }, importLimit)
+      const last = rows.at(-1)
+      if (last === undefined) return generation.applied
+      from = keyAfter(last.key)
+      await builder.add(rows)
     }
-  }
-}
-
-/** Flushes a file without blocking the event loop. */
-async function flushFile(path: string): Promise<void> {
-  const file = await open(path)
-  try {
-    await file.sync()
   } finally {
-    await file.close()
+    await generation?.close()
+    await rm(directory, { recursive: true, force: true })
   }
 }
 
-function withSnapshotErrors<T>(body: () => T): T {
+/** Removes the files that a crash during {@link importImage} left in a store's directory. */
+export function removeImportedImage(directory: Path): void {
+  if (directory.fileSystem === nodeFileSystem)
+    rmSync(directory.join(importName).absolute, { recursive: true, force: true })
+}
+
+/** Durably writes an image as an inactive generation and opens it. Leaves no files if it fails. */
+async function writeGeneration(
+  context: GenerationContext,
+  number: number,
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<LmdbGeneration> {
+  const directory = new Path(context.directory).join(generationName(number))
   try {
-    return body()
+    await mkdir(directory.absolute, { recursive: true })
+    const file = new GrowingFile(directory.join(dataFileName))
+    try {
+      for await (const chunk of chunks) await file.append([chunk])
+      await file.seal()
+    } finally {
+      await file.close()
+    }
+    await flushDirectory(directory)
+    return LmdbGeneration.open(context, number)
   } catch (error) {
-    if (!(error instanceof CorruptionError) && !(error instanceof LogNotFoundError)) throw error
-    const message = `Cannot use an LMDB image: ${messageOf(error)}`
-    throw new SnapshotError({ snapshot: undefined, kind: 'corrupt' }, message, { cause: error })
+    await rm(directory.absolute, { recursive: true, force: true })
+    throw error
   }
 }

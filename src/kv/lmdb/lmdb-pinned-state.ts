@@ -1,28 +1,21 @@
 import { LogClosedError } from '../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
-import type { ExpiryEntry, Row, StateFormat, StateMetadata, StoredCounts } from '../core/values.ts'
+import type { AppliedState, ExpiryEntry, Row } from '../core/values.ts'
 import type { LmdbTables } from './tables.ts'
 
 /** A point-in-time view of a generation, backed by a read transaction. */
 export class LmdbPinnedState implements PinnedState {
-  readonly metadata: StateMetadata
-  readonly counts: StoredCounts
+  readonly applied: AppliedState
   readonly #name: string
   readonly #tables: LmdbTables
   readonly #onRelease: () => void
   #isReleased = false
 
   constructor(name: string, tables: LmdbTables, onRelease: () => void) {
-    const { metadata, counts } = tables.metadata()
-    this.metadata = metadata
-    this.counts = counts
+    this.applied = tables.applied().applied
     this.#name = name
     this.#tables = tables
     this.#onRelease = onRelease
-  }
-
-  get format(): StateFormat {
-    return this.#openTables().format()
   }
 
   row(key: Uint8Array): Row | undefined {

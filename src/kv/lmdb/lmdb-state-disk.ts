@@ -5,7 +5,7 @@
  */
 
 import { existsSync, rmSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import {
   CorruptionError,
   checkDirectory,
@@ -14,44 +14,32 @@ import {
   withOpenErrors,
 } from '../../base/index.ts'
 import { flushDirectorySync, makeDirectoryDurable, OwnerLock, Path } from '../../files/index.ts'
-import type { BackendRecovery, FlushBatch, PinnedState, StateDisk } from '../backend.ts'
-import {
-  type ExpiryEntry,
-  emptyMetadata,
-  type Row,
-  type StateFormat,
-  type StateMetadata,
-  type StoredCounts,
-} from '../core/values.ts'
+import { listSegments } from '../../journal/index.ts'
+import type { BackendRecovery, FlushBatch, PinnedState, RecoverOptions, StateDisk } from '../backend.ts'
+import { type AppliedState, type ExpiryEntry, type Row, type StoredCounts } from '../core/values.ts'
 import { StateIdentityMismatchError } from '../errors.ts'
-import { MarkerFile } from '../marker-file.ts'
 import { discardPreparedCurrent, generationName, listGenerations, readCurrent } from './current-file.ts'
 import { type GenerationContext, LmdbGeneration } from './generation.ts'
 import { LmdbBuilder } from './lmdb-builder.ts'
 import { LmdbImages } from './lmdb-images.ts'
 
-interface LmdbStateContext extends GenerationContext {
-  /** Whether to create the state if it does not exist. */
-  readonly create: boolean
-}
-
 export class LmdbStateDisk implements StateDisk {
   readonly name: string
-  readonly directory: string
+  readonly directory: Path
   readonly native: LmdbImages
-  readonly #context: LmdbStateContext
-  #format: StateFormat | undefined
+  readonly #context: GenerationContext
+  #storeId = ''
   #generation: LmdbGeneration | undefined
   #lock: OwnerLock | undefined
   #lastNumber = 0
   /** Removals of replaced generations that are still in progress. */
   readonly #removals = new Set<Promise<void>>()
 
-  constructor(context: LmdbStateContext) {
+  constructor(context: GenerationContext) {
     checkDirectory(context.directory)
     this.name = context.name
-    this.directory = resolve(context.directory)
-    this.#context = { ...context, directory: this.directory }
+    this.directory = new Path(context.directory)
+    this.#context = { ...context, directory: this.directory.absolute }
     context.failpoints?.declare(lmdbStateSites)
     this.native = new LmdbImages(this.#context, {
       current: () => this.#current(),
@@ -60,25 +48,29 @@ export class LmdbStateDisk implements StateDisk {
     })
   }
 
-  get format(): StateFormat {
-    if (this.#format === undefined) throw new Error('the state is not open')
-    return this.#format
+  get storeId(): string {
+    return this.#storeId
   }
 
-  get metadata(): StateMetadata {
-    return this.#current().metadata
+  get applied(): AppliedState {
+    return this.#current().applied
   }
 
-  recover(format: StateFormat): BackendRecovery {
+  recover({ create, storeId }: RecoverOptions): BackendRecovery {
     return withOpenErrors(this.name, () => {
-      this.#assertExists()
-      makeDirectoryDurable(new Path(this.directory))
-      this.#lock = OwnerLock.acquire(new Path(this.directory), this.#context)
+      if (listSegments(this.directory).length > 0)
+        throw new StateIdentityMismatchError(
+          this.name,
+          `${this.directory.absolute} holds a file state. Use that backend`,
+        )
+      if (!create) this.#assertExists()
+      makeDirectoryDurable(this.directory)
+      this.#lock = OwnerLock.acquire(this.directory, this.#context)
       try {
         // The previous owner may have crashed between renaming CURRENT and flushing the directory. Make the
         // rename durable before removing the generation that it replaced.
-        flushDirectorySync(new Path(this.directory))
-        return this.#recover(format)
+        flushDirectorySync(this.directory)
+        return this.#recover(storeId)
       } catch (error) {
         this.simulateCrash()
         throw error
@@ -115,9 +107,7 @@ export class LmdbStateDisk implements StateDisk {
   }
 
   build(): LmdbBuilder {
-    return this.#createBuilder(
-      LmdbGeneration.create(this.#context, ++this.#lastNumber, this.format, emptyMetadata),
-    )
+    return this.#createBuilder(LmdbGeneration.create(this.#context, ++this.#lastNumber, this.#storeId))
   }
 
   sizeBytes(): number {
@@ -136,8 +126,8 @@ export class LmdbStateDisk implements StateDisk {
   }
 
   #assertExists(): void {
-    const { create, name, directory } = this.#context
-    if (create || readCurrent(name, directory) !== undefined) return
+    const { name, directory } = this.#context
+    if (readCurrent(name, directory) !== undefined) return
     if (existsSync(directory) && listGenerations(directory).length > 0) return
     throw new LogNotFoundError(
       name,
@@ -145,53 +135,41 @@ export class LmdbStateDisk implements StateDisk {
     )
   }
 
-  #recover(format: StateFormat): BackendRecovery {
-    const current = readCurrent(this.name, this.directory)
-    const numbers = listGenerations(this.directory)
-    const creating = new MarkerFile(new Path(this.directory), 'creating')
+  #recover(storeId: string): BackendRecovery {
+    const current = readCurrent(this.name, this.directory.absolute)
+    const numbers = listGenerations(this.directory.absolute)
+    const creating = this.directory.join('creating')
     // The marker file distinguishes an interrupted first start from a lost CURRENT file.
-    if (current === undefined && !creating.isSet && numbers.length > 0)
+    if (current === undefined && !creating.exists() && numbers.length > 0)
       throw new CorruptionError({ log: this.name }, 'the CURRENT file is missing, but a generation exists')
     this.#lastNumber = Math.max(0, ...numbers)
-    if (current !== undefined) this.#open(current, format)
+    if (current !== undefined) this.#generation = LmdbGeneration.open(this.#context, current)
+    this.#storeId = this.#generation?.tables.storeId() ?? storeId
     const removed = this.#removeOrphans(numbers.filter((number) => number !== current))
     if (current === undefined) {
-      creating.set()
-      this.#create(format)
+      creating.open('create').closeSync()
+      flushDirectorySync(this.directory)
+      this.build().publish()
     }
-    if (creating.isSet) creating.clear()
+    if (creating.exists()) {
+      creating.unlink()
+      flushDirectorySync(this.directory)
+    }
     return { isNew: current === undefined, replayedEntries: 0, removed }
-  }
-
-  #open(number: number, format: StateFormat): void {
-    const generation = LmdbGeneration.open(this.#context, number)
-    this.#generation = generation
-    const found = generation.tables.format()
-    if (found.clusterId !== format.clusterId || found.isTtlEnabled !== format.isTtlEnabled) {
-      const description = `cluster ${JSON.stringify(found.clusterId)} with TTLs ${found.isTtlEnabled ? 'enabled' : 'disabled'}`
-      throw new StateIdentityMismatchError(
-        this.name,
-        `the state in ${this.directory} was created for ${description}`,
-      )
-    }
-    this.#format = found
-  }
-
-  #create(format: StateFormat): void {
-    this.#format = format
-    this.build().publish()
   }
 
   /** Removes CURRENT.new and the given generations. Returns the names of the generations. */
   #removeOrphans(numbers: readonly number[]): string[] {
-    discardPreparedCurrent(this.directory)
+    discardPreparedCurrent(this.directory.absolute)
     const names = numbers.map(generationName)
-    for (const name of names) rmSync(join(this.directory, name), { recursive: true, force: true })
+    for (const name of names) rmSync(join(this.directory.absolute, name), { recursive: true, force: true })
     return names
   }
 
   #createBuilder(generation: LmdbGeneration): LmdbBuilder {
-    return new LmdbBuilder(this.#context, generation, () => this.#activate(generation))
+    return new LmdbBuilder({ ...this.#context, storeId: this.#storeId }, generation, () =>
+      this.#activate(generation),
+    )
   }
 
   /** Activates `generation`. The previous one is removed once its last pin is released. */

@@ -7,23 +7,17 @@ import {
   type FrameError,
   formatFrameError,
   frameVersion,
+  readU32,
 } from '../../codec/index.ts'
 import type { LmdbDatabase, LmdbKeyRange } from '../../lmdb/index.ts'
 import type { ExpiryRange, RowLimit, RowRange } from '../backend.ts'
-import { keyAfter } from '../canonical/encode-state.ts'
 import { decodeExpiryKey, encodeExpiryKey } from '../core/expiry-key.ts'
 import { maxKeyBytes } from '../core/limits.ts'
-import { decodeMembership } from '../core/membership-codec.ts'
 import { minPackedBytes, viewPackedRow } from '../core/packed-row.ts'
-import type {
-  AppliedState,
-  ExpiryEntry,
-  Row,
-  StateFormat,
-  StateMetadata,
-  StoredCounts,
-} from '../core/values.ts'
-import { decodeApplied, decodeFormat, formatVersion, noValue, stateMetaKeys } from './records.ts'
+import { countsBytes, decodeCounts } from '../core/row-counter.ts'
+import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
+import { appliedBytes, decodeApplied, keyAfter } from '../core/values.ts'
+import { formatVersion, noValue, stateMetaKeys } from './records.ts'
 
 const keysPerScan = 1000
 /** Bounds of a range that contains every valid key. */
@@ -105,27 +99,18 @@ export class LmdbTables {
    */
   applied(): { readonly applied: AppliedState; readonly counts: StoredCounts } {
     const stored = this.#meta(stateMetaKeys.applied)
-    const found = stored && decodeApplied(stored)
-    if (found === undefined) throw this.corrupt('the applied index is missing')
-    return found
-  }
-
-  /** Reads the state metadata and the row counts. Throws the same errors as {@link applied}. */
-  metadata(): { readonly metadata: StateMetadata; readonly counts: StoredCounts } {
-    const found = this.applied()
-    const bytes = this.#meta(stateMetaKeys.membership)
-    const membership = bytes && decodeMembership(bytes)
-    return { metadata: Object.freeze({ applied: found.applied, membership }), counts: found.counts }
+    if (stored?.length !== appliedBytes + countsBytes) throw this.corrupt('the applied index is missing')
+    return { applied: decodeApplied(stored), counts: decodeCounts(stored.subarray(appliedBytes)) }
   }
 
   /** @throws {FormatVersionError} If the state has an unsupported format version. */
-  format(): StateFormat {
+  storeId(): string {
     const stored = this.#meta(stateMetaKeys.format)
-    if (stored === undefined || stored.length < 5) throw this.corrupt('the format record is missing')
-    const { version, format } = decodeFormat(stored)
+    if (stored === undefined || stored.length < 4) throw this.corrupt('the format record is missing')
+    const version = readU32(stored, 0)
     if (version !== formatVersion)
       throw new FormatVersionError(this.#name, version, formatVersion, 'the state')
-    return format
+    return Buffer.from(stored.subarray(4)).toString()
   }
 
   corrupt(description: string): CorruptionError {

@@ -1,7 +1,7 @@
 /** Tracks the lifecycle state of a store and rejects operations that the state does not allow. */
 import { LogClosedError, PoisonedError } from '../../base/index.ts'
 import { NotServingError } from '../errors.ts'
-import type { StateMachineState } from '../key-value-store.ts'
+import type { StateMachineState } from '../types.ts'
 
 export class Lifecycle {
   readonly #name: string

@@ -2,7 +2,7 @@
 import { SnapshotError } from '../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
 import type { AppliedState } from '../core/values.ts'
-import type { ReadValue, ScanOptions, ScanResult, StateView } from '../key-value-store.ts'
+import type { ReadValue, ScanOptions, ScanResult, StateView } from '../types.ts'
 import { readValue, scanState } from './reads.ts'
 
 export class PinnedView implements StateView {
@@ -13,7 +13,7 @@ export class PinnedView implements StateView {
   #isReleased = false
 
   constructor(pin: PinnedState, maxAgeMs: number, onRelease: () => void) {
-    this.at = pin.metadata.applied
+    this.at = pin.applied
     this.#pin = pin
     this.#onRelease = onRelease
     this.#timer = setTimeout(() => this.release(), maxAgeMs)

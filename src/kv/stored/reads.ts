@@ -1,10 +1,9 @@
 /** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
 import { checkObject, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import type { RowRange, StateReader } from '../backend.ts'
-import { keyAfter } from '../canonical/encode-state.ts'
 import { maxKeyBytes } from '../core/limits.ts'
-import { isVisible, type Row } from '../core/values.ts'
-import type { GetMultiResult, ReadValue, ScanOptions, ScanResult } from '../key-value-store.ts'
+import { isVisible, keyAfter, type Row } from '../core/values.ts'
+import type { GetMultiResult, ReadValue, ScanOptions, ScanResult } from '../types.ts'
 
 const rowsPerRead = 1024
 const bytesPerRead = 1024 * 1024
@@ -24,7 +23,7 @@ export function checkLimit(limit: unknown): asserts limit is number {
 export function readValue(state: StateReader, key: Uint8Array): ReadValue | undefined {
   checkKey('key', key)
   const row = storedRow(state, key)
-  return row !== undefined && isVisible(row, state.metadata.applied.clock) ? toReadValue(row) : undefined
+  return row !== undefined && isVisible(row, state.applied.time) ? toReadValue(row) : undefined
 }
 
 /** Returns the stored row, even if it has expired. Keys of invalid length never reach the backend. */
@@ -39,7 +38,7 @@ export function readMany(state: StateReader, keys: readonly Uint8Array[]): GetMu
       `Invalid keys ${formatValue(keys)}: expected an array of Uint8Arrays`,
     )
   }
-  return { values: Array.from(keys, (key) => readValue(state, key)), at: state.metadata.applied }
+  return { values: Array.from(keys, (key) => readValue(state, key)), at: state.applied }
 }
 
 export function scanState(state: StateReader, options: ScanOptions): ScanResult {
@@ -56,7 +55,7 @@ export function scanState(state: StateReader, options: ScanOptions): ScanResult 
     }
     items.push([row.key, toReadValue(row)])
   }
-  return { items, at: state.metadata.applied, ...(next === undefined ? {} : { next: new Uint8Array(next) }) }
+  return { items, at: state.applied, ...(next === undefined ? {} : { next: new Uint8Array(next) }) }
 }
 
 /** Yields the unexpired rows in `range`. `expectedRows` limits the first read, to keep short scans cheap. */
@@ -65,18 +64,18 @@ function* visibleRows(
   range: RowRange,
   expectedRows: number,
 ): Generator<Row, void, undefined> {
-  const { clock } = state.metadata.applied
+  const { time } = state.applied
   let rest: RowRange | undefined = range
   for (let count = Math.min(expectedRows, rowsPerRead); rest !== undefined; count = rowsPerRead) {
     const rows: Row[] = state.rows(rest, { rows: count, bytes: bytesPerRead })
-    for (const row of rows) if (isVisible(row, clock)) yield row
+    for (const row of rows) if (isVisible(row, time)) yield row
     const last = rows.at(-1)
     rest = last && (range.reverse ? { ...rest, to: last.key } : { ...rest, from: keyAfter(last.key) })
   }
 }
 
-function toReadValue({ value, createIndex, modIndex, expireAt }: Row): ReadValue {
-  const read = { value, createIndex, modIndex }
+export function toReadValue({ value, createRevision, modRevision, expireAt }: Row): ReadValue {
+  const read = { value, createRevision, modRevision }
   return expireAt === undefined ? read : { ...read, expireAt }
 }
 
@@ -101,7 +100,7 @@ function minKey(left: Uint8Array | undefined, right: Uint8Array | undefined): Ui
 function prefixUpperBound(prefix: Uint8Array): Uint8Array | undefined {
   const end = prefix.findLastIndex((byte) => byte !== 0xff)
   if (end === -1) return undefined
-  const after = prefix.slice(0, end + 1)
+  const after = new Uint8Array(prefix.subarray(0, end + 1))
   after[end] = (after[end] ?? 0) + 1
-  return new Uint8Array(after)
+  return after
 }

@@ -2,7 +2,7 @@
 
 import type { StateReader } from '../backend.ts'
 import { isVisible, type StoredCounts } from '../core/values.ts'
-import type { ExpiryView, StateSize } from '../key-value-store.ts'
+import type { ExpiryView, StateSize } from '../types.ts'
 import { checkKey, checkLimit, storedRow } from './reads.ts'
 
 interface CountedState extends StateReader {
@@ -23,23 +23,18 @@ export class StoredExpiries implements ExpiryView {
     return visibleSize(this.#state()).expiringKeys
   }
 
-  nextExpiry(): number | undefined {
-    const state = this.#state()
-    return state.expiries({ from: appliedClock(state) + 1, to: Number.POSITIVE_INFINITY }, 1)[0]?.expireAt
-  }
-
   expireAt(key: Uint8Array): number | undefined {
     checkKey('key', key)
     const state = this.#state()
     const row = storedRow(state, key)
-    return row !== undefined && isVisible(row, appliedClock(state)) ? row.expireAt : undefined
+    return row !== undefined && isVisible(row, state.applied.time) ? row.expireAt : undefined
   }
 
   isExpired(key: Uint8Array): boolean {
     checkKey('key', key)
     const state = this.#state()
     const row = storedRow(state, key)
-    return row !== undefined && !isVisible(row, appliedClock(state))
+    return row !== undefined && !isVisible(row, state.applied.time)
   }
 
   mayHaveExpired(): boolean {
@@ -54,7 +49,7 @@ export class StoredExpiries implements ExpiryView {
 
 /** Returns up to `limit` expiry index entries for rows that await garbage collection. */
 export function findExpired(state: StateReader, limit: number): ReturnType<StateReader['expiries']> {
-  return state.expiries({ from: 0, to: appliedClock(state) + 1 }, limit)
+  return state.expiries({ from: 0, to: state.applied.time + 1 }, limit)
 }
 
 /** Returns the stored totals minus the expired rows. */
@@ -70,8 +65,4 @@ export function visibleSize(state: CountedState): StateSize {
     expiringKeys: expiringKeys - expired.length,
     bytes: bytes - expiredBytes,
   }
-}
-
-function appliedClock(state: StateReader): number {
-  return state.metadata.applied.clock
 }

@@ -1,0 +1,241 @@
+/** A replicated key-value store. See `docs/key-value.md`. */
+import { join } from 'node:path'
+import {
+  checkDirectory,
+  checkObject,
+  checkOptions,
+  formatValue,
+  InvalidArgumentError,
+} from '../base/index.ts'
+import {
+  type ApplyResult,
+  type Command,
+  FileStateMachine,
+  findLimitViolation,
+  type KeyValueEntry,
+  type KeyValueStore,
+  LmdbStateMachine,
+  type LmdbStateMachineOptions,
+  maxKeyBytes,
+  maxTtlMs,
+  type StateDigest,
+  toKeyValueEntry,
+  type WatchEvent,
+  type WatchOptions,
+} from '../kv/index.ts'
+import { maxCommandBytes, type ProposeOptions } from '../replica/index.ts'
+import { type Member, type MemberOptions, openMember } from './open-member.ts'
+
+/** A key or value. Strings are stored as UTF-8. */
+export type KeyValueData = string | Uint8Array
+
+export interface KeyValueOptions
+  extends Omit<MemberOptions<Command, ApplyResult>, 'machine'>,
+    Pick<LmdbStateMachineOptions, 'isTtlEnabled' | 'snapshotFormat'> {
+  /** `file` keeps the state in memory, and `lmdb` on disk. Members may differ. Default: `file`. */
+  readonly backend?: 'file' | 'lmdb' | undefined
+}
+
+export interface PutOptions extends ProposeOptions {
+  /** Lifetime of the key: an integer from 1 to 9 * 10^12 milliseconds. Default: the key never expires. */
+  readonly ttlMs?: number | undefined
+}
+
+export interface ConditionOptions extends ProposeOptions {
+  /** The value that the key must have. Otherwise nothing changes, and the code is `CAS_MISMATCH`. */
+  readonly expected?: KeyValueData | undefined
+}
+
+export interface KeyValueScanOptions {
+  readonly prefix?: KeyValueData | undefined
+  /** Inclusive lower bound. */
+  readonly gte?: KeyValueData | undefined
+  /** Exclusive upper bound. */
+  readonly lt?: KeyValueData | undefined
+  /** Maximum number of entries. Default: 1,000. */
+  readonly limit?: number | undefined
+  /** Whether to scan in descending key order. Default: false. */
+  readonly reverse?: boolean | undefined
+}
+
+export interface KeyValuePage {
+  readonly entries: readonly KeyValueEntry[]
+  /** Revision at which the page was read. */
+  readonly revision: number
+  /** Cursor for the next page, if there is one. Pass it as `gte`, or as `lt` in a reverse scan. */
+  readonly next: Uint8Array | undefined
+}
+
+/**
+ * One member of a replicated key-value store. Keys have 1 to 1,024 bytes, and a write has at most 4 MiB.
+ *
+ * Writes are durable on a quorum when they resolve, and fail like `Member.propose`. Reads are linearizable, and
+ * fail like `Member.read`. Invalid arguments are rejected with `InvalidArgumentError`.
+ */
+export interface KeyValue extends AsyncDisposable {
+  /** The underlying member, for status, membership and leadership. */
+  readonly member: Member<Command, ApplyResult>
+  /** Local reads, which need no quorum and may be stale. */
+  readonly store: Pick<KeyValueStore, 'applied' | 'get' | 'getMulti' | 'scan' | 'view' | 'size' | 'digest'>
+  /** Sets a key, replacing any previous value and TTL. */
+  put(key: KeyValueData, value: KeyValueData, options?: PutOptions): Promise<ApplyResult>
+  /** Sets a key if it has the value `expected`, where `null` means absent. `ok` reports whether it did. */
+  compareAndSwap(
+    key: KeyValueData,
+    expected: KeyValueData | null,
+    value: KeyValueData,
+    options?: PutOptions,
+  ): Promise<ApplyResult>
+  /** Deletes a key. `changed` reports whether it was deleted. */
+  delete(key: KeyValueData, options?: ConditionOptions): Promise<ApplyResult>
+  /** Makes a key expire `ttlMs` from now. `ok` is false if it is missing or lacks the expected value. */
+  touch(key: KeyValueData, ttlMs: number, options?: ConditionOptions): Promise<ApplyResult>
+  /** Resolves with `undefined` if the key is missing or has expired. */
+  get(key: KeyValueData): Promise<KeyValueEntry | undefined>
+  /** Reads one page of entries in byte order. */
+  scan(options?: KeyValueScanOptions): Promise<KeyValuePage>
+  /**
+   * Yields a linearizable `reset` with the contents under `prefix`, and then each change as this member applies
+   * it. Further resets replace changes that were missed. Ends on {@link close}, and throws if the member stops.
+   */
+  watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
+  /** Catches up and hashes the entire state. Members at the same index have equal digests. */
+  digest(): Promise<StateDigest>
+  /** Closes the member and the store. Idempotent. */
+  close(): Promise<void>
+}
+
+/**
+ * Opens a member whose state machine is a key-value store in the `state` subdirectory. Fails like `openMember`.
+ *
+ * @throws {StateIdentityMismatchError} If the state belongs to another node or the other backend.
+ * @throws {ReplicaMismatchError} If the state is lost or outdated, and the log and snapshots cannot rebuild it.
+ */
+export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
+  checkObject('options', options, '{ directory, id, members }')
+  const { backend = 'file', isTtlEnabled, snapshotFormat, ...memberOptions } = options
+  const { directory, cluster = 'cluster', id, observer, failpoints } = memberOptions
+  checkDirectory(directory)
+  if (backend !== 'file' && backend !== 'lmdb')
+    throw new InvalidArgumentError(
+      'backend',
+      `Invalid backend: expected "file" or "lmdb", got ${formatValue(backend)}`,
+    )
+  if ('machine' in options)
+    throw new InvalidArgumentError('machine', 'Unknown option "machine". To run your own, use openMember')
+  const Store = backend === 'file' ? FileStateMachine : LmdbStateMachine
+  const storeOptions = { name: `${cluster}-${id}`, isTtlEnabled, snapshotFormat, observer, failpoints }
+  const machine = new Store(join(directory, 'state'), storeOptions)
+  return new ReplicatedKeyValue(await openMember({ ...memberOptions, machine }), machine)
+}
+
+const limits = {
+  KEY_EMPTY: ['key', 'at least one byte'],
+  KEY_TOO_LONG: ['key', `at most ${maxKeyBytes} bytes`],
+  VALUE_TOO_LARGE: ['value', `less than ${maxCommandBytes} bytes`],
+  TTL_INVALID: ['ttlMs', `an integer from 1 to ${maxTtlMs}`],
+} as const
+
+class ReplicatedKeyValue implements KeyValue {
+  readonly member: Member<Command, ApplyResult>
+  readonly store: KeyValueStore
+  #isClosed = false
+
+  constructor(member: Member<Command, ApplyResult>, store: KeyValueStore) {
+    this.member = member
+    this.store = store
+  }
+
+  async put(key: KeyValueData, value: KeyValueData, options: PutOptions = {}) {
+    return await this.#propose({ kind: 'put', ...putFields(key, value, options) }, options)
+  }
+
+  async compareAndSwap(
+    key: KeyValueData,
+    from: KeyValueData | null,
+    to: KeyValueData,
+    options: PutOptions = {},
+  ) {
+    const expected = from === null ? null : toBytes('expected', from)
+    return await this.#propose({ kind: 'cas', expected, ...putFields(key, to, options) }, options)
+  }
+
+  async delete(key: KeyValueData, options: ConditionOptions = {}) {
+    return await this.#propose({ kind: 'delete', ...conditionFields(key, options) }, options)
+  }
+
+  async touch(key: KeyValueData, ttlMs: number, options: ConditionOptions = {}) {
+    return await this.#propose({ kind: 'touch', ttlMs, ...conditionFields(key, options) }, options)
+  }
+
+  async get(key: KeyValueData) {
+    const bytes = toBytes('key', key)
+    const found = await this.member.read(() => this.store.get(bytes))
+    return found && toKeyValueEntry(bytes, found)
+  }
+
+  async scan(options: KeyValueScanOptions = {}) {
+    checkOptions(options, ['prefix', 'gte', 'lt', 'limit', 'reverse'])
+    const { prefix = '', gte = '', lt, limit = 1000, reverse = false } = options
+    const range = {
+      prefix: toBytes('prefix', prefix),
+      gte: toBytes('gte', gte),
+      ...(lt !== undefined && { lt: toBytes('lt', lt) }),
+    }
+    const { items, at, next } = await this.member.read(() => this.store.scan({ ...range, limit, reverse }))
+    return { entries: items.map((item) => toKeyValueEntry(...item)), revision: at.revision, next }
+  }
+
+  async *watch(prefix: KeyValueData = '', options: WatchOptions = {}) {
+    const bytes = toBytes('prefix', prefix)
+    options?.signal?.throwIfAborted()
+    try {
+      yield* await this.member.read(() => this.store.watch(bytes, options))
+      // The store has closed, so this throws the reason for which the member stopped.
+      await this.member.read(() => undefined)
+    } catch (error) {
+      if (!this.#isClosed) throw error
+    }
+  }
+
+  async digest() {
+    await this.member.read(() => undefined)
+    return await this.store.digest({ deep: true })
+  }
+
+  close() {
+    this.#isClosed = true
+    return this.member.close()
+  }
+
+  [Symbol.asyncDispose]() {
+    return this.close()
+  }
+
+  #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {
+    const violation = findLimitViolation(command)
+    if (violation === undefined) return this.member.propose(command, { idempotencyKey, signal })
+    const [argument, expected] = limits[violation]
+    throw new InvalidArgumentError(argument, `Invalid ${argument}: expected ${expected}`)
+  }
+}
+
+function putFields(key: KeyValueData, value: KeyValueData, options: PutOptions) {
+  checkOptions(options, ['ttlMs', 'idempotencyKey', 'signal'])
+  return { key: toBytes('key', key), value: toBytes('value', value), ttlMs: options.ttlMs }
+}
+
+function conditionFields(key: KeyValueData, options: ConditionOptions) {
+  checkOptions(options, ['expected', 'idempotencyKey', 'signal'])
+  const expected = options.expected === undefined ? undefined : toBytes('expected', options.expected)
+  return { key: toBytes('key', key), expected }
+}
+
+/** Copies `data`, because the caller may reuse its buffer while a read waits for a quorum. */
+function toBytes(argument: string, data: KeyValueData): Buffer {
+  if (typeof data === 'string' || data instanceof Uint8Array) return Buffer.from(data)
+  throw new InvalidArgumentError(
+    argument,
+    `Invalid ${argument}: expected a string or a Uint8Array, got ${formatValue(data)}`,
+  )
+}

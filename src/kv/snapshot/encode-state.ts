@@ -1,0 +1,135 @@
+/** Encodes a state as a canonical stream. See `format.ts` for the layout. */
+
+import { TimeSlice } from '../../base/index.ts'
+import { crc32, GrowingBuffer, writeU32 } from '../../codec/index.ts'
+import type { StateReader } from '../backend.ts'
+import { rowBytes, writeRow } from '../core/row-codec.ts'
+import { encodeCounts, RowCounter } from '../core/row-counter.ts'
+import { emptyCounts, encodeApplied, isVisible, keyAfter, type Row } from '../core/values.ts'
+import {
+  type BlockKind,
+  blockHeaderBytes,
+  blockKinds,
+  checksumBytes,
+  encodeSignature,
+  maxRowsPayloadBytes,
+} from './format.ts'
+
+/** Rows read between time checks. Small, because each memory-mapped row may cause a page fault. */
+const rowsPerRead = 32
+/** Initial capacity of the block buffer. It grows on demand, so that small states use little memory. */
+const initialBlockBytes = 16 * 1024
+/**
+ * Block buffer from the last completed stream. It is reused because allocating one per snapshot would trigger
+ * a full V8 garbage collection each time.
+ */
+let spareBuffer: GrowingBuffer | undefined
+
+/**
+ * Yields the canonical stream in chunks of up to about 1 MiB, or one larger row. Each chunk is valid until the
+ * next is requested.
+ *
+ * @param state Must not change during encoding. Normally a pinned state.
+ */
+export async function* encodeState(state: StateReader): AsyncGenerator<Uint8Array, void, undefined> {
+  const applied = encodeApplied(state.applied)
+  yield Buffer.concat([encodeSignature('stream'), applied, u32(crc32(applied, 0))])
+  yield* encodeBlocks(state)
+}
+
+/** Yields the stream after its header. Lets the event loop run every few milliseconds, even within a block. */
+export async function* encodeBlocks(state: StateReader): AsyncGenerator<Uint8Array, void, undefined> {
+  const buffer = spareBuffer ?? new GrowingBuffer(initialBlockBytes)
+  spareBuffer = undefined
+  const encoder = new BlockEncoder(buffer)
+  const slice = new TimeSlice()
+  let from: Uint8Array | undefined
+  do {
+    let visited = 0
+    let isFull = false
+    from = forEachRow(state, from, (row) => {
+      if (++visited % rowsPerRead === 0 && slice.isOver) return false
+      isFull = isVisible(row, state.applied.time) && !encoder.add(row)
+      return !isFull
+    })
+    if (from === undefined || isFull) yield* encoder.endRows()
+    if (slice.isOver) await slice.next()
+  } while (from !== undefined)
+  yield encoder.footer()
+  spareBuffer = buffer
+}
+
+/** Calls `StateReader.forEachRow`, or emulates it with paged reads if the reader does not implement it. */
+function forEachRow(
+  state: StateReader,
+  from: Uint8Array | undefined,
+  visit: (row: Row) => boolean,
+): Uint8Array | undefined {
+  if (state.forEachRow !== undefined) return state.forEachRow(from, visit)
+  for (let next = from; ; ) {
+    const rows = state.rows({ from: next }, { rows: rowsPerRead, bytes: maxRowsPayloadBytes })
+    for (const row of rows) if (!visit(row)) return row.key
+    const last = rows.at(-1)
+    if (last === undefined) return undefined
+    next = keyAfter(last.key)
+  }
+}
+
+/** Assembles one block at a time, and accumulates the totals for the footer. */
+class BlockEncoder {
+  readonly #buffer: GrowingBuffer
+  readonly #totals = new RowCounter(emptyCounts)
+  #rows = 0
+  #checksums = 0
+
+  constructor(buffer: GrowingBuffer) {
+    this.#buffer = buffer
+    this.#startBlock()
+  }
+
+  /** Appends `row`, or returns false if it does not fit. An empty block accepts a row of any size. */
+  add(row: Row): boolean {
+    const size = rowBytes(row)
+    if (this.#rows > 0 && this.#buffer.length + size > blockHeaderBytes + maxRowsPayloadBytes) return false
+    const offset = this.#buffer.reserve(size)
+    writeRow(this.#buffer.buffer, offset, row)
+    this.#rows += 1
+    this.#totals.add(row)
+    return true
+  }
+
+  /** Yields the current block, unless it is empty, and starts the next. */
+  *endRows(): Iterable<Uint8Array> {
+    if (this.#rows > 0) yield this.#seal('rows', this.#rows)
+    this.#startBlock()
+  }
+
+  footer(): Uint8Array {
+    this.#buffer.append(encodeCounts(this.#totals))
+    this.#buffer.append(u32(this.#checksums))
+    return this.#seal('footer', 1)
+  }
+
+  #startBlock(): void {
+    this.#buffer.clear()
+    this.#buffer.reserve(blockHeaderBytes)
+    this.#rows = 0
+  }
+
+  #seal(kind: BlockKind, count: number): Uint8Array {
+    const end = this.#buffer.reserve(checksumBytes)
+    const block = this.#buffer.bytes
+    block[0] = blockKinds.indexOf(kind) + 1
+    writeU32(block, 1, count)
+    writeU32(block, 5, end - blockHeaderBytes)
+    writeU32(block, end, crc32(block.subarray(0, end), 0))
+    this.#checksums = crc32(block.subarray(end), this.#checksums)
+    return block
+  }
+}
+
+function u32(value: number): Uint8Array {
+  const bytes = new Uint8Array(4)
+  writeU32(bytes, 0, value)
+  return bytes
+}

@@ -1,0 +1,164 @@
+/** The write path of a store. Its caller runs one method at a time. */
+import assert from 'node:assert/strict'
+import {
+  CorruptionError,
+  FormatVersionError,
+  hitFailpoint,
+  notify,
+  reasonOf,
+  type StateSite,
+  WriteFailedError,
+} from '../../base/index.ts'
+import type { StateBackend, StateBuilder } from '../backend.ts'
+import { type BatchCommand, checkBatch } from '../core/check-batch.ts'
+import { type ApplyResult, type BatchPlan, planBatch } from '../core/plan-batch.ts'
+import { type ExpiryEntry, keyToString, type StatePosition } from '../core/values.ts'
+import type { Lifecycle } from './lifecycle.ts'
+import type { StateMachineSettings } from './options.ts'
+import { findExpired } from './stored-expiries.ts'
+import type { Watchers } from './watchers.ts'
+
+const never = Number.POSITIVE_INFINITY
+
+export class StateWriter {
+  readonly #backend: StateBackend
+  readonly #settings: StateMachineSettings
+  readonly #lifecycle: Lifecycle
+  readonly #watchers: Watchers
+  /** The next expiry time, if known. It is cached because a replica asks for it after every batch. */
+  #deadline: number | undefined
+
+  constructor(
+    backend: StateBackend,
+    settings: StateMachineSettings,
+    lifecycle: Lifecycle,
+    watchers: Watchers,
+  ) {
+    this.#backend = backend
+    this.#settings = settings
+    this.#lifecycle = lifecycle
+    this.#watchers = watchers
+  }
+
+  nextDeadline(): number | undefined {
+    const range = { from: this.#backend.applied.time + 1, to: never }
+    this.#deadline ??= this.#backend.expiries(range, 1)[0]?.expireAt ?? never
+    return this.#deadline === never ? undefined : this.#deadline
+  }
+
+  async apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+    const { observer } = this.#settings
+    const log = this.#backend.name
+    const startedAt = performance.now()
+    try {
+      checkBatch(commands, through, this.#backend.applied)
+      const plan = planBatch(this.#backend, commands, through, this.#watchers.isActive)
+      await this.#write(plan)
+      const event = { log, durationMs: performance.now() - startedAt, appliedIndex: through.index }
+      notify(() => observer.onApply?.({ ...event, results: countCodes(plan.results) }))
+      return plan.results
+    } catch (error) {
+      if (this.reportIfUnreadable(error)) this.#fail(error)
+      const durationMs = performance.now() - startedAt
+      notify(() => observer.onApplyFailure?.({ log, durationMs, reason: reasonOf(error), error }))
+      throw error
+    }
+  }
+
+  async collect(limit: number): Promise<Uint8Array[]> {
+    this.hitFailpoint('state.collect', 'collect')
+    const expired = findExpired(this.#backend, limit)
+    await this.guard(() => this.#backend.collect(expired))
+    this.#reportCollected(expired)
+    return expired.map(({ key }) => key)
+  }
+
+  /** Activates a finished state, or discards it if that fails. */
+  async replace(builder: StateBuilder, operation: 'install' | 'reset'): Promise<void> {
+    try {
+      this.#lifecycle.assertOpen(operation)
+      this.hitFailpoint(`state.${operation}.publish`, operation)
+      await this.guard(() => builder.publish())
+      this.#deadline = undefined
+      this.#watchers.invalidate()
+    } finally {
+      await builder.discard()
+    }
+  }
+
+  /** Runs a backend write. An error fails the store unless it guarantees that nothing was written. */
+  async guard(write: () => void | Promise<void>): Promise<void> {
+    try {
+      await write()
+    } catch (error) {
+      if (!(error instanceof WriteFailedError) || error.inDoubt) this.#fail(error)
+      throw error
+    }
+  }
+
+  hitFailpoint(site: StateSite, operation: string): void {
+    hitFailpoint(this.#settings.failpoints, site, { log: this.#backend.name, operation })
+  }
+
+  /** Returns whether `error` means that stored data is unreadable, and if so notifies the observer. */
+  reportIfUnreadable(error: unknown): boolean {
+    if (!(error instanceof CorruptionError || error instanceof FormatVersionError)) return false
+    notify(() => this.#settings.observer.onReadFailure?.({ log: this.#backend.name, error }))
+    return true
+  }
+
+  async #write(plan: BatchPlan): Promise<void> {
+    const collected = this.#findCollectable(plan)
+    this.hitFailpoint('state.apply.before', 'apply')
+    await this.guard(async () => {
+      await this.#backend.write({ ...plan, collected })
+      assert(this.#backend.applied === plan.after, 'the backend must adopt the written position')
+      this.#hitAfterWrite()
+    })
+    this.#deadline &&= deadlineAfter(plan, this.#deadline)
+    this.#watchers.publish(plan)
+    this.#reportCollected(collected)
+  }
+
+  /** The limit grows with the batch, so that collection keeps up with any rate of expiring writes. */
+  #findCollectable({ after, rows, results }: BatchPlan): ExpiryEntry[] {
+    const { collectPerApply } = this.#settings
+    if (collectPerApply === 0) return []
+    const expired = this.#backend.expiries({ from: 0, to: after.time + 1 }, collectPerApply + results.length)
+    return expired.filter(({ key }) => !rows.has(keyToString(key)))
+  }
+
+  #hitAfterWrite(): void {
+    try {
+      this.hitFailpoint('state.apply.after', 'apply')
+    } catch (cause) {
+      const log = this.#backend.name
+      throw new WriteFailedError({ log, operation: 'apply', reason: 'injected', inDoubt: true, cause })
+    }
+  }
+
+  #reportCollected({ length: keys }: readonly ExpiryEntry[]): void {
+    if (keys > 0) notify(() => this.#settings.observer.onCollect?.({ log: this.#backend.name, keys }))
+  }
+
+  #fail(error: unknown): void {
+    this.#lifecycle.fail(error)
+    this.#watchers.invalidate()
+  }
+}
+
+/** Returns the next expiry time after a batch, or `undefined` if it must be looked up again. */
+function deadlineAfter(plan: BatchPlan, deadline: number): number | undefined {
+  let next = deadline
+  for (const { before, after } of plan.rows.values()) {
+    if (before?.expireAt === deadline) return undefined
+    next = Math.min(next, after?.expireAt ?? never)
+  }
+  return next > plan.after.time ? next : undefined
+}
+
+function countCodes(results: readonly ApplyResult[]): Map<string, number> {
+  const counts = new Map<string, number>()
+  for (const { code } of results) counts.set(code, (counts.get(code) ?? 0) + 1)
+  return counts
+}

@@ -1,0 +1,106 @@
+/** Arguments and results of the key-value store's methods. */
+import type { MachineSnapshot } from '../replica/index.ts'
+import type { BackendRecovery } from './backend.ts'
+import type { AppliedState } from './core/values.ts'
+
+/** Lifecycle state. A store is `created` until it is opened. A `failed` store must be closed and reopened. */
+export type StateMachineState = 'created' | 'running' | 'stopped' | 'failed' | 'closed'
+
+/** The result of `open()`. */
+export interface RecoveryInfo extends BackendRecovery {
+  readonly applied: AppliedState
+  readonly durationMs: number
+}
+
+/** A value and its metadata. The bytes are a copy that the caller owns. */
+export interface ReadValue {
+  readonly value: Uint8Array
+  /** Revision of the command that created the key. */
+  readonly createRevision: number
+  /** Revision of the command that last wrote the value. */
+  readonly modRevision: number
+  /** Expiry time on the replicated clock, in milliseconds. Absent if the key has no TTL. */
+  readonly expireAt?: number
+}
+
+export interface ScanOptions {
+  /** Inclusive lower bound. Default: unbounded. */
+  readonly gte?: Uint8Array
+  /** Exclusive upper bound. Default: unbounded. */
+  readonly lt?: Uint8Array
+  /** Required key prefix. Applies in addition to `gte` and `lt`. */
+  readonly prefix?: Uint8Array
+  /** Maximum number of items, at least 1. */
+  readonly limit: number
+  /** Whether to scan in descending key order. Default: false. */
+  readonly reverse?: boolean
+}
+
+export interface ScanResult {
+  readonly items: readonly (readonly [key: Uint8Array, value: ReadValue])[]
+  readonly at: AppliedState
+  /** Cursor for the next page, absent on the last page. Pass it as `gte`, or as `lt` in a reverse scan. */
+  readonly next?: Uint8Array
+}
+
+export interface GetMultiResult {
+  /** Values in the order of the requested keys, with `undefined` for missing keys. */
+  readonly values: readonly (ReadValue | undefined)[]
+  readonly at: AppliedState
+}
+
+/** A consistent point-in-time view. Release it promptly; it expires after `maxViewAgeMs`. */
+export interface StateView {
+  readonly at: AppliedState
+  /** @throws {SnapshotError} `closed` if the view was released or has expired. */
+  get(key: Uint8Array): ReadValue | undefined
+  /** @throws {SnapshotError} `closed` if the view was released or has expired. */
+  scan(options: ScanOptions): ScanResult
+  /** Releases the view. Idempotent. */
+  release(): void
+  [Symbol.dispose](): void
+}
+
+/** Size of the live data. Excludes expired keys, even those not yet garbage-collected. */
+export interface StateSize {
+  readonly keys: number
+  /** Number of keys that have a TTL. */
+  readonly expiringKeys: number
+  /** Total size of keys and values. */
+  readonly bytes: number
+}
+
+/** Read access to the expiry index. Times are milliseconds on the replicated clock, not the local one. */
+export interface ExpiryView {
+  /** Number of live keys that have a TTL. */
+  readonly size: number
+  /** Returns the expiry time of `key`, or `undefined` if it is missing, expired or has no TTL. */
+  expireAt(key: Uint8Array): number | undefined
+  /** Returns whether `key` has expired and awaits garbage collection. */
+  isExpired(key: Uint8Array): boolean
+  /** Returns whether any expired key awaits garbage collection. */
+  mayHaveExpired(): boolean
+  /** Returns up to `limit` keys that await garbage collection, ordered by expiry time and then key. */
+  expired(limit: number): Uint8Array[]
+}
+
+/** A point-in-time image of the store. Either backend can restore it. */
+export interface StateSnapshot extends MachineSnapshot {
+  readonly at: AppliedState
+  /** Iterable once, until `release`. Each chunk is valid until the next is requested. */
+  readonly data: AsyncIterable<Uint8Array>
+  /** Frees the image. Idempotent. */
+  release(): void
+}
+
+export interface DigestOptions {
+  /** Whether to read the entire state and compute the SHA-256 of its live rows. Default: false. */
+  readonly deep?: boolean
+}
+
+export interface StateDigest {
+  readonly at: AppliedState
+  readonly rollingChecksum: number
+  /** SHA-256 as 64 lowercase hexadecimal digits. Present only with `deep`. */
+  readonly sha256?: string
+}

@@ -1,16 +1,17 @@
 /**
- * State machine rules that histories cannot express, such as concurrency, fatal entries and bad snapshots.
+ * State machine rules that histories cannot express, such as concurrency, malformed commands and bad snapshots.
  */
+
 import { deepEqual, equal, rejects } from 'node:assert/strict'
-import type { KeyValueStore, SnapshotManifest } from 'holdfast/kv'
+import type { KeyValueStore } from 'holdfast/kv'
+import { exportSnapshot } from '../subjects/state-machine-driver.ts'
 import {
+  applyModelEntries,
   type CommandStep,
-  config,
   entriesFrom,
   noop,
   put,
   readModelView,
-  realEntry,
 } from '../subjects/state-machine-entries.ts'
 import type { Fixture } from './fixture.ts'
 import type { Rule } from './rules.ts'
@@ -22,16 +23,7 @@ async function startMachine(fixture: Fixture): Promise<KeyValueStore> {
 }
 
 const apply = (machine: KeyValueStore, ...steps: readonly CommandStep[]) =>
-  machine.applyBatch(entriesFrom(machine.applied().index + 1, steps).map(realEntry))
-
-/** Copies a snapshot to another state machine and installs it. */
-async function transfer(from: KeyValueStore, to: KeyValueStore, manifest: SnapshotManifest): Promise<void> {
-  const install = await to.beginInstall(manifest)
-  const source = await from.openSnapshot(manifest.id)
-  for await (const { block, bytes } of source.blocks()) await install.write(block, bytes)
-  await source.close()
-  await install.commit()
-}
+  applyModelEntries(machine, entriesFrom(machine.applied().index + 1, steps))
 
 export const stateMachineRules: readonly Rule[] = [
   {
@@ -41,7 +33,7 @@ export const stateMachineRules: readonly Rule[] = [
       const machine = await startMachine(fixture)
       const keys = ['00', '0000', '61', 'fe', 'ff', 'ff00', 'ffff'].map((hex) => Buffer.from(hex, 'hex'))
       const commands = keys.map((key) => ({ kind: 'put', key, value: key }) as const).reverse()
-      await machine.applyBatch(commands.map((command, at) => ({ index: at + 1, term: 1, command })))
+      await machine.execute(commands)
       const found = (options: object) =>
         machine.scan({ limit: 9, ...options }).items.map(([key]) => Buffer.from(key))
       deepEqual([found({}), found({ prefix: Uint8Array.of(0xff) })], [keys, keys.slice(4)])
@@ -49,22 +41,11 @@ export const stateMachineRules: readonly Rule[] = [
   },
   {
     ids: { 'state-machine': 'SM-AGAIN-003' },
-    rule: 'A divergent or undecodable entry stops the state machine, and none of its batch is applied.',
+    rule: 'An undecodable command yields a result code, and the rest of its batch is applied.',
     async run(fixture) {
-      let machine = await startMachine(fixture)
-      await apply(machine, noop)
-      const [known, next] = entriesFrom(1, [noop, noop]).map(realEntry)
-      for (const [error, ...batch] of [
-        ['DivergenceError', { ...known, term: 2 }],
-        ['UndecodableEntryError', next, { index: 3, term: 1, command: Buffer.from('garbage') }],
-      ] as const) {
-        await rejects(machine.applyBatch(batch as never), { name: error })
-        equal(machine.state, 'failed')
-        await machine.close()
-        machine = await fixture.openStore<KeyValueStore>()
-        await machine.start()
-        equal(machine.applied().index, 1)
-      }
+      const machine = await startMachine(fixture)
+      const results = await machine.execute([machine.codec.decode(Buffer.from('garbage')), { kind: 'noop' }])
+      deepEqual([...results.map(({ code }) => code), machine.state], ['MALFORMED', 'OK', 'running'])
     },
   },
   {
@@ -75,7 +56,7 @@ export const stateMachineRules: readonly Rule[] = [
       await apply(machine, put('k', 'v', 10))
       const view = readModelView(machine)
       await machine.stop()
-      for (const call of [() => machine.applyBatch([]), async () => machine.scan({ limit: 1 })])
+      for (const call of [() => machine.execute([]), async () => machine.scan({ limit: 1 })])
         await rejects(call, { name: 'NotServingError' })
       await machine.start()
       deepEqual(readModelView(machine), view)
@@ -87,10 +68,10 @@ export const stateMachineRules: readonly Rule[] = [
     async run(fixture) {
       const machine = await startMachine(fixture)
       const batches = [1, 3, 5, 7].map((from) =>
-        machine.applyBatch(entriesFrom(from, [put('k', `${from}`), put('l', `${from}`)]).map(realEntry)),
+        applyModelEntries(machine, entriesFrom(from, [put('k', `${from}`), put('l', `${from}`)])),
       )
-      equal((await Promise.all(batches)).at(-1)?.applied.index, 8)
-      const last = machine.applyBatch(entriesFrom(9, [put('k', '9'), put('l', '9')]).map(realEntry))
+      equal((await Promise.all(batches)).at(-1)?.at(-1)?.revision, 8)
+      const last = applyModelEntries(machine, entriesFrom(9, [put('k', '9'), put('l', '9')]))
       last.catch(() => undefined)
       await machine.close()
       const reopened = await fixture.openStore<KeyValueStore>()
@@ -104,55 +85,31 @@ export const stateMachineRules: readonly Rule[] = [
     rule: 'A snapshot captures the state at its index, even if batches are applied concurrently.',
     async run(fixture) {
       const machine = await startMachine(fixture)
-      await apply(machine, put('a', '0'), config('m'))
-      const creating = machine.createSnapshot()
-      creating.catch(() => undefined)
-      const views = new Map([[2, readModelView(machine)]])
+      await apply(machine, put('a', '0'), noop)
+      const view = readModelView(machine)
+      const { at, data, release } = await machine.snapshot()
       for (let number = 0; number < 9; number++) {
         await apply(machine, put('a', `${number}`), put(`k${number}`, 'v', 1000))
-        views.set(machine.applied().index, readModelView(machine))
+        await machine.flush()
       }
-      const manifest = await creating
       const other = await startMachine(fixture)
-      await transfer(machine, other, manifest)
-      deepEqual(readModelView(other), views.get(manifest.applied.index))
-    },
-  },
-  {
-    ids: { 'state-machine': 'SM-SNAP-004' },
-    rule: 'The two newest snapshots are retained. An older one stays readable while it is open.',
-    async run(fixture) {
-      const machine = await startMachine(fixture)
-      const manifests: SnapshotManifest[] = []
-      let reading: AsyncIterable<unknown> | undefined
-      for (const value of ['1', '2', '3', '4']) {
-        await apply(machine, put('k', value))
-        manifests.unshift(await machine.createSnapshot())
-        reading ??= (await machine.openSnapshot(manifests[0]?.id ?? '')).blocks()
-      }
-      deepEqual(await machine.listSnapshots(), manifests.slice(0, 2))
-      let blocks = 0
-      for await (const _ of reading ?? []) blocks += 1
-      equal(blocks, manifests.at(-1)?.checksums.length)
+      await other.restore(data, at).finally(release)
+      deepEqual(readModelView(other), view)
     },
   },
   {
     ids: { 'state-machine': 'SM-INSTALL-004' },
-    rule: 'A snapshot is rejected if it is stale, divergent, from another cluster, or inconsistent with its manifest.',
+    rule: 'A snapshot is rejected without effect if it has another position or a corrupt value.',
     async run(fixture) {
       const [source, target] = [await startMachine(fixture), await startMachine(fixture)]
-      await apply(source, put('a', '1'), noop)
-      const manifest = await source.createSnapshot()
-      const mismatched = { ...manifest, applied: { ...manifest.applied, index: 9 } }
-      await rejects(transfer(source, target, mismatched), { kind: 'mismatch' })
-      await rejects(target.beginInstall({ ...manifest, clusterId: 'another' }), {
-        name: 'StateIdentityMismatchError',
-      })
-      await apply(target, put('a', '2'), noop)
-      await rejects(target.beginInstall(manifest), { name: 'DivergenceError' })
-      await apply(target, noop)
-      await rejects(target.beginInstall(manifest), { kind: 'stale' })
-      deepEqual([target.applied().index, target.state], [3, 'running'])
+      await apply(source, put('a', 'original'), noop)
+      await apply(target, put('a', '2'))
+      const view = readModelView(target)
+      const { at, image } = await exportSnapshot(source)
+      await rejects(target.restore([image], { ...at, index: 9 }), { kind: 'mismatch' })
+      const corrupt = Buffer.from(image).toString('latin1').replaceAll('original', 'modified')
+      await rejects(target.restore([Buffer.from(corrupt, 'latin1')], at), { kind: 'corrupt' })
+      deepEqual(readModelView(target), view)
     },
   },
 ]

@@ -173,19 +173,16 @@ const commands = [
   { kind: 'delete', key: value },
   { kind: 'put', key: value, value },
   { kind: 'cas', key: value, expected: null, value },
-  { kind: 'config', membership: value },
 ]
+const position = (index: number) => ({ index, term: 1, time: 1, revision: index })
 const stateMachine: StoreApi = {
   async make(machine: KeyValueStore) {
     await machine.start()
     return [machine]
   },
-  setup: [['applyBatch', [{ index: 1, term: 1, time: 1, command: { kind: 'put', key: value, value } }]]],
-  writes: [['applyBatch', commands.map((command, at) => ({ index: 2 + at, term: 1, time: 1, command }))]],
-  reads: [
-    ['get', value],
-    ['waitApplied', 0],
-  ],
+  setup: [['applyBatch', [{ ...position(1), command: { kind: 'put', key: value, value } }], position(1)]],
+  writes: [['applyBatch', commands.map((command, at) => ({ ...position(2 + at), command })), position(4)]],
+  reads: [['get', value], ['applied']],
   deferred: [],
   openFailpoint: 'state.open',
   inDoubtFailpoint: 'state.apply.after',

@@ -15,15 +15,14 @@ export type MachineCall =
   /** Puts `count` keys, one per entry. */
   | { readonly kind: 'fill'; readonly count: number }
   | { readonly kind: 'collect'; readonly limit: number }
-  | { readonly kind: 'flush' | 'checkpoint' | 'reset' | 'query' }
-  | { readonly kind: 'createSnapshot'; readonly native?: boolean }
+  | { readonly kind: 'flush' | 'checkpoint' | 'reset' | 'query' | 'createSnapshot' }
   /**
    * Rebuilds a replica from the latest snapshot and the entries after it, and checks that it is identical.
    */
   | { readonly kind: 'rebuild'; readonly log: readonly ModelEntry[] }
   /**
-   * Installs a snapshot from a replica that has applied `log`. `isInterrupted` simulates a crash after the
-   * last block is received, then resumes the install.
+   * Installs a snapshot from a replica that has applied `log`. With `isInterrupted`, a truncated copy is
+   * offered first. With `native`, the sender has the same backend instead of the file backend.
    */
   | {
       readonly kind: 'install'
@@ -36,16 +35,16 @@ export type MachineCall =
 export const keys = ['a', 'b', 'ab', 'ba'] as const
 
 function nextCommand(draw: Draw, stepId: number): ModelCommand {
-  const kind = draw.weighted({ put: 6, cas: 4, delete: 3, touch: 2, noop: 1, config: 1 })
+  const kind = draw.weighted({ put: 6, cas: 4, delete: 3, touch: 2, noop: 1 })
   const key = draw.below(30) === 29 ? '' : draw.pick(keys)
   const ttl = draw.below(3) === 2 ? { ttlMs: draw.below(60) } : {}
   const value = valueName(draw, stepId)
   if (kind === 'put') return { kind, key, value, ...ttl }
   if (kind === 'cas')
     return { kind, key, expected: draw.pick([null, `v${stepId - 1}.0:16`, '']), value, ...ttl }
-  if (kind === 'touch') return { kind, key, ttlMs: 1 + draw.below(60) }
-  if (kind === 'config') return { kind, membership: `members ${stepId}` }
-  return kind === 'delete' ? { kind, key } : { kind }
+  const condition = draw.below(4) === 3 && { expected: `v${stepId - 1}.0:16` }
+  if (kind === 'touch') return { kind, key, ttlMs: 1 + draw.below(60), ...condition }
+  return kind === 'delete' ? { kind, key, ...condition } : { kind }
 }
 
 /** Draws the entries that follow the last applied one. */
@@ -105,13 +104,10 @@ export function nextCall(
       return { kind: 'apply', entries: drawInvalidBatch(view, draw) }
     case 'collect':
       return { kind, limit: 1 + draw.below(3) }
-    case 'createSnapshot':
-      return { kind, ...native() }
     case 'rebuild':
       return { kind, log }
     case 'install': {
-      // The sender is usually ahead of this replica, and occasionally behind it.
-      const senderLog = draw.below(8) === 7 ? log.slice(0, -1) : [...log, ...nextEntries(view, draw, stepId)]
+      const senderLog = [...log, ...nextEntries(view, draw, stepId)]
       return { kind, log: senderLog, ...native(), ...(draw.below(3) === 2 && { isInterrupted: true }) }
     }
     default:

@@ -4,17 +4,11 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { SimulatedDisk } from 'holdfast/disk'
 import type { FailpointRegistry } from 'holdfast/failpoints'
-import type {
-  CreateSnapshotRequest,
-  KeyValueStore,
-  SnapshotInstall,
-  SnapshotManifest,
-  StateView,
-} from 'holdfast/kv'
+import { FileStateMachine, type KeyValueStore, type StatePosition, type StateView } from 'holdfast/kv'
 import { withScratchDirectory } from '../core/scratch.ts'
 import type { Environment, ObservedState, StoreDriver } from '../core/subject.ts'
 import { entriesToFill, type MachineCall } from './state-machine-calls.ts'
-import { readModelView, realEntry, text } from './state-machine-entries.ts'
+import { applyModelEntries, readModelView, text } from './state-machine-entries.ts'
 import { formatModelResult, type ModelEntry, observeModelView } from './state-machine-model.ts'
 import { queryMachine } from './state-machine-queries.ts'
 
@@ -44,28 +38,27 @@ export async function openStateMachine(
   failpoints: FailpointRegistry,
   environment?: Environment,
 ): Promise<StoreDriver<MachineCall>> {
-  const open = () => start(create, directory, { failpoints, ...environment })
+  const machine = await start(create, directory, { failpoints, ...environment })
   // Peers get disks of their own, which are free of faults.
   const createPeer: CreateStateMachine = (path) =>
     create(path, environment ? { fileSystem: new SimulatedDisk() } : {})
-  return new StateMachineDriver(createPeer, open, await open())
+  return new StateMachineDriver(createPeer, machine)
 }
 
 interface SnapshotPayload {
-  readonly manifest: SnapshotManifest
-  readonly blocks: readonly Uint8Array[]
+  readonly at: StatePosition
+  readonly image: Uint8Array
 }
 
 class StateMachineDriver implements StoreDriver<MachineCall> {
   readonly #create: CreateStateMachine
-  readonly #open: () => Promise<KeyValueStore>
-  #machine: KeyValueStore
+  readonly #machine: KeyValueStore
+  #snapshot: SnapshotPayload | undefined
   /** The view opened by the last observation and its contents then, kept to verify snapshot isolation. */
   #lastView: { readonly view: StateView; readonly contents: string } | undefined
 
-  constructor(create: CreateStateMachine, open: () => Promise<KeyValueStore>, machine: KeyValueStore) {
+  constructor(create: CreateStateMachine, machine: KeyValueStore) {
     this.#create = create
-    this.#open = open
     this.#machine = machine
   }
 
@@ -75,18 +68,15 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
       case 'apply':
         return await applyBatch(machine, call)
       case 'fill':
-        await machine.applyBatch(entriesToFill(machine.applied(), call.count).map(realEntry))
+        await applyModelEntries(machine, entriesToFill(machine.applied(), call.count))
         return 'OK'
       case 'install':
         this.#release()
-        return await this.#install(
-          await this.#createPeerSnapshot(call.log, toSnapshotRequest(call)),
-          call.isInterrupted,
-        )
+        return await this.#install(call)
       case 'rebuild':
         return await this.#rebuild(call.log)
       case 'createSnapshot':
-        await machine.createSnapshot(toSnapshotRequest(call))
+        this.#snapshot = await exportSnapshot(machine)
         return
       case 'collect':
         return await collect(machine, call.limit)
@@ -94,8 +84,8 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
         return queryMachine(machine)
       case 'reset':
         this.#release()
-        await machine.reset()
-        return (await machine.listSnapshots()).length === 0 ? 'no snapshots' : 'snapshots survived the reset'
+        this.#snapshot = undefined
+        return await machine.reset()
       default:
         await machine[call.kind]()
         return
@@ -130,130 +120,104 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
     this.#lastView = undefined
   }
 
-  /** Creates a snapshot on a temporary replica that has applied `log`. */
-  #createPeerSnapshot(log: readonly ModelEntry[], request: CreateSnapshotRequest): Promise<SnapshotPayload> {
-    return withScratchDirectory(async (directory) => {
-      const other = await start(this.#create, join(directory, 'other'), {})
-      try {
-        await other.applyBatch(log.map(realEntry))
-        return await exportSnapshot(other, (await other.createSnapshot(request)).id)
-      } finally {
-        await other.close()
-      }
+  async #install({ log, native, isInterrupted }: Extract<MachineCall, { kind: 'install' }>): Promise<string> {
+    const machine = this.#machine
+    const { at, image } = await withPeer(native ? this.#create : createFilePeer, async (peer) => {
+      await applyModelEntries(peer, log)
+      return await exportSnapshot(peer)
     })
-  }
-
-  async #install({ manifest, blocks }: SnapshotPayload, isInterrupted = false): Promise<string> {
-    // Flush first, so that the simulated crash below does not lose applied entries.
-    if (isInterrupted) await this.#machine.flush()
-    const before = JSON.stringify(readModelView(this.#machine))
-    const isNew = manifest.applied.index > this.#machine.applied().index
-    let install = await this.#machine.beginInstall(manifest)
-    try {
-      for (const [block, bytes] of blocks.entries()) {
-        if (isNew && (await acceptsCorruptBlock(install, block, bytes))) return 'accepted a corrupt block'
-        await install.write(block, bytes)
-      }
-      if (isInterrupted) {
-        this.#machine.simulateCrash()
-        this.#machine = await this.#open()
-        install = await this.#machine.beginInstall(manifest)
-        if (install.have().size < blocks.length) return 'lost received blocks'
-      }
-      if (JSON.stringify(readModelView(this.#machine)) !== before)
-        return 'state changed before the install committed'
-      const states = await sampleStates(this.#machine, install.commit())
-      const after = JSON.stringify(readModelView(this.#machine))
-      return [...states].every((state) => state === before || state === after)
-        ? 'installed'
-        : 'exposed a mix of the old and new state'
-    } catch (error) {
-      // Abort rather than leave the install resumable, because the next snapshot may be a different one.
-      await install.abort()
-      throw error
-    }
+    const before = JSON.stringify(readModelView(machine))
+    if (
+      isInterrupted &&
+      (await acceptsSnapshot(machine, { at, image: image.subarray(0, image.length >> 1) }))
+    )
+      return 'accepted a truncated snapshot'
+    const states = await sampleStates(machine, machine.restore([image], at))
+    const after = JSON.stringify(readModelView(machine))
+    return [...states].every((state) => state === before || state === after)
+      ? 'installed'
+      : 'exposed a mix of the old and new state'
   }
 
   async #rebuild(log: readonly ModelEntry[]): Promise<string> {
-    const newest = await this.#machine.currentSnapshot()
-    // A crash during an install may leave a snapshot that was never activated.
-    if (newest === undefined || newest.applied.index > this.#machine.applied().index) return 'identical'
-    const { manifest, blocks } = await exportSnapshot(this.#machine, newest.id)
-    // The log may since have diverged from such a snapshot, in which case there is nothing to compare.
-    const before = log.filter(({ index }) => index <= manifest.applied.index)
-    const own = await this.#createPeerSnapshot(before, {})
-    if (own.manifest.applied.rollingChecksum !== manifest.applied.rollingChecksum) return 'identical'
-    const [{ at, sha256 }, other] = await Promise.all([
-      this.#machine.digest({ deep: true }),
-      withScratchDirectory(async (directory) => {
-        const replica = await start(this.#create, join(directory, 'other'), {})
-        try {
-          const install = await replica.beginInstall(manifest)
-          for (const [block, bytes] of blocks.entries()) await install.write(block, bytes)
-          await install.commit()
-          await replica.applyBatch(log.filter(({ index }) => index > manifest.applied.index).map(realEntry))
-          return await replica.digest({ deep: true })
-        } finally {
-          await replica.close()
-        }
-      }),
-    ])
-    if (sha256 === other.sha256) return 'identical'
-    return `diverged after rebuilding from the snapshot at ${manifest.applied.index}: ${JSON.stringify([at, other.at])}`
+    const { at, image } = this.#snapshot ?? (await exportSnapshot(this.#machine))
+    const own = await this.#machine.digest({ deep: true })
+    const other = await withPeer(this.#create, async (peer) => {
+      await peer.restore([image], at)
+      if (log.length > at.index) await applyModelEntries(peer, log.slice(at.index))
+      return await peer.digest({ deep: true })
+    })
+    if (own.sha256 === other.sha256 && own.rollingChecksum === other.rollingChecksum) return 'identical'
+    return `diverged after rebuilding from the snapshot at ${at.index}: ${JSON.stringify([own.at, other.at])}`
   }
 }
 
-const toSnapshotRequest = ({ native }: { readonly native?: boolean }): CreateSnapshotRequest => ({
-  kind: native ? 'native' : 'stream',
-})
+const createFilePeer: CreateStateMachine = (directory) =>
+  new FileStateMachine(directory, { create: true, segmentBytes: 16 * 1024, fileSystem: new SimulatedDisk() })
+
+function withPeer<T>(create: CreateStateMachine, use: (peer: KeyValueStore) => Promise<T>): Promise<T> {
+  return withScratchDirectory(async (directory) => {
+    const peer = await start(create, join(directory, 'other'), {})
+    try {
+      return await use(peer)
+    } finally {
+      await peer.close()
+    }
+  })
+}
 
 async function applyBatch(
   machine: KeyValueStore,
   { entries, report }: Extract<MachineCall, { kind: 'apply' }>,
 ) {
-  const batch = entries.map(realEntry)
-  const { results, expired } = await machine.applyBatch(batch)
-  for (const { command } of batch)
-    for (const part of Object.values(command)) if (part instanceof Uint8Array) part.fill(0xee)
-  if (!report) return results.map(({ code }) => code)
-  return {
-    codes: results.map(formatModelResult),
-    expiredKeys: expired === 'truncated' ? expired : expired.map(text),
-  }
-}
-
-/** Collects expired keys. Returns an error description if the reported count is wrong or exceeds `limit`. */
-async function collect(machine: KeyValueStore, limit: number): Promise<string | undefined> {
-  const stored = () => machine.expiries.expired(Number.MAX_SAFE_INTEGER).length
-  const before = stored()
-  const count = await machine.collectExpired(limit)
-  return count === before - stored() && count <= limit
-    ? undefined
-    : `reported an incorrect count of ${count} collected keys`
-}
-
-async function exportSnapshot(machine: KeyValueStore, id: string): Promise<SnapshotPayload> {
-  const source = await machine.openSnapshot(id)
+  if (!report) return (await applyModelEntries(machine, entries)).map(({ code }) => code)
+  const stop = new AbortController()
+  const events = machine.watch(new Uint8Array(), { signal: stop.signal })
   try {
-    const blocks: Uint8Array[] = []
-    for await (const { bytes } of source.blocks()) blocks.push(bytes)
-    return { manifest: source.manifest, blocks }
+    await events.next()
+    const codes = (await applyModelEntries(machine, entries)).map(formatModelResult)
+    const expiredKeys: string[] = []
+    // Queued events arrive in microtasks, so all of them precede the next event loop iteration.
+    for (const drained = setImmediate(undefined); ; ) {
+      const event = (await Promise.race([events.next(), drained]))?.value
+      if (!event) return { codes, expiredKeys }
+      if (event.kind === 'reset') return { codes, expiredKeys: 'reset' }
+      if (event.kind === 'expire') expiredKeys.push(text(event.key))
+    }
   } finally {
-    await source.close()
+    stop.abort()
   }
 }
 
-async function acceptsCorruptBlock(
-  install: SnapshotInstall,
-  block: number,
-  bytes: Uint8Array,
-): Promise<boolean> {
-  const corrupt = Uint8Array.from(bytes)
-  corrupt[bytes.length - 1] = Number(bytes.at(-1)) ^ 1
-  return await install.write(block, corrupt).then(
-    () => true,
-    () => false,
-  )
+/** Collects expired keys. Returns an error description unless exactly the oldest ones are removed. */
+async function collect(machine: KeyValueStore, limit: number): Promise<string | undefined> {
+  const stored = () => machine.expiries.expired(Number.MAX_SAFE_INTEGER).map(text)
+  const before = stored()
+  const keys = (await machine.collectExpired(limit)).map(text)
+  return JSON.stringify([keys, stored()]) === JSON.stringify([before.slice(0, limit), before.slice(limit)])
+    ? undefined
+    : `collected [${keys}] of the expired keys [${before}]`
+}
+
+export async function exportSnapshot(machine: KeyValueStore): Promise<SnapshotPayload> {
+  const { at, data, release } = await machine.snapshot()
+  try {
+    const chunks: Uint8Array[] = []
+    for await (const chunk of data) chunks.push(Buffer.from(chunk))
+    return { at, image: Buffer.concat(chunks) }
+  } finally {
+    release()
+  }
+}
+
+async function acceptsSnapshot(machine: KeyValueStore, { at, image }: SnapshotPayload): Promise<boolean> {
+  try {
+    await machine.restore([image], at)
+    return true
+  } catch (error) {
+    if ((error as Error).name === 'SnapshotError') return false
+    throw error
+  }
 }
 
 /** Samples the visible state while `committing` is pending. */

@@ -1,5 +1,5 @@
 /** Builds model entries, and converts between the model's strings and the state machine's bytes. */
-import type { ApplyEntry, Command, KeyValueStore } from 'holdfast/kv'
+import type { ApplyResult, BatchCommand, Command, KeyValueStore } from 'holdfast/kv'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
 import { identifyValue, overwrite, valueToBytes } from './values.ts'
 
@@ -20,10 +20,6 @@ export function cas(key: string, expected: string | null, value: string, ttlMs?:
 
 export function touch(key: string, ttlMs: number): ModelCommand {
   return { kind: 'touch', key, ttlMs }
-}
-
-export function config(membership: string): ModelCommand {
-  return { kind: 'config', membership }
 }
 
 export const noop: ModelCommand = { kind: 'noop' }
@@ -54,45 +50,45 @@ export function text(value: Uint8Array): string {
   return text
 }
 
-export function realEntry({ index, term, time, command }: ModelEntry): ApplyEntry {
-  return { index, term, command: realCommand(command), ...(time === undefined ? {} : { time }) }
+/** Applies a non-empty batch, then overwrites its buffers to expose aliasing bugs. */
+export async function applyModelEntries(
+  machine: KeyValueStore,
+  entries: readonly ModelEntry[],
+): Promise<readonly ApplyResult[]> {
+  const batch = entries.map(({ index, term, time = 0, command }) => ({
+    index,
+    term,
+    time,
+    revision: index,
+    command: realCommand(command),
+  }))
+  const results = await machine.applyBatch(batch, batch.at(-1) as BatchCommand)
+  for (const { command } of batch)
+    for (const part of Object.values(command)) if (part instanceof Uint8Array) part.fill(0xee)
+  return results
 }
 
-function realCommand(command: ModelCommand): Command {
-  switch (command.kind) {
-    case 'noop':
-      return command
-    case 'put':
-      return { ...command, key: bytes(command.key), value: bytes(command.value) }
-    case 'delete':
-    case 'touch':
-      return { ...command, key: bytes(command.key) }
-    case 'cas': {
-      const expected = command.expected === null ? null : bytes(command.expected)
-      return { ...command, key: bytes(command.key), expected, value: bytes(command.value) }
-    }
-    case 'config':
-      return { kind: 'config', membership: bytes(command.membership) }
-    default:
-      return command satisfies never
-  }
+function realCommand({ kind, ...fields }: ModelCommand): Command {
+  const encoded = Object.entries(fields).map(([name, field]) => [
+    name,
+    typeof field === 'string' ? bytes(field) : field,
+  ])
+  return { kind, ...Object.fromEntries(encoded) }
 }
 
 /** Reads the entire visible state of a running state machine. */
 export function readModelView(machine: KeyValueStore): ModelView {
-  const { index, term, clock } = machine.applied()
-  const membership = machine.membership()
+  const { index, term, time: clock } = machine.applied()
   const { items } = machine.scan({ limit: Number.MAX_SAFE_INTEGER })
   return {
     index,
     term,
     clock,
-    membership: membership && { ...membership.at, text: Buffer.from(membership.bytes).toString() },
-    rows: items.map(([key, { value, createIndex, modIndex, expireAt }]) => ({
+    rows: items.map(([key, { value, createRevision, modRevision, expireAt }]) => ({
       key: text(key),
       value: text(value),
-      createIndex,
-      modIndex,
+      createRevision,
+      modRevision,
       expireAt,
     })),
   }

@@ -10,7 +10,7 @@ export type ModelCommand =
       readonly value: string
       readonly ttlMs?: number | undefined
     }
-  | { readonly kind: 'delete'; readonly key: string }
+  | { readonly kind: 'delete'; readonly key: string; readonly expected?: string }
   | {
       readonly kind: 'cas'
       readonly key: string
@@ -18,9 +18,9 @@ export type ModelCommand =
       readonly value: string
       readonly ttlMs?: number | undefined
     }
-  | { readonly kind: 'touch'; readonly key: string; readonly ttlMs: number }
-  | { readonly kind: 'config'; readonly membership: string }
+  | { readonly kind: 'touch'; readonly key: string; readonly ttlMs: number; readonly expected?: string }
 
+/** An entry with one command, so that its index is also its revision. */
 export interface ModelEntry {
   readonly index: number
   readonly term: number
@@ -31,8 +31,8 @@ export interface ModelEntry {
 export interface ModelRow {
   readonly key: string
   readonly value: string
-  readonly createIndex: number
-  readonly modIndex: number
+  readonly createRevision: number
+  readonly modRevision: number
   readonly expireAt: number | undefined
 }
 
@@ -47,12 +47,11 @@ export interface ModelView {
   readonly index: number
   readonly term: number
   readonly clock: number
-  readonly membership: { readonly index: number; readonly term: number; readonly text: string } | undefined
   /** Rows sorted by key. */
   readonly rows: readonly ModelRow[]
 }
 
-export const emptyModelView: ModelView = { index: 0, term: 0, clock: 0, membership: undefined, rows: [] }
+export const emptyModelView: ModelView = { index: 0, term: 0, clock: 0, rows: [] }
 
 const maxKeyBytes = 1024
 const maxValueBytes = 8_388_608
@@ -66,9 +65,8 @@ interface ModelStep {
   readonly expired: readonly string[]
 }
 
-/** Applies one entry. An entry that was already applied has no effect. */
+/** Applies one entry. */
 export function applyEntry(before: ModelView, entry: ModelEntry): ModelStep {
-  if (entry.index <= before.index) return { view: before, result: noChange('ALREADY_APPLIED'), expired: [] }
   const clock = Math.max(before.clock, entry.time ?? 0)
   const isExpired = ({ expireAt = Number.POSITIVE_INFINITY }: ModelRow) => expireAt <= clock
   const expired = before.rows
@@ -83,13 +81,9 @@ export function applyEntry(before: ModelView, entry: ModelEntry): ModelStep {
 type Executed = Pick<ModelStep, 'view' | 'result'>
 
 function execute(view: ModelView, command: ModelCommand): Executed {
-  const { index, term, clock } = view
+  const { index, clock } = view
   const unchanged = (code: string): Executed => ({ view, result: noChange(code) })
   if (command.kind === 'noop') return unchanged('OK')
-  if (command.kind === 'config') {
-    const membership = { index, term, text: command.membership }
-    return { view: { ...view, membership }, result: { code: 'OK', changed: true } }
-  }
   const { key } = command
   const ttlMs = 'ttlMs' in command ? command.ttlMs : undefined
   if (key === '') return unchanged('KEY_EMPTY')
@@ -100,6 +94,8 @@ function execute(view: ModelView, command: ModelCommand): Executed {
     return unchanged('TTL_INVALID')
   const existing = view.rows.find((row) => row.key === key)
   const expireAt = ttlMs === undefined ? undefined : Math.min(clock + ttlMs, maxTimestamp)
+  if ('expected' in command && command.expected !== (existing?.value ?? null))
+    return unchanged('CAS_MISMATCH')
   if (command.kind === 'delete')
     return {
       view: { ...view, rows: without(view, key) },
@@ -110,10 +106,8 @@ function execute(view: ModelView, command: ModelCommand): Executed {
     const result = { code: 'OK', changed: existing.expireAt !== expireAt, expireAt }
     return { view: put(view, { ...existing, expireAt }), result }
   }
-  if (command.kind === 'cas' && command.expected !== (existing?.value ?? null))
-    return unchanged('CAS_MISMATCH')
-  const { createIndex = index } = existing ?? {}
-  const row = { key, value: command.value, createIndex, modIndex: index, expireAt }
+  const { createRevision = index } = existing ?? {}
+  const row = { key, value: command.value, createRevision, modRevision: index, expireAt }
   return { view: put(view, row), result: { code: 'OK', changed: true, expireAt } }
 }
 
@@ -126,9 +120,9 @@ function put(view: ModelView, row: ModelRow): ModelView {
   return { ...view, rows: rows.toSpliced(at < 0 ? rows.length : at, 0, row) }
 }
 
-export function observeModelView({ index, term, clock, membership, rows }: ModelView): ObservedState {
+export function observeModelView({ index, term, clock, rows }: ModelView): ObservedState {
   return {
-    ...{ index, term, clock, membership: JSON.stringify(membership ?? 'none') },
+    ...{ index, term, clock },
     ...Object.fromEntries(rows.map((row) => [`row ${row.key}`, JSON.stringify(row)])),
   }
 }

@@ -14,7 +14,7 @@ const scans: readonly (readonly [options: ScanOptions, has: (key: string) => boo
   [{ limit: 2 }, () => true],
   [{ limit: 2, reverse: true }, () => true],
   [{ limit: 1, gte: bytes('ab'), lt: bytes('b') }, (key) => key >= 'ab' && key < 'b'],
-  [{ limit: 9, prefix: bytes('b') }, (key) => key.startsWith('b')],
+  [{ limit: 9, prefix: Buffer.from('b') }, (key) => key.startsWith('b')],
 ]
 
 type QueryResults = Readonly<Record<string, unknown>>
@@ -47,7 +47,7 @@ export function queryMachine(machine: KeyValueStore): QueryResults {
     getMulti: [at.index, ...values.map(readToTuple)],
     scans: scans.map(([options]) => scanAllPages(machine, options)),
     size: [count, expiring, size],
-    expiries: [expiries.size, expiries.nextExpiry() ?? Number.POSITIVE_INFINITY],
+    expiries: [expiries.size, machine.nextDeadline() ?? Number.POSITIVE_INFINITY],
     expireAt: queriedKeys.map((key) => expiries.expireAt(bytes(key))),
     // The store may collect expired keys at any time, but its methods must agree with each other.
     'expired and visible': [
@@ -73,7 +73,7 @@ function scanAllPages(machine: KeyValueStore, options: ScanOptions): string[] {
 }
 
 const rowToTuple = (row: ModelRow | undefined) =>
-  row && [row.value, row.createIndex, row.modIndex, row.expireAt]
+  row && [row.value, row.createRevision, row.modRevision, row.expireAt]
 
 const readToTuple = (read: ReadValue | undefined) =>
-  read && [text(read.value), read.createIndex, read.modIndex, read.expireAt]
+  read && [text(read.value), read.createRevision, read.modRevision, read.expireAt]

@@ -37,18 +37,13 @@ function applyAll({ log, view }: MachineState, entries: readonly ModelEntry[], i
     expiredKeys.push(...expired)
     current = next
   }
-  const fresh = entries.filter(({ index }) => index > view.index)
-  return { state: { log: [...log, ...fresh], view: current }, codes, expiredKeys }
+  return { state: { log: [...log, ...entries], view: current }, codes, expiredKeys }
 }
 
 function isValidBatch({ index, term }: ModelView, entries: readonly ModelEntry[]): boolean {
-  const fresh = entries.filter((entry) => entry.index > index)
-  const before = [{ index, term }, ...fresh]
-  return (
-    entries.every((entry, at) => at === 0 || entry.index === Number(entries[at - 1]?.index) + 1) &&
-    fresh.every(
-      (entry, at) => entry.index === Number(before[at]?.index) + 1 && entry.term >= Number(before[at]?.term),
-    )
+  const before = [{ index, term }, ...entries]
+  return entries.every(
+    (entry, at) => entry.index === Number(before[at]?.index) + 1 && entry.term >= Number(before[at]?.term),
   )
 }
 
@@ -69,11 +64,10 @@ function apply(state: MachineState, call: MachineCall): Transition<MachineState>
     case 'fill':
       return succeeded('OK', applyAll(state, entriesToFill(view, call.count)).state)
     case 'install': {
-      if (call.log.length < log.length) return threw('SnapshotError')
       return succeeded('installed', applyAll(state, call.log.slice(log.length)).state, true)
     }
     case 'reset':
-      return succeeded('no snapshots', initial, true)
+      return succeeded(undefined, initial, true)
     case 'query':
       return succeeded(queryModel(view))
     case 'rebuild':

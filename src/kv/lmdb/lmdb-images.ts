@@ -5,7 +5,7 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { hitFailpoint } from '../../base/index.ts'
+import { hitFailpoint, TimeSlice } from '../../base/index.ts'
 import { flushDirectory, GrowingFile, nodeFileSystem, Path } from '../../files/index.ts'
 import type {
   DiskBuilder,
@@ -48,7 +48,14 @@ export class LmdbImages implements NativeImages<DiskBuilder> {
 
   async load(chunks: AsyncIterable<Uint8Array>): Promise<LoadedState<DiskBuilder>> {
     const generation = await writeGeneration(this.#context, this.#deps.nextNumber(), chunks)
-    return { builder: this.#deps.builder(generation), applied: generation.applied }
+    const builder = this.#deps.builder(generation)
+    try {
+      await verifyRows(generation)
+      return { builder, applied: generation.applied }
+    } catch (error) {
+      await builder.discard()
+      throw error
+    }
   }
 
   async *#streamChunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
@@ -74,6 +81,7 @@ export async function importImage(
   let generation: LmdbGeneration | undefined
   try {
     generation = await writeGeneration(context, 1, chunks)
+    await verifyRows(generation)
     for (let from: Uint8Array | undefined; ; await setImmediate()) {
       const rows = generation.tables.rowsIn({ from }, importLimit)
       const last = rows.at(-1)
@@ -91,6 +99,23 @@ export async function importImage(
 export function removeImportedImage(directory: Path): void {
   if (directory.fileSystem === nodeFileSystem)
     rmSync(directory.join(importName).absolute, { recursive: true, force: true })
+}
+
+/** Reads every row, because the sender did not, and its corruption would otherwise spread through the cluster. */
+async function verifyRows({ tables, counts }: LmdbGeneration): Promise<void> {
+  const slice = new TimeSlice()
+  let rows = 0
+  let from: Uint8Array | undefined
+  do {
+    const start = rows
+    from = tables.forEachRow(from, () => {
+      if (rows > start && slice.isOver) return false
+      rows += 1
+      return true
+    })
+    await slice.next()
+  } while (from !== undefined)
+  if (rows !== counts.keys) throw tables.corrupt(`the image has ${rows} rows, expected ${counts.keys}`)
 }
 
 /** Durably writes an image as an inactive generation and opens it. Leaves no files if it fails. */

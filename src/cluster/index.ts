@@ -23,7 +23,7 @@ export type {
   TransportMember,
   TransportReceiver,
 } from '../transport/index.ts'
-export { type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
+export { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
 export * from './errors.ts'
 export * from './open-key-value.ts'
 export { type Member, type MemberOptions, openMember } from './open-member.ts'

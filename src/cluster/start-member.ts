@@ -20,7 +20,7 @@ export interface MemberSettings<C, R> extends MemberDeps {
 
 export async function startMember<C, R>(settings: MemberSettings<C, R>): Promise<RunningMember<C, R>> {
   const { id, cluster, storage, machine, runtime } = settings
-  const { bootstrapMembership: founding, storageId } = await claimStore({
+  const { bootstrapMembership: founding } = await claimStore({
     ...settings,
     random: () => runtime.random(),
   })
@@ -44,7 +44,7 @@ export async function startMember<C, R>(settings: MemberSettings<C, R>): Promise
   try {
     // Purge the first entry, so that every later member starts from a snapshot and learns the founders there.
     if (founding && storage.log.purgeBoundary.index === 0) replica.purge((await replica.takeSnapshot()).index)
-    return await startOnReplica(settings, replica, storageId)
+    return await startOnReplica(settings, replica)
   } catch (error) {
     await Promise.allSettled([replica.close()])
     throw error
@@ -54,7 +54,6 @@ export async function startMember<C, R>(settings: MemberSettings<C, R>): Promise
 async function startOnReplica<C, R>(
   settings: MemberSettings<C, R>,
   replica: Replica<C, R>,
-  storageId: number,
 ): Promise<RunningMember<C, R>> {
   const {
     id,
@@ -87,7 +86,7 @@ async function startOnReplica<C, R>(
   })
   const member: RunningMember<C, R> = new RunningMember(settings, engine, replica, membership)
   const address = membership.members.get(id) ?? settings.address
-  await transport.start({ cluster, id, address, storageId }, member)
+  await transport.start({ cluster, id, address }, member)
   transport.setMembers(membership.members, membership.index)
   notify(() => observer?.onMemberOpen?.({ log: storage.name, stats: () => member.stats }))
   // A sole member has no reason to wait for the election timeout.

@@ -2,7 +2,8 @@
  * One member's end of a {@link MemoryNetwork}.
  *
  * It connects by the same rules as the TCP transport, so that configuration mistakes have the same effects: a
- * member receives messages only from the peers that it has dialed, at the addresses in its membership.
+ * member receives messages only from the peers that it has dialed, at the addresses in its membership. A
+ * peer outside the membership is a guest, which is dialed while it stays connected.
  */
 import type { Transport, TransportMember, TransportReceiver } from '../transport/index.ts'
 
@@ -25,7 +26,9 @@ export class MemoryTransport implements Transport {
   readonly #wires: Wires
   /** The peers that have dialed this member, by id. */
   readonly #subscribers = new Map<number, MemoryTransport>()
-  #addresses = new Map<number, string>()
+  #members: ReadonlyMap<number, string> = new Map()
+  /** The addresses to dial: those of the members and the guests. */
+  readonly #addresses = new Map<number, string>()
   #membershipIndex = 0
   #isClosed = false
   /** Both fields are assigned by {@link start}, which must be called first. */
@@ -43,7 +46,8 @@ export class MemoryTransport implements Transport {
   }
 
   setMembers(members: ReadonlyMap<number, string>, index: number): void {
-    this.#addresses = new Map([...members].filter(([id]) => id !== this.self.id))
+    this.#members = members
+    for (const [id, address] of members) if (id !== this.self.id) this.#addresses.set(id, address)
     this.#membershipIndex = index
     this.#wires.wake()
   }
@@ -79,10 +83,17 @@ export class MemoryTransport implements Transport {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#wires.detach(this)
+    this.dropBrokenConnections()
   }
 
   dropBrokenConnections(): void {
-    for (const [id, peer] of this.#subscribers) if (!this.#feeds(peer)) this.#subscribers.delete(id)
+    for (const [id, peer] of this.#subscribers) {
+      if (this.#feeds(peer)) continue
+      this.#subscribers.delete(id)
+      if (!peer.#isClosed) peer.#receiver.disconnected?.(this.self.id, new Error('the link is down'))
+    }
+    for (const id of this.#addresses.keys())
+      if (!this.#members.has(id) && !this.#subscribers.has(id)) this.#addresses.delete(id)
   }
 
   /** Dials the peers that are not connected. */
@@ -93,6 +104,8 @@ export class MemoryTransport implements Transport {
       if (peer === undefined || peer.#subscribers.get(this.self.id) === this) continue
       if (!this.#handshake(peer)) continue
       peer.#subscribers.set(this.self.id, this)
+      peer.#receiver.connected?.(this.self.id)
+      this.#receiver.connected?.(id)
       // The peer may only now have learned this member's address.
       this.#wires.wake()
     }
@@ -119,27 +132,16 @@ export class MemoryTransport implements Transport {
   }
 
   #handshake(listener: MemoryTransport): boolean {
-    return (
-      this.#reaches(listener) && listener.#reaches(this) && listener.#admit(this) && this.#verify(listener)
-    )
+    return this.#reaches(listener) && listener.#reaches(this) && listener.#admit(this)
   }
 
   #admit(dialer: MemoryTransport): boolean {
-    const { id, address } = dialer.self
-    const isNew = dialer.#membershipIndex > this.#membershipIndex
-    const known = this.#addresses.get(id) ?? (isNew ? address : undefined)
-    if (known === undefined || (this.#listenerOf(id) ?? dialer) !== dialer || !this.#verify(dialer))
+    const { cluster, id, address } = dialer.self
+    const isClaimPreferred = !this.#addresses.has(id) || dialer.#membershipIndex > this.#membershipIndex
+    const known = isClaimPreferred ? (dialer.#members.get(id) ?? address) : this.#addresses.get(id)
+    if (cluster !== this.self.cluster || known === undefined || (this.#listenerOf(id) ?? dialer) !== dialer)
       return false
     this.#addresses.set(id, known)
     return true
-  }
-
-  #verify({ self: { cluster, id, storageId } }: MemoryTransport): boolean {
-    try {
-      return cluster === this.self.cluster && this.#receiver.verifyPeerStorageId(id, storageId)
-    } catch {
-      // The member is stopping or cannot write. As with TCP, the connection fails and is tried again.
-      return false
-    }
   }
 }

@@ -1,6 +1,8 @@
 /** Authorization of inbound connections. */
+
 import type { Socket } from 'node:net'
 import { formatValue } from '../base/index.ts'
+import { checkAdvertisedAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
 import { checkPeerCertificate } from './tls-identity.ts'
 import type { TransportMember } from './transport.ts'
@@ -34,11 +36,13 @@ export function admit(
     )
   if (to !== self.id)
     throw new Error(`a connection for member ${to} reached member ${self.id}. Check the member addresses`)
-  // Accept an unknown peer that has a newer membership: it may have joined while this member was offline.
-  const isNew = address === undefined && from !== self.id && hello.membershipIndex > membershipIndex
-  const peerAddress = isNew ? hello.address : address
-  if (peerAddress === undefined)
-    throw new Error(`member ${from} is unknown or was removed. Add it to the cluster with an unused id`)
+  if (from === self.id) throw new Error(`both ends are member ${from}. Check for a duplicate member id`)
+  // A peer with a newer membership may have joined or moved while this member was offline.
+  const isClaimPreferred =
+    address === undefined || (processId === undefined && hello.membershipIndex > membershipIndex)
+  const peerAddress = isClaimPreferred ? hello.address : address
+  if (peerAddress === undefined) throw new Error(`member ${from} is unknown and has no address`)
+  checkAdvertisedAddress(peerAddress)
   const reason = checkPeerCertificate(socket, peerAddress)
   if (reason !== undefined)
     throw new Error(`invalid certificate for member ${from} at ${peerAddress}: ${reason}`)

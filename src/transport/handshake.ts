@@ -1,8 +1,12 @@
 /** Connection handshake: a hello and a reply, each encoded as one frame of JSON. */
 import { nextFrame, toFrame } from './frames.ts'
 
-/** Wire protocol version. Increment it for every incompatible change. */
-const protocol = 2
+/**
+ * The newest and oldest wire protocol versions that this release speaks. Peers use the highest common one and
+ * ignore unknown fields. For rolling upgrades, the ranges of consecutive releases must overlap.
+ */
+const protocol = 3
+const minProtocol = 3
 
 /** Maximum payload size on an unauthenticated connection. */
 export const maxHandshakeBytes = 4096
@@ -12,11 +16,10 @@ export interface Hello {
   readonly cluster: string
   readonly from: number
   readonly to: number
-  /** Listen address of the sender. */
+  /** Advertised address of the sender. */
   readonly address: string | undefined
   /** Random id of the sending process. Distinguishes restarts, and processes that share a member id. */
   readonly processId: string
-  readonly storageId: number
   /** Log index of the latest membership known to the sender. */
   readonly membershipIndex: number
   /**
@@ -29,7 +32,6 @@ export interface Hello {
 /** Reply to a {@link Hello}. In a snapshot transfer, a second reply confirms that the snapshot is durable. */
 export interface HandshakeReply {
   readonly processId: string
-  readonly storageId: number
   /** Human-readable reason, if the connection is rejected. */
   readonly rejection: string | undefined
   /** Number of snapshot bytes received so far. */
@@ -37,12 +39,12 @@ export interface HandshakeReply {
 }
 
 export function encodeHandshake(message: Hello | HandshakeReply): Uint8Array {
-  return toFrame(Buffer.from(JSON.stringify({ protocol, ...message })))
+  return toFrame(Buffer.from(JSON.stringify({ protocol, minProtocol, ...message })))
 }
 
-/** Reads a hello. Throws if it is missing, malformed or from another protocol version. */
+/** Reads a hello. Throws if it is missing, malformed or from an unsupported protocol version. */
 export async function readHello(frames: AsyncIterator<Uint8Array>): Promise<Hello> {
-  const { cluster, from, to, address, processId, storageId, membershipIndex, snapshotBytes } = parseHandshake(
+  const { cluster, from, to, address, processId, membershipIndex, snapshotBytes } = parseHandshake(
     await nextFrame(frames),
   )
   if (
@@ -51,11 +53,10 @@ export async function readHello(frames: AsyncIterator<Uint8Array>): Promise<Hell
     isCount(to) &&
     (address === undefined || typeof address === 'string') &&
     typeof processId === 'string' &&
-    isCount(storageId) &&
     isCount(membershipIndex) &&
     (snapshotBytes === undefined || isCount(snapshotBytes))
   )
-    return { cluster, from, to, address, processId, storageId, membershipIndex, snapshotBytes }
+    return { cluster, from, to, address, processId, membershipIndex, snapshotBytes }
   throw new Error('invalid handshake: missing or malformed fields')
 }
 
@@ -64,21 +65,22 @@ export async function readReply(frames: AsyncIterator<Uint8Array>): Promise<Hand
   return parseReply(await nextFrame(frames))
 }
 
-/** Parses a reply. Throws if it is a rejection, malformed or from another protocol version. */
+/** Parses a reply. Throws if it is a rejection, malformed or from an unsupported protocol version. */
 export function parseReply(frame: Uint8Array): HandshakeReply {
-  const { processId, storageId, rejection, received } = parseHandshake(frame)
+  const { processId, rejection, received } = parseHandshake(frame)
   if (typeof rejection === 'string')
     throw new Error(`rejected by peer: ${rejection.replace(/\p{Cc}/gu, ' ')}`)
-  if (typeof processId === 'string' && isCount(storageId) && isCount(received))
-    return { processId, storageId, rejection: undefined, received }
+  if (typeof processId === 'string' && isCount(received)) return { processId, rejection: undefined, received }
   throw new Error('invalid handshake reply: missing or malformed fields')
 }
 
 function parseHandshake(frame: Uint8Array): Record<string, unknown> {
   const message = parse(frame)
-  if (message['protocol'] === protocol) return message
+  const { protocol: newest, minProtocol: oldest = newest } = message
+  if (!isCount(newest) || !isCount(oldest)) throw new Error('invalid handshake: no protocol version')
+  if (Math.max(oldest, minProtocol) <= Math.min(newest, protocol)) return message
   throw new Error(
-    `protocol version mismatch: expected ${protocol}, got ${isCount(message['protocol']) ? message['protocol'] : 'no valid version'}. Run the same Holdfast version on all members`,
+    `no common protocol version: expected ${minProtocol} to ${protocol}, got ${oldest} to ${newest}. Upgrade Holdfast one release at a time`,
   )
 }
 

@@ -12,6 +12,10 @@ export class Outbox {
   #bytes = 0
   #isFlushScheduled = false
 
+  get isConnected(): boolean {
+    return this.#socket !== undefined
+  }
+
   /** Switches to `socket`. Closes the previous socket and discards its queued messages. */
   connect(socket: Socket): void {
     this.close()
@@ -33,6 +37,8 @@ export class Outbox {
   }
 
   close(): void {
+    // The last messages of a member that shuts down spare its peers a timeout.
+    if (this.#socket?.writable) this.#flush()
     this.#socket?.destroy()
     this.#socket = undefined
     this.#frames = []

@@ -3,7 +3,8 @@ import type { Socket } from 'node:net'
 import { Outbox } from './outbox.ts'
 
 const minBackoffMs = 50
-const maxBackoffMs = 2000
+/** Shorter than the default election timeout, for which a sole founder listens for an existing cluster. */
+const maxBackoffMs = 500
 /** Consecutive failures tolerated without a warning. A few are normal while a peer starts or restarts. */
 const unreportedFailures = 3
 
@@ -16,8 +17,8 @@ export interface PeerOptions {
    * @throws {Error} If the connection cannot be established or fails.
    */
   readonly listen: (signal: AbortSignal, onReply: (processId: string) => void) => Promise<void>
-  /** Called with the latest error when connecting fails repeatedly. */
-  readonly report: (error: unknown) => void
+  /** Called when a connection or an attempt ends. `isPersistent` is set after several failures in a row. */
+  readonly report: (error: unknown, isPersistent: boolean) => void
 }
 
 export class Peer {
@@ -26,6 +27,7 @@ export class Peer {
   readonly #options: PeerOptions
   readonly #closing = new AbortController()
   #processId: string | undefined
+  #failures = 0
   #cancelBackoff = () => {}
   #incoming: { socket: Socket; ended: Promise<void> } | undefined
 
@@ -67,16 +69,15 @@ export class Peer {
   }
 
   async #receiveLoop(): Promise<void> {
-    let failures = 0
     while (!this.signal.aborted) {
-      const startedAt = performance.now()
       try {
         await this.#receive()
       } catch (error) {
-        if (failures >= unreportedFailures && !this.signal.aborted) this.#options.report(error)
+        if (!this.signal.aborted) this.#options.report(error, this.#failures >= unreportedFailures)
       }
-      failures = performance.now() - startedAt > maxBackoffMs ? 0 : failures + 1
-      if (!this.signal.aborted) await this.#backOff(Math.min(maxBackoffMs, minBackoffMs * 2 ** failures))
+      this.#failures += 1
+      if (!this.signal.aborted)
+        await this.#backOff(Math.min(maxBackoffMs, minBackoffMs * 2 ** this.#failures))
     }
   }
 
@@ -84,6 +85,7 @@ export class Peer {
     try {
       await this.#options.listen(this.signal, (processId) => {
         this.#processId = processId
+        this.#failures = 0
       })
     } finally {
       this.#processId = undefined

@@ -3,15 +3,15 @@
  *
  * A member receives messages only on connections that it opened itself, to the addresses in the membership. A
  * process misconfigured with another member's id therefore cannot send messages or vote. Snapshots use
- * separate connections.
+ * separate connections. A peer outside the membership is a guest, which is dialed while it stays connected.
  *
  * All input is validated and limited in size. An inbound connection is closed unless it sends a valid
  * handshake of at most 4 KiB within five seconds.
  */
 import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { InvalidArgumentError, messageOf } from '../base/index.ts'
-import { parseAddress } from './address.ts'
+import { checkOptions, InvalidArgumentError, messageOf } from '../base/index.ts'
+import { checkAdvertisedAddress, parseAddress } from './address.ts'
 import { admit } from './admission.ts'
 import { dial, subscribeToPeer } from './dial.ts'
 import { maxMessageBytes, readFrames, toFrame } from './frames.ts'
@@ -19,7 +19,7 @@ import { encodeHandshake, type Hello, maxHandshakeBytes, parseReply, readHello }
 import { Listener } from './listener.ts'
 import { Peer } from './peer.ts'
 import { type IncomingConnection, receiveData, sendData } from './snapshot-transfer.ts'
-import type { TlsIdentity } from './tls-identity.ts'
+import { checkTlsIdentity, type TlsIdentity } from './tls-identity.ts'
 import type { Transport, TransportMember, TransportReceiver } from './transport.ts'
 import { Warnings } from './warnings.ts'
 
@@ -28,18 +28,34 @@ export interface TcpTransportOptions {
   readonly tls?: TlsIdentity
 }
 
-/** Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`. */
-export function tcpTransport(options: TcpTransportOptions = {}): Transport {
-  return new TcpTransport(options.tls)
+/** A transport over TCP, with optional mutual TLS. */
+export interface TcpTransport extends Transport {
+  /**
+   * Replaces the credentials for new connections. Established connections stay open.
+   *
+   * @throws {InvalidArgumentError} If they are invalid, or the transport has no TLS. Nothing is changed.
+   */
+  setTls(tls: TlsIdentity): void
 }
 
-class TcpTransport implements Transport {
-  readonly #tls: TlsIdentity | undefined
+const maxGuests = 16
+
+/** Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`. */
+export function tcpTransport(options: TcpTransportOptions = {}): TcpTransport {
+  checkOptions(options, ['tls'])
+  if (options.tls !== undefined) checkTlsIdentity(options.tls)
+  return new SocketTransport(options.tls)
+}
+
+class SocketTransport implements TcpTransport {
+  #tls: TlsIdentity | undefined
   readonly #processId = randomUUID()
   readonly #listener: Listener
   readonly #peers = new Map<number, Peer>()
   readonly #warnings = new Warnings()
+  #members: ReadonlyMap<number, string> = new Map()
   #membershipIndex = 0
+  #isClosed = false
   /** Both fields are assigned by {@link start}, which must be called first. */
   #self!: TransportMember
   #receiver!: TransportReceiver
@@ -59,20 +75,40 @@ class TcpTransport implements Transport {
   async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
     this.#self = self
     this.#receiver = receiver
-    if (self.address === undefined) return
-    const address = parseAddress(self.address)
+    const { listen = self.address } = self
+    if (listen === undefined) return
+    const address = parseAddress(listen)
+    const describe = (error: unknown): string => `Cannot listen on ${listen}: ${messageOf(error)}`
     try {
-      await this.#listener.listen(address)
+      await this.#listener.listen(address, (error) => this.#warnings.warn(`${describe(error)}. Retrying`))
     } catch (cause) {
-      const advice = `Assign member ${self.id} a local address that is not in use`
-      const message = `Cannot listen on ${self.address}: ${messageOf(cause)}. ${advice}`
-      throw new InvalidArgumentError('address', message, { cause })
+      const advice = `Assign member ${self.id} a local address that is not in use, or set \`listen\``
+      throw new InvalidArgumentError('address', `${describe(cause)}. ${advice}`, { cause })
     }
   }
 
+  checkAddress(address: string): void {
+    checkAdvertisedAddress(address)
+  }
+
+  setTls(tls: TlsIdentity): void {
+    if (this.#tls === undefined)
+      throw new InvalidArgumentError(
+        'tls',
+        'Cannot enable TLS on a running transport. Pass `tls` to tcpTransport()',
+      )
+    checkTlsIdentity(tls)
+    this.#listener.setTls(tls)
+    this.#tls = tls
+  }
+
   setMembers(members: ReadonlyMap<number, string>, index: number): void {
+    if (this.#isClosed) return
+    this.#members = members
     this.#membershipIndex = index
-    for (const [id, peer] of this.#peers) if (members.get(id) !== peer.address) this.#remove(id, peer)
+    for (const [id, peer] of this.#peers)
+      if (members.has(id) ? members.get(id) !== peer.address : !peer.outbox.isConnected)
+        this.#remove(id, peer)
     for (const [id, address] of members)
       if (id !== this.#self.id && !this.#peers.has(id)) this.#add(id, address)
   }
@@ -106,16 +142,22 @@ class TcpTransport implements Transport {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     for (const [id, peer] of this.#peers) this.#remove(id, peer)
     await this.#listener.close()
   }
 
   #add(id: number, address: string): Peer {
-    const peer = new Peer({
+    this.#peers.get(id)?.close()
+    const peer: Peer = new Peer({
       address,
       listen: (signal, onReply) => this.#subscribe(id, address, signal, onReply),
-      report: (error) =>
-        this.#warnings.warn(`No connection to member ${id} at ${address}: ${messageOf(error)}. Retrying`),
+      report: (error, isPersistent) => {
+        this.#receiver.disconnected?.(id, error)
+        if (!this.#members.has(id) && !peer.outbox.isConnected) this.#remove(id, peer)
+        else if (isPersistent)
+          this.#warnings.warn(`No connection to member ${id} at ${address}: ${messageOf(error)}. Retrying`)
+      },
     })
     this.#peers.set(id, peer)
     return peer
@@ -140,18 +182,10 @@ class TcpTransport implements Transport {
           this.#receiver.message(id, frame)
           return
         }
-        const reply = parseReply(frame)
-        this.#assertStorageId(id, reply)
-        onReply(reply.processId)
+        onReply(parseReply(frame).processId)
         isHandshakeDone = true
+        this.#receiver.connected?.(id)
       },
-    )
-  }
-
-  #assertStorageId(id: number, { storageId }: Pick<Hello, 'storageId'>): void {
-    if (this.#receiver.verifyPeerStorageId(id, storageId)) return
-    throw new Error(
-      `the storage id of member ${id} has changed, so it has lost its votes. Remove it and add a member with a new id`,
     )
   }
 
@@ -161,9 +195,8 @@ class TcpTransport implements Transport {
       cluster,
       from,
       to,
-      address,
+      address: this.#members.get(from) ?? address,
       processId: this.#processId,
-      storageId: this.#self.storageId,
       membershipIndex: this.#membershipIndex,
       snapshotBytes,
     })
@@ -172,7 +205,6 @@ class TcpTransport implements Transport {
   #reply(received: number, rejection?: string): Uint8Array {
     return encodeHandshake({
       processId: this.#processId,
-      storageId: this.#self.storageId,
       received,
       rejection,
     })
@@ -186,7 +218,7 @@ class TcpTransport implements Transport {
       const hello = await readHello(frames)
       const peer = this.#admit(hello, socket)
       limit.maxPayloadBytes = maxMessageBytes
-      if (hello.snapshotBytes === undefined) this.#attachOutbox(peer, socket)
+      if (hello.snapshotBytes === undefined) this.#attachOutbox(hello.from, peer, socket)
       else await this.#receiveSnapshot(peer, hello, { socket, frames })
     } catch (error) {
       this.#warnClosed(remoteAddress, error)
@@ -205,15 +237,18 @@ class TcpTransport implements Transport {
     const { address, processId } = peer ?? {}
     const context = { self: this.#self, membershipIndex: this.#membershipIndex, address, processId }
     const admitted = admit(hello, socket, context)
-    this.#assertStorageId(hello.from, hello)
+    if (this.#isClosed) throw new Error('the member is shutting down')
+    if (peer === undefined && this.#peers.size >= this.#members.size + maxGuests)
+      throw new Error('too many peers outside the membership are connected')
     this.#listener.admit(socket)
-    return peer ?? this.#add(hello.from, admitted)
+    return peer?.address === admitted ? peer : this.#add(hello.from, admitted)
   }
 
-  #attachOutbox(peer: Peer, socket: Socket): void {
+  #attachOutbox(id: number, peer: Peer, socket: Socket): void {
     socket.write(this.#reply(0))
     peer.outbox.connect(socket)
     peer.wake()
+    this.#receiver.connected?.(id)
   }
 
   #receiveSnapshot(

@@ -1,6 +1,8 @@
 /** Mutual TLS authentication between members. */
+import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { checkServerIdentity, TLSSocket } from 'node:tls'
+import { checkServerIdentity, createSecureContext, TLSSocket } from 'node:tls'
+import { InvalidArgumentError, messageOf } from '../base/index.ts'
 import { parseAddress } from './address.ts'
 
 /** TLS credentials of a member, in PEM format. */
@@ -20,4 +22,17 @@ export function checkPeerCertificate(socket: Socket, address: string): string | 
   if (!(socket instanceof TLSSocket)) return undefined
   if (!socket.authorized) return `not trusted by the cluster's CA (${socket.authorizationError})`
   return checkServerIdentity(parseAddress(address).host, socket.getPeerCertificate())?.message
+}
+
+/** @throws {InvalidArgumentError} If a part is missing or malformed, or the key does not match. */
+export function checkTlsIdentity(tls: TlsIdentity): void {
+  try {
+    // Node accepts empty values, and without a CA it would trust the public ones.
+    if (!tls.key?.length) throw new Error('the key is empty')
+    for (const pem of [tls.cert, tls.ca]) new X509Certificate(pem)
+    createSecureContext(tls)
+  } catch (cause) {
+    const message = `Invalid TLS credentials: ${messageOf(cause)}. Pass a matching key, cert and ca in PEM format`
+    throw new InvalidArgumentError('tls', message, { cause })
+  }
 }

@@ -1,7 +1,12 @@
 /** Interface for message and snapshot delivery between cluster members. */
 import type { IncomingSnapshot } from '../snapshots/index.ts'
 
-/** Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages. */
+/**
+ * Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages.
+ *
+ * A transport does not decide who is a member. It also exchanges messages with an unlisted peer that makes
+ * contact, because that peer may have joined recently, or may need to be told that it was removed.
+ */
 export interface Transport {
   /** Starts receiving. Called once. If `self.address` is `undefined`, the member accepts no connections. */
   start(self: TransportMember, receiver: TransportReceiver): Promise<void>
@@ -9,10 +14,12 @@ export interface Transport {
    * Replaces the set of peers.
    *
    * @param members Addresses by member id. May include this member.
-   * @param index Log index of this membership, or 0 if it comes from the initial configuration. An unknown
-   *   peer with a higher index must be accepted, because the local membership is then out of date.
+   * @param index Log index of this membership, or 0 if it comes from the initial configuration. If a peer has a
+   *   higher index, its own claim to an address takes precedence, because `members` is then out of date.
    */
   setMembers(members: ReadonlyMap<number, string>, index: number): void
+  /** Throws `InvalidArgumentError` if no peer could connect to `address`. Default: any string is valid. */
+  checkAddress?(address: string): void
   /** Queues or drops a message. Never blocks or throws. */
   send(to: number, message: Uint8Array): void
   /**
@@ -36,18 +43,18 @@ export interface TransportMember {
   /** Cluster name. Connections from other clusters are rejected. */
   readonly cluster: string
   readonly id: number
+  /** The address to which peers connect. */
   readonly address: string | undefined
-  /** Random id of the member's store. See {@link TransportReceiver.verifyPeerStorageId}. */
-  readonly storageId: number
+  /** The address to bind. Default: `address`. */
+  readonly listen?: string | undefined
 }
 
 /** Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. */
 export interface TransportReceiver {
-  /**
-   * Returns whether member `id` has the same storage id as on first contact. If not, that member has lost its
-   * disk and its votes, and the transport must reject its connections.
-   */
-  verifyPeerStorageId(id: number, storageId: number): boolean
+  /** Called when a link to or from peer `id` is established. Earlier messages may have been lost. */
+  connected?(id: number): void
+  /** Called when the link from peer `id` breaks, and after each failed attempt to restore it. */
+  disconnected?(id: number, error: unknown): void
   message(from: number, message: Uint8Array): void
   /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>

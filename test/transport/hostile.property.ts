@@ -61,13 +61,12 @@ test('a truncated or corrupt stream yields only the frames before the fault', ()
   ))
 
 const handshake = {
-  protocol: 2,
+  protocol: 3,
   cluster: 'test',
   from: 2,
   to: 1,
   address: '127.0.0.1:1',
   processId: 'x',
-  storageId: 2,
   membershipIndex: 0,
   received: 0,
 }
@@ -125,7 +124,7 @@ test('admits the unmodified handshake, so that its mutations reach admission', a
   const { signal } = new AbortController()
   const { socket, reply } = await dial({ address, tls: undefined, initialFrames, signal })
   onTestFinished(() => void socket.destroy())
-  assert.equal(reply.storageId, 1)
+  assert.equal(reply.received, 0)
 })
 
 test('keeps serving peers despite arbitrary input on unauthenticated connections', async () => {

@@ -1,6 +1,8 @@
+import dns from 'node:dns/promises'
 import { connect } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
-import type { TlsIdentity } from '../../src/cluster/index.ts'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { type TlsIdentity, tcpTransport } from '../../src/cluster/index.ts'
+import { parseReply } from '../../src/transport/handshake.ts'
 import { Authority } from './certificates.ts'
 import {
   eventually,
@@ -44,6 +46,7 @@ test('reconnects to a restarted member', async () => {
   const after = await startMember({ id: 2, members })
   await expectToReach(member1, after, 2)
   await expectToReach(after, member1, 1)
+  expect(member1.links.join()).toMatch(/2 up.*2 down.*2 up$/)
 })
 
 interface Fixture {
@@ -69,14 +72,6 @@ const rejections: Record<
   'a connection intended for another member': {
     options: ({ members }) => ({ members: new Map([[3, members.get(1) ?? '']]) }),
     serverWarning: 'a connection for member 3 reached member 1',
-  },
-  'a member that was never added': {
-    options: () => ({ id: 4 }),
-    serverWarning: 'member 4 is unknown or was removed',
-  },
-  'a member whose disk was replaced': {
-    options: () => ({ storageId: 17 }),
-    serverWarning: 'the storage id of member 2 has changed',
   },
   'a certificate for another host': {
     options: ({ authority }) => ({ tls: authority.identity('127.0.0.9') }),
@@ -129,18 +124,62 @@ test('rejects a second process with the same member id and stays connected to th
   expect(second.received).toEqual([])
 })
 
-test('disconnects and rejects a removed member', async () => {
-  const warnings = recordedWarnings()
+test('keeps a removed member reachable, so that it can be told', async () => {
+  recordedWarnings()
   const members = await addresses(2)
   const member1 = await startMember({ id: 1, members })
+  member1.transport.setMembers(new Map([...members].slice(0, 1)), 7)
   const member2 = await startMember({ id: 2, members })
   await expectToReach(member2, member1, 1)
-  member1.transport.setMembers(new Map([...members].slice(0, 1)), 7)
-  await eventually(() => expect(warnings.join()).toContain('member 2 is unknown or was removed'))
-  const before = member1.received.length
-  member2.transport.send(1, Buffer.from('hello'))
-  expect(member1.received).toHaveLength(before)
+  await expectToReach(member1, member2, 2)
 })
+
+test('follows a peer that moved in a newer membership', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const stale = await startMember({ id: 1, members, index: 3 })
+  const moved = await startMember({ id: 2, members: new Map(members).set(2, await freeAddress()), index: 8 })
+  await expectToReach(moved, stale, 1)
+})
+
+test('binds the listen address once its name resolves', async () => {
+  const warnings = recordedWarnings()
+  const lookup = vi.spyOn(dns, 'lookup')
+  onTestFinished(() => lookup.mockRestore())
+  lookup.mockRejectedValueOnce(Object.assign(new Error('ENOTFOUND'), { syscall: 'getaddrinfo' }))
+  lookup.mockResolvedValue({ address: '127.0.0.1', family: 4 })
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members, listen: `pod-0:${members.get(1)?.split(':')[1]}` })
+  await expectToReach(member1, await startMember({ id: 2, members }), 2)
+  expect(warnings.join()).toMatch(/Cannot listen on pod-0.*Retrying/)
+})
+
+test('uses reloaded credentials in both directions, and keeps them if the next ones are invalid', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const [old, tls] = [new Authority().identity('127.0.0.1'), new Authority().identity('127.0.0.1')]
+  const member1 = await startMember({ id: 1, members, tls: old })
+  member1.transport.setTls(tls)
+  for (const wrong of [{ key: old.key }, { key: '' }, { ca: '' }])
+    expect(() => member1.transport.setTls({ ...tls, ...wrong })).toThrow('Invalid TLS credentials')
+  const member2 = await startMember({ id: 2, members, tls })
+  await expectToReach(member1, member2, 2)
+  await expectToReach(member2, member1, 1)
+})
+
+test('accepts a newer peer only if the protocol ranges overlap', () => {
+  const reply = (minProtocol: number) =>
+    parseReply(
+      Buffer.from(JSON.stringify({ minProtocol, protocol: 9, processId: 'a', received: 0, extra: 1 })),
+    )
+  expect(reply(3).processId).toBe('a')
+  expect(() => reply(4)).toThrow('no common protocol version: expected 3 to 3, got 4 to 9')
+})
+
+test.each(['10.0.0.1', '10.0.1:7001', '10.0.0.256:1', '0.0.0.0:1', '[::]:1', 'a:0', 'a:65536', 'a,b:1'])(
+  'rejects the address %s',
+  (address) => expect(() => tcpTransport().checkAddress?.(address)).toThrow('Invalid member address'),
+)
 
 test('accepts an unknown peer that has a newer membership', async () => {
   recordedWarnings()

@@ -1,7 +1,12 @@
 /** Test fixtures: TCP transports on the loopback interface that record the messages they receive. */
 import { createServer } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
-import { type TcpTransportOptions, type Transport, tcpTransport } from '../../src/cluster/index.ts'
+import {
+  type TcpTransport,
+  type TcpTransportOptions,
+  type Transport,
+  tcpTransport,
+} from '../../src/cluster/index.ts'
 
 /** Returns a loopback address with an unused port. */
 export async function freeAddress(): Promise<string> {
@@ -14,7 +19,9 @@ export async function freeAddress(): Promise<string> {
 }
 
 export interface TestMember {
-  readonly transport: Transport
+  readonly transport: TcpTransport
+  /** Connection events, formatted as `id up` or `id down`. */
+  readonly links: string[]
   /** Received messages, formatted as `from: text`. */
   readonly received: string[]
 }
@@ -27,8 +34,7 @@ export interface TestMemberOptions extends TcpTransportOptions {
   readonly cluster?: string
   /** Listen address. Default: this member's address in `members`. */
   readonly address?: string
-  /** Storage id. Default: the member id. */
-  readonly storageId?: number
+  readonly listen?: string
   readonly snapshot?: Parameters<Transport['start']>[1]['snapshot']
 }
 
@@ -40,16 +46,19 @@ export async function startMember(options: TestMemberOptions): Promise<TestMembe
     cluster = 'test',
     address = members.get(id),
     snapshot = rejectSnapshot,
-    storageId = id,
+    listen,
+    tls,
   } = options
-  const transport = tcpTransport(options)
+  const transport = tcpTransport(tls && { tls })
   onTestFinished(() => transport.close())
   const received: string[] = []
   const message = (from: number, bytes: Uint8Array) => received.push(`${from}: ${Buffer.from(bytes)}`)
-  const verifyPeerStorageId = (peerId: number, peerStorageId: number): boolean => peerStorageId === peerId
-  await transport.start({ id, address, cluster, storageId }, { message, snapshot, verifyPeerStorageId })
+  const links: string[] = []
+  const connected = (peer: number) => links.push(`${peer} up`)
+  const disconnected = (peer: number) => links.push(`${peer} down`)
+  await transport.start({ id, address, cluster, listen }, { message, snapshot, connected, disconnected })
   transport.setMembers(members, index)
-  return { transport, received }
+  return { transport, received, links }
 }
 
 async function rejectSnapshot(): Promise<never> {

@@ -60,7 +60,7 @@ func (w *writer) ready(rd raft.Ready) {
 			for _, response := range message.GetResponses() {
 				if response.GetTo() == id {
 					local = append(local, response)
-				} else {
+				} else if response.GetTo() != raft.None {
 					afterSave = append(afterSave, response)
 				}
 			}
@@ -154,6 +154,18 @@ func (r *reader) entry() *pb.Entry {
 		entry.Data = wrapped
 	}
 	return entry
+}
+
+// members decodes a list of voter ids and a list of learner ids.
+func (r *reader) members() *pb.ConfState {
+	return &pb.ConfState{Voters: r.numbers(), Learners: r.numbers()}
+}
+
+func (r *reader) numbers() (values []uint64) {
+	for range r.number() {
+		values = append(values, r.number())
+	}
+	return values
 }
 
 type reader struct{ rest []byte }

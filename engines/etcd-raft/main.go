@@ -16,13 +16,17 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 )
 
 const (
 	maxMessageBytes     = 1 << 20
 	maxInflightMessages = 256
-	maxUncommittedBytes = 64 << 20
+	maxInflightBytes    = 8 << 20
+	maxUncommittedBytes = 32 << 20
+	// WebAssembly memory never shrinks, so collect more often as the heap approaches this size.
+	softMemoryLimitBytes = 80 << 20
 )
 
 var (
@@ -63,26 +67,26 @@ func growHeap(size uint32) {
 	runtime.GC()
 }
 
-// start creates the node from the stored state. The input lists the voter ids as of the applied index.
+// start creates the node from the stored state. The input lists the members as of the applied index.
 //
 //go:wasmexport start
 func start(self, applied, term, vote, commit float64, electionTicks int32) {
 	// Collect less often: the module has no background threads, so collection delays the host's calls.
 	debug.SetGCPercent(400)
+	debug.SetMemoryLimit(softMemoryLimitBytes)
 	raft.SetLogger(&raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)})
 	id = uint64(self)
 	store := &storage{
 		hardState: &pb.HardState{Term: number(term), Vote: number(vote), Commit: number(commit)},
 		first:     uint64(hostFirstIndex()),
-	}
-	for voters := (reader{input}); len(voters.rest) > 0; {
-		store.voters = append(store.voters, voters.number())
+		members:   (&reader{input}).members(),
 	}
 	started, err := raft.NewRawNode(&raft.Config{
 		ID: id, Storage: store, Applied: uint64(applied), AsyncStorageWrites: true,
 		ElectionTick: int(electionTicks), HeartbeatTick: 1, CheckQuorum: true, PreVote: true,
 		StepDownOnRemoval: true, MaxSizePerMsg: maxMessageBytes, MaxInflightMsgs: maxInflightMessages,
-		MaxUncommittedEntriesSize: maxUncommittedBytes, DisableProposalForwarding: true,
+		MaxUncommittedEntriesSize: maxUncommittedBytes, MaxInflightBytes: maxInflightBytes,
+		DisableProposalForwarding: true,
 	})
 	if err != nil {
 		panic(err)
@@ -133,6 +137,21 @@ func readIndex(context float64) {
 	node.ReadIndex(request)
 }
 
+// learnCommit raises the commit index to an entry that is known to be committed, if the log contains it. The
+// library offers this only as part of an append, so the node receives an empty one without a sender.
+//
+//go:wasmexport learnCommit
+func learnCommit(index, term float64) {
+	status := node.BasicStatus()
+	if status.RaftState == raft.StateLeader || status.GetCommit() >= uint64(index) || hostTerm(index) != term {
+		return
+	}
+	_ = node.Step(&pb.Message{
+		Type: pb.MsgApp.Enum(), To: new(id), Term: new(status.GetTerm()),
+		Index: number(index), LogTerm: number(term), Commit: number(index),
+	})
+}
+
 //go:wasmexport unreachable
 func unreachable(member float64) { node.ReportUnreachable(uint64(member)) }
 
@@ -155,7 +174,7 @@ func saved() {
 	for _, message := range saving[0] {
 		_ = node.Step(message)
 	}
-	saving = saving[1:]
+	saving[0], saving = nil, saving[1:]
 }
 
 // changeMember applies a committed membership change. The kind is a pb.ConfChangeType.
@@ -172,7 +191,8 @@ func applied() {
 	for _, message := range applying[0] {
 		_ = node.Step(message)
 	}
-	applying = applying[1:]
+	// Clear the slot, because the backing array would keep the entries alive.
+	applying[0], applying = nil, applying[1:]
 }
 
 // ready returns the next batch of work, encoded as described in layout.go, or nil if there is none.
@@ -192,9 +212,11 @@ func ready() unsafe.Pointer {
 //go:wasmexport progress
 func progress() unsafe.Pointer {
 	output = output[:0]
-	for member, peer := range node.Status().Progress {
-		output.number(member)
-		output.number(peer.Match)
+	if node.BasicStatus().RaftState == raft.StateLeader {
+		node.WithProgress(func(member uint64, _ raft.ProgressType, peer tracker.Progress) {
+			output.number(member)
+			output.number(peer.Match)
+		})
 	}
 	return outputPointer()
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"unsafe"
 
 	"go.etcd.io/raft/v3"
@@ -27,7 +28,7 @@ func hostTerm(index float64) float64
 //go:wasmimport storage entries
 func hostEntries(low, high, maxBytes float64) float64
 
-// hostSnapshot encodes the index, term and voters of the latest snapshot, and returns the length.
+// hostSnapshot encodes the index, term and members of the latest snapshot, and returns the length.
 //
 //go:wasmimport storage snapshot
 func hostSnapshot() float64
@@ -40,14 +41,19 @@ func hostTake(into unsafe.Pointer)
 // reports entries that have been purged since then as compacted.
 type storage struct {
 	hardState *pb.HardState
-	voters    []uint64
+	members   *pb.ConfState
 	first     uint64
 	cached    []*pb.Entry
+	// Size of the entries in the backing array of cached, including any that were truncated.
+	cachedBytes int
 }
 
 var logStorage *storage
 
-const maxCachedEntries = 4096
+const (
+	maxCachedBytes     = 8 << 20
+	entryOverheadBytes = 1 << 10
+)
 
 func (s *storage) updateCache(snapshot *pb.Snapshot, entries []*pb.Entry) {
 	if !raft.IsEmptySnap(snapshot) {
@@ -57,10 +63,25 @@ func (s *storage) updateCache(snapshot *pb.Snapshot, entries []*pb.Entry) {
 		return
 	}
 	s.cached = append(s.cached[:s.cacheOffset(entries[0].GetIndex())], entries...)
-	if len(s.cached) > 2*maxCachedEntries {
-		s.cached = append([]*pb.Entry(nil), s.cached[len(s.cached)-maxCachedEntries:]...)
+	for _, entry := range entries {
+		s.cachedBytes += cacheCost(entry)
+	}
+	if s.cachedBytes > maxCachedBytes {
+		s.shrinkCache()
 	}
 }
+
+// shrinkCache keeps the newest entries that fit in half of the limit, and always the last one.
+func (s *storage) shrinkCache() {
+	from := len(s.cached) - 1
+	s.cachedBytes = cacheCost(s.cached[from])
+	for ; from > 0 && s.cachedBytes+cacheCost(s.cached[from-1]) <= maxCachedBytes/2; from-- {
+		s.cachedBytes += cacheCost(s.cached[from-1])
+	}
+	s.cached = append([]*pb.Entry(nil), s.cached[from:]...)
+}
+
+func cacheCost(entry *pb.Entry) int { return len(entry.GetData()) + entryOverheadBytes }
 
 // cacheOffset returns the position of index in the cache, or 0 if the cache is empty or starts after index.
 func (s *storage) cacheOffset(index uint64) int {
@@ -71,7 +92,7 @@ func (s *storage) cacheOffset(index uint64) int {
 }
 
 func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
-	return s.hardState, &pb.ConfState{Voters: s.voters}, nil
+	return s.hardState, s.members, nil
 }
 
 func (s *storage) Entries(low, high, maxBytes uint64) ([]*pb.Entry, error) {
@@ -108,23 +129,21 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	if err != nil {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	metadata := &pb.SnapshotMetadata{Index: new(reply.number()), Term: new(reply.number()), ConfState: &pb.ConfState{}}
-	for len(reply.rest) > 0 {
-		metadata.ConfState.Voters = append(metadata.ConfState.Voters, reply.number())
-	}
+	metadata := &pb.SnapshotMetadata{Index: new(reply.number()), Term: new(reply.number()), ConfState: reply.members()}
 	return &pb.Snapshot{Metadata: metadata}, nil
 }
 
 // limitSize returns the longest prefix with at most maxBytes of data, but always includes the first entry.
+// It is a copy, because the library may hold it after the cache has shrunk.
 func limitSize(entries []*pb.Entry, maxBytes uint64) []*pb.Entry {
 	size := uint64(0)
 	for i, entry := range entries {
 		size += uint64(len(entry.GetData()))
 		if i > 0 && size > maxBytes {
-			return entries[:i:i]
+			return slices.Clone(entries[:i])
 		}
 	}
-	return entries[:len(entries):len(entries)]
+	return slices.Clone(entries)
 }
 
 func take(length float64) (reader, error) {

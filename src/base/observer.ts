@@ -210,6 +210,18 @@ export interface MemberStats {
   readonly term: number
   /** The number of leader changes this member has observed. */
   readonly leaderChanges: number
+  /** The number of leadership transfers this member has started. */
+  readonly stepDowns: number
+  readonly snapshotSendFailures: number
+  /** Whether the member is a voter that knows a leader and has caught up. */
+  readonly isReady: boolean
+  /** Whether the log's disk or the state machine has stopped making progress. */
+  readonly isStalled: boolean
+  /** The number of members that do not vote yet. */
+  readonly learners: number
+  readonly unreachablePeers: number
+  /** The number of peers that currently fail the identity check. */
+  readonly rejectedPeers: number
   /** The replication lag in entries, by member ID. Empty unless this member is the leader. */
   readonly followerLags: ReadonlyMap<number, number>
 }

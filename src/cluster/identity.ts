@@ -4,19 +4,32 @@ import { FormatVersionError, InvalidArgumentError } from '../base/index.ts'
 import { type Codec, createCborCodec } from '../codec/index.ts'
 import type { LogStore } from '../log/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
-import { IdentityMismatchError } from './errors.ts'
-import type { ClusterMembership } from './membership.ts'
+import { IdentityMismatchError, MemberRemovedError, StaleStoreError } from './errors.ts'
+import type { MemberRun } from './greeting.ts'
+import { type ClusterMembership, formatMemberList } from './membership.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
-const formatVersion = 3
+const formatVersion = 4
+/** A peer that last met this member more starts ago than this can only compare counts. */
+const maxRunIds = 32
 
-export interface MemberIdentity {
-  /** Format version of the store's cluster records. Absent in version 1, and in the identities of peers. */
+/** The reason why a store must never run again. */
+type Retirement =
+  | { readonly kind: 'removed' }
+  | { readonly kind: 'stale'; readonly witness: number; readonly evidence: string }
+
+export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds'> {
+  /** Format version of the store's cluster records. Absent in version 1. */
   readonly formatVersion?: number
   readonly cluster: string
   readonly id: number
   /** Random id of the store, which lets peers detect a member that has lost its disk and its votes. */
   readonly storageId: number
+  /** Unique id of the cluster, once this member has founded or joined it. */
+  readonly clusterId?: string
+  /** The only cluster id to which this founder may agree. */
+  readonly proposedId?: string
+  readonly retirement?: Retirement
   /** Whether the store was restored from a backup and is waiting to bootstrap a new cluster. */
   readonly isRestored?: boolean
   /**
@@ -27,21 +40,48 @@ export interface MemberIdentity {
 }
 
 export const identityKey = 'cluster.member'
+export const peerRecordsKey = 'cluster.peers'
 export const identityCodec: Codec<MemberIdentity> = createCborCodec<MemberIdentity>()
 
-function readIdentity(log: LogStore, key: string): MemberIdentity | undefined {
-  const bytes = log.getMeta(key)
-  return bytes && identityCodec.decode(bytes)
+/** The identity of an open store. */
+export class StoredIdentity {
+  readonly runId: number
+  readonly run: MemberRun
+  readonly #log: LogStore
+  #current: MemberIdentity
+
+  /** Durably records a new run, before any peer can learn of it. */
+  constructor(storage: RaftStorage, stored: MemberIdentity, runId: number) {
+    const history = { starts: stored.starts + 1, runIds: [runId, ...stored.runIds].slice(0, maxRunIds) }
+    const startTerm = storage.hardState.load()?.currentTerm ?? 0
+    this.runId = runId
+    this.run = { ...history, storageId: stored.storageId, startTerm, startIndex: storage.log.lastIndex }
+    this.#log = storage.logStore
+    this.#current = stored
+    this.update(history)
+  }
+
+  get current(): MemberIdentity {
+    return this.#current
+  }
+
+  /** The changes are durable when the call returns. */
+  update(changes: Partial<MemberIdentity>): void {
+    const next = { ...this.#current, ...changes }
+    this.#log.commit([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(next) }])
+    this.#current = next
+  }
+
+  /** Marks the store, so that a restart while the witness is down cannot revive it. Returns the error. */
+  retire(retirement: Retirement): Error {
+    this.update({ retirement })
+    return retirementError(this.#current.id, retirement)
+  }
 }
 
-/** Returns whether a peer's storage id matches the recorded one. Records the id durably on first contact. */
-export function verifyPeerIdentity(log: LogStore, member: MemberIdentity): boolean {
-  const key = `${identityKey}.${member.id}`
-  const stored = readIdentity(log, key)
-  // Ignore records of another cluster: one bootstrapped from a backup may reuse the old member ids.
-  if (stored?.cluster === member.cluster) return stored.storageId === member.storageId
-  log.commit([{ kind: 'setMeta', key, value: identityCodec.encode(member) }])
-  return true
+function retirementError(id: number, retirement: Retirement): Error {
+  if (retirement.kind === 'removed') return new MemberRemovedError(id)
+  return new StaleStoreError(id, `according to member ${retirement.witness}, ${retirement.evidence}`)
 }
 
 interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
@@ -57,49 +97,80 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
  * @throws {IdentityMismatchError} If the store belongs to another member, cluster or program.
  * @throws {InvalidArgumentError} If a restored store is opened with the old cluster name, or if this member
  *   is not its only initial member.
+ * @throws {MemberRemovedError} If the member has learned of its removal.
+ * @throws {StaleStoreError} If a peer has found the store to be stale.
  */
-export async function claimStore({
-  storage,
-  cluster,
-  id,
-  members,
-  random,
-}: ClaimOptions): Promise<MemberIdentity> {
-  const log = storage.logStore
-  const stored = readIdentity(log, identityKey)
+export async function claimStore(options: ClaimOptions): Promise<StoredIdentity> {
+  const { storage, random } = options
+  const bytes = storage.logStore.getMeta(identityKey)
+  const stored = bytes && identityCodec.decode(bytes)
   if (stored !== undefined && stored.formatVersion !== formatVersion)
-    throw new FormatVersionError(log.name, stored.formatVersion ?? 1, formatVersion, 'the cluster metadata')
-  if (stored === undefined ? storage.log.lastIndex === 0 : stored.isRestored) {
-    if (stored?.cluster === cluster)
-      throw bootstrapError('cluster', `"${cluster}" is the name of the old cluster. Choose a new name`)
-    if (stored && !(members.size === 1 && members.has(id)))
-      throw bootstrapError(
-        'members',
-        `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
-      )
-    if (stored) await installNewerSnapshot(storage)
-    const index = Math.max(storage.log.lastIndex, 1)
-    const identity = {
+    throw new FormatVersionError(
+      storage.name,
+      stored.formatVersion ?? 1,
       formatVersion,
-      cluster,
-      id,
-      storageId: random(),
-      ...(members.has(id) && { bootstrapMembership: { index, members, removed: [] } }),
-    }
-    log.commit([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(identity) }])
-    return identity
-  }
-  if (stored?.cluster === cluster && stored.id === id) return stored
-  throw new IdentityMismatchError(
-    formatIdentity({ cluster, id }),
-    stored === undefined ? 'another program' : formatIdentity(stored),
+      'the cluster metadata',
+    )
+  if (stored?.isRestored) await prepareRestored(options, stored)
+  const isNew = stored === undefined ? storage.log.lastIndex === 0 : stored.isRestored
+  return new StoredIdentity(
+    storage,
+    isNew ? createIdentity(options) : verifyIdentity(options, stored),
+    random(),
   )
+}
+
+function createIdentity({ storage, cluster, id, members, random }: ClaimOptions): MemberIdentity {
+  const founding = { index: Math.max(storage.log.lastIndex, 1), members, learners: [], removed: [] }
+  const identity = { formatVersion, cluster, id, storageId: random(), starts: 0, runIds: [] }
+  return members.has(id) ? { ...identity, bootstrapMembership: founding } : identity
+}
+
+function verifyIdentity(
+  { cluster, id, members }: ClaimOptions,
+  stored: MemberIdentity | undefined,
+): MemberIdentity {
+  if (stored?.cluster !== cluster || stored.id !== id)
+    throw new IdentityMismatchError(
+      formatIdentity({ cluster, id }),
+      stored ? formatIdentity(stored) : 'another program',
+    )
+  if (stored.retirement) throw retirementError(id, stored.retirement)
+  const founders = formatMemberList(stored.bootstrapMembership?.members ?? new Map())
+  if (stored.clusterId !== undefined || founders === (members.has(id) ? formatMemberList(members) : ''))
+    return stored
+  const purpose = founders ? `found a cluster of [${founders}]` : 'join an existing cluster'
+  throw new InvalidArgumentError(
+    'members',
+    `Cannot change \`members\` during bootstrap: this store was created to ${purpose}. Restore the option, or delete the store`,
+  )
+}
+
+async function prepareRestored(
+  { storage, cluster, id, members }: ClaimOptions,
+  stored: MemberIdentity,
+): Promise<void> {
+  if (stored.cluster === cluster)
+    throw bootstrapError('cluster', `"${cluster}" is the name of the old cluster. Choose a new name`)
+  if (!(members.size === 1 && members.has(id)))
+    throw bootstrapError(
+      'members',
+      `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
+    )
+  await installNewerSnapshot(storage)
+  // The new cluster may reuse the old member ids.
+  storage.logStore.commit([{ kind: 'deleteMeta', key: peerRecordsKey }])
 }
 
 /** Completes an install that was in progress during the backup, since no leader will repeat it. */
 async function installNewerSnapshot(storage: RaftStorage): Promise<void> {
   const { info } = await storage.snapshots.latestUsable()
-  if (info !== undefined && storage.log.match(info).kind !== 'same') storage.log.installSnapshot(info)
+  if (
+    info !== undefined &&
+    info.index > storage.log.purgeBoundary.index &&
+    storage.log.match(info).kind !== 'same'
+  )
+    storage.log.installSnapshot(info)
 }
 
 function bootstrapError(argument: string, detail: string): InvalidArgumentError {

@@ -15,6 +15,8 @@ type Done = () => void | Promise<void>
 
 export interface LogWriterOptions {
   readonly storage: RaftStorage
+  /** Whether small writes may be synchronous. Default: `true`. */
+  readonly blockingWrites?: boolean | undefined
   /** Returns the time in milliseconds. */
   readonly now: () => number
   readonly onFailed: (error: unknown) => void
@@ -24,7 +26,9 @@ export class LogWriter {
   readonly #options: LogWriterOptions
   /** Latest hard state from the engine. Its commit index may not be durable yet. */
   #hardState: Changes['hardState']
-  /** Number of asynchronous writes in progress. */
+  #startedWrites = 0
+  #completedWrites = 0
+  /** Number of saves that wait for an asynchronous write. */
   #inFlight = 0
   #lastWrite: Promise<void> = Promise.resolve()
   #isFast = true
@@ -39,6 +43,19 @@ export class LogWriter {
     return this.#lastWrite
   }
 
+  get pendingSaves(): number {
+    return this.#inFlight
+  }
+
+  /** Whether an asynchronous write is waiting for the disk. */
+  get isWriting(): boolean {
+    return this.#startedWrites > this.#completedWrites
+  }
+
+  get completedWrites(): number {
+    return this.#completedWrites
+  }
+
   /** Calls `done` once `changes` and all earlier changes are durable. Never calls it synchronously. */
   save(changes: Changes, done: Done): void {
     // Defer the write so that messages that do not depend on it are sent first.
@@ -47,10 +64,10 @@ export class LogWriter {
 
   #save(changes: Changes, done: Done): void {
     if (this.#hasFailed) return
-    const { storage, now } = this.#options
+    const { storage, now, blockingWrites = true } = this.#options
     try {
       const needed = this.#changesToWrite(changes)
-      const canWriteSync = needed === undefined || (isSmall(needed) && this.#isFast)
+      const canWriteSync = needed === undefined || (blockingWrites && isSmall(needed) && this.#isFast)
       if (this.#inFlight === 0 && canWriteSync) {
         if (needed !== undefined) {
           const startedAt = now()
@@ -73,7 +90,9 @@ export class LogWriter {
     if (needed === undefined) return
     const { storage, now } = this.#options
     const startedAt = now()
+    this.#startedWrites += 1
     await storage.save(needed)
+    this.#completedWrites += 1
     this.#recordLatency(now() - startedAt)
   }
 

@@ -1,33 +1,44 @@
 /** Public API of `holdfast/cluster`. See `docs/cluster.md`. */
-import { checkOptions, formatValue, InvalidArgumentError, reportOpenFailure } from '../base/index.ts'
-import { RaftStorage } from '../raft/index.ts'
 import {
-  type Machine,
-  type ProposeOptions,
-  type ReplicaTuning,
-  replicaTuningNames,
-  resolveReplicaTuning,
-  systemRuntime,
-  toStateMachine,
-} from '../replica/index.ts'
-import type { Transport } from '../transport/index.ts'
-import { tcpTransport } from '../transport/index.ts'
-import type { MemberStatus } from './running-member.ts'
+  checkObject,
+  checkOptions,
+  InvalidArgumentError,
+  LogNotFoundError,
+  messageOf,
+  reportOpenFailure,
+} from '../base/index.ts'
+import { RaftStorage } from '../raft/index.ts'
+import { type Machine, type ProposeOptions, systemRuntime, toStateMachine } from '../replica/index.ts'
+import { type Transport, tcpTransport } from '../transport/index.ts'
+import { serveAdminSocket } from './admin-socket.ts'
+import { warnOfProblem } from './events.ts'
+import type { LeaderTask } from './leader-tasks.ts'
+import type { MemberStatus } from './member-status.ts'
+import {
+  checkMemberAddress,
+  checkMemberId,
+  type MemberTuning,
+  memberTuningNames,
+  resolveMemberLimits,
+  tickMs,
+} from './member-tuning.ts'
+import type { RunningMember } from './running-member.ts'
 import { startMember } from './start-member.ts'
+import type { CallOptions } from './waits.ts'
 
-export interface MemberOptions<C, R> extends ReplicaTuning {
-  /** Directory of this member's store, created with `holdfast init`. */
+export interface MemberOptions<C, R> extends MemberTuning {
+  /** Directory of this member's store, created by `holdfast init` or the `create` option. */
   readonly directory: string
   /** Id of this member: a positive integer that is unique in the cluster and never reused. */
   readonly id: number
   /**
-   * Initial membership, as `host:port` addresses by id. Must be identical on every member. After the first
-   * start, the membership stored in the log takes precedence. A member that joins later is not listed here
-   * and sets {@link address} instead.
+   * The founders, as `host:port` addresses by id. The cluster starts once all of them have met with identical
+   * lists. From then on, the membership stored in the log takes precedence. A member that joins later is not
+   * listed here and sets {@link address} instead.
    */
   readonly members: Readonly<Record<number, string>>
   readonly machine: Machine<C, R>
-  /** Listen address as `host:port`. Required if this member is not listed in `members`. */
+  /** Advertised address as `host:port`. Required if this member is not a founder, or has moved. */
   readonly address?: string | undefined
   /** Cluster name. Connections from other clusters are rejected. Default: `'cluster'`. */
   readonly cluster?: string | undefined
@@ -39,7 +50,7 @@ export interface MemberOptions<C, R> extends ReplicaTuning {
 
 /**
  * A cluster member. Once it is closed or has failed, proposals, reads and membership changes reject with
- * `MemberClosedError`, and `status` throws it.
+ * `MemberClosedError`. Administrative calls that exceed their time limit reject with `MemberTimeoutError`.
  */
 export interface Member<C, R> {
   /**
@@ -58,46 +69,73 @@ export interface Member<C, R> {
    * any member acknowledged before this call, and resolves with its return value.
    *
    * @throws {NoQuorumError} If no quorum responds within `timeoutMs`. `read` is not called.
+   * @throws {OverloadedError} If too many reads are pending.
    */
-  read<T>(read: () => T): Promise<T>
+  read<T>(read: () => T, options?: CallOptions): Promise<T>
   /** Writes a snapshot of this member's state. It is durable when the promise resolves. */
-  snapshot(): Promise<void>
+  snapshot(options?: CallOptions): Promise<void>
+  /** The local view of the cluster. Never throws, so it suits a readiness probe. */
   readonly status: MemberStatus
+  /**
+   * Calls `work` each time this member has become the leader and applied all earlier entries. A paused process
+   * learns late that it was deposed, so pass `term` to other systems as a fencing token.
+   *
+   * @returns A function that aborts the current run and prevents further ones.
+   */
+  whileLeading(work: LeaderTask): () => void
+  /**
+   * Makes member `to` the leader, or by default the most up-to-date follower. May be called on any member.
+   *
+   * @throws {InvalidArgumentError} If there is no such voter.
+   */
+  transferLeadership(to?: number, options?: CallOptions): Promise<void>
+  /**
+   * Membership changes, which may be made on any member. Each is idempotent, and is durable on a quorum of the
+   * new voters when it resolves. It rejects with `QuorumLossError` if too few of them respond, and can also
+   * reject with the errors of {@link propose}.
+   */
   readonly members: {
     /**
-     * Adds a voting member. Open it with an empty store, before or after this call. It counts toward the
-     * quorum size immediately. Can also reject with the errors of {@link propose}.
+     * Adds a learner, and resolves once it has caught up and become a voter. Start it with an empty store.
      *
-     * @throws {InvalidArgumentError} If the id belongs to a removed member.
-     * @throws {NoQuorumError} If no quorum responds within `timeoutMs`. The membership is unchanged.
+     * @throws {InvalidArgumentError} If the address is invalid or taken, or the id was used before.
+     * @throws {MemberTimeoutError} If it is still a learner. The leader promotes it whenever it catches up.
      */
-    add(id: number, address: string): Promise<void>
+    add(id: number, address: string, options?: CallOptions): Promise<void>
     /**
-     * Removes a member permanently, for example after it loses its disk. Its id cannot be reused.
+     * Changes a member's address. Restart that member with the new `address`, before or after this call.
      *
-     * @throws {InvalidArgumentError} If `id` is not a member, or is the last member.
+     * @throws {InvalidArgumentError} If `id` is not a member, or the address is invalid or taken.
      */
-    remove(id: number): Promise<void>
+    update(id: number, address: string, options?: CallOptions): Promise<void>
+    /**
+     * Removes a member permanently. A leader hands over first. The member closes itself when it finds out.
+     *
+     * @throws {InvalidArgumentError} If `id` was never a member, or is the last voter.
+     */
+    remove(id: number, options?: CallOptions): Promise<void>
   }
-  /** Stops the member, rejects pending proposals and reads, and closes the store. Idempotent. */
+  /**
+   * Hands over leadership and finishes pending proposals and reads, for up to two election timeouts. Then
+   * rejects those that remain and closes the store. Idempotent.
+   */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** Tick interval. A member starts an election after 10 to 20 ticks without hearing from a leader. */
-const tickMs = 100
-
 /**
  * Opens a cluster member and recovers its state from disk.
  *
- * @throws {LogNotFoundError} If `directory` has no store. For a new member, run `holdfast init`. Otherwise,
+ * @throws {LogNotFoundError} If `directory` has no store. For a new member, pass `create`. Otherwise,
  *   check that the disk is mounted. If the data is lost, remove the member and add one with a new id.
  * @throws {IdentityMismatchError} If the store belongs to another member or cluster.
+ * @throws {MemberRemovedError} If the member has learned of its removal.
+ * @throws {StaleStoreError} If a peer has found that the store was emptied or rolled back.
  * @throws {FeatureDisabledError} If the WebAssembly build of etcd's raft library is missing.
  */
 export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Member<C, R>> {
   checkOptions(options, [
-    ...replicaTuningNames,
+    ...memberTuningNames,
     'directory',
     'id',
     'members',
@@ -107,85 +145,110 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
     'transport',
     'onFailed',
   ])
-  const { directory, id, address, cluster = 'cluster', onFailed = warn } = options
+  const { directory, id, address, cluster = 'cluster', onFailed = warn, onEvent = warnOfProblem } = options
   const machine = toStateMachine(options.machine)
-  const tuning = resolveReplicaTuning(options)
-  const { observer, failpoints } = tuning
-  const members = checkMembers(options)
   const transport = options.transport ?? tcpTransport()
+  const members = checkMembers(options, transport)
+  // Validate the remaining options before a store is created.
+  resolveMemberLimits(options)
   const name = `${cluster}-${id}`
-  const storage = RaftStorage.open(directory, { name, observer, failpoints })
-  let tickTimer: NodeJS.Timeout | undefined
+  const storage = openStorage(options, name)
+  const stopped = new AbortController()
   const running = await startMember({
-    id,
+    ...options,
     cluster,
     members,
     address,
     storage,
     machine,
     transport,
-    ...tuning,
     runtime: systemRuntime,
-    onFailed: (error) => {
-      clearInterval(tickTimer)
-      onFailed(error)
+    onFailed,
+    onEvent(event) {
+      if (event.kind === 'shutdown') stopped.abort()
+      onEvent(event)
     },
   }).catch(async (error) => {
     await transport.close()
     storage.close()
-    throw reportOpenFailure(observer, { log: name, store: 'member' }, error)
+    throw reportOpenFailure(options.observer, { log: name, store: 'member' }, error)
   })
-  tickTimer = setInterval(() => running.tick(), tickMs)
-  const close = async (): Promise<void> => {
-    clearInterval(tickTimer)
-    await running.close()
-  }
-  return {
-    propose: (command, proposeOptions) => running.propose(command, proposeOptions),
-    snapshot: () => running.takeSnapshot(),
-    read: (read) => running.read(read),
-    get status() {
-      return running.status
-    },
-    members: {
-      add: (added, memberAddress) =>
-        running.change({ id: checkId(added), address: checkAddress(memberAddress) }),
-      remove: (removed) => running.change({ id: checkId(removed), address: undefined }),
-    },
-    close,
-    [Symbol.asyncDispose]: close,
+  await drive(running, directory, stopped.signal)
+  return toMember(running)
+}
+
+function openStorage<C, R>(
+  { directory, create, observer, failpoints }: MemberOptions<C, R>,
+  name: string,
+): RaftStorage {
+  try {
+    return RaftStorage.open(directory, { name, observer, failpoints, create: create !== undefined })
+  } catch (error) {
+    if (!(error instanceof LogNotFoundError)) throw error
+    // The store's advice names its own option, which members do not accept.
+    throw new LogNotFoundError(name, error.message.replace('create: true', "create: 'if-cluster-is-new'"))
   }
 }
 
-function checkMembers({
-  id,
-  members,
-  address,
-}: Pick<MemberOptions<never, never>, 'id' | 'members' | 'address'>): ReadonlyMap<number, string> {
-  checkId(id)
+/** Supplies the member with ticks and administrative requests until it has stopped. */
+async function drive<C, R>(
+  running: RunningMember<C, R>,
+  directory: string,
+  stopped: AbortSignal,
+): Promise<void> {
+  if (stopped.aborted) return
+  const timer = setInterval(() => running.tick(), tickMs)
+  const stopServing = await serveAdminSocket(directory, running).catch((error) =>
+    // Some volumes cannot hold sockets, and the member is useful without one.
+    warn(`\`holdfast status\` and \`holdfast members\` cannot reach ${directory}: ${messageOf(error)}`),
+  )
+  const stop = (): void => {
+    stopServing?.()
+    void Promise.allSettled([running.close()]).then(() => clearInterval(timer))
+  }
+  if (stopped.aborted) stop()
+  else stopped.addEventListener('abort', stop)
+}
+
+function toMember<C, R>(running: RunningMember<C, R>): Member<C, R> {
+  return {
+    propose: (command, options) => running.propose(command, options),
+    read: (read, options) => running.read(read, options),
+    snapshot: (options) => running.takeSnapshot(options),
+    get status() {
+      return running.status
+    },
+    whileLeading: (work) => running.whileLeading(work),
+    transferLeadership: (to, options) => running.transferLeadership(to, options),
+    members: {
+      add: (id, address, options) => running.change({ kind: 'add', id, address }, options),
+      update: (id, address, options) => running.change({ kind: 'update', id, address }, options),
+      remove: (id, options) => running.change({ kind: 'remove', id }, options),
+    },
+    close: () => running.close(),
+    [Symbol.asyncDispose]: () => running.close(),
+  }
+}
+
+function checkMembers<C, R>(
+  { id, members, address }: MemberOptions<C, R>,
+  transport: Transport,
+): ReadonlyMap<number, string> {
+  checkMemberId(id)
+  checkObject('members', members, 'addresses by member id')
   const addresses = new Map(
-    Object.entries(members).map(([member, memberAddress]) => [
-      checkId(Number(member)),
-      checkAddress(memberAddress),
+    Object.entries(members).map(([key, value]) => [
+      checkMemberId(Number(key)),
+      checkMemberAddress(value, transport),
     ]),
   )
+  if (new Set(addresses.values()).size < addresses.size)
+    throw new InvalidArgumentError('members', 'Invalid members: two of them have the same address')
+  if (address !== undefined) checkMemberAddress(address, transport)
   if (addresses.has(id) || address !== undefined) return addresses
   throw new InvalidArgumentError(
     'address',
     `Member ${id} has no address: set the \`address\` option or list the member in \`members\``,
-  )
-}
-
-function checkId(id: unknown): number {
-  if (Number.isSafeInteger(id) && (id as number) > 0) return id as number
-  throw new InvalidArgumentError('id', `Invalid member id ${formatValue(id)}: expected a positive integer`)
-}
-
-function checkAddress(address: unknown): string {
-  if (typeof address === 'string' && address !== '') return address
-  throw new InvalidArgumentError(
-    'address',
-    `Invalid member address ${formatValue(address)}: expected host:port`,
   )
 }
 

@@ -4,116 +4,136 @@
  *
  * @see Ongaro 2014, section 6.4
  */
-
 import type { ReadState } from '../engines/index.ts'
-import { NoQuorumError } from '../replica/index.ts'
+import { NoQuorumError, OverloadedError } from '../replica/index.ts'
+import type { MemberContext } from './member-context.ts'
+import { type CallOptions, checkCallOptions } from './waits.ts'
 
 interface Read {
   readonly read: () => unknown
   readonly resolve: (value: unknown) => void
   readonly reject: (error: unknown) => void
   readonly deadline: number
-}
-
-interface ReadBatch {
-  reads: Read[]
-  sentAt: number
-}
-
-export interface ReadsOptions {
-  readonly requestReadIndex: (context: number) => void
-  /** Calls `run` once `index` has been applied. */
-  readonly whenApplied: (index: number, run: () => void) => Promise<void>
-  /**
-   * Initial value of the request counter. Must be random, so that a response meant for another member, or for
-   * this member before a restart, cannot match a current request.
-   */
-  readonly firstContext: number
-  readonly timeoutMs: number
-  readonly now: () => number
+  /** The number of the first request sent after the read started. */
+  readonly request: number
 }
 
 const retryMs = 500
+/** Approximate memory of a pending read. */
+const readBytes = 512
 
 export class Reads {
-  readonly #options: ReadsOptions
-  /** Reads waiting for the next ReadIndex request. */
-  #waiting: ReadBatch = { reads: [], sentAt: 0 }
-  /** Unanswered requests by ascending context. */
-  readonly #inFlight = new Map<number, ReadBatch>()
-  /** Reads waiting for their read index to be applied. */
-  readonly #confirmed = new Set<ReadBatch>()
-  #context: number
+  readonly #context: MemberContext
+  readonly #onDue: () => void
+  /** Pending reads, oldest first. */
+  readonly #pending = new Set<Read>()
+  /** The numbers of the last request that a read needs, that was sent, and that was answered. */
+  #wanted: number
+  #sent: number
+  #answered: number
+  #retryAt = 0
+  /** Answers that wait for their index to be applied. They outlive their reads if the machine hangs. */
+  #unapplied = 0
 
-  constructor(options: ReadsOptions) {
-    this.#options = options
-    this.#context = options.firstContext
+  constructor(context: MemberContext, onDue: () => void) {
+    this.#context = context
+    this.#onDue = onDue
+    // Start at random, so that an answer meant for another member or an earlier run matches no request.
+    this.#sent = context.runtime.random()
+    this.#wanted = this.#sent
+    this.#answered = this.#sent
   }
 
-  add<T>(read: () => T): Promise<T> {
-    const deadline = this.#options.now() + this.#options.timeoutMs
-    return new Promise<unknown>((resolve, reject) => {
-      this.#waiting.reads.push({ read, resolve, reject, deadline })
-    }) as Promise<T>
+  get isIdle(): boolean {
+    return this.#pending.size === 0
+  }
+
+  /** @throws {OverloadedError} If too many reads are pending. */
+  add<T>(read: () => T, options?: CallOptions): Promise<T> {
+    const { maxPendingBytes } = this.#context
+    if (options !== undefined) checkCallOptions(options)
+    if ((this.#pending.size + this.#unapplied) * readBytes > maxPendingBytes)
+      throw new OverloadedError(maxPendingBytes)
+    return this.#enqueue(read, options?.timeoutMs ?? this.#context.timeoutMs, options?.signal) as Promise<T>
+  }
+
+  /** Performs an empty read that is exempt from the limits, so that overload does not block operators. */
+  async confirmLeader(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    await this.#enqueue(() => undefined, Number.POSITIVE_INFINITY, signal)
   }
 
   /** Sends one ReadIndex request for all unconfirmed reads, unless a recent request is still in flight. */
   requestReadIndex(): void {
-    if (this.#waiting.reads.length === 0 && this.#inFlight.size === 0) return
-    const now = this.#options.now()
-    const latest = this.#inFlight.get(this.#context)
-    if (latest !== undefined && now < latest.sentAt + retryMs) return
-    this.#context += 1
-    this.#inFlight.set(this.#context, { reads: this.#waiting.reads, sentAt: now })
-    this.#waiting = { reads: [], sentAt: 0 }
-    this.#options.requestReadIndex(this.#context)
+    if (this.isIdle || this.#answered >= this.#wanted) return
+    const now = this.#context.runtime.now()
+    if (this.#answered < this.#sent && now < this.#retryAt) return
+    this.#retryAt = now + retryMs
+    this.#context.engine.readIndex(++this.#sent)
   }
 
-  /** Confirms every read that started before the request was sent, however late the response is. */
-  confirm({ index, context }: ReadState): void {
-    if (!this.#inFlight.has(context)) return
-    for (const [sent, batch] of this.#inFlight) {
-      if (sent > context) break
-      this.#inFlight.delete(sent)
-      this.#confirmed.add(batch)
-      void this.#options
-        .whenApplied(index, () => runReads(batch))
-        .catch((error) => rejectReads(batch.reads, error))
-        .finally(() => this.#confirmed.delete(batch))
-    }
+  /** Repeats the request in flight, because a new leader has not received it. */
+  resend(): void {
+    this.#retryAt = 0
+    this.#onDue()
+  }
+
+  /** Confirms every read that started before the request was sent, however late the answer is. */
+  confirm({ index, context: request }: ReadState): void {
+    if (request <= this.#answered || request > this.#sent) return
+    this.#answered = request
+    this.#unapplied += 1
+    void this.#context.replica
+      .read(index, () => this.#settle(request, ({ read, resolve }) => resolve(read())))
+      .catch((error) => this.#settle(request, ({ reject }) => reject(error)))
+      .finally(() => {
+        this.#unapplied -= 1
+      })
   }
 
   tick(): void {
-    const now = this.#options.now()
-    for (const batch of this.#batches()) {
-      const expired = batch.reads.filter(({ deadline }) => deadline <= now)
-      if (expired.length > 0) rejectReads(batch.reads.splice(0, expired.length), new NoQuorumError())
-    }
-    for (const [context, { reads }] of this.#inFlight) {
-      if (reads.length > 0) break
-      this.#inFlight.delete(context)
-    }
+    const now = this.#context.runtime.now()
+    for (const read of this.#pending) if (read.deadline <= now) this.#reject(read, new NoQuorumError())
   }
 
   rejectAll(error: unknown): void {
-    for (const { reads } of this.#batches()) rejectReads(reads.splice(0), error)
+    for (const read of this.#pending) this.#reject(read, error)
   }
 
-  #batches(): ReadBatch[] {
-    return [this.#waiting, ...this.#inFlight.values(), ...this.#confirmed]
+  #enqueue(read: () => unknown, timeoutMs: number, signal: AbortSignal | undefined): Promise<unknown> {
+    let pending: Read
+    this.#wanted = this.#sent + 1
+    const result = new Promise((resolve, reject) => {
+      pending = {
+        read,
+        resolve,
+        reject,
+        deadline: this.#context.runtime.now() + timeoutMs,
+        request: this.#wanted,
+      }
+      this.#pending.add(pending)
+    })
+    this.#onDue()
+    if (signal === undefined) return result
+    const abort = (): void => this.#reject(pending, signal.reason)
+    signal.addEventListener('abort', abort)
+    return result.finally(() => signal.removeEventListener('abort', abort))
   }
-}
 
-function runReads({ reads }: ReadBatch): void {
-  for (const { read, resolve, reject } of reads.splice(0)) {
-    try {
-      resolve(read())
-    } catch (error) {
-      reject(error)
+  #reject(read: Read, error: unknown): void {
+    this.#pending.delete(read)
+    read.reject(error)
+  }
+
+  #settle(request: number, settle: (read: Read) => void): void {
+    for (const read of this.#pending) {
+      if (read.request > request) break
+      this.#pending.delete(read)
+      try {
+        settle(read)
+      } catch (error) {
+        read.reject(error)
+      }
     }
   }
-}
-
-function rejectReads(reads: readonly Read[], error: unknown): void {
-  for (const { reject } of reads) reject(error)
 }

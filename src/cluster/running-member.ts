@@ -1,50 +1,30 @@
 /**
- * The Ready loop of a cluster member, which connects the engine, store, transport and replica.
+ * Assembles the parts of a member, routes input to them, and stops them.
  *
- * Messages that acknowledge a write are sent once it is durable. All others are sent immediately, so that the
- * followers write in parallel with the leader. Input that arrives in one event loop iteration is processed
- * together and shares one flush (group commit).
+ * A member has no timers: time advances only through {@link RunningMember.tick} and `runtime`. Input that
+ * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
-
-import {
-  CorruptionError,
-  FormatVersionError,
-  InvalidArgumentError,
-  type MemberStats,
-  notify,
-} from '../base/index.ts'
-import { encodeFields, FieldReader } from '../codec/index.ts'
-import type { ConsensusEngine, EngineMessage, Ready, Role } from '../engines/index.ts'
+import { notify } from '../base/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
-import {
-  NotCommittedError,
-  type OutgoingSnapshot,
-  type ProposeOptions,
-  type Replica,
-  type ReplicaRuntime,
-  type ReplicaTuning,
-  resolveReplicaTuning,
-} from '../replica/index.ts'
-import type { IncomingSnapshot, Transport } from '../transport/index.ts'
-import { MemberClosedError } from './errors.ts'
-import { verifyPeerIdentity } from './identity.ts'
+import type { OutgoingSnapshot, ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
+import type { IncomingSnapshot, Transport, TransportReceiver } from '../transport/index.ts'
+import { CatchUp } from './catch-up.ts'
+import { MemberClosedError, MemberRemovedError } from './errors.ts'
+import type { MemberEvent } from './events.ts'
+import { Handover } from './handover.ts'
+import { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
 import { LogWriter } from './log-writer.ts'
-import {
-  type ClusterMembership,
-  changeMembership,
-  type MemberChange,
-  memberChangeCodec,
-  membershipCodec,
-} from './membership.ts'
+import type { MemberContext } from './member-context.ts'
+import { type MemberStatus, StatusReporter } from './member-status.ts'
+import { type MemberTuning, resolveMemberLimits } from './member-tuning.ts'
+import { changeMembership, hasSoleVoter, type MemberChange, membershipCodec } from './membership.ts'
+import { Peers } from './peers.ts'
 import { Reads } from './reads.ts'
+import { ReadyLoop } from './ready-loop.ts'
+import { Reconfiguration } from './reconfiguration.ts'
+import { type CallOptions, Waits } from './waits.ts'
 
-/** Election timeout in ticks, randomized to between one and two times this value. */
-export const electionTicks = 10
-
-/** The first byte of each message between members. */
-const messageKinds = { raft: 0, proposal: 1 } as const
-
-export interface MemberDeps extends ReplicaTuning {
+export interface MemberDeps extends MemberTuning {
   readonly id: number
   readonly cluster: string
   readonly storage: RaftStorage
@@ -54,231 +34,293 @@ export interface MemberDeps extends ReplicaTuning {
   readonly onFailed: (error: unknown) => void
 }
 
-export interface MemberStatus {
-  readonly id: number
-  readonly role: Role
-  /** Id of the leader, or `undefined` if no leader is known. */
-  readonly leader: number | undefined
-  readonly term: number
-  /** Index of the last entry applied on this member. */
-  readonly applied: number
-  /** Addresses by member id. */
-  readonly members: ReadonlyMap<number, string>
-  /** Highest replicated log index (match index) by member id. Empty unless this member is the leader. */
-  readonly progress: ReadonlyMap<number, number>
-}
+type Recovered = Pick<MemberContext, 'identity' | 'engine' | 'replica' | 'membership'>
 
-export class RunningMember<C, R> {
+export class RunningMember<C, R> implements TransportReceiver {
   readonly #deps: MemberDeps
-  readonly #engine: ConsensusEngine
-  readonly #replica: Replica<C, R>
+  readonly #context: MemberContext
+  readonly #peers: Peers
+  readonly #catchUp: CatchUp
+  readonly #handover: Handover
+  readonly #reconfiguration: Reconfiguration
   readonly #reads: Reads
   readonly #writer: LogWriter
-  /** Commit indexes from the engine that have not been acknowledged as applied, oldest first. */
-  readonly #unapplied: number[] = []
-  #membership: ClusterMembership
-  /** Index of the last snapshot from which the engine took its membership. */
-  #engineSnapshotIndex = 0
-  #outgoingSnapshot: OutgoingSnapshot | undefined
-  #leaderChanges = 0
-  #raftState: Pick<Ready, 'leader' | 'term' | 'role'> = { leader: undefined, term: 0, role: 'follower' }
+  readonly #loop: ReadyLoop
+  readonly #reporter: StatusReporter
+  readonly #tasks = new LeaderTasks((error) => this.#emit({ kind: 'task-failed', error }))
   #isScheduled = false
-  #isSnapshotScheduled = false
-  #stopped: { readonly cause: unknown } | undefined
+  #stopped: MemberClosedError | undefined
   #closing: Promise<void> | undefined
 
-  constructor(
-    deps: MemberDeps,
-    engine: ConsensusEngine,
-    replica: Replica<C, R>,
-    membership: ClusterMembership,
-  ) {
-    const { storage, runtime } = deps
-    const onFailed = (error: unknown): void => this.#fail(error)
-    const now = (): number => runtime.now()
+  constructor(deps: MemberDeps, recovered: Recovered) {
+    const context = this.#createContext(deps, recovered)
+    const schedule = (): void => this.#schedule()
+    const peers = new Peers(context)
+    const catchUp = new CatchUp(context, peers)
+    const reads = new Reads(context, schedule)
     this.#deps = deps
-    this.#engine = engine
-    this.#replica = replica
-    this.#membership = membership
-    this.#writer = new LogWriter({ storage, now, onFailed })
-    this.#reads = new Reads({
-      requestReadIndex: (context) => engine.readIndex(context),
-      whenApplied: (index, run) => replica.read(index, run),
-      firstContext: runtime.random(),
-      timeoutMs: resolveReplicaTuning(deps).timeoutMs,
-      now,
+    this.#context = context
+    this.#peers = peers
+    this.#catchUp = catchUp
+    this.#reads = reads
+    this.#writer = new LogWriter({ ...deps, now: () => deps.runtime.now(), onFailed: context.fail })
+    this.#handover = new Handover(context, peers, catchUp)
+    this.#reconfiguration = new Reconfiguration(context, { peers, catchUp, reads, handover: this.#handover })
+    this.#loop = new ReadyLoop(context, { peers, catchUp, reads, writer: this.#writer, schedule })
+    this.#reporter = new StatusReporter(context, peers, catchUp)
+    context.replica.listen({
+      onProposals: schedule,
+      onApplied: schedule,
+      onMembership: ({ bytes }) => this.#input(() => this.#loop.setMembership(membershipCodec.decode(bytes))),
+      limitPurge: (index, logBytes) =>
+        Math.min(catchUp.limitPurge(index, logBytes), this.#loop.releasedIndex),
+      onFailed: context.fail,
     })
-    replica.listen({
-      onProposals: () => this.#schedule(),
-      onMembership: ({ bytes }) => this.#setMembership(membershipCodec.decode(bytes)),
-      onApplied: () => this.#schedule(),
-      onFailed,
+  }
+
+  /** Begins work once the transport has started. */
+  start(): void {
+    const { transport, membership, storage, identity } = this.#context
+    notify(() =>
+      this.#deps.observer?.onMemberOpen?.({ log: storage.name, stats: () => this.#reporter.stats }),
+    )
+    transport.setMembers(membership.members, membership.index)
+    this.#input(() => {
+      // A sole founder has nobody to ask whether its cluster is new. If the store was created unattended, it
+      // listens for an election timeout first, because members that it added earlier would be dialing it.
+      if (this.#deps.create === undefined || identity.current.clusterId !== undefined) this.#startAlone()
+      this.#peers.greetAll()
     })
   }
 
   get status(): MemberStatus {
-    this.#assertOpen()
-    const engine = this.#engine
-    return {
-      id: this.#deps.id,
-      ...this.#raftState,
-      applied: this.#replica.applied.index,
-      members: this.#membership.members,
-      get progress() {
-        return engine.progress()
-      },
-    }
+    return this.#reporter.status
   }
 
   propose(command: C, options?: ProposeOptions): Promise<R> {
-    if (this.#stopped) return Promise.reject(new MemberClosedError(this.#deps.id, this.#stopped.cause))
+    const { replica, isClosing } = this.#context
+    if (isClosing) return Promise.reject(this.#closedError())
     // With no other proposal pending there is little to batch, so do not wait for setImmediate.
-    if (this.#replica.pendingBytes === 0) process.nextTick(() => this.#processIfScheduled())
-    return this.#replica.propose(command, options)
+    if (replica.pendingBytes === 0) process.nextTick(() => this.#processIfScheduled())
+    return replica.propose(command, options) as Promise<R>
   }
 
-  async takeSnapshot(): Promise<void> {
+  async read<T>(read: () => T, options?: CallOptions): Promise<T> {
     this.#assertOpen()
-    await this.#replica.takeSnapshot()
+    return await this.#reads.add(read, options)
   }
 
-  async read<T>(read: () => T): Promise<T> {
+  async takeSnapshot(options: CallOptions = {}): Promise<void> {
     this.#assertOpen()
-    this.#schedule()
-    return await this.#reads.add(read)
+    const { waits, replica } = this.#context
+    await waits.limit('the snapshot, which is still being written', options, () => replica.takeSnapshot())
   }
 
-  async change(change: MemberChange): Promise<void> {
+  async change(change: MemberChange, options: CallOptions = {}): Promise<void> {
     this.#assertOpen()
-    const { id, address } = change
-    // Validate inside a linearizable read, because this member's view of the membership may be stale.
-    if ((await this.read(() => changeMembership(this.#membership, change, 0))) === undefined) {
-      const detail =
-        address === undefined
-          ? 'it is not a member, or is the last member'
-          : 'the id belongs to a removed member. Use a new id'
-      throw new InvalidArgumentError(
-        'id',
-        `Cannot ${address === undefined ? 'remove' : 'add'} member ${id}: ${detail}`,
-      )
+    try {
+      await this.#reconfiguration.change(change, options)
+    } catch (error) {
+      const isOwnRemoval = change.kind === 'remove' && change.id === this.#context.id
+      if (!(isOwnRemoval && this.#stopped?.cause instanceof MemberRemovedError)) throw error
     }
-    if (!(await this.#replica.proposeMembership(memberChangeCodec.encode(change))))
-      throw new NotCommittedError(`the change to member ${id} conflicts with a concurrent membership change`)
   }
 
-  get #name(): string {
-    return this.#deps.storage.name
-  }
-
-  /** Statistics for the observer. */
-  get stats(): MemberStats {
-    const { id, role, leader, term, progress } = this.status
-    const last = progress.get(id) ?? 0
-    const others = [...progress].filter(([member]) => member !== id)
-    const followerLags = new Map(others.map(([member, matchIndex]) => [member, last - matchIndex]))
-    return { role, leader, term, leaderChanges: this.#leaderChanges, followerLags }
-  }
-
-  /** Advances the logical clock by one tick. */
-  tick(): void {
-    this.#input(() => {
-      this.#engine.tick()
-      this.#replica.tick()
-      this.#reads.tick()
-    })
-  }
-
-  /** Starts an election immediately. */
-  campaign(): void {
-    this.#input(() => this.#engine.campaign())
-  }
-
-  message(from: number, message: Uint8Array): void {
-    this.#input(() => {
-      if (message[0] === messageKinds.raft) this.#engine.step(from, message.subarray(1))
-      if (message[0] === messageKinds.proposal) this.#admitForwarded(message.subarray(1))
-    })
-  }
-
-  verifyPeerStorageId(id: number, storageId: number): boolean {
+  async transferLeadership(to?: number, options: CallOptions = {}): Promise<void> {
     this.#assertOpen()
-    const { storage, cluster } = this.#deps
-    return verifyPeerIdentity(storage.logStore, { cluster, id, storageId })
+    await this.#context.waits.limit('a quorum. Check that the members are running', options, async (call) => {
+      // Bring this member's view of the leader and the voters up to date.
+      await this.#reads.confirmLeader(call.signal)
+      await this.#handover.transfer(to, call)
+    })
+  }
+
+  whileLeading(work: LeaderTask): () => void {
+    return this.#tasks.add(work)
+  }
+
+  /** Advances the logical clock. Call it every `tickMs`, until {@link close} has settled. */
+  tick(): void {
+    const context = this.#context
+    context.ticks += 1
+    this.#input(() => {
+      if (context.identity.current.clusterId !== undefined) this.#loop.tick()
+      else if (context.ticks >= context.electionTicks) this.#startAlone()
+      for (const part of [
+        context.replica,
+        this.#reads,
+        this.#peers,
+        this.#catchUp,
+        this.#handover,
+        this.#reconfiguration,
+      ])
+        part.tick()
+    })
+    context.waits.poll()
+  }
+
+  message(from: number, bytes: Uint8Array): void {
+    this.#input(() => {
+      const message = this.#peers.receive(from, bytes)
+      if (message?.kind === 'raft') this.#loop.step(from, message.body)
+      if (message?.kind === 'proposal') this.#loop.admitForwarded(message.body)
+      if (message?.kind === 'transfer') this.#handover.requested(message.body)
+      if (message?.kind === 'greeting') this.#loop.learnCommit(from)
+    })
+  }
+
+  connected(id: number): void {
+    this.#input(() => this.#peers.greet(id, true))
+  }
+
+  disconnected(id: number): void {
+    this.#input(() => {
+      this.#peers.disconnected(id)
+      this.#context.engine.unreachable(id)
+    })
   }
 
   async snapshot(from: number, bytes: Uint8Array): Promise<IncomingSnapshot> {
     this.#assertOpen()
-    const fields = new FieldReader(bytes)
-    const [offer, message] = [fields.bytes(), fields.bytes()]
-    const incoming = this.#replica.receiveSnapshot(offer)
-    const finish = async (): Promise<void> => {
-      await incoming.finish()
-      this.#input(() => {
-        this.#engine.step(from, message)
-        // Learn at once whether the engine took the snapshot's membership, before another change is applied.
-        this.#process()
-      })
-    }
-    return { ...incoming, finish }
+    const message = this.#peers.receive(from, bytes)
+    if (message?.kind !== 'snapshot') throw new Error(`member ${from} has not passed the identity check`)
+    return this.#loop.receiveSnapshot(from, message.body)
   }
 
-  /** Returns the snapshot to send to a lagging member. If none is suitable, starts writing one. */
   snapshotToSend(): OutgoingSnapshot | undefined {
-    // The engine repeats its request until the snapshot exists.
-    if (this.#isSnapshotScheduled) return undefined
-    this.#outgoingSnapshot = this.#replica.sendSnapshot()
-    if (this.#outgoingSnapshot !== undefined) return this.#outgoingSnapshot
-    this.#isSnapshotScheduled = true
-    // The replica reports a failure to the observer.
-    void Promise.allSettled([this.#replica.takeSnapshot()]).then(() => {
-      this.#isSnapshotScheduled = false
-    })
-    return undefined
+    return this.#catchUp.snapshotToSend()
   }
 
-  /** Stops the member and closes its transport and store. Idempotent. */
+  /** Hands over leadership, finishes pending calls, and closes the transport and the store. Idempotent. */
   close(): Promise<void> {
-    this.#stop(undefined)
-    this.#closing ??= this.#close()
+    this.#context.isClosing = true
+    this.#closing ??= Promise.resolve().then(() => this.#close())
     return this.#closing
   }
 
   /** Stops without flushing, as if killed by SIGKILL. For tests. */
   simulateCrash(): void {
     this.#stop(undefined)
-    this.#replica.simulateCrash()
-    this.#deps.storage.simulateCrash()
+    this.#context.replica.simulateCrash()
+    this.#context.storage.simulateCrash()
+  }
+
+  #createContext(deps: MemberDeps, recovered: Recovered): MemberContext {
+    const { id, storage, transport, runtime } = deps
+    const limits = resolveMemberLimits(deps)
+    return {
+      ...limits,
+      ...recovered,
+      id,
+      storage,
+      transport,
+      runtime,
+      waits: new Waits(() => runtime.now(), limits.timeoutMs),
+      raft: { leader: undefined, term: storage.hardState.load()?.currentTerm ?? 0, role: 'follower' },
+      ticks: 0,
+      isStalled: false,
+      isClosing: false,
+      emit: (event) => this.#emit(event),
+      input: (action) => this.#input(action),
+      fail: (error) => this.#fail(error),
+    }
+  }
+
+  /** A sole voter has no reason to wait for peers or for the election timeout. */
+  #startAlone(): void {
+    if (!hasSoleVoter(this.#context.membership)) return
+    this.#peers.bootstrap.advance()
+    this.#context.engine.campaign()
   }
 
   async #close(): Promise<void> {
-    const { transport, storage } = this.#deps
-    const outcomes = await Promise.allSettled([this.#replica.close(), transport.close(), this.#writer.idle])
-    storage.close()
-    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+    const { replica, transport, storage, waits } = this.#context
+    if (!this.#stopped) await this.#drain()
+    const saving = this.#stopped ? undefined : this.#peers.records.save()
+    this.#stop(undefined)
+    await waits.limit(
+      'the disk or the state machine. The store stays locked until it responds',
+      {},
+      async () => {
+        const outcomes = await Promise.allSettled([
+          replica.close(),
+          transport.close(),
+          this.#writer.idle,
+          saving,
+        ])
+        storage.close()
+        for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+      },
+    )
+  }
+
+  async #drain(): Promise<void> {
+    const context = this.#context
+    const hadLeader = context.raft.leader !== undefined
+    this.#tasks.setTerm(undefined)
+    this.#input(() => {
+      this.#peers.greetAll()
+      this.#handover.stepDown('closing')
+    })
+    const isDrained = (): boolean => {
+      if (this.#stopped || !hadLeader) return true
+      const hasSuccessor = ![undefined, context.id].includes(context.raft.leader)
+      return (
+        (hasSuccessor || !this.#handover.isDispensable) &&
+        context.replica.pendingBytes === 0 &&
+        this.#reads.isIdle
+      )
+    }
+    await context.waits.until(isDrained, {
+      timeoutMs: Math.min(2 * context.electionTimeoutMs, context.timeoutMs),
+    })
   }
 
   #fail(error: unknown): void {
-    if (this.#stopped !== undefined) return
+    if (this.#stopped) return
     this.#stop(error)
     this.close().catch(() => undefined)
-    this.#deps.onFailed(error)
+    if (!(error instanceof MemberRemovedError)) this.#deps.onFailed(error)
   }
 
-  #stop(cause: unknown): void {
-    if (this.#stopped !== undefined) return
-    this.#stopped = { cause }
-    const hasFailed = cause !== undefined
-    notify(() => this.#deps.observer?.onMemberClose?.({ log: this.#name, hasFailed }))
-    const error = new MemberClosedError(this.#deps.id, cause)
-    this.#reads.rejectAll(error)
+  #stop(error: unknown): void {
+    if (this.#stopped) return
+    const context = this.#context
+    const { id, membership, raft, storage } = context
+    const isRemoved = error instanceof MemberRemovedError
+    const hasFailed = error !== undefined && !isRemoved
+    this.#emit(
+      hasFailed
+        ? { kind: 'shutdown', reason: 'failed', error }
+        : { kind: 'shutdown', reason: isRemoved ? 'removed' : 'closed' },
+    )
+    this.#stopped = new MemberClosedError(id, error)
+    context.isClosing = true
+    context.raft = { leader: undefined, term: raft.term, role: 'follower' }
+    if (isRemoved) context.membership = changeMembership(membership, { kind: 'remove', id }, membership.index)
+    notify(() => this.#deps.observer?.onMemberClose?.({ log: storage.name, hasFailed }))
+    this.#tasks.setTerm(undefined)
+    this.#reads.rejectAll(this.#stopped)
+    context.waits.abortCalls(this.#stopped)
+  }
+
+  #emit(event: MemberEvent): void {
+    if (this.#stopped) return
+    this.#reporter.count(event)
+    // Defer the call, so that the handler sees a consistent status and can call back into the member.
+    queueMicrotask(() => notify(() => this.#deps.onEvent?.(event)))
+  }
+
+  #closedError(): MemberClosedError {
+    return this.#stopped ?? new MemberClosedError(this.#context.id)
   }
 
   #assertOpen(): void {
-    if (this.#stopped !== undefined) throw new MemberClosedError(this.#deps.id, this.#stopped.cause)
+    if (this.#context.isClosing) throw this.#closedError()
   }
 
   #guard(work: () => void): void {
-    if (this.#stopped !== undefined) return
+    if (this.#stopped) return
     try {
       work()
     } catch (error) {
@@ -287,15 +329,12 @@ export class RunningMember<C, R> {
   }
 
   #input(action: () => void): void {
-    this.#guard(() => {
-      action()
-      this.#schedule()
-    })
+    this.#guard(action)
+    this.#schedule()
   }
 
-  /** Schedules one pass of the Ready loop for all input received in this event loop iteration. */
   #schedule(): void {
-    if (this.#isScheduled) return
+    if (this.#isScheduled || this.#stopped) return
     this.#isScheduled = true
     setImmediate(() => this.#processIfScheduled())
   }
@@ -303,103 +342,12 @@ export class RunningMember<C, R> {
   #processIfScheduled(): void {
     if (!this.#isScheduled) return
     this.#isScheduled = false
-    this.#guard(() => this.#process())
-  }
-
-  #process(): void {
-    const { applied } = this.#replica
-    for (; (this.#unapplied[0] ?? Number.POSITIVE_INFINITY) <= applied.index; this.#unapplied.shift())
-      this.#engine.applied()
-    const { leader } = this.#raftState
-    if (leader !== undefined) this.#replica.sendProposals((entry) => this.#sendProposal(leader, entry))
-    // A sole voter answers reads from its commit index at once, but after a restart that index is stale until
-    // an entry of the new term commits (Ongaro 2014, section 6.4).
-    if (this.#membership.members.size > 1 || applied.term === this.#raftState.term)
-      this.#reads.requestReadIndex()
-    const ready = this.#engine.ready()
-    if (ready !== undefined) this.#handleReady(ready)
-  }
-
-  #handleReady(ready: Ready): void {
-    const { save, messages, needsSaveAck, committed, reads, hasDeferredMessages } = ready
-    for (const message of messages) this.#send(message)
-    if (hasDeferredMessages) this.#schedule()
-    if (needsSaveAck) this.#writer.save(save, () => this.#saved(ready))
-    if (save.snapshot !== undefined) this.#engineSnapshotIndex = save.snapshot.index
-    if (committed > 0) {
-      this.#unapplied.push(committed)
-      this.#replica.committed(committed)
-    }
-    const hasLeaderChanged = ready.leader !== this.#raftState.leader || ready.term !== this.#raftState.term
-    this.#raftState = { leader: ready.leader, term: ready.term, role: ready.role }
-    if (hasLeaderChanged) this.#replica.leaderChanged(ready.role === 'leader')
-    if (hasLeaderChanged && ready.leader !== undefined) this.#leaderChanges += 1
-    for (const read of reads) this.#reads.confirm(read)
-    // Reads that arrived during the last request need a new one.
-    if (reads.length > 0) this.#schedule()
-  }
-
-  #sendProposal(leader: number, entry: Uint8Array): boolean {
-    if (leader === this.#deps.id) return this.#admit(entry)
-    this.#sendMessage(leader, 'proposal', entry)
-    return true
-  }
-
-  #admit(entry: Uint8Array): boolean {
-    return this.#replica.admit(entry, (data, change) =>
-      this.#engine.propose(data, change ? 'config' : 'command'),
-    )
-  }
-
-  #admitForwarded(entry: Uint8Array): void {
-    try {
-      this.#admit(entry)
-    } catch (error) {
-      // Drop an unreadable entry, because committing it would stop every member. Its proposer times out.
-      if (!(error instanceof CorruptionError || error instanceof FormatVersionError)) throw error
-    }
-  }
-
-  #setMembership(next: ClusterMembership): void {
-    const previous = this.#membership.members
-    this.#membership = next
-    this.#deps.transport.setMembers(next.members, next.index)
-    if (next.index <= this.#engineSnapshotIndex) return
-    for (const id of next.members.keys()) if (!previous.has(id)) this.#engine.changeMember(id, 'addVoter')
-    for (const id of previous.keys()) if (!next.members.has(id)) this.#engine.changeMember(id, 'remove')
-  }
-
-  #saved({ save: { snapshot }, messagesWhenSaved }: Ready): void | Promise<void> {
-    const acknowledge = (): void =>
-      this.#input(() => {
-        for (const message of messagesWhenSaved) this.#send(message)
-        this.#engine.saved()
-      })
-    if (snapshot === undefined) return acknowledge()
-    return this.#replica.install(snapshot).then(acknowledge)
-  }
-
-  #send({ to, snapshot, data }: EngineMessage): void {
-    if (snapshot === 0) this.#sendMessage(to, 'raft', data)
-    else void this.#sendSnapshot(to, snapshot, data)
-  }
-
-  #sendMessage(to: number, kind: keyof typeof messageKinds, data: Uint8Array): void {
-    this.#deps.transport.send(to, Buffer.concat([Uint8Array.of(messageKinds[kind]), data]))
-  }
-
-  async #sendSnapshot(to: number, index: number, message: Uint8Array): Promise<void> {
-    const snapshot = this.#outgoingSnapshot
-    let isReceived = false
-    try {
-      if (snapshot?.info.index === index) {
-        const { offer, info, read } = snapshot
-        await this.#deps.transport.sendSnapshot(to, encodeFields([offer, message]), info.bytes, read)
-        isReceived = true
-      }
-    } catch {
-      // The engine retries. The transport and the snapshot store report their own failures.
-    }
-    this.#input(() => this.#engine.snapshotSent(to, isReceived))
+    this.#guard(() => {
+      this.#loop.process()
+      const { raft, replica, isClosing, waits } = this.#context
+      const isLeading = raft.role === 'leader' && replica.applied.term === raft.term && !isClosing
+      this.#tasks.setTerm(isLeading ? raft.term : undefined)
+      waits.poll()
+    })
   }
 }

@@ -2,6 +2,7 @@
  * Interface for a consensus engine that performs no I/O except reading its store. The engine returns batches
  * of work, and the caller persists state, sends messages, applies entries and drives the clock.
  */
+import type { LogId } from '../base/index.ts'
 import type { RaftSave } from '../raft/index.ts'
 
 export const roles = ['follower', 'candidate', 'leader', 'precandidate'] as const
@@ -10,6 +11,12 @@ export type Role = (typeof roles)[number]
 
 /** Effects of a membership change, in the order of etcd's `ConfChangeType`. */
 export const memberChangeKinds = ['addVoter', 'remove', 'update', 'addLearner'] as const
+
+/** The member ids that an engine knows. Learners receive the log but do not vote. */
+export interface EngineMembers {
+  readonly voters: readonly number[]
+  readonly learners: readonly number[]
+}
 
 /**
  * Once a method throws {@link EngineFailedError}, all later calls throw it too. Discard the engine and start
@@ -38,6 +45,8 @@ export interface ConsensusEngine {
   changeMember(id: number, kind: (typeof memberChangeKinds)[number]): void
   /** Acknowledges that the oldest outstanding {@link Ready.committed} batch has been applied. */
   applied(): void
+  /** Reports that the entry `id` is committed. Has no effect on a leader, or if the log lacks that entry. */
+  learnCommit(id: LogId): void
   /** Reports that messages to member `id` cannot be delivered. */
   unreachable(id: number): void
   /** Reports the outcome of a snapshot transfer to member `id`. */

@@ -6,17 +6,29 @@ import { randomFillSync } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { CompactedError, EngineFailedError, FeatureDisabledError, UnavailableError } from '../base/index.ts'
+import {
+  CompactedError,
+  EngineFailedError,
+  FeatureDisabledError,
+  type LogId,
+  UnavailableError,
+} from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { EtcdRaftStorage, RaftEntry } from '../raft/index.ts'
-import { type ConsensusEngine, type EngineMessage, memberChangeKinds, type Ready, roles } from './engine.ts'
+import {
+  type ConsensusEngine,
+  type EngineMembers,
+  type EngineMessage,
+  memberChangeKinds,
+  type Ready,
+  roles,
+} from './engine.ts'
 import { Wasi, type WasmMemory } from './wasi.ts'
 
 export interface EtcdRaftOptions {
   /** Member id, a positive integer. */
   readonly id: number
-  /** Storage adapter whose `confState` is the list of voter ids. */
-  readonly storage: EtcdRaftStorage<Uint8Array, readonly number[]>
+  readonly storage: EtcdRaftStorage<Uint8Array, EngineMembers>
   /** Index of the last entry applied to the state machine. */
   readonly applied: number
   /** Election timeout in ticks, randomized to between one and two times this value. */
@@ -116,6 +128,7 @@ interface Exports {
   propose(isConfig: number): number
   step(from: number): number
   readIndex(context: number): void
+  learnCommit(index: number, term: number): void
   unreachable(member: number): void
   snapshotSent(member: number, isReceived: number): void
   transferLeader(member: number): void
@@ -158,7 +171,7 @@ class Host {
         snapshot: () =>
           withErrorCodes(() => {
             const { index, term, confState } = this.options.storage.snapshot().metadata
-            return this.#setResult([index, term, ...confState])
+            return this.#setResult([index, term, ...memberFields(confState)])
           }),
         take: (address: number) => new Uint8Array(this.memory.buffer).set(this.#result, address),
       },
@@ -199,7 +212,7 @@ class EtcdRaft implements ConsensusEngine {
     this.#host = host
     const { hardState, confState } = storage.initialState()
     const { term, vote, commit } = hardState
-    this.#callWith(encodeFields(confState), (exports) =>
+    this.#callWith(encodeFields(memberFields(confState)), (exports) =>
       exports.start(id, applied, term, Number(vote), commit, electionTicks),
     )
   }
@@ -222,6 +235,10 @@ class EtcdRaft implements ConsensusEngine {
 
   readIndex(context: number): void {
     this.#call((exports) => exports.readIndex(context))
+  }
+
+  learnCommit({ index, term }: LogId): void {
+    this.#call((exports) => exports.learnCommit(index, term))
   }
 
   unreachable(id: number): void {
@@ -324,6 +341,10 @@ function readEntry(reader: FieldReader): RaftEntry {
   const [index, term, type, data] = [reader.number(), reader.number(), reader.number(), reader.bytes()]
   if (type === 0) return { index, term, kind: data.length === 0 ? 'noop' : 'command', data }
   return { index, term, kind: 'config', tag: type - 1, data }
+}
+
+function memberFields({ voters, learners }: EngineMembers): number[] {
+  return [voters.length, ...voters, learners.length, ...learners]
 }
 
 function entryFields({ index, term, kind, tag = 0, data }: RaftEntry): (number | Uint8Array)[] {

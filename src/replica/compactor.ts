@@ -22,6 +22,7 @@ const retainedSnapshots = 2
 export interface CompactorDeps {
   /** Runs `task` between two batches. */
   readonly exclusive: <T>(task: (control: ControlState) => Promise<T>) => Promise<T>
+  readonly limitPurge: (index: number, logBytes: number) => number
   readonly onFailed: (error: unknown) => void
 }
 
@@ -152,7 +153,8 @@ export class Compactor {
     const index = this.coveredIndex
     this.#lastCompaction = { index, logBytes }
     log.metadata.defer([{ kind: 'setMeta', key: compactionKey, value: encodeFields([index, logBytes]) }])
-    this.purge(Math.min(previous, index))
+    const through = Math.min(previous, index)
+    this.purge(Math.min(through, this.#deps.limitPurge(through, logBytes)))
     await this.#removeObsoleteSnapshots()
   }
 

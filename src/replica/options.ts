@@ -80,6 +80,11 @@ export interface ReplicaListener {
   onMembership?(membership: ReplicaMembership): void
   /** Called after a batch or a restore. */
   onApplied?(position: Position): void
+  /**
+   * Called before a compaction purges through `index`. Return a lower index to keep entries for followers.
+   * `logBytes` is the total size of all entries ever applied, by which the engine can bound the retention.
+   */
+  limitPurge?(index: number, logBytes: number): number
   /** Called once if the replica stops on an error. Close it afterward. */
   onFailed?(error: unknown): void
 }

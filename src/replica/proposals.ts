@@ -6,6 +6,8 @@ import type { ReplicaSettings } from './options.ts'
 import { classifyEntry, type SessionTable } from './sessions.ts'
 
 const maxEntryBytes = 256 * 1024
+/** The send window. Without it, a burst would overflow the leader's queues and wait for retransmission. */
+const maxSentBytes = 6 * 1024 * 1024
 const firstRetryMs = 1000
 /** Approximate memory of a pending proposal apart from its payload. */
 const overheadBytes = 256
@@ -45,6 +47,7 @@ export class Proposals {
   #open: Partial<Record<BatchKind, PendingBatch>> = {}
   #nextSequence = 1
   #bytes = 0
+  #sentBytes = 0
 
   constructor(settings: ReplicaSettings, onDue: () => void) {
     this.#settings = settings
@@ -89,6 +92,7 @@ export class Proposals {
     this.#open = {}
     for (const batch of this.#due) {
       const previousId = batch.id
+      if (previousId === undefined && batch.kind === 'commands' && this.#sentBytes >= maxSentBytes) continue
       if (previousId === undefined) batch.waiters = batch.waiters.filter(({ isSettled }) => !isSettled)
       if (batch.waiters.length === 0) {
         this.#remove(batch)
@@ -97,6 +101,7 @@ export class Proposals {
       // Register the batch first, because `send` may throw after it has transmitted the entry.
       batch.id ??= { session: this.#session, sequence: this.#nextSequence++, baseIndex }
       this.#sent.set(batch.id.sequence, batch)
+      if (previousId === undefined) this.#sentBytes += batch.bytes
       const [ackedBelow = 0] = this.#sent.keys()
       const proposals = batch.kind === 'barrier' ? [] : batch.waiters
       const isConfig = batch.kind === 'config'
@@ -119,6 +124,7 @@ export class Proposals {
     const batch = this.#find(id)
     if (batch === undefined) return
     this.#remove(batch)
+    if (this.#due.size > 0) this.#onDue()
     batch.waiters.forEach((waiter, position) => {
       if (waiter.isSettled) return
       waiter.isSettled = true
@@ -196,12 +202,12 @@ export class Proposals {
   }
 
   #markUnsent(batch: PendingBatch): void {
-    if (batch.id !== undefined) this.#sent.delete(batch.id.sequence)
+    if (batch.id && this.#sent.delete(batch.id.sequence)) this.#sentBytes -= batch.bytes
     batch.id = undefined
   }
 
   #remove(batch: PendingBatch): void {
-    if (batch.id !== undefined) this.#sent.delete(batch.id.sequence)
+    if (batch.id && this.#sent.delete(batch.id.sequence)) this.#sentBytes -= batch.bytes
     this.#due.delete(batch)
     this.#bytes -= batch.bytes
   }

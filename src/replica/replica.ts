@@ -124,7 +124,11 @@ export class Replica<C, R> {
     this.#proposals = new Proposals(settings, () => this.#listener.onProposals?.())
     this.#compactor = new Compactor(
       settings,
-      { exclusive: (task) => this.#loop.exclusive(task), onFailed },
+      {
+        exclusive: (task) => this.#loop.exclusive(task),
+        limitPurge: (index, logBytes) => this.#listener.limitPurge?.(index, logBytes) ?? index,
+        onFailed,
+      },
       control.position.index,
     )
     this.#loop = new ApplyLoop(

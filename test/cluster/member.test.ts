@@ -75,18 +75,18 @@ engineTest('an added member receives the entire state, and a removed member cann
   const cluster = await TestCluster.start(1)
   await cluster.until(cluster.member(1).propose(put('a')))
   await cluster.add(2)
-  await cluster.until(cluster.member(1).change({ id: 2, address: '2' }))
+  await cluster.until(cluster.member(1).change({ kind: 'add', id: 2, address: '2' }))
   expect(await cluster.until(cluster.member(2).propose(put('b')))).toBe(2)
   expect(cluster.machine(2).values).toEqual(cluster.machine(1).values)
   expect([...cluster.member(2).status.members.keys()]).toEqual([1, 2])
 
-  await cluster.until(cluster.member(2).change({ id: 1, address: undefined }))
+  await cluster.until(cluster.member(2).change({ kind: 'remove', id: 1 }))
   expect(await cluster.until(cluster.member(2).propose(put('c')))).toBe(3)
   expect([...cluster.member(2).status.members.keys()]).toEqual([2])
   for (const change of [
-    { id: 1, address: '1' },
-    { id: 2, address: undefined },
-  ])
+    { kind: 'add', id: 1, address: '1' },
+    { kind: 'remove', id: 2 },
+  ] as const)
     expect(await caught(cluster.until(cluster.member(2).change(change)))).toBeInstanceOf(InvalidArgumentError)
 })
 
@@ -104,7 +104,7 @@ engineTest('the leader takes only one snapshot for a new member, even if saving 
   }
   const save = vi.spyOn(cluster.machine(1), 'save').mockImplementation(slowly as never)
   await cluster.add(2)
-  const added = cluster.member(1).change({ id: 2, address: '2' })
+  const added = cluster.member(1).change({ kind: 'add', id: 2, address: '2' }, { timeoutMs: 60_000 })
   for (let steps = 0; steps < 100; steps++) await cluster.step(true)
   finish()
   await cluster.until(added)
@@ -117,10 +117,12 @@ engineTest('accepts a membership change on a member with a stale membership', as
   const cluster = await TestCluster.start(1)
   await cluster.until(cluster.member(1).propose(put('a')))
   await cluster.add(2)
-  await cluster.until(cluster.member(1).change({ id: 2, address: '2' }))
-  expect([...cluster.member(2).status.members.keys()]).toEqual([1])
-  await cluster.until(cluster.member(2).change({ id: 1, address: undefined }))
-  expect([...cluster.member(2).status.members.keys()]).toEqual([2])
+  await cluster.add(3)
+  await cluster.until(cluster.member(1).change({ kind: 'add', id: 2, address: '2' }))
+  const added = cluster.member(1).change({ kind: 'add', id: 3, address: '3' })
+  expect([...cluster.member(3).status.members.keys()]).toEqual([1])
+  await cluster.until(Promise.all([added, cluster.member(3).change({ kind: 'remove', id: 2 })]))
+  expect([...cluster.member(3).status.members.keys()]).toEqual([1, 3])
 })
 
 engineTest('reports each outcome without a quorum, and applies a retried proposal exactly once', async () => {
@@ -214,7 +216,8 @@ engineTest('stops writing after a failed write, even while an earlier write is i
     void caught(cluster.member(1).propose(put(key)))
     await cluster.step(false)
   }
-  expect(save).toHaveBeenCalledTimes(2)
+  // Closing only flushes the commit index.
+  expect(save.mock.calls.filter(([{ entries }]) => entries?.length)).toHaveLength(2)
   expect(node.failure).toBe(full)
 })
 
@@ -246,12 +249,12 @@ engineTest('close() settles all pending operations', async () => {
     const calls = [
       ...Array.from({ length: 3 }, () => member.propose(put('a', 'x'.repeat(4000)))),
       member.read(() => 0),
-      member.change({ id: 1, address: '1' }),
+      member.change({ kind: 'add', id: 1, address: '1' }),
     ]
     const settled = Promise.allSettled(calls)
     for (let step = 0; step < steps; step++) await cluster.step(step % 5 === 4)
     void caught(member.takeSnapshot())
-    await Promise.all([member.close(), member.close()])
+    await cluster.until(Promise.all([member.close(), member.close()]))
     for (const [at, call] of (await settled).entries())
       if (call.status === 'rejected') expect(call.reason).toBeInstanceOf(HoldfastError)
       else if (at < 3) acked += 1
@@ -297,7 +300,7 @@ engineTest('every member awaits a lazy thenable returned by apply', async () => 
 
 engineTest('rejects a store with an older cluster format', async () => {
   const node = (await TestCluster.start(1)).nodes.get(1)
-  const value = identityCodec.encode({ cluster: 'simulated', id: 1, storageId: 1 })
+  const value = identityCodec.encode({ cluster: 'simulated', id: 1, storageId: 1, starts: 1, runIds: [1] })
   node?.storage.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
   node?.crash()
   expect(await caught(node?.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })

@@ -15,7 +15,6 @@ engineTest('exports leadership, follower lag, proposal outcomes and failures', a
   const registry = new Registry()
   const observer = createMetrics({ registry })
   const home = temporaryDirectory()
-  // Member 3 is never started.
   const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
   const open = async (id: number) => {
     const directory = join(home, `${id}`)
@@ -26,7 +25,9 @@ engineTest('exports leadership, follower lag, proposal outcomes and failures', a
     onTestFinished(() => member.close())
     return member
   }
-  const [first, second] = await Promise.all([open(1), open(2)])
+  const [first, second, third] = await Promise.all([open(1), open(2), open(3)])
+  await third.read(() => undefined)
+  await third.close()
   for (const value of 'abc') await first.propose({ key: 'key', value })
 
   await vi.waitFor(async () => {

@@ -16,6 +16,7 @@ class Node {
   readonly applied: string[] = []
   readonly reads: number[] = []
   leader: number | undefined
+  #appliedIndex = 0
 
   private constructor(id: number, engine: ConsensusEngine, storage: RaftStorage) {
     this.id = id
@@ -25,7 +26,9 @@ class Node {
 
   static async start(id: number, members: readonly number[]): Promise<Node> {
     const storage = new RaftStorage({ log: new MemoryLog(), snapshots: new MemorySnapshotStore() })
-    const adapter = asEtcdRaftStorage(storage, await storage.recover(), { confState: () => members })
+    const adapter = asEtcdRaftStorage(storage, await storage.recover(), {
+      confState: () => ({ voters: members, learners: [] }),
+    })
     const random = new SeededRandom(id)
     const fillRandom = (bytes: Uint8Array): void => {
       for (const at of bytes.keys()) bytes[at] = random.integer(0, 255)
@@ -48,15 +51,19 @@ class Node {
       this.leader = ready.leader
       this.storage.saveSync(ready.save)
       if (ready.needsSaveAck) this.engine.saved()
-      this.applied.push(
-        ...ready.committed.filter(({ kind }) => kind === 'command').map(({ data }) => text(data)),
-      )
-      if (ready.committed.length > 0) this.engine.applied()
+      if (ready.committed > 0) this.#apply(ready.committed)
       this.reads.push(...ready.reads.map(({ context }) => context))
       for (const { to, data } of [...ready.messages, ...ready.messagesWhenSaved])
         sent.push({ from: this.id, to, data })
     }
     return sent
+  }
+
+  #apply(index: number): void {
+    for (const { kind, data } of this.storage.log.entries(this.#appliedIndex + 1, index + 1))
+      if (kind === 'command') this.applied.push(text(data))
+    this.#appliedIndex = index
+    this.engine.applied()
   }
 }
 
@@ -75,11 +82,11 @@ function settle(nodes: readonly Node[]): void {
 
 engineTest('a single node elects itself and commits', async () => {
   const [node] = (await startNodes(1)) as [Node]
-  expect(node.engine.propose([Buffer.from('too early')])).toBe(false)
+  expect(node.engine.propose(Buffer.from('too early'), 'command')).toBe(false)
   node.engine.campaign()
   settle([node])
   expect(node.leader).toBe(1)
-  expect(node.engine.propose([Buffer.from('a')])).toBe(true)
+  expect(node.engine.propose(Buffer.from('a'), 'command')).toBe(true)
   settle([node])
   expect(node.applied).toEqual(['a'])
 })
@@ -91,10 +98,12 @@ engineTest('three nodes elect a leader and apply the same entries in the same or
     settle(nodes)
   }
   expect(new Set(nodes.map(({ leader }) => leader)).size).toBe(1)
-  for (const [at, { engine }] of nodes.entries()) expect(engine.propose([Buffer.from(`${at}`)])).toBe(true)
+  for (const value of ['0', '1', '2'])
+    for (const { id, leader, engine } of nodes)
+      expect(engine.propose(Buffer.from(value), 'command')).toBe(id === leader)
   settle(nodes)
   const [first, ...others] = nodes.map(({ applied }) => applied)
-  expect(first?.toSorted()).toEqual(['0', '1', '2'])
+  expect(first).toEqual(['0', '1', '2'])
   for (const applied of others) expect(applied).toEqual(first)
   nodes[1]?.engine.readIndex(17)
   settle(nodes)
@@ -108,11 +117,11 @@ engineTest(
     leader.engine.campaign()
     settle([leader, follower])
     const commit = (value: string): void => {
-      leader.engine.propose([Buffer.from(value)])
+      leader.engine.propose(Buffer.from(value), 'command')
       for (const { data } of leader.work()) follower.engine.step(1, data)
       for (const { data } of follower.work()) leader.engine.step(2, data)
       expect(leader.engine.ready()).toMatchObject({
-        committed: [{}],
+        committed: leader.storage.log.lastIndex,
         messages: [],
         hasDeferredMessages: true,
       })
@@ -122,7 +131,7 @@ engineTest(
     commit('a')
     expect(leader.engine.ready()).toMatchObject({ messages: [{ to: 2 }], hasDeferredMessages: false })
     commit('b')
-    leader.engine.propose([Buffer.from('c')])
+    leader.engine.propose(Buffer.from('c'), 'command')
     expect(leader.engine.ready()).toMatchObject({
       messages: [{ to: 2 }],
       needsSaveAck: true,

@@ -1,0 +1,91 @@
+/**
+ * Obtains the cluster id for a new store, which takes no part in consensus until then.
+ *
+ * Each founder derives the id from the random storage ids of all founders and stores it as its only proposal.
+ * The cluster exists once all have proposed the same id. A founder that later loses its store derives another
+ * id, which the others never propose, so one intact founder prevents a second cluster. Any other member adopts
+ * the id of the cluster that lists it as a learner.
+ */
+import { createHash } from 'node:crypto'
+import type { Greeting } from './greeting.ts'
+import type { MemberContext } from './member-context.ts'
+import { formatMemberList } from './membership.ts'
+import { findRollback } from './peer-records.ts'
+
+export class Bootstrap {
+  /** The list of founders, if this member is one of them. */
+  readonly founders: string | undefined
+  readonly #context: MemberContext
+  readonly #onChanged: () => void
+  readonly #greetings = new Map<number, Greeting>()
+
+  constructor(context: MemberContext, onChanged: () => void) {
+    const founding = context.identity.current.bootstrapMembership
+    this.founders = founding && formatMemberList(founding.members)
+    this.#context = context
+    this.#onChanged = onChanged
+  }
+
+  /**
+   * Returns the reason for rejecting the sender, if any.
+   *
+   * @throws {StaleStoreError} If the sender's cluster knows this id with another store.
+   * @throws {MemberRemovedError} If it has removed this id.
+   */
+  receive(from: number, greeting: Greeting): string | undefined {
+    if (greeting.clusterId !== undefined) return this.#meetCluster(from, greeting, greeting.clusterId)
+    if (this.founders === undefined) return undefined
+    if (greeting.founders === undefined && !this.#context.membership.members.has(from)) return undefined
+    if (greeting.founders !== this.founders)
+      return `it lists the founders [${greeting.founders ?? ''}], but this member lists [${this.founders}]. Correct \`members\` and delete the store that was created with the wrong list`
+    this.#greetings.set(from, greeting)
+    this.advance()
+    const { proposedId } = this.#context.identity.current
+    if (proposedId && greeting.proposedId && proposedId !== greeting.proposedId)
+      return "a founder's store was replaced during bootstrap. If no member reports a cluster id, delete the stores of all founders"
+    return undefined
+  }
+
+  /** Proposes and confirms the cluster id, as far as the greetings so far allow. */
+  advance(): void {
+    const { id, identity, membership } = this.#context
+    if (this.founders === undefined || identity.current.clusterId !== undefined) return
+    const others = [...membership.members.keys()]
+      .filter((peer) => peer !== id)
+      .map((peer) => this.#greetings.get(peer))
+    if (others.includes(undefined)) return
+    const proposedId =
+      identity.current.proposedId ??
+      deriveClusterId([identity.current, ...others].map((run) => run?.storageId))
+    if (others.every((greeting) => greeting?.proposedId === proposedId)) this.#join(proposedId)
+    else if (identity.current.proposedId === undefined) {
+      identity.update({ proposedId })
+      this.#onChanged()
+    }
+  }
+
+  #meetCluster(from: number, { standing, record }: Greeting, clusterId: string): string | undefined {
+    const { identity } = this.#context
+    if (clusterId !== identity.current.proposedId) {
+      if (standing === 'removed') throw identity.retire({ kind: 'removed' })
+      const evidence =
+        standing === 'voter' ? 'it had another store before' : findRollback(identity.run, record)
+      if (evidence) throw identity.retire({ kind: 'stale', witness: from, evidence })
+      if (this.founders !== undefined)
+        return 'its cluster already exists, but this member is set up to found one. To join, delete this store, omit this member from `members` and set `address`'
+      if (standing !== 'learner') return undefined
+    }
+    this.#join(clusterId)
+    return undefined
+  }
+
+  #join(clusterId: string): void {
+    this.#context.identity.update({ clusterId })
+    this.#context.emit({ kind: 'cluster-joined', clusterId })
+    this.#onChanged()
+  }
+}
+
+function deriveClusterId(storageIds: readonly unknown[]): string {
+  return createHash('sha256').update(storageIds.toSorted().join()).digest('hex').slice(0, 16)
+}

@@ -1,0 +1,95 @@
+/**
+ * The message with which members identify themselves and report their health.
+ *
+ * It is JSON, and unknown fields are ignored, so that a later release can extend it.
+ */
+
+/** The newest and oldest versions of the messages between members that this release speaks. */
+export const greetingVersions = { version: 1, minVersion: 1 } as const
+
+/** One run of a member, from a start to the next stop. */
+export interface MemberRun {
+  readonly storageId: number
+  /** The number of times that the store has been opened. */
+  readonly starts: number
+  /** Random ids of the most recent runs, beginning with this one. */
+  readonly runIds: readonly number[]
+  /** The stored term and last log index at the start. */
+  readonly startTerm: number
+  readonly startIndex: number
+}
+
+/** One member's knowledge of another's past. */
+export interface PeerRecord {
+  readonly storageId: number
+  readonly starts: number
+  readonly runId: number
+  readonly applied: number
+  /** The peer acknowledged the log up to `ackedIndex` in `ackedTerm`. */
+  readonly ackedTerm: number
+  readonly ackedIndex: number
+}
+
+export interface Greeting extends MemberRun {
+  readonly version: number
+  readonly minVersion: number
+  /** Absent until the sender has founded or joined a cluster. */
+  readonly clusterId: string | undefined
+  /** During bootstrap: the sender's list of founders, and the cluster id that it has durably proposed. */
+  readonly founders: string | undefined
+  readonly proposedId: string | undefined
+  readonly membershipIndex: number
+  readonly applied: number
+  readonly appliedTerm: number
+  /** False while the sender is stalled or closing. */
+  readonly isAvailable: boolean
+  /** A counter that the recipient returns as `pong`, which proves that the link works in both directions. */
+  readonly ping: number
+  /** The last `ping` of the run in `record`, or 0 if the sender has not admitted that run. */
+  readonly pong: number
+  readonly wantsReply: boolean
+  /** The recipient's place in the sender's membership. */
+  readonly standing: 'voter' | 'learner' | 'removed' | 'unknown'
+  /** The sender's record of the recipient. */
+  readonly record: PeerRecord | undefined
+}
+
+const maxGreetingBytes = 16 * 1024
+const greetingCounts = [
+  'version',
+  'minVersion',
+  'storageId',
+  'starts',
+  'startTerm',
+  'startIndex',
+  'membershipIndex',
+  'applied',
+  'appliedTerm',
+  'ping',
+  'pong',
+]
+const recordCounts = ['storageId', 'starts', 'runId', 'applied', 'ackedTerm', 'ackedIndex']
+
+export function encodeGreeting(greeting: Greeting): Uint8Array {
+  return Buffer.from(JSON.stringify(greeting))
+}
+
+/** Returns `undefined` if the greeting is malformed, or its sender speaks no version of this release. */
+export function decodeGreeting(bytes: Buffer): Greeting | undefined {
+  try {
+    const parsed = JSON.parse(bytes.toString('utf8', 0, maxGreetingBytes))
+    const counts = [
+      ...greetingCounts.map((name) => parsed[name]),
+      ...(parsed.record === undefined ? [] : recordCounts.map((name) => parsed.record[name])),
+      ...parsed.runIds,
+      parsed.runIds[0],
+    ]
+    const isValid =
+      counts.every((count) => Number.isSafeInteger(count) && count >= 0) &&
+      [parsed.clusterId, parsed.founders, parsed.proposedId].every((text = '') => typeof text === 'string')
+    const { version, minVersion } = greetingVersions
+    return isValid && parsed.minVersion <= version && parsed.version >= minVersion ? parsed : undefined
+  } catch {
+    return undefined
+  }
+}

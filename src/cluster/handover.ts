@@ -1,0 +1,105 @@
+/**
+ * Transfers leadership on request, before closing, and during a stall.
+ *
+ * @see Ongaro 2014, section 3.10
+ */
+import { InvalidArgumentError } from '../base/index.ts'
+import { encodeFields, FieldReader } from '../codec/index.ts'
+import type { CatchUp } from './catch-up.ts'
+import type { MemberContext } from './member-context.ts'
+import { tickMs } from './member-tuning.ts'
+import { hasQuorum, hasSoleVoter, isVoter, votersOf } from './membership.ts'
+import type { Peers } from './peers.ts'
+import type { LimitedCall } from './waits.ts'
+
+/** A request consists of two numbers: the leader's term, and the successor or 0 for any. */
+const requestBytes = 16
+
+export class Handover {
+  readonly #context: MemberContext
+  readonly #peers: Peers
+  readonly #catchUp: CatchUp
+  #attempt: { readonly to: number; readonly term: number; readonly endsAt: number } | undefined
+  #stalledTicks = 0
+
+  constructor(context: MemberContext, peers: Peers, catchUp: CatchUp) {
+    this.#context = context
+    this.#peers = peers
+    this.#catchUp = catchUp
+  }
+
+  /** Whether the other voters can form a quorum. Otherwise, stepping down gains nothing. */
+  get isDispensable(): boolean {
+    return hasQuorum(this.#context.membership, (id) => this.#peers.isAvailable(id))
+  }
+
+  tick(): void {
+    const { isClosing, isStalled, electionTicks } = this.#context
+    this.#stalledTicks = isStalled ? this.#stalledTicks + 1 : 0
+    if (isClosing) this.stepDown('closing')
+    // Wait for the followers' reports, because the same entry may be stalling them as well.
+    else if (this.#stalledTicks > electionTicks / 2) this.stepDown('stalled')
+  }
+
+  stepDown(reason: 'closing' | 'stalled'): void {
+    if (this.isDispensable) this.#start(undefined, reason)
+  }
+
+  /** Resolves once member `to` leads, or by default any member except the current leader. */
+  async transfer(to: number | undefined, call: LimitedCall): Promise<void> {
+    const context = this.#context
+    const { membership, raft, waits } = context
+    if (to === undefined ? hasSoleVoter(membership) : !isVoter(membership, to)) {
+      const detail = to === undefined ? 'there is no other voter' : `member ${to} is not a voter`
+      throw new InvalidArgumentError('to', `Cannot transfer leadership: ${detail}`)
+    }
+    const isDone = (): boolean =>
+      to === undefined ? ![undefined, raft.leader].includes(context.raft.leader) : context.raft.leader === to
+    call.waitingFor = 'a leadership transfer. Check that the successor is running and has caught up'
+    while (!isDone()) {
+      context.input(() => this.#request(to))
+      await waits.until(isDone, { signal: call.signal, timeoutMs: tickMs })
+    }
+  }
+
+  /** Handles the request of a follower. */
+  requested(body: Uint8Array): void {
+    const fields = new FieldReader(body)
+    if (body.length >= requestBytes && fields.number() === this.#context.raft.term)
+      this.#start(fields.number() || undefined, 'requested')
+  }
+
+  #request(to: number | undefined): void {
+    const { leader, term, role } = this.#context.raft
+    if (role === 'leader') this.#start(to, 'requested')
+    else if (leader !== undefined) this.#peers.send(leader, 'transfer', encodeFields([term, to ?? 0]))
+  }
+
+  #start(wanted: number | undefined, reason: 'requested' | 'closing' | 'stalled'): void {
+    const { raft, membership, engine, ticks, electionTicks, emit } = this.#context
+    const previous = this.#attempt?.term === raft.term ? this.#attempt : undefined
+    if (
+      raft.role !== 'leader' ||
+      (previous && ticks < previous.endsAt && this.#peers.isAvailable(previous.to))
+    )
+      return
+    const progress = engine.progress()
+    const rank = (id: number): number => (id === previous?.to ? -1 : (progress.get(id) ?? 0))
+    // The engine accepts no proposals during a transfer, so never wait for a member that is far behind.
+    const [to] = votersOf(membership)
+      .filter((id) => id === (wanted ?? id) && this.#peers.isAvailable(id) && this.#isClose(id, progress))
+      .sort((a, b) => rank(b) - rank(a))
+    if (to === undefined) return
+    // Leave a tick after the engine gives up, in which waiting proposals get through.
+    this.#attempt = { to, term: raft.term, endsAt: ticks + electionTicks + 1 }
+    emit({ kind: 'step-down', to, reason })
+    engine.transferLeader(to)
+  }
+
+  #isClose(id: number, progress: ReadonlyMap<number, number>): boolean {
+    const { membership, replica } = this.#context
+    // The engine ignores the order to campaign while a membership change is unapplied.
+    if ((this.#peers.report(id)?.membershipIndex ?? 0) < membership.index) return false
+    return this.#catchUp.isCaughtUp(id) || (progress.get(id) ?? 0) >= replica.applied.index
+  }
+}

@@ -1,0 +1,105 @@
+/** Describes a member for its application and its observer. */
+import type { MemberStats } from '../base/index.ts'
+import type { Role } from '../engines/index.ts'
+import type { CatchUp } from './catch-up.ts'
+import type { MemberEvent } from './events.ts'
+import type { MemberContext } from './member-context.ts'
+import { isVoter } from './membership.ts'
+import type { Peers } from './peers.ts'
+
+export interface MemberStatus {
+  readonly id: number
+  /**
+   * A member is `ready` if it is a voter, knows a leader, is not stalled, and trails by two election timeouts
+   * at most. `no-leader` includes waiting for the other founders or to be added. `stopped` includes closing.
+   */
+  readonly state: 'catching-up' | 'ready' | 'no-leader' | 'removed' | 'stopped'
+  /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
+  readonly clusterId: string | undefined
+  readonly role: Role
+  /** Id of the leader, or `undefined` if no leader is known. */
+  readonly leader: number | undefined
+  readonly term: number
+  /** Index of the last entry applied on this member. */
+  readonly applied: number
+  /** Whether the log's disk or the state machine has stopped making progress. */
+  readonly isStalled: boolean
+  /** Addresses by member id, including the learners. */
+  readonly members: ReadonlyMap<number, string>
+  /** Ids of the members that do not vote yet. */
+  readonly learners: readonly number[]
+  /** Ids of the members with which this member has no working link. */
+  readonly unreachable: readonly number[]
+  /** Reasons by id for the peers that currently fail the identity check. */
+  readonly rejected: ReadonlyMap<number, string>
+  /** Highest replicated log index (match index) by member id. Empty unless this member is the leader. */
+  readonly progress: ReadonlyMap<number, number>
+}
+
+export class StatusReporter {
+  readonly #context: MemberContext
+  readonly #peers: Peers
+  readonly #catchUp: CatchUp
+  readonly #counts = { leaderChanges: 0, stepDowns: 0, snapshotSendFailures: 0 }
+
+  constructor(context: MemberContext, peers: Peers, catchUp: CatchUp) {
+    this.#context = context
+    this.#peers = peers
+    this.#catchUp = catchUp
+  }
+
+  count(event: MemberEvent): void {
+    if (event.kind === 'leader' && event.leader !== undefined) this.#counts.leaderChanges += 1
+    if (event.kind === 'step-down') this.#counts.stepDowns += 1
+    if (event.kind === 'snapshot-sent' && 'error' in event) this.#counts.snapshotSendFailures += 1
+  }
+
+  get status(): MemberStatus {
+    const context = this.#context
+    const { id, identity, raft, replica, membership, isStalled } = context
+    return {
+      id,
+      state: this.#state(),
+      clusterId: identity.current.clusterId,
+      ...raft,
+      applied: replica.applied.index,
+      isStalled,
+      members: new Map(membership.members),
+      learners: [...membership.learners],
+      unreachable: [...membership.members.keys()].filter(
+        (peer) => peer !== id && !this.#peers.isReachable(peer),
+      ),
+      rejected: this.#peers.rejections,
+      get progress() {
+        return context.raft.role === 'leader' ? context.engine.progress() : new Map()
+      },
+    }
+  }
+
+  get stats(): MemberStats {
+    const { id, state, role, leader, term, progress, isStalled, learners, unreachable, rejected } =
+      this.status
+    const last = Math.max(...progress.values())
+    const others = [...progress].filter(([member]) => member !== id)
+    return {
+      ...this.#counts,
+      role,
+      leader,
+      term,
+      isReady: state === 'ready',
+      isStalled,
+      learners: learners.length,
+      unreachablePeers: unreachable.length,
+      rejectedPeers: rejected.size,
+      followerLags: new Map(others.map(([member, matchIndex]) => [member, last - matchIndex])),
+    }
+  }
+
+  #state(): MemberStatus['state'] {
+    const { id, raft, replica, membership, isStalled, isClosing } = this.#context
+    if (isClosing) return membership.removed.includes(id) ? 'removed' : 'stopped'
+    if (raft.leader === undefined) return 'no-leader'
+    const isCurrent = replica.applied.term === raft.term && this.#catchUp.isCaughtUp(id)
+    return isCurrent && !isStalled && isVoter(membership, id) ? 'ready' : 'catching-up'
+  }
+}

@@ -1,0 +1,91 @@
+/** The options that apply to both real and simulated members. */
+
+import { checkIndex, formatValue, InvalidArgumentError } from '../base/index.ts'
+import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../replica/index.ts'
+import type { Transport } from '../transport/index.ts'
+import type { MemberEvent } from './events.ts'
+
+/** Interval of ticks, and of the leader's heartbeats. */
+export const tickMs = 100
+const minElectionTimeoutMs = 3 * tickMs
+
+export interface MemberTuning extends ReplicaTuning {
+  /** Address to bind, such as `0.0.0.0:7001`. Default: the member's advertised address. */
+  readonly listen?: string | undefined
+  /**
+   * Creates a missing store. Safe in a start script: the store stays inactive until all founders confirm that
+   * the cluster is new, or until the cluster adds this id. If every founder's volume is empty, a total loss
+   * cannot be told from a first start.
+   */
+  readonly create?: 'if-cluster-is-new' | undefined
+  /**
+   * A follower starts an election after one to two times this period without a leader. At least 300, and well
+   * above the slowest round trip and disk write. Use the same on every member. Default: 1,000.
+   */
+  readonly electionTimeoutMs?: number | undefined
+  /** Log that a leader keeps for lagging followers, beyond two compaction intervals. Default: 1 GiB. */
+  readonly maxRetainedLogBytes?: number | undefined
+  /**
+   * Whether small log writes run on the event loop while they take under 2 ms, which lowers latency. A disk
+   * that hangs without slowing down first then freezes the process, and its peers elect a new leader as after
+   * a crash. Default: `true`.
+   */
+  readonly blockingWrites?: boolean | undefined
+  /** Receives the member's events. Default: emits process warnings for rejected peers and failed tasks. */
+  readonly onEvent?: ((event: MemberEvent) => void) | undefined
+}
+
+export const memberTuningNames: readonly string[] = [
+  ...replicaTuningNames,
+  'listen',
+  'create',
+  'electionTimeoutMs',
+  'maxRetainedLogBytes',
+  'blockingWrites',
+  'onEvent',
+]
+
+export interface MemberLimits {
+  readonly timeoutMs: number
+  readonly maxPendingBytes: number
+  readonly electionTimeoutMs: number
+  readonly electionTicks: number
+  readonly maxRetainedLogBytes: number
+}
+
+/** @throws {InvalidArgumentError} If any of the options is invalid. */
+export function resolveMemberLimits(tuning: MemberTuning): MemberLimits {
+  const { timeoutMs, maxPendingBytes } = resolveReplicaTuning(tuning)
+  const { electionTimeoutMs = 1000, maxRetainedLogBytes = 2 ** 30, create, blockingWrites, onEvent } = tuning
+  const check = (name: keyof MemberTuning, isValid: boolean, expected: string): void => {
+    if (isValid || tuning[name] === undefined) return
+    throw new InvalidArgumentError(
+      name,
+      `Invalid ${name}: expected ${expected}, got ${formatValue(tuning[name])}`,
+    )
+  }
+  checkIndex('electionTimeoutMs', electionTimeoutMs)
+  checkIndex('maxRetainedLogBytes', maxRetainedLogBytes)
+  const isInRange = electionTimeoutMs >= minElectionTimeoutMs && electionTimeoutMs < 2 ** 31
+  check('electionTimeoutMs', isInRange, `${minElectionTimeoutMs} to 2^31 - 1`)
+  check('create', create === 'if-cluster-is-new', '"if-cluster-is-new"')
+  check('blockingWrites', typeof blockingWrites === 'boolean', 'a boolean')
+  check('onEvent', typeof onEvent === 'function', 'a function')
+  const electionTicks = Math.ceil(electionTimeoutMs / tickMs)
+  return { timeoutMs, maxPendingBytes, electionTimeoutMs, electionTicks, maxRetainedLogBytes }
+}
+
+export function checkMemberId(id: unknown): number {
+  if (Number.isSafeInteger(id) && (id as number) > 0) return id as number
+  throw new InvalidArgumentError('id', `Invalid member id ${formatValue(id)}: expected a positive integer`)
+}
+
+export function checkMemberAddress(address: unknown, transport: Transport): string {
+  if (typeof address !== 'string' || address === '')
+    throw new InvalidArgumentError(
+      'address',
+      `Invalid member address ${formatValue(address)}: expected host:port`,
+    )
+  transport.checkAddress?.(address)
+  return address
+}

@@ -1,0 +1,37 @@
+/** Decides from a greeting whether two members may work together. */
+import type { Greeting, PeerRecord } from './greeting.ts'
+import type { MemberContext } from './member-context.ts'
+import { isVoter } from './membership.ts'
+import { findRollback } from './peer-records.ts'
+
+const replaceAdvice = 'Remove it, and add a member with a new id and an empty directory'
+
+/**
+ * Returns the reason for rejecting the sender, if any. This member must already have a cluster id.
+ *
+ * @param record This member's record of the sender.
+ * @throws {MemberRemovedError} If the greeting shows that this member was removed.
+ * @throws {StaleStoreError} If it shows that this member's store was rolled back.
+ */
+export function checkPeer(
+  { identity, membership }: MemberContext,
+  from: number,
+  greeting: Greeting,
+  record: PeerRecord | undefined,
+): string | undefined {
+  const { clusterId } = identity.current
+  const peerClusterId = greeting.clusterId ?? greeting.proposedId
+  if (peerClusterId === undefined) {
+    if (isVoter(membership, from)) return `its store is empty. ${replaceAdvice}`
+    if (greeting.founders !== undefined)
+      return 'it is set up to found a new cluster. Delete its store, omit it from its `members` and set its `address`'
+  } else if (peerClusterId !== clusterId) {
+    return `it belongs to cluster ${peerClusterId}, but this is cluster ${clusterId}. Check its address and its store`
+  } else {
+    if (greeting.standing === 'removed') throw identity.retire({ kind: 'removed' })
+    const evidence = findRollback(identity.run, greeting.record)
+    if (evidence) throw identity.retire({ kind: 'stale', witness: from, evidence })
+  }
+  const evidence = findRollback(greeting, record)
+  return evidence && `its store is stale: ${evidence}. ${replaceAdvice}`
+}

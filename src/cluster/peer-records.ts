@@ -1,0 +1,86 @@
+/** Remembers how far each peer has come, in order to detect a store that was emptied or rolled back. */
+import { WriteFailedError } from '../base/index.ts'
+import { createCborCodec } from '../codec/index.ts'
+import type { Greeting, MemberRun, PeerRecord } from './greeting.ts'
+import { peerRecordsKey } from './identity.ts'
+import type { MemberContext } from './member-context.ts'
+
+const codec = createCborCodec<Map<number, PeerRecord>>()
+const saveIntervalTicks = 100
+
+/** Returns the evidence that `run` does not continue the past in `record`, if there is any. */
+export function findRollback(run: MemberRun, record: PeerRecord | undefined): string | undefined {
+  if (record === undefined) return undefined
+  if (run.storageId !== record.storageId) return 'it had another store before'
+  const age = run.starts - record.starts
+  // Compare ids as well as counts, because an old copy reaches any count if it is restarted often enough.
+  if (age < 0 || (age < run.runIds.length && run.runIds[age] !== record.runId))
+    return `it is a copy from before its start number ${record.starts}`
+  if (age === 0) return undefined
+  if (run.startTerm < record.ackedTerm)
+    return `it reached term ${record.ackedTerm}, but is now at ${run.startTerm}`
+  // Only the leader of a later term may truncate acknowledged entries, and never applied ones.
+  const index = Math.max(record.applied, run.startTerm === record.ackedTerm ? record.ackedIndex : 0)
+  return run.startIndex < index
+    ? `its log reached index ${index}, but now ends at ${run.startIndex}`
+    : undefined
+}
+
+export class PeerRecords {
+  readonly #context: MemberContext
+  readonly #records: Map<number, PeerRecord>
+  #isDirty = false
+  #writes = 0
+
+  constructor(context: MemberContext) {
+    const stored = context.storage.logStore.getMeta(peerRecordsKey)
+    this.#context = context
+    this.#records = stored ? codec.decode(stored) : new Map()
+  }
+
+  get(id: number): PeerRecord | undefined {
+    return this.#records.get(id)
+  }
+
+  /** Records the greeting of an admitted peer. */
+  update(id: number, { storageId, starts, runIds: [runId = 0], applied }: Greeting): void {
+    const known = this.#records.get(id)
+    if (known?.starts === starts && known.applied >= applied) return
+    const latest = { storageId, starts, runId, applied: Math.max(applied, known?.applied ?? 0) }
+    this.#records.set(id, { ackedTerm: 0, ackedIndex: 0, ...known, ...latest })
+    this.#isDirty = true
+    if (known?.starts !== starts) void this.save()
+  }
+
+  /** Records the leader's match indexes, which are more recent than any greeting. */
+  noteProgress(): void {
+    const { engine, raft } = this.#context
+    if (raft.role !== 'leader') return
+    for (const [id, ackedIndex] of engine.progress()) {
+      const known = this.#records.get(id)
+      if (known && ackedIndex > 0) this.#records.set(id, { ...known, ackedTerm: raft.term, ackedIndex })
+    }
+  }
+
+  tick(): void {
+    if (this.#context.ticks % saveIntervalTicks === 0 && this.#writes === 0) void this.save()
+  }
+
+  /** Never rejects. Losing the records only weakens the detection. */
+  async save(): Promise<void> {
+    if (!this.#isDirty) return
+    const { storage, membership } = this.#context
+    for (const id of membership.removed) this.#records.delete(id)
+    this.#isDirty = false
+    this.#writes += 1
+    try {
+      await storage.logStore.write([
+        { kind: 'setMeta', key: peerRecordsKey, value: codec.encode(this.#records) },
+      ])
+    } catch (error) {
+      this.#isDirty = true
+      if (!(error instanceof WriteFailedError) || error.inDoubt) this.#context.fail(error)
+    }
+    this.#writes -= 1
+  }
+}

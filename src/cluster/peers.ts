@@ -1,0 +1,214 @@
+/**
+ * The handshake and failure detector between members, on top of any transport.
+ *
+ * Every message starts with its kind and the id of its sender's run. Apart from greetings, it is dropped unless
+ * a greeting of that run has passed the identity check.
+ */
+import { Bootstrap } from './bootstrap.ts'
+import { decodeGreeting, encodeGreeting, type Greeting, greetingVersions } from './greeting.ts'
+import type { MemberContext } from './member-context.ts'
+import { hasQuorum } from './membership.ts'
+import { checkPeer } from './peer-check.ts'
+import { PeerRecords } from './peer-records.ts'
+
+const messageKinds = ['raft', 'proposal', 'greeting', 'transfer', 'snapshot'] as const
+const runIdBytes = 6
+const headerBytes = 1 + runIdBytes
+const maxGreetingIntervalTicks = 5
+
+type MessageKind = (typeof messageKinds)[number]
+
+/** An admitted run of a peer. */
+interface Contact {
+  greeting: Greeting
+  /** The last of this member's pings that the peer has returned, and the tick of its arrival. */
+  pong: number
+  pongAt: number
+}
+
+export class Peers {
+  readonly bootstrap: Bootstrap
+  readonly records: PeerRecords
+  readonly #context: MemberContext
+  readonly #contacts = new Map<number, Contact>()
+  readonly #reachable = new Set<number>()
+  readonly #rejections = new Map<number, { readonly reason: string; readonly at: number }>()
+  /** Unadmitted peers that were answered in this tick. The limit keeps two members from answering forever. */
+  readonly #answered = new Set<number>()
+  #ping = 0
+
+  constructor(context: MemberContext) {
+    this.#context = context
+    this.records = new PeerRecords(context)
+    this.bootstrap = new Bootstrap(context, () => this.greetAll())
+  }
+
+  /** The reasons for which peers are currently rejected, by id. */
+  get rejections(): Map<number, string> {
+    return new Map([...this.#rejections].map(([id, { reason }]) => [id, reason]))
+  }
+
+  /** Whether the membership is durable on a quorum of its voters, so that no former member is needed. */
+  get isMembershipSettled(): boolean {
+    const { id, membership } = this.#context
+    return hasQuorum(
+      membership,
+      (peer) => peer === id || (this.report(peer)?.membershipIndex ?? 0) >= membership.index,
+    )
+  }
+
+  /** Returns the latest greeting of an admitted peer. */
+  report(id: number): Greeting | undefined {
+    return this.#contacts.get(id)?.greeting
+  }
+
+  isReachable(id: number): boolean {
+    return this.#reachable.has(id)
+  }
+
+  /** Returns whether a peer is reachable, and neither stalled nor closing. */
+  isAvailable(id: number): boolean {
+    return this.isReachable(id) && this.report(id)?.isAvailable === true
+  }
+
+  /** Pings all peers. The result tells whether a peer has answered since, and is available. */
+  probe(): (id: number) => boolean {
+    const ping = this.#ping
+    this.greetAll(true)
+    return (id) => this.isAvailable(id) && (this.#contacts.get(id)?.pong ?? 0) > ping
+  }
+
+  send(to: number, kind: MessageKind, body: Uint8Array): void {
+    if (this.#contacts.has(to)) this.#context.transport.send(to, this.frame(kind, body))
+  }
+
+  frame(kind: MessageKind, body: Uint8Array): Uint8Array {
+    const message = Buffer.allocUnsafe(headerBytes + body.length)
+    message[0] = messageKinds.indexOf(kind)
+    message.writeUIntBE(this.#context.identity.runId, 1, runIdBytes)
+    message.set(body, headerBytes)
+    return message
+  }
+
+  /** Returns the parts of a message if its sender is admitted. Throws like {@link checkPeer}. */
+  receive(from: number, bytes: Uint8Array): { kind: MessageKind | undefined; body: Buffer } | undefined {
+    if (bytes.length < headerBytes) return undefined
+    const message = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    const [kind, body] = [messageKinds[message.readUInt8(0)], message.subarray(headerBytes)]
+    if (kind === 'greeting') this.#onGreeting(from, decodeGreeting(body))
+    if (this.report(from)?.runIds[0] === message.readUIntBE(1, runIdBytes)) return { kind, body }
+    if (!this.#answered.has(from)) this.greet(from, true)
+    this.#answered.add(from)
+    return undefined
+  }
+
+  disconnected(id: number): void {
+    if (this.#reachable.delete(id)) this.#context.emit({ kind: 'connection', peer: id, isConnected: false })
+  }
+
+  tick(): void {
+    const { ticks, electionTicks } = this.#context
+    const expiredAt = ticks - 2 * electionTicks
+    this.#answered.clear()
+    for (const [id, { pongAt }] of this.#contacts) if (pongAt < expiredAt) this.disconnected(id)
+    for (const [id, { at }] of this.#rejections) if (at < expiredAt) this.#rejections.delete(id)
+    if (ticks % Math.min(maxGreetingIntervalTicks, electionTicks >> 1) === 0) this.greetAll()
+    this.records.tick()
+  }
+
+  greetAll(wantsReply = false): void {
+    const { id, membership } = this.#context
+    for (const peer of new Set([...membership.members.keys(), ...this.#reachable]))
+      if (peer !== id) this.greet(peer, wantsReply)
+    this.#dismissRemoved()
+  }
+
+  greet(to: number, wantsReply: boolean): void {
+    const { identity, membership, replica, isStalled, isClosing, transport } = this.#context
+    const { clusterId, proposedId } = identity.current
+    this.records.noteProgress()
+    const greeting = encodeGreeting({
+      ...greetingVersions,
+      ...identity.run,
+      clusterId,
+      founders: clusterId === undefined ? this.bootstrap.founders : undefined,
+      proposedId,
+      membershipIndex: membership.index,
+      applied: replica.applied.index,
+      appliedTerm: replica.applied.term,
+      isAvailable: !isStalled && !isClosing,
+      ping: ++this.#ping,
+      pong: this.report(to)?.ping ?? 0,
+      wantsReply,
+      standing: this.#standingOf(to),
+      record: this.records.get(to),
+    })
+    transport.send(to, this.frame('greeting', greeting))
+  }
+
+  #standingOf(id: number): Greeting['standing'] {
+    const { index, members, learners, removed } = this.#context.membership
+    if (index > 0 && members.has(id)) return learners.includes(id) ? 'learner' : 'voter'
+    return removed.includes(id) && this.isMembershipSettled ? 'removed' : 'unknown'
+  }
+
+  /** Tells removed members to stop, once voters that are unaware of the removal no longer need their votes. */
+  #dismissRemoved(): void {
+    for (const id of this.#contacts.keys()) {
+      if (this.#standingOf(id) !== 'removed') continue
+      this.greet(id, false)
+      this.disconnected(id)
+      this.#contacts.delete(id)
+    }
+  }
+
+  #onGreeting(from: number, greeting: Greeting | undefined): void {
+    const reason = this.#check(from, greeting)
+    const { clusterId } = this.#context.identity.current
+    if (reason !== undefined) this.#reject(from, reason)
+    else if (
+      clusterId !== undefined &&
+      greeting?.clusterId === clusterId &&
+      this.#standingOf(from) !== 'removed'
+    )
+      this.#admit(from, greeting)
+  }
+
+  #check(from: number, greeting: Greeting | undefined): string | undefined {
+    const { identity } = this.#context
+    if (greeting === undefined)
+      return 'it speaks no common protocol version. Upgrade Holdfast one release at a time'
+    const reason =
+      identity.current.clusterId === undefined ? this.bootstrap.receive(from, greeting) : undefined
+    if (identity.current.clusterId === undefined) return reason
+    this.records.noteProgress()
+    return checkPeer(this.#context, from, greeting, this.records.get(from))
+  }
+
+  #reject(peer: number, reason: string): void {
+    // A delayed greeting from the past of a working peer is no cause for alarm.
+    if (this.isReachable(peer)) return
+    if (this.#rejections.get(peer)?.reason !== reason)
+      this.#context.emit({ kind: 'peer-rejected', peer, reason })
+    this.#rejections.set(peer, { reason, at: this.#context.ticks })
+  }
+
+  #admit(peer: number, greeting: Greeting): void {
+    const { identity, ticks } = this.#context
+    const known = this.#contacts.get(peer)
+    const contact = known?.greeting.starts === greeting.starts ? known : { greeting, pong: 0, pongAt: ticks }
+    if (greeting.ping < contact.greeting.ping) return
+    contact.greeting = greeting
+    this.#contacts.set(peer, contact)
+    this.#rejections.delete(peer)
+    this.records.update(peer, greeting)
+    if (greeting.record?.runId === identity.runId && greeting.pong > contact.pong) {
+      contact.pong = greeting.pong
+      contact.pongAt = ticks
+      if (!this.isReachable(peer)) this.#context.emit({ kind: 'connection', peer, isConnected: true })
+      this.#reachable.add(peer)
+    }
+    if (greeting.wantsReply || contact !== known) this.greet(peer, contact !== known)
+    this.#dismissRemoved()
+  }
+}

@@ -24,7 +24,7 @@ const replica = await Replica.open(raftReplicatedLog(raft), machine, { snapshots
 if (mode === 'serve') {
   const value = machine.get(encodeKey(0))
   process.send({ openMs: performance.now() - startedAt, isFound: value?.value.length === valueBytes })
-  replica.abandon()
+  replica.simulateCrash()
 } else {
   raft.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
   const keys = (Number(mebibytes) * 1024 * 1024) / valueBytes

@@ -57,7 +57,9 @@ export function checkPositive(argument: string, value: unknown): asserts value i
   )
 }
 
-/** @throws {InvalidArgumentError} If `options` is not an object, or sets a property that is not in `names`. */
+/**
+ * @throws {InvalidArgumentError} If `options` is not an object, or sets a property that is not in `names`.
+ */
 export function checkOptions(options: unknown, names: readonly string[]): void {
   checkObject('options', options, 'an object')
   for (const [name, value] of Object.entries(options))

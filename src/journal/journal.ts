@@ -411,7 +411,7 @@ export class Journal {
     this.#cleanUp()
   }
 
-  /** Seals finished segments and disposes of obsolete ones, but never under a write in flight. */
+  /** Seals finished segments and disposes of obsolete ones, but never while a write is in flight. */
   #cleanUp(): void {
     if (this.#inFlight !== undefined || !this.#isWritable) return
     while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)

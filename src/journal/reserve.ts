@@ -84,7 +84,7 @@ export class Reserve {
     const path = this.#present.at(-1)
     assert(path !== undefined, 'the reserve has a file')
     this.#equalize()
-    // Its size and name must be settled, or a crash could leave it under an obsolete segment's name as well.
+    // Flush the file's size and name first, or a crash could leave it under an obsolete segment's name too.
     flushFileSync(path)
     flushDirectorySync(this.#directory)
     path.renameTo(target)
@@ -106,7 +106,7 @@ export class Reserve {
   }
 
   /**
-   * Undoes a partial enlargement. Otherwise recovery could take a larger file's size for that of all three.
+   * Undoes a partial enlargement, because recovery assumes that all reserve files have the same size.
    */
   #equalize(): void {
     for (const path of this.#present)

@@ -4,8 +4,8 @@ import { eraseRecords, type SegmentBytes, wrapSegment } from './record.ts'
 import { segmentName, segmentSeed } from './segment-header.ts'
 
 /**
- * Makes the recovered journal durable, and erases torn records so that later commits cannot reconnect to
- * them.
+ * Makes the recovered journal durable and erases torn records. Otherwise, a later commit could end exactly
+ * where a discarded record starts, and the next recovery would accept that record.
  *
  * Recovery reads through the page cache. After a failed flush that cache holds clean pages that are not on
  * disk, so the last commit must be written again: an fsync would not be enough.

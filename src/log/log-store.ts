@@ -1,7 +1,7 @@
 /**
  * Interface for log stores. Raft and Paxos storage translate their calls into {@link LogOp}s, which a store
- * applies in order. They become durable synchronously ({@link LogStore.commit}), asynchronously ({@link
- * LogStore.write}) or with the next write ({@link LogStore.defer}).
+ * applies in order. They become durable synchronously ({@link LogStore.commit}), asynchronously
+ * ({@link LogStore.write}) or with the next write ({@link LogStore.defer}).
  *
  * Indexes are non-negative safe integers, and trimming never renumbers them. Ranges are half-open.
  */
@@ -136,8 +136,8 @@ export interface LogStore {
   get(index: number): Uint8Array | undefined
 
   /**
-   * Returns copies of the entries in `[from, to)`, or an empty array if any of them is absent. Only {@link
-   * ReadLimit.maxBytes} can shorten the result to a prefix.
+   * Returns copies of the entries in `[from, to)`, or an empty array if any of them is absent. Only
+   * {@link ReadLimit.maxBytes} can shorten the result to a prefix.
    * @throws {CorruptionError} If an entry is corrupt.
    */
   read(from: number, to: number, limit?: ReadLimit): Uint8Array[]

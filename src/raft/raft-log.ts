@@ -24,8 +24,8 @@ import {
 /** Options for {@link RaftLog.entries}. */
 export interface ReadEntriesOptions {
   /**
-   * Maximum total size of the returned entries, each counted as its encoded data plus {@link
-   * entryOverheadBytes}. The first entry is returned even if it is larger. Default: no limit.
+   * Maximum total size of the returned entries, each counted as its encoded data plus
+   * {@link entryOverheadBytes}. The first entry is returned even if it is larger. Default: no limit.
    */
   readonly maxBytes?: number | undefined
 }

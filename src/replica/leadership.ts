@@ -17,7 +17,9 @@ export class Leadership {
   readonly #inheritedIndex: number
   /** Entries appended in this term and not yet applied. */
   readonly #inFlight = new Set<string>()
-  /** Replicated time minus monotonic time. It only grows, so time advances even if the wall clock is behind. */
+  /**
+   * Replicated time minus monotonic time. It only grows, so time advances even if the wall clock is behind.
+   */
   #offsetMs: number
 
   constructor(settings: ReplicaSettings, control: ControlState) {

@@ -135,8 +135,8 @@ export class Proposals {
   }
 
   /**
-   * Proposes an expired entry again under a new ID. This is safe because an earlier copy, had it been applied,
-   * would have settled the batch.
+   * Proposes an expired entry again under a new ID. This is safe because an earlier copy, had it been
+   * applied, would have settled the batch.
    */
   renew(id: EnvelopeId): void {
     const batch = this.#find(id)

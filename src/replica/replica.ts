@@ -203,8 +203,8 @@ export class Replica<C, R> {
   }
 
   /**
-   * Commits and applies an empty entry, which concurrent calls share. An engine without a read index uses this
-   * before a linearizable read.
+   * Commits and applies an empty entry, which concurrent calls share. An engine without a read index uses
+   * this before a linearizable read.
    *
    * @throws {NoQuorumError} If the entry is not applied in time.
    */
@@ -219,8 +219,9 @@ export class Replica<C, R> {
   }
 
   /**
-   * Calls `read` between two batches, once `index` is applied. If one of the machine's deadlines has passed on
-   * the wall clock, a {@link barrier} advances the replicated time first, so that expired data is not read.
+   * Calls `read` between two batches, once `index` is applied. If one of the machine's deadlines has passed
+   * on the wall clock, a {@link barrier} advances the replicated time first, so that expired data is not
+   * read.
    */
   async read<T>(index: number, read: () => T): Promise<T> {
     const { clock, runtime, machine } = this.#settings
@@ -284,7 +285,7 @@ export class Replica<C, R> {
     this.#proposals.tick()
     if (this.#isBarrierPending || !this.#needsBarrier()) return
     this.#isBarrierPending = true
-    // If it fails, a later tick finds the same need again.
+    // If the barrier fails, a later tick retries it.
     void Promise.allSettled([this.barrier()]).then(() => {
       this.#isBarrierPending = false
     })
@@ -312,8 +313,8 @@ export class Replica<C, R> {
   }
 
   /**
-   * Returns the newest snapshot for transfer to a peer, or `undefined` if {@link takeSnapshot} is needed first:
-   * none is intact, reaches the start of the log, and includes the current membership.
+   * Returns the newest snapshot for transfer to a peer, or `undefined` if {@link takeSnapshot} is needed
+   * first: none is intact, reaches the start of the log, and includes the current membership.
    */
   sendSnapshot(): OutgoingSnapshot | undefined {
     this.#assertOpen()
@@ -346,8 +347,8 @@ export class Replica<C, R> {
   }
 
   /**
-   * Installs a received snapshot: moves the start of the log, unless the engine has done so, and then restores
-   * the machine. After a crash between the two, {@link open} completes the install. Idempotent.
+   * Installs a received snapshot: moves the start of the log, unless the engine has done so, and then
+   * restores the machine. After a crash between the two, {@link open} completes the install. Idempotent.
    *
    * @throws {SnapshotError} With kind `notFound` if the snapshot was not received.
    * @throws {InvalidArgumentError} If its term exceeds the saved term. Save the hard state first.

@@ -49,7 +49,7 @@ export interface MachineDisk {
    * @param owner `storeId` identifies the node's log. A machine can record it to reject another node's log.
    */
   open(owner: { readonly storeId: string }): Awaitable<StoredPosition>
-  /** Makes every applied batch durable. The replica may then purge the log entries behind them. */
+  /** Makes every applied batch durable. The replica may then purge the log entries of those batches. */
   sync(): Awaitable<void>
   /** Releases the machine's files. Called once if `open` succeeded. */
   close(): Awaitable<void>
@@ -98,7 +98,9 @@ export interface StateMachine<C, R> extends MachineTraits<C> {
 
 /** Shorthand for an in-memory {@link StateMachine} that applies one command at a time. */
 export interface SimpleMachine<C, R> extends MachineTraits<C> {
-  /** Applies a command deterministically and returns the result of its proposal. An error stops the replica. */
+  /**
+   * Applies a command deterministically and returns the result of its proposal. An error stops the replica.
+   */
   apply(command: C, at: Position): Awaitable<R>
   /**
    * Encodes the entire state. An array is written in the background and must not be modified afterward. Any

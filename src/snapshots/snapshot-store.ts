@@ -3,8 +3,8 @@
  * renamed.
  *
  * The store takes no lock. Only one store may write to a directory at a time, which the lock on the node's
- * log normally ensures. Durability relies on the guarantees of `src/files`. Reads are verified by {@link
- * SnapshotReader}.
+ * log normally ensures. Durability relies on the guarantees of `src/files`. Reads are verified by
+ * {@link SnapshotReader}.
  */
 
 import type { FailpointRegistry } from '../../failpoints/index.ts'
@@ -40,7 +40,9 @@ export interface SnapshotStoreOptions extends FileSystemOptions {
 export interface CreateSnapshotOptions {
   /** Operation reported to the observer: `create` (default) for local state, `install` for a leader's. */
   readonly operation?: Extract<SnapshotOperation, 'create' | 'install'> | undefined
-  /** Expected SHA-256 in hexadecimal. On a mismatch, `finish` publishes nothing and throws `SnapshotError`. */
+  /**
+   * Expected SHA-256 in hexadecimal. On a mismatch, `finish` publishes nothing and throws `SnapshotError`.
+   */
   readonly sha256?: string | undefined
 }
 

@@ -13,7 +13,9 @@ export interface OutgoingSnapshot {
   readonly info: SnapshotInfo
   /** The encoded metadata, to be delivered before the data. */
   readonly offer: Uint8Array
-  /** Streams the data from byte `offset`. Fails with `SnapshotError` if the snapshot is corrupt or removed. */
+  /**
+   * Streams the data from byte `offset`. Fails with `SnapshotError` if the snapshot is corrupt or removed.
+   */
   read(offset: number): AsyncIterable<Uint8Array>
 }
 

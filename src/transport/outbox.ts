@@ -16,7 +16,7 @@ export class Outbox {
     return this.#socket !== undefined
   }
 
-  /** Switches to `socket`. Closes the previous socket and discards its queued messages. */
+  /** Switches to `socket`. Flushes and closes the previous socket, dropping any unsent messages. */
   connect(socket: Socket): void {
     this.close()
     this.#socket = socket
@@ -37,7 +37,7 @@ export class Outbox {
   }
 
   close(): void {
-    // The last messages of a member that shuts down spare its peers a timeout.
+    // Send the queued messages first, so that peers do not have to wait for a timeout.
     if (this.#socket?.writable) this.#flush()
     this.#socket?.destroy()
     this.#socket = undefined

@@ -5,7 +5,7 @@ const built = (file: string): string => new URL(`../../conformance/dist/${file}`
 const { cases } = (await import(
   built('cases/index.js')
 )) as typeof import('../../conformance/src/cases/index.ts')
-const { killMode: killed } = (await import(
+const { killMode } = (await import(
   built('faults/kill.js')
 )) as typeof import('../../conformance/src/faults/kill.ts')
 
@@ -16,6 +16,6 @@ describe.each(['log', 'file-state-machine', 'lmdb-state-machine'])('%s', (store)
   )
 
   test.each(crashCases)('$id', async (testCase) => {
-    expect((await testCase.run(built(`stores/${store}.js`), killed)).violation).toBeUndefined()
+    expect((await testCase.run(built(`stores/${store}.js`), killMode)).violation).toBeUndefined()
   })
 })

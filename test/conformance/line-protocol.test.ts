@@ -17,8 +17,8 @@ const formatTable = (calls: Calls): string =>
   [
     '| `call` | Parameters | Reply | Description |',
     '| --- | --- | --- | --- |',
-    ...Object.entries(calls).map(([name, { description, params, returns: gives, isOptional }]) => {
-      const cells = [`\`${name}\`${isOptional ? ' *' : ''}`, fields(params), fields(gives), description]
+    ...Object.entries(calls).map(([name, { description, params, returns, isOptional }]) => {
+      const cells = [`\`${name}\`${isOptional ? ' *' : ''}`, fields(params), fields(returns), description]
       return `| ${cells.join(' | ')} |`
     }),
   ].join('\n')

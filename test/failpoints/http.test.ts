@@ -34,7 +34,7 @@ async function serve(options: Partial<FailpointServerOptions> = {}) {
   const server = await serveFailpoints({ registry, port: 0, ...options })
   onTestFinished(() => server.close())
   const send = (path: string, init: RequestOptions = {}): Promise<Reply> => sendRequest(server, path, init)
-  return { registry, server, ask: send }
+  return { registry, server, send }
 }
 
 function sendRequest(
@@ -56,7 +56,7 @@ function sendRequest(
 
 describe('GET /', () => {
   test('lists each site and its actions on one line', async () => {
-    const { registry, ask: send } = await serve()
+    const { registry, send } = await serve()
     registry.arm('log.flush', '2*off->return(EIO)')
     expect(await send('/')).toMatchObject({
       status: 200,
@@ -65,7 +65,7 @@ describe('GET /', () => {
   })
 
   test('returns descriptions and hit counts if the client accepts JSON', async () => {
-    const { registry, ask: send } = await serve()
+    const { registry, send } = await serve()
     registry.arm('log.flush', 'off')
     registry.hit('log.flush')
     const { body, headers } = await send('/', { headers: { Accept: 'application/json' } })
@@ -79,7 +79,7 @@ describe('GET /', () => {
 
 describe('/SITE', () => {
   test('PUT arms the site, GET shows its actions and DELETE disarms it', async () => {
-    const { registry, ask: send } = await serve()
+    const { registry, send } = await serve()
     expect(await send('/log.flush', { method: 'PUT', body: '1*return(EIO)\n' })).toMatchObject({
       status: 204,
       body: '',
@@ -93,7 +93,7 @@ describe('/SITE', () => {
   })
 
   test('PUT returns 400 with the parse error for malformed actions', async () => {
-    const { registry, ask: send } = await serve()
+    const { registry, send } = await serve()
     const { status, body } = await send('/log.flush', { method: 'PUT', body: 'crsh' })
     expect(status).toBe(400)
     expect(body).toContain('column 1: "crsh" is not an action: did you mean "crash"?')
@@ -103,7 +103,7 @@ describe('/SITE', () => {
   test.each(['GET', 'PUT', 'DELETE'])(
     '%s returns 404 with a suggestion for an undeclared site',
     async (method) => {
-      const { ask: send } = await serve()
+      const { send } = await serve()
       const { status, body } = await send(
         '/log.flsh',
         method === 'PUT' ? { method, body: 'off' } : { method },
@@ -116,7 +116,7 @@ describe('/SITE', () => {
   )
 
   test('returns 405 with an Allow header for other methods', async () => {
-    const { ask: send } = await serve()
+    const { send } = await serve()
     expect(await send('/log.flush', { method: 'POST' })).toMatchObject({
       status: 405,
       headers: { allow: 'GET, PUT, DELETE' },
@@ -127,13 +127,13 @@ describe('/SITE', () => {
   test.each(['/log.flush/hits', '/log.flush/count/x', '/%zz'])(
     'returns 400 for the invalid path %s',
     async (path) => {
-      const { ask: send } = await serve()
+      const { send } = await serve()
       expect((await send(path)).status).toBe(400)
     },
   )
 
   test('returns 413 for a body over 64 KiB and arms nothing', async () => {
-    const { registry, ask: send } = await serve()
+    const { registry, send } = await serve()
     const reply = send('/log.flush', { method: 'PUT', body: ' '.repeat(64 * 1024 + 1) })
     // The server may close the connection before the client finishes sending.
     const status = await reply.then(
@@ -157,7 +157,7 @@ describe('a server without a token', () => {
   )
 
   test('rejects requests from web pages', async () => {
-    const { registry, ask: send } = await serve()
+    const { registry, send } = await serve()
     const put = { method: 'PUT', body: 'crash' }
     expect((await send('/log.flush', { ...put, headers: { Origin: 'https://example.org' } })).status).toBe(
       403,
@@ -167,7 +167,7 @@ describe('a server without a token', () => {
   })
 
   test.each(['localhost:80', '127.0.0.1', '[::1]:9'])('accepts the Host header %s', async (host) => {
-    const { ask: send } = await serve()
+    const { send } = await serve()
     expect((await send('/', { headers: { Host: host } })).status).toBe(200)
   })
 })
@@ -180,7 +180,7 @@ describe('a server with a token', () => {
     ['a token with an extra character', `Bearer ${token}x`],
     ['another scheme', `Basic ${token}`],
   ])('rejects %s', async (_, authorization) => {
-    const { registry, ask: send } = await serve({ token })
+    const { registry, send } = await serve({ token })
     const headers = authorization === undefined ? {} : { Authorization: authorization }
     const reply = await send('/log.flush', { method: 'PUT', body: 'off', headers })
     expect(reply).toMatchObject({ status: 401, headers: { 'www-authenticate': 'Bearer' } })
@@ -188,7 +188,7 @@ describe('a server with a token', () => {
   })
 
   test('accepts the correct token', async () => {
-    const { ask: send } = await serve({ token })
+    const { send } = await serve({ token })
     expect((await send('/', { headers: { Authorization: `Bearer ${token}` } })).status).toBe(200)
   })
 

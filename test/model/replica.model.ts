@@ -1,6 +1,6 @@
 /**
- * A follower loses power at random system calls while it applies, compacts and installs. Every crash state must
- * recover, and must then reach the state of a leader that never crashed.
+ * A follower loses power at random system calls while it applies, compacts and installs. Every crash state
+ * must recover, and must then reach the state of a leader that never crashed.
  */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'

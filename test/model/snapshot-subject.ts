@@ -58,7 +58,7 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
         )
     }
   },
-  // A failed call may have happened, and `retain` may have removed any subset.
+  // A failed call may have taken effect, and a failed `retain` may have removed any subset.
   partialStates(snapshots, call) {
     if (call.kind !== 'retain') return [snapshots]
     return snapshots

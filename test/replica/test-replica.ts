@@ -17,7 +17,9 @@ import {
   type StoredPosition,
 } from '../../src/replica/index.ts'
 
-/** Records every command with its position, and returns its revision. With a disk, it is an on-disk machine. */
+/**
+ * Records every command with its position, and returns its revision. With a disk, it is an on-disk machine.
+ */
 export class ListMachine implements StateMachine<string, number> {
   list: CommittedCommand<string>[] = []
   restores = 0

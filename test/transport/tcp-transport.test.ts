@@ -60,7 +60,7 @@ interface Fixture {
 const rejections: Record<
   string,
   {
-    readonly options: (scene: Fixture) => Partial<TestMemberOptions>
+    readonly options: (fixture: Fixture) => Partial<TestMemberOptions>
     readonly serverWarning: string
     readonly clientWarning?: string
   }
@@ -124,7 +124,7 @@ test('rejects a second process with the same member id and stays connected to th
   expect(second.received).toEqual([])
 })
 
-test('keeps a removed member reachable, so that it can be told', async () => {
+test('keeps a removed member reachable, so that it learns of its removal', async () => {
   recordedWarnings()
   const members = await addresses(2)
   const member1 = await startMember({ id: 1, members })

@@ -85,7 +85,7 @@ export const logKind: StorageKind<State, Call> = {
       return durableWrite({ first: call.upTo, entries: entries.slice(call.upTo - first) })
     },
     observe: (state) => ({
-      // List entries first, because only the first mismatch is reported and theirs is the most useful.
+      // List entries first: only the first mismatch is reported, and a wrong entry is the most informative.
       ...Object.fromEntries(state.entries.map((name, at) => [`entry ${state.first + at}`, name])),
       ...summarize(state),
     }),

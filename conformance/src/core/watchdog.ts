@@ -1,5 +1,5 @@
 /**
- * Calls `onTimeout` once a second after `seconds` have elapsed, until the returned function is called.
+ * Waits for `seconds`, then calls `onTimeout` every second. Returns a function that stops the watchdog.
  *
  * Counts one-second ticks because a single long timer would fire spuriously after the process was blocked or
  * suspended, before it could handle a reply that had already arrived.

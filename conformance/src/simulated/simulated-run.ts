@@ -109,7 +109,7 @@ class SimulatedRun {
     for (const source of sources) {
       this.#injectsFaults = false
       this.#recent = this.#unchecked.splice(0)
-      // Checks let writes in flight complete, so they wait until there are none.
+      // Postpone the checks while writes are in flight, because checking would let those writes complete.
       if (this.#pending.size > 0) this.#unchecked = this.#recent.splice(0)
       await this.#checkAll(this.#recent)
       if (this.#violation !== undefined || this.#isAmbiguous) break

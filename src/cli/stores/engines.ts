@@ -179,7 +179,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
         const decided = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, end)
         meta.set(paxosKeys.decidedIdx, encodeNumber(Math.max(decided, base.index)))
       }
-      // A stop sign follows the last entry, so it cannot outlive it.
+      // A stop sign follows the last entry, so remove it if that entry is removed.
       if (end < view.nextIndex) meta.set(paxosKeys.stopsign, undefined)
       return { from, to, compactedIndex, meta }
     },

@@ -21,13 +21,13 @@ export interface NodeStores {
   /** The applied positions of the state machines that may belong to the log. */
   readonly states: readonly LogId[]
   readonly snapshots: readonly SnapshotInfo[]
-  /** Whether these are known to belong to this log, so that the log may be adjusted to them. */
+  /** Whether `states` and `snapshots` certainly belong to this log. Only then may it be cut to match. */
   readonly isPaired: boolean
 }
 
 /**
  * Assigns state machines and snapshot stores to logs. No store records which log it belongs to, so only the
- * directory tree can decide. Where it does not, a store is shared among the candidates, which are left
+ * directory tree can decide. If it is ambiguous, a store is assigned to all candidate logs, which stay
  * unpaired.
  */
 export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
@@ -49,7 +49,7 @@ export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
         exclusive(other, role).length === 0 &&
         (positionsOf(other)?.purgeBoundary.index ?? 0) > 0,
     )
-    // With fewer stores than purged logs, any of those logs could be the one without.
+    // If purged logs outnumber the shared stores, assign none, because any of the logs may lack a store.
     return { stores: claimants.length > shared.length ? [] : shared, isCertain: shared.length === 0 }
   }
   return logs.flatMap((open) => {
@@ -67,7 +67,7 @@ export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
   })
 }
 
-/** Returns the nearest Raft or Paxos logs, and any other log that is as near. */
+/** Returns the Raft or Paxos logs closest in the directory tree, and any plain log at least as close. */
 function candidateOwners({ relativePath, role }: StoreLocation, logs: readonly OpenStore[]): OpenStore[] {
   const standard = logs.filter(
     ({ location }) => role === 'snapshots' && relativePath === join(location.relativePath, 'snapshots'),
@@ -135,7 +135,7 @@ export function assertSelfContained(node: NodeStores): void {
   )
 }
 
-/** Returns the furthest position that the node has without its log. */
+/** Returns the highest position covered by the node's state machine or snapshots. */
 export function coveredPosition({ states, snapshots, isPaired }: NodeStores): LogId | undefined {
   return isPaired ? [...states, ...snapshots].sort((a, b) => b.index - a.index)[0] : undefined
 }

@@ -66,7 +66,7 @@ export function walkTree(root: Path): Tree {
       if (!isStoreEntry(entry) && entry.name !== 'lost+found')
         queues[entry.kind].push(join(relativePath, entry.name))
   }
-  // An unreadable directory may hide a store, unless it belongs to a user who owns none of the others.
+  // An unreadable directory may hide a store. Ignore it only if its owner owns none of the stores found.
   for (const { userId, error } of denied) {
     const owners = tree.listings.flatMap(({ directory }) => directory.join(lockFileName).stat()?.userId ?? [])
     if (owners.length === 0 || owners.includes(userId)) throw error

@@ -70,10 +70,10 @@ async function replayCommits(
 
 export function latestRecoveryPoint(
   log: string,
-  { segmentCheckpoint: recoveryPoint, segment }: FoundJournal,
+  { segmentCheckpoint, segment }: FoundJournal,
 ): RecoveryPoint {
-  let newest = decodeRecoveryPoint(log, recoveryPoint.body) as RecoveryPoint
-  for (const { records } of commitsFrom(segment, recoveryPoint.end))
+  let newest = decodeRecoveryPoint(log, segmentCheckpoint.body) as RecoveryPoint
+  for (const { records } of commitsFrom(segment, segmentCheckpoint.end))
     for (const { body } of records) newest = decodeRecoveryPoint(log, body) ?? newest
   return newest
 }

@@ -101,7 +101,7 @@ export function removeImportedImage(directory: Path): void {
     rmSync(directory.join(importName).absolute, { recursive: true, force: true })
 }
 
-/** Reads every row, because the sender did not, and its corruption would otherwise spread through the cluster. */
+/** Verifies every row, because a raw copy would otherwise spread the sender's corruption. */
 async function verifyRows({ tables, counts }: LmdbGeneration): Promise<void> {
   const slice = new TimeSlice()
   let rows = 0

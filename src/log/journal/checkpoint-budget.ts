@@ -1,6 +1,7 @@
 /**
  * Keeps the segment checkpoint small enough for the journal's reserve files, so that votes still succeed on a
- * full disk. Entries and bulky metadata may grow it to half a file, and new small keys to three quarters.
+ * full disk. A commit that adds entries or large metadata may grow the checkpoint to half the size of a
+ * reserve file. A commit that adds only small keys may grow it to three quarters.
  */
 import { isFile, type MetaValue } from './change.ts'
 

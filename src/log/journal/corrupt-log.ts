@@ -23,15 +23,15 @@ import { ValueFiles } from './value-files.ts'
 
 const log = 'log'
 
-/** The log just before the first lost commit whose effect no later checkpoint records. */
+/** The log's state just before the first commit that was lost after the last intact segment checkpoint. */
 interface LastCertainState {
-  /** Entries from here on may not follow from the ones before, which the lost commit may have replaced. */
+  /** The index at which the log may be discontinuous, because the lost commit may have replaced entries. */
   readonly nextIndex: number
   readonly meta: ReadonlyMap<string, Uint8Array>
 }
 
 export interface CorruptLog {
-  /** Has the original bounds, as far as they are known. Reading a lost entry throws `CorruptionError`. */
+  /** A view with the original bounds, as far as known. Reading a lost entry throws `CorruptionError`. */
   readonly view: LogView
   /** The regions that held commits with unknown effects. */
   readonly lostCommits: readonly CorruptionError[]
@@ -189,7 +189,7 @@ function replay(
   return truncateFrom
 }
 
-/** Adds a placeholder for each run of entries that the cursor promises but no record holds. */
+/** Adds a placeholder for each run of entries that is within the log's bounds but has no record. */
 function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Cursor): EntryRange[] {
   const all: EntryRange[] = []
   const fillUpTo = (to: number): void => {

@@ -135,7 +135,7 @@ export class LogContent {
 
   /** Indexes the record at `offset` of segment `sequence`, which holds `count` entries starting at `from`. */
   addEntries(sequence: number, offset: number, from: number, count: number): void {
-    // The same commit may have trimmed some of them.
+    // The commit that appended these entries may also have trimmed some of them.
     const trimmed = Math.max(0, this.#cursor.first - from)
     if (count <= trimmed) return
     this.#entries.add(sequence, from + trimmed, count - trimmed)

@@ -40,8 +40,8 @@ export class SparseIndex {
   }
 
   /**
-   * Returns the index entries `[lower, upper]` that bracket `index`. Its record starts in `[lower.offset,
-   * upper.offset)`. In that range, log entries at or above `upper.index` have been replaced.
+   * Returns the index entries `[lower, upper]` that bracket `index`. Its record starts in
+   * `[lower.offset, upper.offset)`. In that range, log entries at or above `upper.index` have been replaced.
    */
   around(index: number): readonly [SparseIndexEntry | undefined, SparseIndexEntry | undefined] {
     let low = 0

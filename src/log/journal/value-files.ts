@@ -32,7 +32,7 @@ export class ValueFiles {
   }
 
   /**
-   * Deletes the files that `values` does not reference. The journal state behind `values` must be durable.
+   * Deletes the files that `values` does not reference. The commits that set `values` must be durable.
    */
   removeOrphans(values: Iterable<MetaValue>): void {
     const needed = new Set([...values].filter(isFile).map(({ number }) => number))

@@ -8,10 +8,19 @@ const sliceMs = 1
  * Tracks the time since the last yield. Call `if (slice.isOver) await slice.next()` between units of work.
  */
 export class TimeSlice {
+  static #suspensions = 0
   #startedAt = performance.now()
 
+  /** Makes slices endless until the result is called, because a simulation must not depend on real time. */
+  static suspend(): () => void {
+    TimeSlice.#suspensions += 1
+    return () => {
+      TimeSlice.#suspensions -= 1
+    }
+  }
+
   get isOver(): boolean {
-    return performance.now() - this.#startedAt >= sliceMs
+    return TimeSlice.#suspensions === 0 && performance.now() - this.#startedAt >= sliceMs
   }
 
   /** Yields to the event loop, then starts a new slice. */

@@ -64,6 +64,12 @@ const heapBytes = 64 * 1024 * 1024
 export class EtcdRaftFactory {
   #cached: { readonly host: Host; readonly memory: Uint8Array } | undefined
 
+  /** Compiles the module, after which {@link start} no longer waits for real I/O. */
+  static async preload(): Promise<void> {
+    compiled ??= compile()
+    await compiled
+  }
+
   /** Starts a node like {@link startEtcdRaft}. The previously returned engine must no longer be used. */
   async start(options: EtcdRaftOptions): Promise<ConsensusEngine> {
     const bytes = this.#cached?.host.memory.buffer.byteLength ?? 0

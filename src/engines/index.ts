@@ -1,3 +1,3 @@
 /** Third-party consensus engines with a common interface. */
 export * from './engine.ts'
-export { EtcdRaftFactory, startEtcdRaft } from './etcd-raft.ts'
+export { EtcdRaftFactory, type EtcdRaftOptions, startEtcdRaft } from './etcd-raft.ts'

@@ -1,101 +1,126 @@
 /**
- * Checks the commands that members apply against the responses that clients receive.
+ * Checks the commands that members apply against each other and against the responses to clients.
  *
- * All members apply the same sequence of commands, so each operation has a position in that sequence. The
- * history is linearizable if no operation is positioned before one that had completed when it started.
+ * All members apply the same sequence of commands, so each operation has a revision in that sequence. The
+ * history is linearizable if no operation is ordered before one that had completed when it started.
  */
-import { inspect } from 'node:util'
+import type { CommittedCommand, Position } from '../replica/index.ts'
+import { formatDifference, type Leaves } from './difference.ts'
 
-interface Applied {
+/** An encoded command with a number that is unique within the run. */
+export interface NumberedCommand {
   readonly number: number
-  readonly member: number
-  readonly result: string
+  readonly payload: Uint8Array
+}
+
+/** A result or state, and a phrase that says where it was seen. */
+export interface Observation {
+  readonly source: string
+  readonly leaves: Leaves
 }
 
 export class History {
-  readonly #applied: Applied[] = []
-  readonly #positions = new Map<number, number>()
-  readonly #rejected = new Set<number>()
+  /** The committed commands, in revision order. */
+  readonly commands: CommittedCommand<NumberedCommand>[] = []
+  /** The positions at which some member ended a batch, by index. */
+  readonly positions: Map<number, Position> = new Map()
+  /** The states to compare with the reference machine, by index. */
+  readonly states: Map<number, Observation[]> = new Map()
   /** Description of the first violation found. */
   failure: string | undefined
-  /** Length of the prefix that clients have observed. New operations must be ordered after it. */
+  /** The highest revision that a client has seen. New operations must be ordered after it. */
   observed = 0
-
-  /** Number of distinct commands applied. */
-  get length(): number {
-    return this.#applied.length
-  }
+  readonly #revisions = new Map<number, number>()
+  readonly #results = new Map<number, Observation>()
+  readonly #rejected = new Set<number>()
 
   fail(message: string): void {
     this.failure ??= message
   }
 
-  /** Records that a member applied command `number` at the zero-based `position`. */
-  recordApplied(
-    position: number,
-    { number, member, result }: { number: number; member: number; result: unknown },
+  /** Returns the number of commands in the log through `index`. */
+  revisionAt(index: number): number {
+    return this.commands.findLastIndex((command) => command.index <= index) + 1
+  }
+
+  /** Records a batch that was passed to a machine whose state has `revision` commands. */
+  recordBatch(
+    source: string,
+    revision: number,
+    commands: readonly CommittedCommand<NumberedCommand>[],
+    through: Position,
   ): void {
-    const text = inspect(result, inspectOptions)
-    const existing = this.#applied[position]
-    if (existing === undefined) this.#append(position, { number, member, result: text })
-    else if (existing.number !== number)
+    for (const [offset, committed] of commands.entries()) {
+      const existing = this.commands[revision + offset]
+      const { number } = committed.command
+      if (committed.revision !== revision + offset + 1)
+        this.fail(`${source} applied revision ${committed.revision} after revision ${revision + offset}`)
+      else if (existing === undefined) this.#append(source, committed)
+      else if (existing.command.number !== number || formatPosition(existing) !== formatPosition(committed))
+        this.fail(
+          `the members diverged: ${source} applied command ${number} at ${formatPosition(committed)}, ` +
+            `but another applied command ${existing.command.number} at ${formatPosition(existing)}`,
+        )
+    }
+    this.recordPosition(source, through)
+  }
+
+  recordPosition(source: string, position: Position): void {
+    const { index } = position
+    const expected = formatPosition({ ...(this.positions.get(index) ?? position), revision: this.revisionAt(index) })
+    if (formatPosition(position) !== expected)
+      this.fail(`the members diverged: ${source} reached ${formatPosition(position)} instead of ${expected}`)
+    this.positions.set(index, position)
+  }
+
+  recordResult(number: number, result: Observation): void {
+    const first = this.#results.get(number)
+    if (first === undefined) this.#results.set(number, result)
+    const difference = first && formatDifference(first.leaves, result.leaves)
+    if (difference)
       this.fail(
-        `member ${member} applied command ${number} at position ${position + 1}, but member ${existing.member} applied command ${existing.number} there`,
-      )
-    else if (existing.result !== text)
-      this.fail(
-        `command ${number} returned ${text} on member ${member} but ${existing.result} on member ${existing.member}. ` +
-          'Check that `apply` is deterministic and that `load` restores the entire state',
+        `command ${number} returned another result on ${result.source} than on ${first.source}:\n${difference}\n` +
+          'Check that applying is deterministic and that a snapshot restores the entire state',
       )
   }
 
-  #append(position: number, applied: Applied): void {
-    const { number, member } = applied
-    if (this.#positions.has(number)) this.fail(`member ${member} applied command ${number} twice`)
-    if (this.#rejected.has(number))
-      this.fail(`member ${member} applied command ${number} after it was rejected with NotCommittedError`)
-    this.#positions.set(number, position)
-    this.#applied[position] = applied
+  recordState(index: number, state: Observation): void {
+    this.states.set(index, [...(this.states.get(index) ?? []), state])
   }
 
-  /** Records that a proposal was rejected with `NotCommittedError`. */
+  /** Records that a client was told that its command will never be applied. */
   recordRejected(number: number): void {
     this.#rejected.add(number)
-    if (this.#positions.has(number))
-      this.fail(`command ${number} was rejected with NotCommittedError after it was applied`)
+    if (this.#revisions.has(number)) this.fail(`command ${number} was rejected after it was applied`)
   }
 
   /** Records an acknowledgement. `observedAtStart` is the value of {@link observed} at the first attempt. */
   recordAcknowledged(number: number, observedAtStart: number): void {
-    const position = this.#positions.get(number)
-    if (position === undefined) this.fail(`command ${number} was acknowledged, but no member applied it`)
-    else if (position < observedAtStart)
-      this.fail(
-        `command ${number} was ordered before a command that had already completed when it was proposed`,
-      )
-    else this.#observe(position + 1)
+    const revision = this.#revisions.get(number)
+    if (revision === undefined) this.fail(`command ${number} was acknowledged, but no member applied it`)
+    else if (revision <= observedAtStart)
+      this.fail(`command ${number} was ordered before a command that had completed when it was proposed`)
+    else this.observed = Math.max(this.observed, revision)
   }
 
-  /**
-   * Records a read that saw `count` commands. `observedAtStart` is the value of {@link observed} when the
-   * read started.
-   */
-  recordRead(count: number, { member, observedAtStart }: { member: number; observedAtStart: number }): void {
-    if (count < observedAtStart)
-      this.fail(
-        `member ${member} served a stale read: expected at least ${observedAtStart} applied commands, got ${count}`,
-      )
-    this.#observe(count)
+  /** Records a read. `observedAtStart` is the value of {@link observed} when it started. */
+  recordRead(member: number, revision: number, observedAtStart: number): void {
+    if (revision < observedAtStart)
+      this.fail(`member ${member} served a stale read: expected revision ${observedAtStart}, got ${revision}`)
+    this.observed = Math.max(this.observed, revision)
   }
 
-  #observe(count: number): void {
-    this.observed = Math.max(this.observed, count)
+  #append(source: string, committed: CommittedCommand<NumberedCommand>): void {
+    const { number } = committed.command
+    if (this.#revisions.has(number)) this.fail(`${source} applied command ${number} twice`)
+    if (this.#rejected.has(number)) this.fail(`${source} applied command ${number} after it was rejected`)
+    if (committed.time < (this.commands.at(-1)?.time ?? 0))
+      this.fail(`the replicated time went backward at command ${number}`)
+    this.#revisions.set(number, committed.revision)
+    this.commands.push(committed)
   }
 }
 
-const inspectOptions = {
-  depth: Number.POSITIVE_INFINITY,
-  maxArrayLength: Number.POSITIVE_INFINITY,
-  maxStringLength: Number.POSITIVE_INFINITY,
-  breakLength: Number.POSITIVE_INFINITY,
+function formatPosition({ index, term, time, revision, version }: Position): string {
+  return `index ${index} (term ${term}, revision ${revision}, time ${time}, version ${version})`
 }

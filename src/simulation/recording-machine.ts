@@ -1,59 +1,150 @@
-/** Wraps the application's state machine and records each applied command in the history. */
+/** Stands between a member and the application's machine. It records every call, and varies their timing. */
+import assert from 'node:assert/strict'
+import { WriteFailedError } from '../base/index.ts'
+import type { CommittedCommand, MachineDisk, MachineSnapshot, Position, StateMachine } from '../replica/index.ts'
+import { toLeaves } from './difference.ts'
+import type { History, NumberedCommand } from './history.ts'
+import type { Host } from './host.ts'
+import { concatChunks, emptyPosition, TestedMachine } from './tested-machine.ts'
 
-import type { Position, SimpleMachine } from '../cluster/index.ts'
-import { encodeFields, FieldReader } from '../codec/index.ts'
-import type { History } from './history.ts'
-import { PrefixReader } from './prefix-reader.ts'
+/** The result of each command is its number, so that a client can tell whether it received its own. */
+export class RecordingMachine implements StateMachine<NumberedCommand, number> {
+  readonly version: number | undefined
+  readonly minVersion: number | undefined
+  readonly disk: MachineDisk | undefined
+  readonly nextDeadline?: () => number | undefined
+  /** The position of the state, or `undefined` while it is changing or after a change has failed. */
+  position: Position | undefined = emptyPosition
+  readonly #host: Host
+  readonly #machine: TestedMachine
+  readonly #source: string
+  /** Absent once the process has died, because the code that still runs then has no effect on the world. */
+  #history: History | undefined
 
-/** A command with a number that is unique within the simulation. */
-export interface NumberedCommand<C> {
-  readonly number: number
-  readonly command: C
-}
-
-export class RecordingMachine<C, R> implements SimpleMachine<NumberedCommand<C>, R> {
-  /** Number of commands applied to the state, including those loaded from a snapshot. */
-  count = 0
-  readonly #id: number
-  readonly #machine: SimpleMachine<C, R>
-  readonly #history: History
-
-  constructor(id: number, machine: SimpleMachine<C, R>, history: History) {
-    this.#id = id
-    this.#machine = machine
-    this.#history = history
+  constructor(host: Host) {
+    const { id, world, volume } = host
+    this.#host = host
+    this.#history = world.history
+    this.#source = `member ${id}`
+    this.#machine = new TestedMachine(world.application, id, volume.disk, () => host.wallTime)
+    const { inner } = this.#machine
+    this.version = inner.version
+    this.minVersion = inner.minVersion
+    this.disk = inner.disk && this.#wrapDisk(inner.disk)
+    if (inner.nextDeadline) this.nextDeadline = () => this.#call(() => inner.nextDeadline?.())
   }
 
-  async apply({ number, command }: NumberedCommand<C>, at: Position): Promise<R> {
-    const result = await this.#machine.apply(command, at)
-    this.#history.recordApplied(this.count, { number, member: this.#id, result })
-    this.count += 1
+  encode(number: number, command: unknown): NumberedCommand {
+    return { number, payload: this.#machine.codec.encode(command) }
+  }
+
+  stopRecording(): void {
+    this.#history = undefined
+  }
+
+  async applyBatch(commands: readonly CommittedCommand<NumberedCommand>[], through: Position): Promise<number[]> {
+    const source = this.#source
+    const previous = this.#beginChange()
+    this.#history?.recordBatch(source, previous.revision, commands, through)
+    await this.#host.machineDelay()
+    try {
+      await this.#call(() =>
+        this.#machine.apply(commands, through, (number, result) =>
+          this.#history?.recordResult(number, { source, leaves: toLeaves('result', result) }),
+        ),
+      )
+    } catch (error) {
+      if (error instanceof WriteFailedError && !error.inDoubt) this.position = previous
+      throw error
+    }
+    this.position = through
+    if (this.#host.dice.chance(0.1)) await this.#observe('after a batch')
+    return commands.map(({ command }) => command.number)
+  }
+
+  async snapshot(at: Position): Promise<MachineSnapshot> {
+    const image = await this.#call(() => this.#machine.inner.snapshot(at))
+    return { data: this.#readLate(image), blocksApply: image.blocksApply, release: () => image.release?.() }
+  }
+
+  async restore(data: AsyncIterable<Uint8Array>, at: Position): Promise<void> {
+    this.#beginChange()
+    this.#history?.recordPosition(this.#source, at)
+    await this.#host.machineDelay()
+    // Time stops during the calls of an in-memory machine, so they must not wait for the simulated disk.
+    const chunks = this.disk ? data : [await concatChunks(data)]
+    await this.#call(() => this.#machine.inner.restore(this.#host.dice.split(chunks, 16), at))
+    this.position = at
+    this.#recordDurable()
+    await this.#observe('after restoring a snapshot')
+  }
+
+  async recordState(occasion: string): Promise<void> {
+    const { position } = this
+    if (position === undefined) return
+    const leaves = await this.#call(() => this.#machine.state(position))
+    this.#history?.recordState(position.index, { source: `${this.#source} ${occasion}`, leaves })
+  }
+
+  /** Without `observe`, a state costs a snapshot, which may overlap with one that the member is writing. */
+  async #observe(occasion: string): Promise<void> {
+    if (this.#host.world.application.observe) await this.recordState(occasion)
+  }
+
+  #beginChange(): Position {
+    const { position } = this
+    assert(position !== undefined, 'the replica must not overlap calls, or continue after one has failed')
+    this.position = undefined
+    return position
+  }
+
+  /** Lets later batches run first, which exposes an image that shares data with the live state. */
+  async *#readLate({ data, blocksApply }: MachineSnapshot): AsyncGenerator<Uint8Array> {
+    const { dice, world } = this.#host
+    if (!blocksApply && this.position?.revision !== 0) await world.timeline.sleep(dice.pick([1, 1, 12]))
+    yield await this.#call(() => concatChunks(data))
+  }
+
+  #wrapDisk(disk: MachineDisk): MachineDisk {
+    return {
+      open: async (owner) => {
+        const stored = await this.#call(() => disk.open(owner))
+        this.#resumeAt(stored.index)
+        await this.#observe('after reopening')
+        return stored
+      },
+      sync: async () => {
+        await this.#host.machineDelay()
+        await this.#call(() => disk.sync())
+        this.#recordDurable()
+      },
+      close: async () => {
+        await this.recordState('at shutdown')
+        await this.#call(() => disk.close())
+      },
+    }
+  }
+
+  #resumeAt(index: number): void {
+    const { volume, world } = this.#host
+    const resumed = `the machine of ${this.#source} reopened at index ${index}`
+    this.position = index === 0 ? emptyPosition : world.history.positions.get(index)
+    if (this.position === undefined)
+      this.#history?.fail(`${resumed}, where no batch ended. Store \`through\` atomically with each batch`)
+    if (index < volume.syncedIndex)
+      this.#history?.fail(
+        `${resumed}, but index ${volume.syncedIndex} was durable. ` +
+          'Check that `disk.sync` and `restore` flush their files and directories',
+      )
+  }
+
+  #recordDurable(): void {
+    if (this.#history && this.position) this.#host.volume.syncedIndex = this.position.index
+  }
+
+  #call<T>(call: () => T): T {
+    const result = this.#machine.withClock(call)
+    if (!this.disk) this.#host.world.timeline.hold(result)
     return result
-  }
-
-  /** Serializes the command count, followed by the wrapped machine's state. */
-  save(at: Position): Iterable<Uint8Array> | AsyncIterable<Uint8Array> {
-    const header = encodeFields([this.count])
-    const state = this.#machine.save(at)
-    if (Array.isArray(state)) return [header, ...state]
-    return (async function* () {
-      yield header
-      yield* state
-    })()
-  }
-
-  async load(data: AsyncIterable<Uint8Array>, at: Position): Promise<void> {
-    const reader = new PrefixReader(data)
-    const header = (await reader.take(8)) as Uint8Array
-    await this.#machine.load(reader.rest(), at)
-    this.count = new FieldReader(header).number()
-  }
-
-  /** Returns the entire serialized state, for comparison between members. */
-  async state(): Promise<Buffer> {
-    const chunks: Uint8Array[] = []
-    for await (const chunk of this.save({ index: 0, term: 0, time: 0, revision: this.count, version: 1 }))
-      chunks.push(chunk)
-    return Buffer.concat(chunks)
   }
 }

@@ -1,81 +1,103 @@
-/** Public API of `holdfast/simulation`. See `docs/cluster.md`. */
+/** Public API of `holdfast/simulation`. See `docs/simulation.md`. */
 import { randomInt } from 'node:crypto'
-import { HoldfastError } from '../base/index.ts'
-import type { SimpleMachine } from '../cluster/index.ts'
-import { EtcdRaftFactory } from '../engines/index.ts'
-import { type FaultSchedule, formatSchedule, generateSchedule } from './fault-schedule.ts'
+import { createRandom } from '../../failpoints/index.ts'
+import { checkIndex, checkOptions, checkPositive, formatValue, HoldfastError, InvalidArgumentError } from '../base/index.ts'
+import type { Machine } from '../replica/index.ts'
+import type { FaultSchedule } from './fault-schedule.ts'
+import { generateSchedule } from './generate-schedule.ts'
+import { isStateFrozen } from './reference.ts'
+import { faultScenarios, type SimulatedFault } from './scenarios.ts'
 import { shrinkEvents } from './shrink.ts'
-import { runSchedule, type SimulationDeps } from './simulator.ts'
+import { runSchedule, type Violation } from './simulator.ts'
+import type { Application, MachineContext } from './tested-machine.ts'
+import { addReport, emptyReport, type SimulationReport } from './world.ts'
 
-export interface SimulateOptions<C, R> {
-  /** Creates a state machine in its initial state. Called every time a member starts. */
-  readonly machine: () => SimpleMachine<C, R>
+export interface SimulateOptions<C, M extends Machine<C, unknown>> {
+  /** Creates a state machine. Called every time a member starts, and for the reference machine of each run. */
+  readonly machine: (context: MachineContext) => M
   /** Generates a command. `random` returns a number in [0, 1) and must be the only source of randomness. */
   readonly commands: (random: () => number) => C
-  /** Cluster size. Default: 3. */
+  /**
+   * Returns the machine's state or a promise of it, without changing it. It is compared deeply with that of a
+   * reference machine that never saved or loaded. Default: the bytes of a snapshot, compared at shutdown.
+   */
+  readonly observe?: ((machine: M) => unknown) | undefined
+  /** Number of founding members. Default: from 1 to 5, depending on the seed. */
   readonly members?: number | undefined
+  /** The faults that every run may include. Default: a different subset of all faults for each seed. */
+  readonly faults?: readonly SimulatedFault[] | undefined
   /** Number of runs, each with its own seed. Default: 100. */
   readonly seeds?: number | undefined
-  /** Seed of the first run. Later runs use consecutive seeds. Default: random. */
+  /** Seed of the first run, a non-negative integer. Later runs use consecutive seeds. Default: random. */
   readonly seed?: number | undefined
+  /** Whether to minimize the trace of a failure, which repeats the run many times. Default: true. */
+  readonly shrink?: boolean | undefined
 }
 
-export interface SimulationReport {
-  /** Total number of delivered messages, clock ticks, proposals, reads and faults. */
-  readonly events: number
-  readonly crashes: number
-}
-
-/** A simulation found a violation. The message includes a minimized trace, and {@link seed} reproduces it. */
+/** A simulation found a violation. The message includes a trace, and {@link seed} reproduces it. */
 export class SimulationError extends HoldfastError {
   readonly code = 'HOLDFAST_SIMULATION'
   readonly reason = 'other'
   readonly seed: number
 
-  constructor(seed: number, violation: string, trace: string) {
+  constructor(seed: number, { message, trace }: Violation) {
     super(
-      `Simulation failed with seed ${seed}: ${violation}.\nMinimized trace:\n${trace}\nTo reproduce, pass \`seed: ${seed}\` to simulate()`,
+      `Simulation failed with seed ${seed}: ${message}\n${trace && `Trace:\n${trace}\n`}` +
+        `To reproduce, pass \`seed: ${seed}\` to simulate()`,
     )
     this.seed = seed
   }
 }
 
 /**
- * Runs a state machine in simulated in-process clusters. The network drops, delays and duplicates messages,
- * and members crash, pause and run out of disk space.
+ * Runs a state machine in clusters of real members on simulated disks, networks and clocks, while it injects
+ * faults, changes the membership and makes operator mistakes.
  *
- * @throws {SimulationError} If members diverge or stop unexpectedly, a read is stale, or an acknowledged
- *   command is not applied exactly once.
+ * @throws {SimulationError} If members diverge or stop unexpectedly, a read is stale, an acknowledged command
+ *   is not applied exactly once, or a healthy quorum makes no progress.
+ * @throws {InvalidArgumentError} If an option is unknown or invalid.
+ * @throws {FeatureDisabledError} If the WebAssembly build of etcd's raft library is missing.
  */
-export async function simulate<C, R>(options: SimulateOptions<C, R>): Promise<SimulationReport> {
-  const { machine, commands, members = 3, seeds = 100, seed: first = randomInt(2 ** 32) } = options
-  const deps = { machine, engines: Array.from({ length: members }, () => new EtcdRaftFactory()) }
-  let [events, crashes] = [0, 0]
+export async function simulate<C, M extends Machine<C, unknown>>(
+  options: SimulateOptions<C, M>,
+): Promise<SimulationReport> {
+  checkSimulateOptions(options)
+  const { seeds = 100, seed: first = randomInt(2 ** 32), shrink = true } = options
+  const application = options as Application
+  const total = emptyReport()
   for (let seed = first; seed < first + seeds; seed++) {
-    const schedule = generateSchedule(seed, { members, commands })
-    const result = await runSchedule(schedule, deps)
-    if (result.failure !== undefined) throw await minimizeFailure(schedule, deps, result.failure.step)
-    events += result.events
-    crashes += result.crashes
+    const schedule = generateSchedule(seed, options)
+    const { violation, report } = await runSchedule(schedule, application)
+    if (violation) throw new SimulationError(seed, shrink ? await minimize(schedule, application, violation) : violation)
+    addReport(total, report)
   }
-  return { events, crashes }
+  const random = createRandom(first, 'frozen')
+  const commands = Array.from({ length: 1000 }, () => options.commands(random))
+  if (!(await isStateFrozen(application, commands))) return total
+  const view = options.observe ? 'the result of `observe`' : 'the snapshot'
+  const message = `${view} never changed during ${commands.length} commands. Check that it includes the entire state`
+  throw new SimulationError(first, { message, trace: '' })
 }
 
-async function minimizeFailure<C, R>(
-  schedule: FaultSchedule<C>,
-  deps: SimulationDeps<C, R>,
-  step: number,
-): Promise<SimulationError> {
-  const durationSteps = Math.min(schedule.durationSteps, step)
-  let violation = ''
-  const fails = async (events: FaultSchedule<C>['events']): Promise<boolean> => {
-    const { failure } = await runSchedule({ ...schedule, durationSteps, events }, deps)
-    violation = failure?.message ?? violation
-    return failure !== undefined
-  }
-  const events = await shrinkEvents(
-    schedule.events.filter(({ at }) => at <= step),
-    fails,
-  )
-  return new SimulationError(schedule.seed, violation, formatSchedule({ ...schedule, events }))
+function checkSimulateOptions<C, M extends Machine<C, unknown>>(options: SimulateOptions<C, M>): void {
+  checkOptions(options, ['machine', 'commands', 'observe', 'members', 'faults', 'seeds', 'seed', 'shrink'])
+  const { machine, commands, observe = machine, members = 1, seeds = 1, seed = 0, faults = [] } = options
+  for (const [name, value] of Object.entries({ machine, commands, observe }))
+    if (typeof value !== 'function')
+      throw new InvalidArgumentError(name, `Invalid ${name}: expected a function, got ${formatValue(value)}`)
+  for (const [name, value] of Object.entries({ members, seeds })) checkPositive(name, value)
+  for (const [name, value] of Object.entries({ members, seeds, seed })) checkIndex(name, value)
+  const known = Object.keys(faultScenarios)
+  if (!Array.isArray(faults) || !faults.every((fault) => known.includes(fault)))
+    throw new InvalidArgumentError('faults', `Invalid faults: expected an array with any of ${known.join(', ')}`)
+}
+
+async function minimize(schedule: FaultSchedule, application: Application, original: Violation): Promise<Violation> {
+  let smallest = original
+  await shrinkEvents(schedule.events, async (events) => {
+    const { violation } = await runSchedule({ ...schedule, events }, application)
+    smallest = violation ?? smallest
+    return violation !== undefined
+  })
+  return smallest
 }

@@ -1,0 +1,96 @@
+/** The state machines that the long simulation runs, as options for `simulate`. */
+import { json } from 'node:stream/consumers'
+
+/** Every result depends on all earlier commands, so that a lost or repeated one cannot stay hidden. */
+class Ledger {
+  state = { checksum: 0, notes: {} }
+
+  apply({ account, note }, { time }) {
+    this.state.notes[account] = note
+    this.state.checksum = (this.state.checksum * 31 + note.length + time) % 1_000_003
+    return this.state.checksum
+  }
+
+  save() {
+    return [Buffer.from(JSON.stringify(this.state))]
+  }
+
+  async load(data) {
+    this.state = await json(data)
+  }
+}
+
+/** Flushes as little as the contract allows, so that a power failure takes it back to any earlier batch. */
+class DiskLedger extends Ledger {
+  #position = { index: 0, term: 0, time: 0 }
+  #fileSystem
+  #directory
+
+  constructor({ fileSystem, directory }) {
+    super()
+    this.#fileSystem = fileSystem
+    this.#directory = directory
+  }
+
+  disk = {
+    open: async () => {
+      const stats = this.#fileSystem.statSync(`${this.#directory}/ledger`)
+      if (stats === undefined) return this.#position
+      const bytes = Buffer.alloc(stats.size)
+      await this.#withFile('ledger', 'read', (file) => file.read(bytes, 0))
+      ;[this.#position, this.state] = JSON.parse(bytes)
+      return this.#position
+    },
+    sync: async () => {
+      await this.#write()
+      await this.#withFile('.', 'directory', (file) => file.flush())
+    },
+    close: () => undefined,
+  }
+
+  async applyBatch(commands, through) {
+    const results = commands.map((at) => this.apply(at.command, at))
+    this.#position = through
+    if (through.index % 4 === 0) await this.#write()
+    return results
+  }
+
+  snapshot() {
+    return { data: this.save() }
+  }
+
+  async restore(data, at) {
+    await this.load(data)
+    this.#position = at
+    await this.disk.sync()
+  }
+
+  async #write() {
+    const next = `${this.#directory}/next`
+    if (this.#fileSystem.statSync(next)) this.#fileSystem.unlinkSync(next)
+    await this.#withFile('next', 'create-new', (file) => {
+      file.writeSync(Buffer.from(JSON.stringify([this.#position, this.state])), 0)
+      return file.flush()
+    })
+    this.#fileSystem.renameSync(next, `${this.#directory}/ledger`)
+  }
+
+  async #withFile(name, mode, use) {
+    const file = this.#fileSystem.openSync(`${this.#directory}/${name}`, mode)
+    try {
+      await use(file)
+    } finally {
+      file.closeSync()
+    }
+  }
+}
+
+const ledger = {
+  commands: (random) => ({ account: Math.floor(random() * 5), note: '€'.repeat(random() * 60) }),
+  observe: ({ state }) => state,
+}
+
+export const machines = {
+  memory: { ...ledger, machine: () => new Ledger() },
+  disk: { ...ledger, machine: (context) => new DiskLedger(context) },
+}

@@ -1,0 +1,106 @@
+/** The clients of a simulated cluster. They record every response in the history. */
+import { messageOf } from '../base/index.ts'
+import { MemberClosedError } from '../cluster/index.ts'
+import {
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  OverloadedError,
+  ReplicaClosedError,
+  ResultLostError,
+} from '../replica/index.ts'
+import type { ClientRequest } from './fault-schedule.ts'
+import type { Host } from './host.ts'
+import type { World } from './world.ts'
+
+const retrySteps = 8
+
+export class Clients {
+  /** Number of tasks in progress. */
+  waiting = 0
+  readonly #world: World
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  /** Runs a task in the background. An error is a violation. */
+  spawn(task: Promise<unknown>): void {
+    this.waiting += 1
+    task.then(
+      () => {
+        this.waiting -= 1
+      },
+      (error) => this.#world.history.fail(`a call failed with an unexpected error: ${messageOf(error)}`),
+    )
+  }
+
+  /** Proposes a command. With an idempotency key, retries on other members until the outcome is known. */
+  async propose(first: Host, request: ClientRequest): Promise<void> {
+    const { history, hosts, timeline } = this.#world
+    const { observed } = history
+    let outcome = await this.#attempt(first, request)
+    if (outcome === 'rejected') return history.recordRejected(request.number)
+    while (outcome !== 'applied') {
+      if (!request.hasKey) return
+      await timeline.sleep(retrySteps)
+      outcome = await this.#attempt(first.dice.pick([...hosts.values()]), { ...request, abortSteps: undefined })
+    }
+    history.recordAcknowledged(request.number, observed)
+  }
+
+  /** Returns whether the read was served. */
+  async read({ id, process }: Host): Promise<boolean> {
+    const { history, report } = this.#world
+    const { observed } = history
+    if (!process?.serving) return false
+    // A read may wait for its index, and then for an entry that advances the replicated time.
+    const outcome = await process.call('a read', 2, process.serving.read(() => process.machine?.position))
+    if (outcome.kind === 'threw' && !isUnavailable(outcome.error)) throw outcome.error
+    if (outcome.kind !== 'returned') return false
+    if (outcome.value === undefined) history.fail(`member ${id} served a read during a batch or a restore`)
+    else history.recordRead(id, outcome.value.revision, observed)
+    report.reads += 1
+    return true
+  }
+
+  /** Retries a write and then a read on one member until both have succeeded, or the host is retired. */
+  async probe(host: Host, request: ClientRequest): Promise<void> {
+    const { history, timeline, hosts } = this.#world
+    const { observed } = history
+    while (hosts.has(host.id) && (await this.#attempt(host, request)) !== 'applied') await timeline.sleep(2)
+    if (hosts.has(host.id)) history.recordAcknowledged(request.number, observed)
+    while (hosts.has(host.id) && !(await this.read(host))) await timeline.sleep(2)
+  }
+
+  async #attempt(
+    { process }: Host,
+    { number, command, hasKey, abortSteps }: ClientRequest,
+  ): Promise<'applied' | 'rejected' | 'unknown'> {
+    const { history, timeline, report } = this.#world
+    if (!process?.serving || !process.machine) return 'rejected'
+    const controller = abortSteps === undefined ? undefined : new AbortController()
+    if (abortSteps !== undefined) timeline.after(abortSteps, () => controller?.abort('impatient'))
+    const options = { idempotencyKey: hasKey ? `${number}` : undefined, signal: controller?.signal }
+    const proposal = process.serving.propose(process.machine.encode(number, command), options)
+    const outcome = await process.call('a proposal', 1, proposal)
+    if (outcome.kind === 'lost') return 'unknown'
+    if (outcome.kind === 'returned') {
+      if (outcome.value !== number) history.fail(`command ${number} received the result of command ${outcome.value}`)
+      return 'applied'
+    }
+    const { error } = outcome
+    if (error instanceof ResultLostError) return 'applied'
+    if (error instanceof OutcomeUnknownError) return 'unknown'
+    if (error instanceof OverloadedError) report.overloads += 1
+    if (isUnavailable(error)) return 'rejected'
+    throw error
+  }
+}
+
+/** Returns whether `error` says that a call had no effect because the member could not serve it. */
+export function isUnavailable(error: unknown): boolean {
+  return [NoQuorumError, NotCommittedError, OverloadedError, MemberClosedError, ReplicaClosedError].some(
+    (type) => error instanceof type,
+  )
+}

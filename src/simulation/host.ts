@@ -1,0 +1,96 @@
+/** A simulated computer: a disk, a clock, their current faults, and a supervisor that restarts the member. */
+import type { MemberStatus } from '../cluster/index.ts'
+import { Dice } from './dice.ts'
+import type { CrashEvent } from './fault-schedule.ts'
+import { MemberProcess } from './member-process.ts'
+import { stepMs } from './timeline.ts'
+import { Volume } from './volume.ts'
+import type { World } from './world.ts'
+
+const epochMs = Date.UTC(2030, 0, 1)
+
+/** A lasting fault of a host. */
+export type Ailment = 'down' | 'pause' | 'slow disk' | 'hung disk' | 'full disk' | 'failing disk' | 'slow machine'
+
+export class Host {
+  readonly id: number
+  readonly world: World
+  readonly dice: Dice
+  /** The `members` and `address` options in the start script. */
+  members: ReadonlyMap<number, string>
+  address: string
+  volume: Volume
+  process: MemberProcess | undefined
+  /** A crash that waits for its failpoint and disk calls. It outlasts restarts, so it can hit a recovery. */
+  pendingCrash: CrashEvent | undefined
+  skewMs: number
+  /** The step at which each ailment ends. */
+  readonly #ailments = new Map<Ailment, number>()
+
+  constructor(world: World, id: number, address: string, members: ReadonlyMap<number, string>) {
+    const { seed, maxSkewMs } = world.schedule
+    this.id = id
+    this.world = world
+    this.address = address
+    this.members = members
+    this.dice = new Dice(seed, `host ${id}`)
+    this.volume = new Volume(this.dice)
+    this.skewMs = this.dice.integer(-maxSkewMs, maxSkewMs)
+  }
+
+  get wallTime(): number {
+    return epochMs + this.world.timeline.step * stepMs + this.skewMs
+  }
+
+  /** The member's status, or `undefined` unless it is running. */
+  get status(): MemberStatus | undefined {
+    return this.process?.serving?.status
+  }
+
+  afflict(ailment: Ailment, durationSteps: number): void {
+    const until = this.world.timeline.step + durationSteps
+    this.#ailments.set(ailment, Math.max(until, this.#ailments.get(ailment) ?? 0))
+  }
+
+  has(ailment: Ailment): boolean {
+    return this.world.timeline.step < (this.#ailments.get(ailment) ?? 0)
+  }
+
+  heal(): void {
+    this.#ailments.clear()
+    this.pendingCrash = undefined
+  }
+
+  machineDelay(): Promise<void> | undefined {
+    return this.has('slow machine') ? this.world.timeline.sleep(this.dice.pick([2, 10, 30, 100])) : undefined
+  }
+
+  step(): void {
+    if (this.process) this.process.step()
+    else if (!this.has('down')) {
+      this.process = new MemberProcess(this)
+      void this.process.start()
+    }
+  }
+
+  crash({ isPowerLost, durationSteps }: Pick<CrashEvent, 'isPowerLost' | 'durationSteps'>): void {
+    if (this.process) this.world.report.crashes += 1
+    this.afflict('down', durationSteps)
+    this.halt(isPowerLost)
+  }
+
+  /** Ends the process at once. Its remaining code runs on a copy of the disk that nobody reads again. */
+  halt(isPowerLost: boolean): void {
+    const { volume, process } = this
+    // After a failed fsync the page cache holds data that is not on the disk, so the host needs a reboot.
+    volume.disk = isPowerLost || process?.hasSeenDiskError ? volume.disk.crash() : volume.disk.kill()
+    this.process = undefined
+    process?.abandon()
+  }
+
+  /** Switches the host off for good. */
+  retire(): void {
+    this.halt(false)
+    this.world.hosts.delete(this.id)
+  }
+}

@@ -1,0 +1,236 @@
+/** One run of a member's process: the real member, journal and snapshot store on the host's simulated disk. */
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { messageOf, ReplicaMismatchError, replicaSites, SnapshotError } from '../base/index.ts'
+import { type RunningMember, startMember } from '../cluster/internal.ts'
+import type { DiskCall, DiskFault } from '../disk/index.ts'
+import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
+import { RaftStorage } from '../raft/index.ts'
+import type { Transport } from '../transport/index.ts'
+import { crashSites } from './fault-schedule.ts'
+import type { NumberedCommand } from './history.ts'
+import type { Host } from './host.ts'
+import { RecordingMachine } from './recording-machine.ts'
+import { stepMs, stepsPerTick } from './timeline.ts'
+import { storeDirectory } from './volume.ts'
+
+export type SimulatedMember = RunningMember<NumberedCommand, number>
+
+/** The outcome of a call. `lost` means that the process died before it answered. */
+export type CallOutcome<T> =
+  | { readonly kind: 'returned'; readonly value: T }
+  | { readonly kind: 'threw'; readonly error: unknown }
+  | { readonly kind: 'lost' }
+
+interface PendingCall {
+  readonly name: string
+  readonly deadlineTick: number
+  readonly lose: () => void
+}
+
+const tickMs = stepMs * stepsPerTick
+/** Long enough for the member to move its writes off the event loop, where they can be delayed and hung. */
+const slowFlushMs = 3
+const restartSteps = 20
+const mutatingCalls = new Set(['write', 'fsync', 'ftruncate', 'mkdir', 'rmdir', 'unlink', 'rename'])
+
+export class MemberProcess {
+  storage: RaftStorage | undefined
+  machine: RecordingMachine | undefined
+  hasSeenDiskError = false
+  readonly #host: Host
+  readonly #transport: Transport
+  readonly #calls = new Set<PendingCall>()
+  readonly #hasFastDisk: boolean
+  #member: SimulatedMember | undefined
+  #isClosing = false
+  #nowMs = 0
+  #ticks = 0
+
+  constructor(host: Host) {
+    this.#host = host
+    this.#hasFastDisk = host.dice.chance(0.5)
+    this.#transport = host.world.network.transport()
+    // Send snapshots in pieces, so that transfers are interrupted and resumed.
+    const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
+    this.#transport.sendSnapshot = (to, message, bytes, read) =>
+      sendSnapshot(to, message, bytes, (from) => host.dice.split(read(from), 3))
+  }
+
+  /** The member, from the end of its recovery until its shutdown. */
+  get serving(): SimulatedMember | undefined {
+    return this.#isClosing ? undefined : this.#member
+  }
+
+  get #isAlive(): boolean {
+    return this.#host.process === this
+  }
+
+  async start(): Promise<void> {
+    try {
+      this.#member = await this.#open()
+      if (!this.#isAlive) this.abandon()
+    } catch (error) {
+      this.#exit(error)
+    }
+  }
+
+  step(): void {
+    const host = this.#host
+    const { disk } = host.volume
+    this.#nowMs += stepMs
+    if (host.has('pause')) return
+    for (const { name, deadlineTick } of this.#calls)
+      if (this.#ticks > deadlineTick) host.world.history.fail(`${name} on member ${host.id} ignored its timeout`)
+    if (!host.has('hung disk') && (!host.has('slow disk') || host.dice.chance(0.15))) disk.resume()
+    disk.advanceTime(stepMs)
+    if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
+    this.#ticks += 1
+    this.#member?.tick()
+  }
+
+  /** Makes the monotonic clock and the tick timer run ahead. */
+  rush(ticks: number): void {
+    for (let tick = 0; tick < ticks; tick++) {
+      this.#nowMs += tickMs
+      this.#member?.tick()
+    }
+  }
+
+  /** Waits for a call to the member, which may take up to `timeouts` times its `timeoutMs`. */
+  call<T>(name: string, timeouts: number, work: Promise<T>): Promise<CallOutcome<T>> {
+    const deadlineTick = this.#ticks + timeouts * (this.#host.world.schedule.tuning.timeoutMs / tickMs + 2)
+    return new Promise((resolve) => {
+      const settle = (outcome: CallOutcome<T>): void => {
+        this.#calls.delete(call)
+        resolve(outcome)
+      }
+      const call = { name, deadlineTick, lose: () => settle({ kind: 'lost' }) }
+      this.#calls.add(call)
+      if (!this.#isAlive) call.lose()
+      work.then(
+        (value) => settle({ kind: 'returned', value }),
+        (error) => settle({ kind: 'threw', error }),
+      )
+    })
+  }
+
+  /** Closes the member cleanly, and keeps the host down for `durationSteps` afterward. */
+  async shutDown(durationSteps: number): Promise<void> {
+    const member = this.serving
+    if (member === undefined) return
+    this.#isClosing = true
+    try {
+      await member.close()
+      if (!this.machine?.disk) await this.machine?.recordState('at shutdown')
+    } catch (error) {
+      this.#exit(error)
+    }
+    if (!this.#isAlive) return
+    this.#host.world.report.shutdowns += 1
+    this.#host.afflict('down', durationSteps)
+    this.#host.halt(this.#host.dice.chance(0.5))
+  }
+
+  /** Cuts a dead process off from the network, its clients and the history. */
+  abandon(): void {
+    void this.#transport.close()
+    this.machine?.stopRecording()
+    for (const { lose } of this.#calls) lose()
+    // The process may have died inside a system call, so let its stack unwind first.
+    queueMicrotask(() => (this.#member ?? this.storage)?.simulateCrash())
+  }
+
+  #open(): Promise<SimulatedMember> {
+    const host = this.#host
+    const { id, world, dice, volume } = host
+    const failpoints = this.#createFailpoints()
+    this.machine = new RecordingMachine(host)
+    volume.disk.onCall = (call) => this.#onDiskCall(call)
+    this.storage = RaftStorage.open(storeDirectory, {
+      fileSystem: volume.disk,
+      create: true,
+      segmentBytes: world.schedule.segmentBytes,
+      failpoints,
+    })
+    return startMember({
+      ...world.schedule.tuning,
+      id,
+      cluster: 'simulated',
+      members: host.members,
+      address: host.address,
+      storage: this.storage,
+      machine: this.machine,
+      transport: this.#transport,
+      failpoints,
+      observer: {
+        onInstall: () => {
+          if (this.#isAlive) world.report.snapshotInstalls += 1
+        },
+      },
+      startEngine: (options) => this.#startEngine(options),
+      runtime: {
+        // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
+        random: () => dice.integer(0, 2 ** 32 - 1),
+        now: () => this.#nowMs,
+        wallTime: () => host.wallTime,
+      },
+      onFailed: (error) => this.#exit(error),
+    })
+  }
+
+  #startEngine(options: EtcdRaftOptions): Promise<ConsensusEngine> {
+    const { id, world } = this.#host
+    if (!this.#isAlive) throw new Error('The process has died, and its successor owns the engine')
+    const factory = world.engines.get(id) ?? new EtcdRaftFactory()
+    world.engines.set(id, factory)
+    return factory.start({ ...options, now: () => 0 })
+  }
+
+  #createFailpoints(): FailpointRegistry {
+    const host = this.#host
+    const failpoints = new FailpointRegistry({ seed: 0 })
+    failpoints.declare(replicaSites)
+    for (const site of crashSites)
+      failpoints.arm(site, () => {
+        if (!this.#isAlive || host.pendingCrash?.site !== site) return
+        host.pendingCrash = { ...host.pendingCrash, site: undefined }
+        this.#crashIfDue(0)
+      })
+    return failpoints
+  }
+
+  #crashIfDue(diskCalls: number): void {
+    const host = this.#host
+    const crash = host.pendingCrash
+    if (crash === undefined || crash.site !== undefined) return
+    host.pendingCrash = crash.diskCalls > diskCalls ? { ...crash, diskCalls: crash.diskCalls - diskCalls } : undefined
+    if (host.pendingCrash) return
+    host.world.report.crashesInWrites += 1
+    host.crash(crash)
+  }
+
+  #onDiskCall({ syscall }: DiskCall): DiskFault | undefined {
+    const host = this.#host
+    if (this.#isAlive && mutatingCalls.has(syscall)) this.#crashIfDue(1)
+    if (!this.#isAlive) return { kind: 'hang' }
+    const isSlow = host.has('slow disk') || host.has('hung disk')
+    if (syscall === 'fsync' && (isSlow || !this.#hasFastDisk)) this.#nowMs += slowFlushMs
+    const isFull = syscall === 'write' && host.has('full disk')
+    if (isFull || (syscall === 'fsync' && host.has('failing disk') && host.dice.chance(0.3))) {
+      this.hasSeenDiskError = true
+      return { kind: 'error', code: isFull ? 'ENOSPC' : 'EIO' }
+    }
+    return isSlow ? { kind: 'hang' } : undefined
+  }
+
+  /** Ends the process after a fatal error, which is a violation unless an injected fault explains it. */
+  #exit(error: unknown): void {
+    const host = this.#host
+    if (!this.#isAlive) return
+    host.afflict('down', restartSteps)
+    host.halt(false)
+    const lacksSnapshot = error instanceof SnapshotError || error instanceof ReplicaMismatchError
+    if (this.hasSeenDiskError || (lacksSnapshot && host.volume.repair())) return
+    host.world.history.fail(`member ${host.id} ${this.#member ? 'stopped' : 'cannot start'}: ${messageOf(error)}`)
+  }
+}

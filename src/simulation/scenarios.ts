@@ -1,0 +1,171 @@
+/** The scenarios from which schedules are composed. Each adds one event, or a few that belong together. */
+import type { Dice } from './dice.ts'
+import { type ClientRequest, type CrashEvent, crashSites, type FaultAction, type FaultEvent } from './fault-schedule.ts'
+import type { Ailment } from './host.ts'
+
+/** A schedule under construction, at one step. */
+export interface Stage {
+  readonly dice: Dice
+  /** The ids used so far. */
+  readonly ids: number[]
+  /** Two random members, which differ if possible. */
+  readonly member: number
+  readonly other: number
+  /** Either {@link member} or the leader. */
+  readonly target: FaultEvent['member']
+  add(member: FaultEvent['member'], action: FaultAction, afterSteps?: number): void
+  request(): ClientRequest
+}
+
+/** A kind of fault or operation that a simulation can include. */
+export type SimulatedFault =
+  | 'crash'
+  | 'crash in write'
+  | 'crash in install'
+  | 'blackout'
+  | 'restart'
+  | 'pause'
+  | 'clock'
+  | 'full disk'
+  | 'failing disk'
+  | 'slow disk'
+  | 'hung disk'
+  | 'slow machine'
+  | 'snapshot'
+  | 'corrupt snapshot'
+  | 'bad link'
+  | 'slow links'
+  | 'partition'
+  | 'disputed election'
+  | 'overload'
+  | 'membership'
+  | 'wrong address'
+  | 'wrong member list'
+
+export type WeightedScenario = readonly [weight: number, compose: (stage: Stage) => void]
+
+/** Limit on the ids of a run, because each needs its own WebAssembly instance. */
+const maxIds = 7
+
+export const workload: readonly WeightedScenario[] = [
+  [40, ({ add, member, request }) => add(member, { kind: 'propose', ...request() })],
+  [12, ({ add, member }) => add(member, { kind: 'read' })],
+]
+
+export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> = {
+  crash: [2, ({ add, target, dice }) => add(target, crash(dice))],
+  'crash in write': [4, crashInWrite],
+  'crash in install': [2, crashInInstall],
+  blackout: [1, blackout],
+  restart: [2, restart],
+  pause: [1, ailment('pause', 150)],
+  clock: [2, clockJump],
+  'full disk': [1, ailment('full disk', 30)],
+  'failing disk': [1, ailment('failing disk', 30)],
+  'slow disk': [3, ailment('slow disk', 200)],
+  'hung disk': [1, ailment('hung disk', 300)],
+  'slow machine': [3, ailment('slow machine', 300)],
+  snapshot: [2, ({ add, target }) => add(target, { kind: 'snapshot' })],
+  'corrupt snapshot': [4, ({ add, target }) => add(target, { kind: 'corrupt snapshot' })],
+  'bad link': [5, badLink],
+  'slow links': [1, slowLinks],
+  partition: [3, ({ add, target, dice }) => add(target, { kind: 'isolate', durationSteps: dice.integer(10, 200) })],
+  'disputed election': [1, disputedElection],
+  overload: [1, overload],
+  membership: [4, changeMembers],
+  'wrong address': [1, wrongAddress],
+  'wrong member list': [1, (stage) => addMember(stage, { mistake: 'wrong member list' })],
+}
+
+function crash(dice: Dice, details: Partial<CrashEvent> = {}): CrashEvent {
+  const durationSteps = dice.integer(0, dice.pick([5, 100]))
+  return { kind: 'crash', site: undefined, diskCalls: 0, isPowerLost: dice.chance(0.8), durationSteps, ...details }
+}
+
+function ailment(name: Ailment, maxSteps: number): (stage: Stage) => void {
+  return ({ add, target, dice }) => add(target, { kind: 'ailment', ailment: name, durationSteps: dice.integer(5, maxSteps) })
+}
+
+function crashInWrite({ add, target, dice }: Stage): void {
+  const site = dice.chance(0.7) ? dice.pick(crashSites) : undefined
+  add(target, crash(dice, { site, diskCalls: dice.integer(site ? 0 : 1, dice.pick([4, 16])) }))
+}
+
+/** A member falls behind the leader's log, and crashes while it installs the snapshot. */
+function crashInInstall({ add, member, other, dice, request }: Stage): void {
+  const durationSteps = dice.integer(40, 100)
+  add(member, { kind: 'isolate', durationSteps })
+  for (let step = 0; step < durationSteps; step += 8) add(other, { kind: 'propose', ...request() }, step)
+  const site = dice.pick(['replica.install.committed', 'replica.install.after', undefined])
+  add(member, crash(dice, { site, diskCalls: dice.integer(0, site ? dice.pick([0, 8]) : 20) }), durationSteps)
+}
+
+function blackout({ add, ids, dice }: Stage): void {
+  for (const id of ids) add(id, crash(dice, { isPowerLost: true, durationSteps: dice.integer(0, 30) }))
+}
+
+function restart({ add, target, dice }: Stage): void {
+  add(target, { kind: 'restart', durationSteps: dice.integer(0, 60) })
+}
+
+function clockJump({ add, target, dice }: Stage): void {
+  add(target, { kind: 'clock', ticks: dice.integer(0, 30), wallMs: dice.integer(-5000, 5000) })
+}
+
+function badLink({ add, member, other, dice }: Stage): void {
+  const fault = {
+    kind: dice.pick(['drop', 'duplicate', 'delay']),
+    from: dice.pick([member, undefined]),
+    to: dice.pick([other, undefined]),
+    every: dice.integer(1, 4),
+    delaySteps: dice.integer(1, 30),
+  }
+  add(member, { kind: 'link', fault, durationSteps: dice.integer(10, 200) })
+}
+
+function slowLinks({ add, member, dice }: Stage): void {
+  const fault = { kind: 'delay', delaySteps: dice.integer(2, 10) } as const
+  add(member, { kind: 'link', fault, durationSteps: dice.integer(50, 300) })
+}
+
+/**
+ * Two candidates request votes in the same term, and the voters crash after replying to the first. A voter
+ * that did not persist its vote would vote twice.
+ */
+function disputedElection({ add, ids, member, other, dice }: Stage): void {
+  const reboot = crash(dice, { isPowerLost: true, durationSteps: 0 })
+  const campaign = { kind: 'clock', ticks: 20, wallMs: 0 } as const
+  const recoverySteps = 10
+  const votedAfter = recoverySteps + dice.integer(4, 8)
+  for (const id of ids) {
+    add(id, reboot)
+    if (id !== member && id !== other) add(id, reboot, votedAfter)
+  }
+  add(other, { kind: 'isolate', durationSteps: votedAfter })
+  add(member, campaign, recoverySteps)
+  add(member, { kind: 'link', fault: { kind: 'drop', from: member }, durationSteps: 60 }, votedAfter - 1)
+  add(other, campaign, votedAfter + recoverySteps)
+}
+
+function overload({ add, target, dice, request }: Stage): void {
+  for (let count = dice.integer(10, 40); count > 0; count--)
+    add(target, { kind: 'propose', ...request() }, dice.integer(0, 2))
+}
+
+function addMember({ add, target, ids }: Stage, details: { mistake?: 'wrong address' | 'wrong member list' } = {}): void {
+  if (ids.length >= maxIds) return
+  ids.push(ids.length + 1)
+  add(target, { kind: 'add', id: ids.length, ...details })
+}
+
+function changeMembers(stage: Stage): void {
+  const { add, target, ids, dice } = stage
+  const kind = dice.pick(['add', 'remove'])
+  if (kind === 'add') addMember(stage)
+  else add(target, { kind, id: dice.pick(ids) })
+}
+
+function wrongAddress(stage: Stage): void {
+  if (stage.dice.chance(0.5)) addMember(stage, { mistake: 'wrong address' })
+  else stage.add(stage.target, { kind: 'add again', id: stage.other })
+}

@@ -1,0 +1,81 @@
+/** The state that all parts of one run share. */
+import type { EtcdRaftFactory } from '../engines/index.ts'
+import type { FaultSchedule } from './fault-schedule.ts'
+import type { History } from './history.ts'
+import type { Host } from './host.ts'
+import type { MemoryNetwork } from './memory-network.ts'
+import type { Application } from './tested-machine.ts'
+import type { Timeline } from './timeline.ts'
+
+/** Totals of the things that actually happened, which show what a simulation has covered. */
+export interface SimulationReport {
+  /** Messages and snapshot chunks delivered. */
+  messages: number
+  /** Distinct commands applied. */
+  commands: number
+  /** Linearizable reads served. */
+  reads: number
+  /** Proposals rejected with `OverloadedError`. */
+  overloads: number
+  /** Power failures and kills. */
+  crashes: number
+  /** The crashes that interrupted a write, checkpoint, snapshot or install. */
+  crashesInWrites: number
+  /** Clean shutdowns, including those at the end of each run. */
+  shutdowns: number
+  /** Snapshots that a member received from another and restored. */
+  snapshotInstalls: number
+  corruptedSnapshots: number
+  /** Acknowledged additions, removals and changes of address. */
+  membershipChanges: number
+  operatorMistakes: number
+  /** Terms that had a leader. */
+  elections: number
+  /** Times that a running leader became a follower. */
+  stepDowns: number
+  /** Runs in which a quorum made progress while the other members stayed broken. */
+  livenessChecks: number
+}
+
+export function emptyReport(): SimulationReport {
+  return {
+    messages: 0,
+    commands: 0,
+    reads: 0,
+    overloads: 0,
+    crashes: 0,
+    crashesInWrites: 0,
+    shutdowns: 0,
+    snapshotInstalls: 0,
+    corruptedSnapshots: 0,
+    membershipChanges: 0,
+    operatorMistakes: 0,
+    elections: 0,
+    stepDowns: 0,
+    livenessChecks: 0,
+  }
+}
+
+export function addReport(total: SimulationReport, report: SimulationReport): void {
+  for (const name of Object.keys(total) as (keyof SimulationReport)[]) total[name] += report[name]
+}
+
+export interface World {
+  readonly application: Application
+  /** Engine factories by member id. */
+  readonly engines: Map<number, EtcdRaftFactory>
+  readonly schedule: FaultSchedule
+  readonly timeline: Timeline
+  readonly network: MemoryNetwork
+  readonly history: History
+  readonly report: SimulationReport
+  /** The hosts that the operator has not retired, by member id. */
+  readonly hosts: Map<number, Host>
+}
+
+/** Returns the running leader with the highest term. */
+export function findLeader({ hosts }: World): Host | undefined {
+  return [...hosts.values()]
+    .filter(({ status }) => status?.role === 'leader')
+    .sort((a, b) => (b.status?.term ?? 0) - (a.status?.term ?? 0))[0]
+}

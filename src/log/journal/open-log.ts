@@ -3,6 +3,7 @@
 import {
   checkDirectory,
   hitSite,
+  logSites,
   reportOpenFailure,
   resolveFailpoints,
   withOpenErrors,
@@ -58,6 +59,8 @@ type BackendOptions = OpenLogOptions & { readonly name: string }
 
 /** Locks and recovers the log's files. */
 export function openJournalBackend(directory: string, options: BackendOptions): JournalBackend {
+  // Recovery already hits sites when it removes obsolete segments.
+  options.failpoints?.declare(logSites)
   return withOpenErrors(options.name, () => recover(new Path(directory, options.fileSystem), options))
 }
 

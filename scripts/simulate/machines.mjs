@@ -1,5 +1,6 @@
 /** The state machines that the long simulation runs, as options for `simulate`. */
 import { json } from 'node:stream/consumers'
+import { FileStateMachine } from 'holdfast/kv'
 
 /** Every result depends on all earlier commands, so that a lost or repeated one cannot stay hidden. */
 class Ledger {
@@ -90,7 +91,26 @@ const ledger = {
   observe: ({ state }) => state,
 }
 
+function keyValueCommand(random) {
+  const pick = (...items) => items[Math.floor(random() * items.length)]
+  const key = Buffer.from(pick('a', 'b', 'c', 'd'))
+  const [value, expected] = [0, 1].map(() => Buffer.from(pick('x', 'y'.repeat(200))))
+  const ttlMs = pick(100, 1000, 10_000)
+  return pick(
+    { kind: 'put', key, value },
+    { kind: 'put', key, value, ttlMs },
+    { kind: 'cas', key, expected: pick(null, expected), value, ttlMs },
+    { kind: 'touch', key, ttlMs },
+    { kind: 'delete', key },
+  )
+}
+
 export const machines = {
   memory: { ...ledger, machine: () => new Ledger() },
   disk: { ...ledger, machine: (context) => new DiskLedger(context) },
+  kv: {
+    machine: ({ directory, fileSystem }) => new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
+    commands: keyValueCommand,
+    observe: (store) => store.digest({ deep: true }),
+  },
 }

@@ -75,7 +75,7 @@ export class EtcdRaftFactory {
     const bytes = this.#cached?.host.memory.buffer.byteLength ?? 0
     if (this.#cached === undefined || this.#cached.host.hasFailed || bytes > maxReusedMemoryBytes) {
       // Use a fixed seed and clock, so that the initial memory does not depend on the first caller.
-      const host = await instantiate({ ...options, fillRandom: (seed) => void seed.fill(1), now: () => 0 })
+      const host = await instantiate({ ...options, fillRandom: (seed) => void seed.fill(1), now: () => 0 }, sparePages)
       this.#cached = { host, memory: new Uint8Array(host.memory.buffer).slice() }
     }
     const { host, memory } = this.#cached
@@ -89,13 +89,17 @@ export class EtcdRaftFactory {
 /** Memory size above which an instance is replaced. The Go runtime grows the memory after every reset. */
 const maxReusedMemoryBytes = 64 * 1024 * 1024
 
-async function instantiate(options: EtcdRaftOptions): Promise<Host> {
+/** Free 64 KiB pages of a reused instance, so that a short run triggers no growth and no V8 collection. */
+const sparePages = 48
+
+async function instantiate(options: EtcdRaftOptions, extraPages = 0): Promise<Host> {
   compiled ??= compile()
   const module = await compiled
   const host = new Host(options)
   // Instantiate synchronously to keep simulations deterministic.
   const instance = new WebAssembly.Instance(module, host.imports)
   host.exports = instance.exports as unknown as Exports
+  host.memory.grow(extraPages)
   host.exports._initialize()
   return host
 }

@@ -6,6 +6,7 @@
 /** Subset of `WebAssembly.Memory`. */
 export interface WasmMemory {
   readonly buffer: ArrayBuffer
+  grow(pages: number): number
 }
 
 type SystemCall = (...values: number[]) => number

@@ -1,20 +1,17 @@
-/** Runs HOLDFAST_RUNS simulations per cluster size. 500 runs produce about half a million events. */
+/** Runs HOLDFAST_RUNS seeds from HOLDFAST_SEED, on the in-memory, on-disk and key-value machines in turn. */
 import { expect } from 'vitest'
-import { simulate } from '../../src/simulation/index.ts'
-import { type Put, Puts } from '../cluster/test-cluster.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { propertyParameters } from '../property-parameters.ts'
+import { runSimulationScript } from './run-script.ts'
 
-const commands = (random: () => number): Put => ({
-  key: `${Math.floor(random() * 5)}`,
-  value: 'x'.repeat(random() * 200),
+engineTest('clusters stay safe and live under random faults', async () => {
+  const { numRuns, seed = 1 } = propertyParameters(45)
+  const output = await runSimulationScript([`--seed=${seed >>> 0}`, `--seeds=${numRuns}`])
+  expect(output).toContain('failures: 0,')
+  // Every other total must be positive, or the runs have not covered that kind of event.
+  expect(output.match(/\w+: 0,/g)).toEqual(['failures: 0,'])
 })
 
-engineTest.each([3, 5])('%i members lose no data under random faults', async (members) => {
-  const { numRuns: seeds, seed } = propertyParameters(50)
-  const from = performance.now()
-  const { events, crashes } = await simulate({ machine: () => new Puts(), commands, members, seeds, seed })
-  const perSecond = Math.round((events / (performance.now() - from)) * 1000)
-  process.stdout.write(`${members} members: ${events} events (${perSecond} per second), ${crashes} crashes\n`)
-  expect(crashes).toBeGreaterThan(0)
+engineTest('a seed takes the same course every time', async () => {
+  expect(await runSimulationScript(['--seed=1000', '--seeds=6', '--twice'])).toContain('failures: 0,')
 })

@@ -1,72 +1,174 @@
-/** Checks that `simulate` detects typical bugs in application state machines. */
-import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import typescript from 'typescript'
-import { expect } from 'vitest'
-import { type SimulationError, simulate } from '../../src/simulation/index.ts'
-import { caught, type Put, Puts } from '../cluster/test-cluster.ts'
+/** Checks that `simulate` detects typical bugs in application state machines, and accepts correct ones. */
+import { buffer, json } from 'node:stream/consumers'
+import { promisify } from 'node:util'
+import { gunzip, gzip } from 'node:zlib'
+import { expect, test } from 'vitest'
+import { type Command, FileStateMachine } from '../../src/kv/index.ts'
+import type { SimpleMachine, StateMachine } from '../../src/replica/index.ts'
+import { type SimulateOptions, simulate } from '../../src/simulation/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
 
-const commands = (random: () => number): Put => ({
-  key: `${Math.floor(random() * 9)}`,
-  value: 'x'.repeat(random() * 5000),
-})
+interface Words extends SimpleMachine<string, unknown> {
+  words: Set<string>
+}
 
-const bugs: Record<string, readonly [machine: () => Puts, expected: RegExp]> = {
-  'apply is nondeterministic': [
-    () =>
-      new (class extends Puts {
-        override apply(put: Put): number {
-          return super.apply(put) + Math.random()
-        }
-      })(),
-    /command \d+ returned [\d.]+ on member \d but [\d.]+ on member \d\. Check that `apply` is deterministic/,
+type Changes = Partial<Words> & ThisType<Words>
+
+function createWords(changes: Changes = {}): Words {
+  return {
+    words: new Set(),
+    apply(word) {
+      this.words.add(word)
+    },
+    save() {
+      return [Buffer.from(JSON.stringify([...this.words]))]
+    },
+    async load(data) {
+      this.words = new Set((await json(data)) as string[])
+    },
+    ...changes,
+  }
+}
+
+const commands = (random: () => number): string => `€€€${Math.floor(random() * 1000)}`
+const observe = ({ words }: { words: Set<string> }): unknown => words
+const quick = { commands, seed: 1, seeds: 20, members: 1, faults: [], shrink: false }
+
+function run(changes: Changes, options: Partial<SimulateOptions<string, Words>> = {}) {
+  return simulate({ ...quick, machine: () => createWords(changes), observe, ...options })
+}
+
+const bugs: Record<string, readonly [Changes, RegExp, Partial<SimulateOptions<string, Words>>?]> = {
+  'a random result': [{ apply: () => Math.random() }, /another result.*\n {2}result: expected [\d.]+, got [\d.]+/],
+  'a result from Date.now()': [{ apply: () => Math.floor(Date.now() / 1e9) }, /another result/],
+  'a result from new Date()': [{ apply: () => new Date().getFullYear() }, /another result/],
+  'a save that loses everything': [
+    { save: () => [Buffer.from('[]')] },
+    /after restoring a snapshot differs .*\n {2}state\.has\("€€€\d+"\): expected true, got nothing/,
   ],
-  'load restores only part of the state': [
-    () =>
-      new (class extends Puts {
-        override async load(data: AsyncIterable<Uint8Array>): Promise<void> {
-          await super.load(data)
-          this.values.clear()
-        }
-      })(),
-    /`save` returned different bytes\. Check that `load` restores the entire state/,
+  'a save that never changes, without observe': [
+    { save: () => [Buffer.from('[]')] },
+    /the snapshot never changed/,
+    { observe: undefined, seeds: 1 },
   ],
-  'apply throws': [
-    () =>
-      new (class extends Puts {
-        override apply(put: Put): number {
-          if (put.key === '7') throw new Error('no sevens')
-          return super.apply(put)
-        }
-      })(),
-    /member \d stopped: State machine threw at index \d+: no sevens/,
+  'a load that does nothing, without observe': [{ load: () => undefined }, /snapshot: expected bytes/, { observe: undefined }],
+  'a load that decodes each chunk separately': [
+    {
+      async load(data) {
+        let text = ''
+        for await (const chunk of data) text += Buffer.from(chunk).toString()
+        this.words = new Set(JSON.parse(text))
+      },
+    },
+    /after restoring a snapshot differs/,
+  ],
+  'a load that keeps the old state': [
+    {
+      apply(word) {
+        this.words = new Set([word])
+      },
+      async load(data) {
+        for (const word of (await json(data)) as string[]) this.words.add(word)
+      },
+    },
+    /after restoring a snapshot differs/,
+    { members: 3, faults: ['partition'] },
   ],
 }
 
-engineTest.each(Object.entries(bugs))('reports a minimized trace when %s', async (_, [machine, expected]) => {
-  const error = (await caught(simulate({ machine, commands, seed: 1, seeds: 50 }))) as SimulationError
-  expect(error.message).toMatch(expected)
-  expect(error.message.split('\n').length).toBeLessThan(15)
+engineTest.each(Object.entries(bugs))('detects %s', async (_, [changes, expected, options]) => {
+  await expect(run(changes, options)).rejects.toThrow(expected)
 })
 
-engineTest('the same seed reproduces the same trace', async () => {
-  const [machine] = bugs['apply throws'] as readonly [() => Puts, RegExp]
-  const failureMessage = async (): Promise<unknown> =>
-    ((await caught(simulate({ machine, commands, seed: 3, seeds: 50 }))) as SimulationError).message
-  expect(await failureMessage()).toBe(await failureMessage())
+function createBatchedWords(changes: (simple: Words) => Partial<StateMachine<string, unknown>>) {
+  const simple = createWords()
+  const machine: StateMachine<string, unknown> = {
+    applyBatch: (batch) => batch.map((at) => simple.apply(at.command, at)),
+    snapshot: (at) => ({ data: simple.save(at) }),
+    restore: (data, at) => simple.load(data, at),
+  }
+  return { ...machine, ...changes(simple), simple }
+}
+
+engineTest('detects a snapshot that reads the live state while batches continue', async () => {
+  const machine = () =>
+    createBatchedWords((simple) => ({
+      snapshot: (at) => ({
+        data: (async function* () {
+          yield* simple.save(at)
+        })(),
+      }),
+    }))
+  const simulation = simulate({ ...quick, machine, observe: ({ simple }) => simple.words, faults: ['crash'] })
+  await expect(simulation).rejects.toThrow(/expected nothing, got true/)
 })
 
-engineTest('the simulation example in docs/cluster.md runs', () => {
-  const [, code = ''] =
-    /^```ts stock\.test\.ts\n(.*?)^```$/ms.exec(readFileSync('docs/cluster.md', 'utf8')) ?? []
-  const cwd = temporaryDirectory()
-  mkdirSync(join(cwd, 'node_modules'))
-  symlinkSync(resolve('.'), join(cwd, 'node_modules/holdfast'))
-  const { ES2022: target } = typescript.ScriptTarget
-  const compilerOptions = { target, module: typescript.ModuleKind.ESNext }
-  writeFileSync(join(cwd, 'stock.mjs'), typescript.transpileModule(code, { compilerOptions }).outputText)
-  execFileSync(process.execPath, ['stock.mjs'], { cwd })
+engineTest('detects an on-disk machine whose files are not durable', async () => {
+  const simulation = simulate({
+    ...quick,
+    faults: ['blackout'],
+    machine: ({ fileSystem, directory }) =>
+      createBatchedWords(() => ({
+        applyBatch(batch, { index, term, time }) {
+          fileSystem.mkdirSync(`${directory}/${JSON.stringify({ index, term, time })}`)
+          return batch.map(() => undefined)
+        },
+        disk: {
+          open: () => JSON.parse(fileSystem.readdirSync(directory).at(-1)?.name ?? '{"index":0,"term":0,"time":0}'),
+          sync: () => undefined,
+          close: () => undefined,
+        },
+      })),
+  })
+  await expect(simulation).rejects.toThrow(/reopened at index \d+, but index \d+ was durable/)
 })
+
+engineTest('minimizes the trace, and reproduces it from the seed', async () => {
+  const apply = (word: string): void => {
+    if (word.endsWith('7')) throw new Error('no sevens')
+  }
+  const fail = () => run({ apply }, { shrink: true, faults: ['crash', 'slow disk'] }).catch(String)
+  const message = await fail()
+  expect(message).toMatch(/threw at index \d+: no sevens\nTrace:\n.* starts\n.*7'\nTo reproduce/)
+  expect(await fail()).toBe(message)
+})
+
+engineTest('accepts errors as results, and restores the global clock', async () => {
+  const real = Date
+  const report = await run({ apply: () => new Error('sold out') }, { seeds: 1, members: 2 })
+  expect(report.commands).toBeGreaterThan(0)
+  expect(Date).toBe(real)
+})
+
+engineTest('accepts a machine that waits for real I/O', async () => {
+  const compressed: Changes = {
+    async *save() {
+      yield await promisify(gzip)(JSON.stringify([...this.words]))
+    },
+    async load(data) {
+      this.words = new Set(JSON.parse(`${await promisify(gunzip)(await buffer(data))}`))
+    },
+  }
+  expect((await run(compressed, { seeds: 1 })).commands).toBeGreaterThan(0)
+})
+
+engineTest('runs the key-value store through power failures', async () => {
+  const report = await simulate({
+    machine: ({ directory, fileSystem }) => new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
+    commands: (random): Command => ({ kind: 'put', key: Buffer.from(commands(random)), value: Buffer.of(1), ttlMs: 500 }),
+    observe: (store) => store.digest({ deep: true }),
+    faults: ['crash in write', 'crash in install'],
+    members: 3,
+    seed: 1,
+    seeds: 2,
+  })
+  expect(report.crashesInWrites).toBeGreaterThan(0)
+})
+
+test.each([{ machine: {} }, { members: 0 }, { seeds: 1.5 }, { seed: -1 }, { faults: ['flood'] }, { runs: 1 }])(
+  'rejects the option %j',
+  async (options) => {
+    const expected = { name: 'InvalidArgumentError', argument: Object.keys(options)[0] }
+    await expect(run({}, options as object)).rejects.toMatchObject(expected)
+  },
+)

@@ -109,7 +109,8 @@ export const machines = {
   memory: { ...ledger, machine: () => new Ledger() },
   disk: { ...ledger, machine: (context) => new DiskLedger(context) },
   kv: {
-    machine: ({ directory, fileSystem }) => new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
+    machine: ({ directory, fileSystem }) =>
+      new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
     commands: keyValueCommand,
     observe: (store) => store.digest({ deep: true }),
   },

@@ -75,7 +75,10 @@ export class EtcdRaftFactory {
     const bytes = this.#cached?.host.memory.buffer.byteLength ?? 0
     if (this.#cached === undefined || this.#cached.host.hasFailed || bytes > maxReusedMemoryBytes) {
       // Use a fixed seed and clock, so that the initial memory does not depend on the first caller.
-      const host = await instantiate({ ...options, fillRandom: (seed) => void seed.fill(1), now: () => 0 }, sparePages)
+      const host = await instantiate(
+        { ...options, fillRandom: (seed) => void seed.fill(1), now: () => 0 },
+        sparePages,
+      )
       this.#cached = { host, memory: new Uint8Array(host.memory.buffer).slice() }
     }
     const { host, memory } = this.#cached

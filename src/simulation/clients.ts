@@ -44,7 +44,10 @@ export class Clients {
     while (outcome !== 'applied') {
       if (!request.hasKey) return
       await timeline.sleep(retrySteps)
-      outcome = await this.#attempt(first.dice.pick([...hosts.values()]), { ...request, abortSteps: undefined })
+      outcome = await this.#attempt(first.dice.pick([...hosts.values()]), {
+        ...request,
+        abortSteps: undefined,
+      })
     }
     history.recordAcknowledged(request.number, observed)
   }
@@ -55,7 +58,11 @@ export class Clients {
     const { observed } = history
     if (!process?.serving) return false
     // A read may wait for its index, and then for an entry that advances the replicated time.
-    const outcome = await process.call('a read', 2, process.serving.read(() => process.machine?.position))
+    const outcome = await process.call(
+      'a read',
+      2,
+      process.serving.read(() => process.machine?.position),
+    )
     if (outcome.kind === 'threw' && !isUnavailable(outcome.error)) throw outcome.error
     if (outcome.kind !== 'returned') return false
     if (outcome.value === undefined) history.fail(`member ${id} served a read during a batch or a restore`)
@@ -86,7 +93,8 @@ export class Clients {
     const outcome = await process.call('a proposal', 1, proposal)
     if (outcome.kind === 'lost') return 'unknown'
     if (outcome.kind === 'returned') {
-      if (outcome.value !== number) history.fail(`command ${number} received the result of command ${outcome.value}`)
+      if (outcome.value !== number)
+        history.fail(`command ${number} received the result of command ${outcome.value}`)
       return 'applied'
     }
     const { error } = outcome

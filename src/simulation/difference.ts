@@ -27,7 +27,8 @@ function expand(value: unknown): [text: string, children?: (readonly [string, un
   if (types.isMap(value)) return ['a Map', [...value].map(([key, item]) => [`.get(${toText(key)})`, item])]
   if (types.isSet(value)) return ['a Set', [...value].map((item) => [`.has(${toText(item)})`, true])]
   const properties = Object.entries(value).map(([key, item]) => [`.${key}`, item] as const)
-  if (value instanceof Error) return [`${value.name}: ${value.message}`, [...properties, ['.cause', value.cause]]]
+  if (value instanceof Error)
+    return [`${value.name}: ${value.message}`, [...properties, ['.cause', value.cause]]]
   const kind = Object.getPrototypeOf(value)?.constructor?.name ?? 'Object'
   return properties.length > 0 || kind === 'Object' ? [`an instance of ${kind}`, properties] : [toText(value)]
 }

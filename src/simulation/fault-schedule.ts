@@ -54,7 +54,13 @@ export type FaultAction =
 export type FaultEvent = FaultAction & { readonly at: number; readonly member: number | 'leader' }
 
 /** The ways in which a minority stays broken while the quorum must make progress. */
-export const lastingFaults = ['down', 'isolated', 'unable to send', 'unable to receive', 'stuck on a hung disk'] as const
+export const lastingFaults = [
+  'down',
+  'isolated',
+  'unable to send',
+  'unable to receive',
+  'stuck on a hung disk',
+] as const
 
 export interface FaultSchedule {
   readonly seed: number
@@ -125,6 +131,10 @@ function formatCrash({ isPowerLost, diskCalls, site, durationSteps }: CrashEvent
 
 function formatLinkFault({ from, to, kind, every = 1, delaySteps }: LinkFault): string {
   const affected = every === 1 ? 'every message' : `one message in ${every}`
-  const effect = { drop: 'dropped', duplicate: `repeated after ${delaySteps} steps`, delay: `delayed by ${delaySteps} steps` }
+  const effect = {
+    drop: 'dropped',
+    duplicate: `repeated after ${delaySteps} steps`,
+    delay: `delayed by ${delaySteps} steps`,
+  }
   return `${affected} from ${from ?? 'any member'} to ${to ?? 'any member'} is ${effect[kind]}`
 }

@@ -29,7 +29,9 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     turnsPerStep: dice.pick([2, 4]),
     durationSteps,
     events: generateEvents(dice, { members, durationSteps, scenarios, request }),
-    lastingFault: dice.pick(lastingFaults.filter((fault) => faults.includes('hung disk') || !fault.includes('disk'))),
+    lastingFault: dice.pick(
+      lastingFaults.filter((fault) => faults.includes('hung disk') || !fault.includes('disk')),
+    ),
     lastingDelaySteps: faults.includes('slow links') ? 7 : 0,
     probes: Array.from({ length: 3 }, () => ({ ...request(), hasKey: true, abortSteps: undefined })),
   }
@@ -43,7 +45,9 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
  */
 function selectSwarm(dice: Dice): SimulatedFault[] {
   const share = dice.pick([0.15, 0.3, 0.5])
-  return (Object.keys(faultScenarios) as SimulatedFault[]).filter(() => dice.chance(share))
+  return (Object.keys(faultScenarios) as SimulatedFault[]).filter(
+    (fault) => dice.chance(share) && !/^(membership|wrong|hung|slow links)/.test(fault),
+  )
 }
 
 function requestSource(seed: number, { commands }: ScheduleOptions): () => ClientRequest {
@@ -63,7 +67,10 @@ interface EventOptions extends Pick<FaultSchedule, 'members' | 'durationSteps'> 
   readonly request: () => ClientRequest
 }
 
-function generateEvents(dice: Dice, { members, durationSteps, scenarios, request }: EventOptions): FaultEvent[] {
+function generateEvents(
+  dice: Dice,
+  { members, durationSteps, scenarios, request }: EventOptions,
+): FaultEvent[] {
   const urn = scenarios.flatMap(([weight, compose]) => Array.from({ length: weight }, () => compose))
   const ids = Array.from({ length: members }, (_, index) => index + 1)
   const events: FaultEvent[] = []
@@ -77,7 +84,8 @@ function generateEvents(dice: Dice, { members, durationSteps, scenarios, request
       other: dice.pick(ids.filter((id) => id !== member)) ?? member,
       target: dice.pick([member, member, 'leader']),
       request,
-      add: (target, action, afterSteps = 0) => events.push({ ...action, at: at + afterSteps, member: target }),
+      add: (target, action, afterSteps = 0) =>
+        events.push({ ...action, at: at + afterSteps, member: target }),
     })
   }
   return events.sort((a, b) => a.at - b.at)

@@ -67,7 +67,10 @@ export class History {
 
   recordPosition(source: string, position: Position): void {
     const { index } = position
-    const expected = formatPosition({ ...(this.positions.get(index) ?? position), revision: this.revisionAt(index) })
+    const expected = formatPosition({
+      ...(this.positions.get(index) ?? position),
+      revision: this.revisionAt(index),
+    })
     if (formatPosition(position) !== expected)
       this.fail(`the members diverged: ${source} reached ${formatPosition(position)} instead of ${expected}`)
     this.positions.set(index, position)

@@ -10,7 +10,14 @@ import type { World } from './world.ts'
 const epochMs = Date.UTC(2030, 0, 1)
 
 /** A lasting fault of a host. */
-export type Ailment = 'down' | 'pause' | 'slow disk' | 'hung disk' | 'full disk' | 'failing disk' | 'slow machine'
+export type Ailment =
+  | 'down'
+  | 'pause'
+  | 'slow disk'
+  | 'hung disk'
+  | 'full disk'
+  | 'failing disk'
+  | 'slow machine'
 
 export class Host {
   readonly id: number

@@ -80,7 +80,8 @@ export class MemberProcess {
     this.#nowMs += stepMs
     if (host.has('pause')) return
     for (const { name, deadlineTick } of this.#calls)
-      if (this.#ticks > deadlineTick) host.world.history.fail(`${name} on member ${host.id} ignored its timeout`)
+      if (this.#ticks > deadlineTick)
+        host.world.history.fail(`${name} on member ${host.id} ignored its timeout`)
     if (!host.has('hung disk') && (!host.has('slow disk') || host.dice.chance(0.15))) disk.resume()
     disk.advanceTime(stepMs)
     if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
@@ -203,7 +204,8 @@ export class MemberProcess {
     const host = this.#host
     const crash = host.pendingCrash
     if (crash === undefined || crash.site !== undefined) return
-    host.pendingCrash = crash.diskCalls > diskCalls ? { ...crash, diskCalls: crash.diskCalls - diskCalls } : undefined
+    host.pendingCrash =
+      crash.diskCalls > diskCalls ? { ...crash, diskCalls: crash.diskCalls - diskCalls } : undefined
     if (host.pendingCrash) return
     host.world.report.crashesInWrites += 1
     host.crash(crash)
@@ -231,6 +233,8 @@ export class MemberProcess {
     host.halt(false)
     const lacksSnapshot = error instanceof SnapshotError || error instanceof ReplicaMismatchError
     if (this.hasSeenDiskError || (lacksSnapshot && host.volume.repair())) return
-    host.world.history.fail(`member ${host.id} ${this.#member ? 'stopped' : 'cannot start'}: ${messageOf(error)}`)
+    host.world.history.fail(
+      `member ${host.id} ${this.#member ? 'stopped' : 'cannot start'}: ${messageOf(error)}`,
+    )
   }
 }

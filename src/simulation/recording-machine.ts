@@ -1,7 +1,13 @@
 /** Stands between a member and the application's machine. It records every call, and varies their timing. */
 import assert from 'node:assert/strict'
 import { WriteFailedError } from '../base/index.ts'
-import type { CommittedCommand, MachineDisk, MachineSnapshot, Position, StateMachine } from '../replica/index.ts'
+import type {
+  CommittedCommand,
+  MachineDisk,
+  MachineSnapshot,
+  Position,
+  StateMachine,
+} from '../replica/index.ts'
 import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
 import type { Host } from './host.ts'
@@ -42,7 +48,10 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     this.#history = undefined
   }
 
-  async applyBatch(commands: readonly CommittedCommand<NumberedCommand>[], through: Position): Promise<number[]> {
+  async applyBatch(
+    commands: readonly CommittedCommand<NumberedCommand>[],
+    through: Position,
+  ): Promise<number[]> {
     const source = this.#source
     const previous = this.#beginChange()
     this.#history?.recordBatch(source, previous.revision, commands, through)

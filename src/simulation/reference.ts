@@ -6,7 +6,10 @@ import { type Application, emptyPosition, TestedMachine } from './tested-machine
 
 const source = 'the reference machine'
 
-async function withReference<T>(application: Application, use: (machine: TestedMachine) => Promise<T>): Promise<T> {
+async function withReference<T>(
+  application: Application,
+  use: (machine: TestedMachine) => Promise<T>,
+): Promise<T> {
   const machine = new TestedMachine(application, 0, new SimulatedDisk(), () => Date.UTC(2001, 1, 3))
   await machine.inner.disk?.open({ storeId: 'reference' })
   try {
@@ -35,7 +38,9 @@ export function compareWithReference(application: Application, history: History)
       for (const state of states) {
         const difference = formatDifference(expected, state.leaves)
         if (difference === undefined) continue
-        const advice = application.observe ? '' : '. If equal states can have different snapshots, pass `observe`'
+        const advice = application.observe
+          ? ''
+          : '. If equal states can have different snapshots, pass `observe`'
         return history.fail(
           `at revision ${revision}, the state of ${state.source} differs from that of ${source}:\n${difference}\n` +
             `Check that applying is deterministic and that the entire state is saved and restored${advice}`,
@@ -53,9 +58,13 @@ export function isStateFrozen(application: Application, commands: readonly unkno
     let hasSucceeded = false
     for (const [number, command] of commands.entries()) {
       const at = { index: number + 1, term: 1, time: number + 1, revision: number + 1, version }
-      await machine.apply([{ ...at, command: { number, payload: machine.codec.encode(command) } }], at, (_, result) => {
-        hasSucceeded ||= !(result instanceof Error)
-      })
+      await machine.apply(
+        [{ ...at, command: { number, payload: machine.codec.encode(command) } }],
+        at,
+        (_, result) => {
+          hasSucceeded ||= !(result instanceof Error)
+        },
+      )
       if (formatDifference(initial, await machine.state(at)) !== undefined) return false
     }
     return hasSucceeded

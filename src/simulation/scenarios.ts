@@ -1,6 +1,12 @@
 /** The scenarios from which schedules are composed. Each adds one event, or a few that belong together. */
 import type { Dice } from './dice.ts'
-import { type ClientRequest, type CrashEvent, crashSites, type FaultAction, type FaultEvent } from './fault-schedule.ts'
+import {
+  type ClientRequest,
+  type CrashEvent,
+  crashSites,
+  type FaultAction,
+  type FaultEvent,
+} from './fault-schedule.ts'
 import type { Ailment } from './host.ts'
 
 /** A schedule under construction, at one step. */
@@ -69,7 +75,10 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   'corrupt snapshot': [4, ({ add, target }) => add(target, { kind: 'corrupt snapshot' })],
   'bad link': [5, badLink],
   'slow links': [1, slowLinks],
-  partition: [3, ({ add, target, dice }) => add(target, { kind: 'isolate', durationSteps: dice.integer(10, 200) })],
+  partition: [
+    3,
+    ({ add, target, dice }) => add(target, { kind: 'isolate', durationSteps: dice.integer(10, 200) }),
+  ],
   'disputed election': [1, disputedElection],
   overload: [1, overload],
   membership: [4, changeMembers],
@@ -79,11 +88,19 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
 
 function crash(dice: Dice, details: Partial<CrashEvent> = {}): CrashEvent {
   const durationSteps = dice.integer(0, dice.pick([5, 100]))
-  return { kind: 'crash', site: undefined, diskCalls: 0, isPowerLost: dice.chance(0.8), durationSteps, ...details }
+  return {
+    kind: 'crash',
+    site: undefined,
+    diskCalls: 0,
+    isPowerLost: dice.chance(0.8),
+    durationSteps,
+    ...details,
+  }
 }
 
 function ailment(name: Ailment, maxSteps: number): (stage: Stage) => void {
-  return ({ add, target, dice }) => add(target, { kind: 'ailment', ailment: name, durationSteps: dice.integer(5, maxSteps) })
+  return ({ add, target, dice }) =>
+    add(target, { kind: 'ailment', ailment: name, durationSteps: dice.integer(5, maxSteps) })
 }
 
 function crashInWrite({ add, target, dice }: Stage): void {
@@ -152,7 +169,10 @@ function overload({ add, target, dice, request }: Stage): void {
     add(target, { kind: 'propose', ...request() }, dice.integer(0, 2))
 }
 
-function addMember({ add, target, ids }: Stage, details: { mistake?: 'wrong address' | 'wrong member list' } = {}): void {
+function addMember(
+  { add, target, ids }: Stage,
+  details: { mistake?: 'wrong address' | 'wrong member list' } = {},
+): void {
   if (ids.length >= maxIds) return
   ids.push(ids.length + 1)
   add(target, { kind: 'add', id: ids.length, ...details })

@@ -1,7 +1,14 @@
 /** Public API of `holdfast/simulation`. See `docs/simulation.md`. */
 import { randomInt } from 'node:crypto'
 import { createRandom } from '../../failpoints/index.ts'
-import { checkIndex, checkOptions, checkPositive, formatValue, HoldfastError, InvalidArgumentError } from '../base/index.ts'
+import {
+  checkIndex,
+  checkOptions,
+  checkPositive,
+  formatValue,
+  HoldfastError,
+  InvalidArgumentError,
+} from '../base/index.ts'
 import type { Machine } from '../replica/index.ts'
 import type { FaultSchedule } from './fault-schedule.ts'
 import { generateSchedule } from './generate-schedule.ts'
@@ -68,7 +75,8 @@ export async function simulate<C, M extends Machine<C, unknown>>(
   for (let seed = first; seed < first + seeds; seed++) {
     const schedule = generateSchedule(seed, options)
     const { violation, report } = await runSchedule(schedule, application)
-    if (violation) throw new SimulationError(seed, shrink ? await minimize(schedule, application, violation) : violation)
+    if (violation)
+      throw new SimulationError(seed, shrink ? await minimize(schedule, application, violation) : violation)
     addReport(total, report)
   }
   const random = createRandom(first, 'frozen')
@@ -89,10 +97,17 @@ function checkSimulateOptions<C, M extends Machine<C, unknown>>(options: Simulat
   for (const [name, value] of Object.entries({ members, seeds, seed })) checkIndex(name, value)
   const known = Object.keys(faultScenarios)
   if (!Array.isArray(faults) || !faults.every((fault) => known.includes(fault)))
-    throw new InvalidArgumentError('faults', `Invalid faults: expected an array with any of ${known.join(', ')}`)
+    throw new InvalidArgumentError(
+      'faults',
+      `Invalid faults: expected an array with any of ${known.join(', ')}`,
+    )
 }
 
-async function minimize(schedule: FaultSchedule, application: Application, original: Violation): Promise<Violation> {
+async function minimize(
+  schedule: FaultSchedule,
+  application: Application,
+  original: Violation,
+): Promise<Violation> {
   let smallest = original
   await shrinkEvents(schedule.events, async (events) => {
     const { violation } = await runSchedule({ ...schedule, events }, application)

@@ -34,7 +34,10 @@ export class SimulatedCluster {
 
   formatTrace(): string {
     return this.#trace
-      .map(([step, event]) => `${`${step}`.padStart(6)}  ${typeof event === 'string' ? event : formatEvent(event)}`)
+      .map(
+        ([step, event]) =>
+          `${`${step}`.padStart(6)}  ${typeof event === 'string' ? event : formatEvent(event)}`,
+      )
       .join('\n')
   }
 
@@ -85,7 +88,10 @@ export class SimulatedCluster {
         return this.clients.read(host)
       case 'snapshot':
         // An error that matters also stops the member, and is judged there.
-        return process?.serving && process.call('a snapshot', Number.POSITIVE_INFINITY, process.serving.takeSnapshot())
+        return (
+          process?.serving &&
+          process.call('a snapshot', Number.POSITIVE_INFINITY, process.serving.takeSnapshot())
+        )
       case 'corrupt snapshot': {
         const newest = process?.serving && process.storage?.snapshots.list()[0]
         if (newest && host.volume.corruptSnapshot(newest.id, host.dice)) report.corruptedSnapshots += 1

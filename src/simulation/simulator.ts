@@ -32,7 +32,10 @@ const forever = Number.POSITIVE_INFINITY
 /** The engines of the last run. The next one reuses them, because a WebAssembly instance is expensive. */
 let idleEngines: World['engines'] | undefined
 
-export async function runSchedule(schedule: FaultSchedule, application: Application): Promise<ScheduleResult> {
+export async function runSchedule(
+  schedule: FaultSchedule,
+  application: Application,
+): Promise<ScheduleResult> {
   // Compiling takes real time, so finish it first. Then start from a known phase of the event loop.
   await EtcdRaftFactory.preload()
   await setImmediate()
@@ -40,7 +43,16 @@ export async function runSchedule(schedule: FaultSchedule, application: Applicat
   const engines = idleEngines ?? new Map()
   idleEngines = undefined
   const network = new MemoryNetwork({ manual: true })
-  const cluster = new SimulatedCluster({ application, engines, schedule, history, report, hosts, network, timeline: new Timeline() })
+  const cluster = new SimulatedCluster({
+    application,
+    engines,
+    schedule,
+    history,
+    report,
+    hosts,
+    network,
+    timeline: new Timeline(),
+  })
   const resumeSlicing = TimeSlice.suspend()
   try {
     await injectFaults(cluster)
@@ -73,7 +85,11 @@ async function injectFaults(cluster: SimulatedCluster): Promise<void> {
 }
 
 async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
-  const [first, second, third] = cluster.world.schedule.probes as [ClientRequest, ClientRequest, ClientRequest]
+  const [first, second, third] = cluster.world.schedule.probes as [
+    ClientRequest,
+    ClientRequest,
+    ClientRequest,
+  ]
   // While members disagree about the membership, no particular majority is certain to be a quorum.
   if (cluster.operator.hasActed) await converge(cluster, first)
   await breakMinority(cluster, second)
@@ -104,7 +120,10 @@ async function breakMinority(cluster: SimulatedCluster, probe: ClientRequest): P
   }
   cluster.note(`the other faults end, and the healthy members propose ${formatRequest(probe)}`)
   const probes = [...quorum].map((host) => clients.probe(host, probe))
-  await cluster.finish('a healthy quorum did not serve a write and a read on each member', Promise.all(probes))
+  await cluster.finish(
+    'a healthy quorum did not serve a write and a read on each member',
+    Promise.all(probes),
+  )
   if (quorum.size < world.hosts.size) world.report.livenessChecks += 1
 }
 
@@ -124,9 +143,13 @@ async function converge(cluster: SimulatedCluster, probe: ClientRequest): Promis
   const { world, clients } = cluster
   cluster.note(`all faults end, and every member proposes ${formatRequest(probe)}`)
   heal(world)
-  await cluster.until('the cluster did not recover', () => clients.waiting === 0 && findLeader(world) !== undefined)
+  await cluster.until(
+    'the cluster did not recover',
+    () => clients.waiting === 0 && findLeader(world) !== undefined,
+  )
   await cluster.finish('the leader did not recover', clients.read(findLeader(world) as Host))
-  for (const host of world.hosts.values()) if (findLeader(world)?.status?.members.has(host.id) === false) host.retire()
+  for (const host of world.hosts.values())
+    if (findLeader(world)?.status?.members.has(host.id) === false) host.retire()
   for (const host of world.hosts.values()) clients.spawn(clients.probe(host, probe))
   await cluster.until('the members did not converge', () => clients.waiting === 0 && hasConverged(world))
 }
@@ -135,7 +158,9 @@ function hasConverged(world: World): boolean {
   const leader = findLeader(world)?.status
   return [...world.hosts.values()].every(
     ({ status, process }) =>
-      leader && status?.term === leader.term && process?.machine?.position?.revision === world.history.commands.length,
+      leader &&
+      status?.term === leader.term &&
+      process?.machine?.position?.revision === world.history.commands.length,
   )
 }
 

@@ -68,7 +68,10 @@ export class TestedMachine {
     onResult: (number: number, result: unknown) => void,
   ): Promise<void> {
     for (const batch of this.inner === this.#original ? [commands] : commands.map((command) => [command])) {
-      const decoded = batch.map((at) => ({ ...at, command: this.codec.decode(new Uint8Array(at.command.payload)) }))
+      const decoded = batch.map((at) => ({
+        ...at,
+        command: this.codec.decode(new Uint8Array(at.command.payload)),
+      }))
       const results = await this.withClock(() => this.inner.applyBatch(decoded, through))
       if (results?.length !== batch.length)
         throw new TypeError(`applyBatch must return an array of ${batch.length} results`)

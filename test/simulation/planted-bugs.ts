@@ -36,7 +36,11 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'the vote is not saved': {
     edits: [
-      ['cluster/log-writer.ts', '{ hardState: this.#hardState,', '{ hardState: this.#hardState && { ...this.#hardState, votedFor: undefined },'],
+      [
+        'cluster/log-writer.ts',
+        '{ hardState: this.#hardState,',
+        '{ hardState: this.#hardState && { ...this.#hardState, votedFor: undefined },',
+      ],
     ],
     violation: /both elected/,
     search: { members: 3, faults: ['disputed election'] },

@@ -6,10 +6,15 @@ import typescript from 'typescript'
 export type SourceEdit = readonly [file: string, find: string, replace: string]
 
 /** Runs `scripts/simulate` on the built package, with `edits` applied in memory. Returns all its output. */
-export function runSimulationScript(args: readonly string[], edits: readonly SourceEdit[] = []): Promise<string> {
+export function runSimulationScript(
+  args: readonly string[],
+  edits: readonly SourceEdit[] = [],
+): Promise<string> {
   const env = { ...process.env, HOLDFAST_MODULES: JSON.stringify(compileEdits(edits)) }
   const command = ['--import', './test/simulation/replace-modules.mjs', 'scripts/simulate/main.mjs', ...args]
-  return new Promise((resolve) => execFile(process.execPath, command, { env }, (_, stdout, stderr) => resolve(stdout + stderr)))
+  return new Promise((resolve) =>
+    execFile(process.execPath, command, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
+  )
 }
 
 function compileEdits(edits: readonly SourceEdit[]): string[][] {

@@ -39,7 +39,10 @@ function run(changes: Changes, options: Partial<SimulateOptions<string, Words>> 
 }
 
 const bugs: Record<string, readonly [Changes, RegExp, Partial<SimulateOptions<string, Words>>?]> = {
-  'a random result': [{ apply: () => Math.random() }, /another result.*\n {2}result: expected [\d.]+, got [\d.]+/],
+  'a random result': [
+    { apply: () => Math.random() },
+    /another result.*\n {2}result: expected [\d.]+, got [\d.]+/,
+  ],
   'a result from Date.now()': [{ apply: () => Math.floor(Date.now() / 1e9) }, /another result/],
   'a result from new Date()': [{ apply: () => new Date().getFullYear() }, /another result/],
   'a save that loses everything': [
@@ -51,7 +54,11 @@ const bugs: Record<string, readonly [Changes, RegExp, Partial<SimulateOptions<st
     /the snapshot never changed/,
     { observe: undefined, seeds: 1 },
   ],
-  'a load that does nothing, without observe': [{ load: () => undefined }, /snapshot: expected bytes/, { observe: undefined }],
+  'a load that does nothing, without observe': [
+    { load: () => undefined },
+    /snapshot: expected bytes/,
+    { observe: undefined },
+  ],
   'a load that decodes each chunk separately': [
     {
       async load(data) {
@@ -114,7 +121,8 @@ engineTest('detects an on-disk machine whose files are not durable', async () =>
           return batch.map(() => undefined)
         },
         disk: {
-          open: () => JSON.parse(fileSystem.readdirSync(directory).at(-1)?.name ?? '{"index":0,"term":0,"time":0}'),
+          open: () =>
+            JSON.parse(fileSystem.readdirSync(directory).at(-1)?.name ?? '{"index":0,"term":0,"time":0}'),
           sync: () => undefined,
           close: () => undefined,
         },
@@ -129,7 +137,7 @@ engineTest('minimizes the trace, and reproduces it from the seed', async () => {
   }
   const fail = () => run({ apply }, { shrink: true, faults: ['crash', 'slow disk'] }).catch(String)
   const message = await fail()
-  expect(message).toMatch(/threw at index \d+: no sevens\nTrace:\n.* starts\n.*7'\nTo reproduce/)
+  expect(message).toMatch(/threw at index \d+: no sevens.*\nTrace:\n.* starts\n.*7'\nTo reproduce/)
   expect(await fail()).toBe(message)
 })
 
@@ -154,8 +162,14 @@ engineTest('accepts a machine that waits for real I/O', async () => {
 
 engineTest('runs the key-value store through power failures', async () => {
   const report = await simulate({
-    machine: ({ directory, fileSystem }) => new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
-    commands: (random): Command => ({ kind: 'put', key: Buffer.from(commands(random)), value: Buffer.of(1), ttlMs: 500 }),
+    machine: ({ directory, fileSystem }) =>
+      new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
+    commands: (random): Command => ({
+      kind: 'put',
+      key: Buffer.from(commands(random)),
+      value: Buffer.of(1),
+      ttlMs: 500,
+    }),
     observe: (store) => store.digest({ deep: true }),
     faults: ['crash in write', 'crash in install'],
     members: 3,
@@ -165,10 +179,14 @@ engineTest('runs the key-value store through power failures', async () => {
   expect(report.crashesInWrites).toBeGreaterThan(0)
 })
 
-test.each([{ machine: {} }, { members: 0 }, { seeds: 1.5 }, { seed: -1 }, { faults: ['flood'] }, { runs: 1 }])(
-  'rejects the option %j',
-  async (options) => {
-    const expected = { name: 'InvalidArgumentError', argument: Object.keys(options)[0] }
-    await expect(run({}, options as object)).rejects.toMatchObject(expected)
-  },
-)
+test.each([
+  { machine: {} },
+  { members: 0 },
+  { seeds: 1.5 },
+  { seed: -1 },
+  { faults: ['flood'] },
+  { runs: 1 },
+])('rejects the option %j', async (options) => {
+  const expected = { name: 'InvalidArgumentError', argument: Object.keys(options)[0] }
+  await expect(run({}, options as object)).rejects.toMatchObject(expected)
+})

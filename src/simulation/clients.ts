@@ -57,10 +57,9 @@ export class Clients {
     const { history, report } = this.#world
     const { observed } = history
     if (!process?.serving) return false
-    // A read may wait for its index, and then for an entry that advances the replicated time.
+
     const outcome = await process.call(
       'a read',
-      2,
       process.serving.read(() => process.machine?.position),
     )
     if (outcome.kind === 'threw' && !isUnavailable(outcome.error)) throw outcome.error
@@ -90,7 +89,7 @@ export class Clients {
     if (abortSteps !== undefined) timeline.after(abortSteps, () => controller?.abort('impatient'))
     const options = { idempotencyKey: hasKey ? `${number}` : undefined, signal: controller?.signal }
     const proposal = process.serving.propose(process.machine.encode(number, command), options)
-    const outcome = await process.call('a proposal', 1, proposal)
+    const outcome = await process.call('a proposal', proposal)
     if (outcome.kind === 'lost') return 'unknown'
     if (outcome.kind === 'returned') {
       if (outcome.value !== number)

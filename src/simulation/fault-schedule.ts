@@ -38,7 +38,14 @@ export interface CrashEvent {
 /** An action of the operator, who sends any request to the event's member. */
 export type OperatorAction =
   | { readonly kind: 'add'; readonly id: number; readonly mistake?: 'wrong address' | 'wrong member list' }
-  | { readonly kind: 'add again' | 'remove'; readonly id: number }
+  | { readonly kind: 'add again' | 'remove' | 'move'; readonly id: number }
+  | { readonly kind: 'transfer'; readonly id: number | undefined }
+  | {
+      readonly kind: 'wrong volume'
+      readonly ids: readonly number[]
+      readonly isEmpty: boolean
+      readonly durationSteps: number
+    }
 
 export type FaultAction =
   | ({ readonly kind: 'propose' } & ClientRequest)
@@ -71,6 +78,8 @@ export interface FaultSchedule {
     readonly maxPendingBytes: number
     readonly snapshotAfterBytes: number
     readonly checkpointAfterEntries: number
+    readonly maxRetainedLogBytes: number | undefined
+    readonly blockingWrites: boolean
   }
   readonly segmentBytes: number
   readonly maxSkewMs: number
@@ -82,8 +91,10 @@ export interface FaultSchedule {
   readonly lastingFault: (typeof lastingFaults)[number]
   /** Latency of the quorum's links while the minority stays broken. */
   readonly lastingDelaySteps: number
+  /** Whether the operator then tries to remove a healthy member instead of a broken one. */
+  readonly removesHealthyMember: boolean
   /** The requests that test for progress after the fault phase. */
-  readonly probes: readonly ClientRequest[]
+  readonly probes: Readonly<Record<'settled' | 'degraded' | 'reduced' | 'healed', ClientRequest>>
 }
 
 export function formatEvent(event: FaultEvent): string {
@@ -113,6 +124,11 @@ export function formatEvent(event: FaultEvent): string {
       return `${who} is asked to add member ${event.id}${event.mistake ? `, which has a ${event.mistake}` : ''}`
     case 'add again':
       return `${who} is asked to add member ${event.id} again, at another address`
+    case 'transfer':
+      return `${who} is asked to transfer leadership to ${event.id ?? 'any member'}`
+    case 'wrong volume':
+      return `if all is well, member ${event.ids.join(' and ')} gets an ${event.isEmpty ? 'empty' : 'outdated'} volume for ${event.durationSteps} steps`
+    case 'move':
     case 'remove':
       return `${who} is asked to ${event.kind} member ${event.id}`
   }

@@ -13,6 +13,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
   const members = options.members ?? dice.pick([1, 2, 3, 3, 3, 4, 5])
   const faults = options.faults ?? selectSwarm(dice)
   const request = requestSource(seed, options)
+  const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
   const durationSteps = dice.integer(150, 600)
   const scenarios = [...workload, ...faults.map((fault) => faultScenarios[fault])]
   return {
@@ -23,6 +24,8 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
       maxPendingBytes: dice.pick([4096, 1024 * 1024]),
       snapshotAfterBytes: dice.pick([300, 1000, 3000, 10_000]),
       checkpointAfterEntries: dice.pick([2, 10, 100]),
+      maxRetainedLogBytes: dice.pick([0, 2000, undefined]),
+      blockingWrites: dice.chance(0.7),
     },
     segmentBytes: dice.pick([8192, 32_768]),
     maxSkewMs: dice.pick([50, 5000, 100_000_000]),
@@ -33,7 +36,8 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
       lastingFaults.filter((fault) => faults.includes('hung disk') || !fault.includes('disk')),
     ),
     lastingDelaySteps: faults.includes('slow links') ? 7 : 0,
-    probes: Array.from({ length: 3 }, () => ({ ...request(), hasKey: true, abortSteps: undefined })),
+    removesHealthyMember: faults.includes('wrong removal'),
+    probes: { settled: probe(), degraded: probe(), reduced: probe(), healed: probe() },
   }
 }
 
@@ -45,9 +49,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
  */
 function selectSwarm(dice: Dice): SimulatedFault[] {
   const share = dice.pick([0.15, 0.3, 0.5])
-  return (Object.keys(faultScenarios) as SimulatedFault[]).filter(
-    (fault) => dice.chance(share) && !/^(membership|wrong|hung|slow links)/.test(fault),
-  )
+  return (Object.keys(faultScenarios) as SimulatedFault[]).filter(() => dice.chance(share))
 }
 
 function requestSource(seed: number, { commands }: ScheduleOptions): () => ClientRequest {

@@ -33,6 +33,7 @@ export class History {
   readonly #revisions = new Map<number, number>()
   readonly #results = new Map<number, Observation>()
   readonly #rejected = new Set<number>()
+  readonly #leaders = new Map<number, number>()
 
   fail(message: string): void {
     this.failure ??= message
@@ -85,6 +86,12 @@ export class History {
         `command ${number} returned another result on ${result.source} than on ${first.source}:\n${difference}\n` +
           'Check that applying is deterministic and that a snapshot restores the entire state',
       )
+  }
+
+  recordLeader(id: number, term: number): void {
+    const other = this.#leaders.get(term) ?? id
+    if (other !== id) this.fail(`members ${other} and ${id} were both elected in term ${term}`)
+    this.#leaders.set(term, id)
   }
 
   recordState(index: number, state: Observation): void {

@@ -24,9 +24,13 @@ export class Host {
   readonly world: World
   readonly dice: Dice
   /** The `members` and `address` options in the start script. */
-  members: ReadonlyMap<number, string>
+  readonly members: ReadonlyMap<number, string>
   address: string
   volume: Volume
+  /** A copy of the volume from before the latest start. */
+  backup: Volume
+  /** Whether the operator has asked for this member's removal. */
+  isLeaving = false
   process: MemberProcess | undefined
   /** A crash that waits for its failpoint and disk calls. It outlasts restarts, so it can hit a recovery. */
   pendingCrash: CrashEvent | undefined
@@ -41,7 +45,8 @@ export class Host {
     this.address = address
     this.members = members
     this.dice = new Dice(seed, `host ${id}`)
-    this.volume = new Volume(this.dice)
+    this.volume = Volume.empty(this.dice)
+    this.backup = this.volume.copy()
     this.skewMs = this.dice.integer(-maxSkewMs, maxSkewMs)
   }
 
@@ -52,6 +57,10 @@ export class Host {
   /** The member's status, or `undefined` unless it is running. */
   get status(): MemberStatus | undefined {
     return this.process?.serving?.status
+  }
+
+  get isHealthy(): boolean {
+    return ![...this.#ailments.keys()].some((ailment) => this.has(ailment))
   }
 
   afflict(ailment: Ailment, durationSteps: number): void {
@@ -75,6 +84,7 @@ export class Host {
   step(): void {
     if (this.process) this.process.step()
     else if (!this.has('down')) {
+      this.backup = this.volume.copy()
       this.process = new MemberProcess(this)
       void this.process.start()
     }
@@ -95,8 +105,19 @@ export class Host {
     process?.abandon()
   }
 
+  mount(volume: Volume): void {
+    this.halt(false)
+    this.volume = volume
+  }
+
+  moveTo(address: string): void {
+    this.halt(false)
+    this.address = address
+  }
+
   /** Switches the host off for good. */
   retire(): void {
+    this.afflict('down', Number.POSITIVE_INFINITY)
     this.halt(false)
     this.world.hosts.delete(this.id)
   }

@@ -1,56 +1,72 @@
-/** Watches the leaders after every step. */
+/** Follows the events of one process, and checks its conduct as a leader. */
+import type { MemberEvent } from '../cluster/index.ts'
+import type { RaftStorage } from '../raft/index.ts'
 import { decodeEnvelope } from '../replica/internal.ts'
-import type { MemberProcess } from './member-process.ts'
 import type { World } from './world.ts'
 
-interface Reign {
-  readonly id: number
-  readonly term: number
-  /** The session and sequence numbers of the term's entries through `checkedIndex`. */
-  readonly entries: Set<string>
-  checkedIndex: number
-}
-
 export class LeaderMonitor {
+  /** The leader that the process knows, and its term. */
+  leader: number | undefined
+  term = 0
   readonly #world: World
-  readonly #reigns = new Map<number, Reign>()
-  readonly #leading = new WeakSet<MemberProcess>()
+  readonly #id: number
+  /** The session and sequence numbers of the term's entries through `#checkedIndex`. */
+  readonly #entries = new Set<string>()
+  #checkedIndex = 0
+  readonly #connected = new Set<number>()
+  /** The followers that have received a snapshot in this term, and have been connected ever since. */
+  readonly #snapshotIndexes = new Map<number, number>()
 
-  constructor(world: World) {
+  constructor(world: World, id: number) {
     this.#world = world
+    this.#id = id
   }
 
-  check(): void {
-    const { hosts, history, report } = this.#world
-    for (const { id, process, status } of hosts.values()) {
-      if (process === undefined || status === undefined) continue
-      const { role, term } = status
-      if (role !== 'leader') {
-        if (this.#leading.delete(process)) report.stepDowns += 1
-        continue
-      }
-      const reign = this.#reigns.get(term) ?? { id, term, entries: new Set(), checkedIndex: 0 }
-      this.#leading.add(process)
-      report.elections = this.#reigns.set(term, reign).size
-      if (reign.id !== id) history.fail(`members ${reign.id} and ${id} were both elected in term ${term}`)
-      else this.#checkRetries(reign, process)
-    }
+  record(event: MemberEvent, storage: RaftStorage): void {
+    if (event.kind === 'leader') this.#recordLeader(event.leader, event.term)
+    if (event.kind === 'snapshot-sent' && !event.error) this.#checkRetention(event.peer, event.index, storage)
+    if (event.kind !== 'connection') return
+    this.#snapshotIndexes.delete(event.peer)
+    if (event.isConnected) this.#connected.add(event.peer)
+    else this.#connected.delete(event.peer)
   }
 
   /** A leader that appends retransmissions multiplies its load just when it is overloaded. */
-  #checkRetries(reign: Reign, { storage, hasSeenDiskError }: MemberProcess): void {
-    if (storage === undefined || hasSeenDiskError) return
-    const { log } = storage
-    const from = Math.max(reign.checkedIndex, log.purgeBoundary.index) + 1
+  checkRetries({ log, name }: RaftStorage): void {
+    if (this.leader !== this.#id) return
+    const from = Math.max(this.#checkedIndex, log.purgeBoundary.index) + 1
     if (from > log.lastIndex) return
-    reign.checkedIndex = log.lastIndex
+    this.#checkedIndex = log.lastIndex
     for (const { kind, term, data } of log.entries(from, log.lastIndex + 1)) {
-      if (kind !== 'command' || term !== reign.term) continue
-      const { session, sequence } = decodeEnvelope(data, storage.name)
+      if (kind !== 'command' || term !== this.term) continue
+      const { session, sequence } = decodeEnvelope(data, name)
       const key = `${session}:${sequence}`
-      if (reign.entries.has(key))
-        this.#world.history.fail(`member ${reign.id} appended the same proposals twice in term ${term}`)
-      reign.entries.add(key)
+      if (this.#entries.has(key))
+        this.#world.history.fail(`member ${this.#id} appended the same proposals twice in term ${term}`)
+      this.#entries.add(key)
     }
+  }
+
+  #recordLeader(leader: number | undefined, term: number): void {
+    const { history, report } = this.#world
+    if (this.leader === this.#id) report.stepDowns += 1
+    if (leader === this.#id) report.elections += 1
+    // A leader is silent until its own vote is durable, so a term is taken only once it has a follower.
+    else if (leader !== undefined) history.recordLeader(leader, term)
+    this.leader = leader
+    this.term = term
+    this.#checkedIndex = 0
+    this.#entries.clear()
+    this.#snapshotIndexes.clear()
+  }
+
+  /** A follower that is slow to install a snapshot must not need another by the time that it has finished. */
+  #checkRetention(peer: number, index: number, { log }: RaftStorage): void {
+    const { history, schedule } = this.#world
+    if (schedule.tuning.maxRetainedLogBytes !== undefined || this.leader !== this.#id) return
+    const purged = log.purgeBoundary.index
+    if ((this.#snapshotIndexes.get(peer) ?? purged) < purged)
+      history.fail(`member ${this.#id} purged the log that member ${peer} needed after its snapshot`)
+    if (this.#connected.has(peer) && index >= purged) this.#snapshotIndexes.set(peer, index)
   }
 }

@@ -1,6 +1,12 @@
 /** One run of a member's process: the real member, journal and snapshot store on the host's simulated disk. */
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { messageOf, ReplicaMismatchError, replicaSites, SnapshotError } from '../base/index.ts'
+import {
+  type MemberEvent,
+  MemberRemovedError,
+  MemberTimeoutError,
+  StaleStoreError,
+} from '../cluster/index.ts'
 import { type RunningMember, startMember } from '../cluster/internal.ts'
 import type { DiskCall, DiskFault } from '../disk/index.ts'
 import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
@@ -9,6 +15,7 @@ import type { Transport } from '../transport/index.ts'
 import { crashSites } from './fault-schedule.ts'
 import type { NumberedCommand } from './history.ts'
 import type { Host } from './host.ts'
+import { LeaderMonitor } from './leader-monitor.ts'
 import { RecordingMachine } from './recording-machine.ts'
 import { stepMs, stepsPerTick } from './timeline.ts'
 import { storeDirectory } from './volume.ts'
@@ -37,17 +44,21 @@ export class MemberProcess {
   storage: RaftStorage | undefined
   machine: RecordingMachine | undefined
   hasSeenDiskError = false
+  readonly monitor: LeaderMonitor
   readonly #host: Host
   readonly #transport: Transport
   readonly #calls = new Set<PendingCall>()
   readonly #hasFastDisk: boolean
   #member: SimulatedMember | undefined
   #isClosing = false
+  /** Whether a fault may have delayed the shutdown beyond its timeout. */
+  #wasAiling = false
   #nowMs = 0
   #ticks = 0
 
   constructor(host: Host) {
     this.#host = host
+    this.monitor = new LeaderMonitor(host.world, host.id)
     this.#hasFastDisk = host.dice.chance(0.5)
     this.#transport = host.world.network.transport()
     // Send snapshots in pieces, so that transfers are interrupted and resumed.
@@ -78,6 +89,7 @@ export class MemberProcess {
     const host = this.#host
     const { disk } = host.volume
     this.#nowMs += stepMs
+    this.#wasAiling ||= !host.isHealthy
     if (host.has('pause')) return
     for (const { name, deadlineTick } of this.#calls)
       if (this.#ticks > deadlineTick)
@@ -85,21 +97,23 @@ export class MemberProcess {
     if (!host.has('hung disk') && (!host.has('slow disk') || host.dice.chance(0.15))) disk.resume()
     disk.advanceTime(stepMs)
     if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
+    if (this.serving && this.storage && !this.hasSeenDiskError) this.monitor.checkRetries(this.storage)
     this.#ticks += 1
     this.#member?.tick()
   }
 
   /** Makes the monotonic clock and the tick timer run ahead. */
   rush(ticks: number): void {
+    this.#wasAiling = true
     for (let tick = 0; tick < ticks; tick++) {
       this.#nowMs += tickMs
       this.#member?.tick()
     }
   }
 
-  /** Waits for a call to the member, which may take up to `timeouts` times its `timeoutMs`. */
-  call<T>(name: string, timeouts: number, work: Promise<T>): Promise<CallOutcome<T>> {
-    const deadlineTick = this.#ticks + timeouts * (this.#host.world.schedule.tuning.timeoutMs / tickMs + 2)
+  /** Waits for a call to the member, which must end within its `timeoutMs`. */
+  call<T>(name: string, work: Promise<T>): Promise<CallOutcome<T>> {
+    const deadlineTick = this.#ticks + this.#host.world.schedule.tuning.timeoutMs / tickMs + 2
     return new Promise((resolve) => {
       const settle = (outcome: CallOutcome<T>): void => {
         this.#calls.delete(call)
@@ -163,10 +177,9 @@ export class MemberProcess {
       machine: this.machine,
       transport: this.#transport,
       failpoints,
-      observer: {
-        onInstall: () => {
-          if (this.#isAlive) world.report.snapshotInstalls += 1
-        },
+      create: 'if-cluster-is-new',
+      onEvent: (event) => {
+        if (this.#isAlive) this.#onEvent(event)
       },
       startEngine: (options) => this.#startEngine(options),
       runtime: {
@@ -177,6 +190,17 @@ export class MemberProcess {
       },
       onFailed: (error) => this.#exit(error),
     })
+  }
+
+  #onEvent(event: MemberEvent): void {
+    const { id, world } = this.#host
+    if (event.kind === 'snapshot-installed') world.report.snapshotInstalls += 1
+    if (this.storage && (event.kind !== 'snapshot-sent' || !this.hasSeenDiskError))
+      this.monitor.record(event, this.storage)
+    if (event.kind !== 'shutdown' || event.reason !== 'removed') return
+    this.#isClosing = true
+    // Leave time for the answer to a member that has removed itself.
+    world.timeline.after(1, () => this.#exit(new MemberRemovedError(id)))
   }
 
   #startEngine(options: EtcdRaftOptions): Promise<ConsensusEngine> {
@@ -231,10 +255,18 @@ export class MemberProcess {
     if (!this.#isAlive) return
     host.afflict('down', restartSteps)
     host.halt(false)
+    if (error instanceof MemberRemovedError && host.isLeaving) host.retire()
+    else if (!this.#isExplained(error))
+      host.world.history.fail(
+        `member ${host.id} ${this.#member ? 'stopped' : 'cannot start'}: ${messageOf(error)}`,
+      )
+  }
+
+  #isExplained(error: unknown): boolean {
+    const { volume } = this.#host
+    if (error instanceof StaleStoreError) return volume.isWrong
+    if (error instanceof MemberTimeoutError) return this.#wasAiling
     const lacksSnapshot = error instanceof SnapshotError || error instanceof ReplicaMismatchError
-    if (this.hasSeenDiskError || (lacksSnapshot && host.volume.repair())) return
-    host.world.history.fail(
-      `member ${host.id} ${this.#member ? 'stopped' : 'cannot start'}: ${messageOf(error)}`,
-    )
+    return this.hasSeenDiskError || (lacksSnapshot && volume.repair())
   }
 }

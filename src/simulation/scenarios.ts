@@ -47,6 +47,9 @@ export type SimulatedFault =
   | 'membership'
   | 'wrong address'
   | 'wrong member list'
+  | 'wrong volume'
+  | 'wrong removal'
+  | 'transfer'
 
 export type WeightedScenario = readonly [weight: number, compose: (stage: Stage) => void]
 
@@ -82,6 +85,13 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   'disputed election': [1, disputedElection],
   overload: [1, overload],
   membership: [4, changeMembers],
+  transfer: [
+    2,
+    ({ add, target, other, dice }) => add(target, { kind: 'transfer', id: dice.pick([other, undefined]) }),
+  ],
+  'wrong volume': [3, wrongVolume],
+  // This one happens after the fault phase, while a minority stays broken.
+  'wrong removal': [0, () => undefined],
   'wrong address': [1, wrongAddress],
   'wrong member list': [1, (stage) => addMember(stage, { mistake: 'wrong member list' })],
 }
@@ -180,9 +190,16 @@ function addMember(
 
 function changeMembers(stage: Stage): void {
   const { add, target, ids, dice } = stage
-  const kind = dice.pick(['add', 'remove'])
+  const kind = dice.pick(['add', 'add', 'remove', 'remove', 'move'])
   if (kind === 'add') addMember(stage)
   else add(target, { kind, id: dice.pick(ids) })
+}
+
+/** Only one member gets an outdated volume, because two could form a quorum that has no way to notice. */
+function wrongVolume({ add, member, other, dice }: Stage): void {
+  const isEmpty = dice.chance(0.5)
+  const ids = isEmpty && dice.chance(0.5) ? [member, other] : [member]
+  add(member, { kind: 'wrong volume', ids, isEmpty, durationSteps: dice.integer(20, 120) })
 }
 
 function wrongAddress(stage: Stage): void {

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { Clients } from './clients.ts'
 import { type FaultEvent, formatEvent } from './fault-schedule.ts'
 import type { Host } from './host.ts'
-import { LeaderMonitor } from './leader-monitor.ts'
+
 import { Operator } from './operator.ts'
 import { findLeader, type World } from './world.ts'
 
@@ -17,14 +17,13 @@ export class SimulatedCluster {
   readonly world: World
   readonly clients: Clients
   readonly operator: Operator
-  readonly #monitor: LeaderMonitor
+
   readonly #trace: (readonly [step: number, event: FaultEvent | string])[] = []
 
   constructor(world: World) {
     this.world = world
     this.clients = new Clients(world)
     this.operator = new Operator(world)
-    this.#monitor = new LeaderMonitor(world)
   }
 
   /** Adds a line to the trace. */
@@ -45,9 +44,10 @@ export class SimulatedCluster {
     const { timeline, hosts, network, report, schedule, history } = this.world
     await timeline.advance()
     for (const host of hosts.values()) host.step()
+    this.operator.step()
     report.messages += network.step()
     for (let turn = 0; turn < schedule.turnsPerStep; turn++) await setImmediate()
-    this.#monitor.check()
+
     if (history.failure !== undefined) throw new RunAborted()
   }
 
@@ -88,10 +88,7 @@ export class SimulatedCluster {
         return this.clients.read(host)
       case 'snapshot':
         // An error that matters also stops the member, and is judged there.
-        return (
-          process?.serving &&
-          process.call('a snapshot', Number.POSITIVE_INFINITY, process.serving.takeSnapshot())
-        )
+        return process?.serving && process.call('a snapshot', process.serving.takeSnapshot())
       case 'corrupt snapshot': {
         const newest = process?.serving && process.storage?.snapshots.list()[0]
         if (newest && host.volume.corruptSnapshot(newest.id, host.dice)) report.corruptedSnapshots += 1
@@ -124,6 +121,6 @@ export class SimulatedCluster {
 
 function formatHost({ id, status, process }: Host): string {
   if (status === undefined) return `  member ${id} is ${process ? 'starting or closing' : 'down'}`
-  const { role, term, applied, members } = status
-  return `  member ${id} is a ${role} in term ${term} at index ${applied}, with members ${[...members.keys()]}`
+  const { role, term, applied, members, learners } = status
+  return `  member ${id} is a ${role} in term ${term} at index ${applied}, with members ${[...members.keys()].map((member) => (learners.includes(member) ? `(${member})` : member))}`
 }

@@ -15,7 +15,7 @@ import { compareWithReference } from './reference.ts'
 import { RunAborted, SimulatedCluster } from './simulated-cluster.ts'
 import type { Application } from './tested-machine.ts'
 import { Timeline } from './timeline.ts'
-import { emptyReport, findLeader, type SimulationReport, type World } from './world.ts'
+import { emptyReport, findLeader, isSteady, type SimulationReport, type World } from './world.ts'
 
 export interface Violation {
   readonly message: string
@@ -28,6 +28,10 @@ export interface ScheduleResult {
 }
 
 const forever = Number.POSITIVE_INFINITY
+/** Less than the shortest election timeout. */
+const maxHandoverSteps = 32
+/** Two are retained, and two more may be waiting for their removal. */
+const maxSnapshots = 4
 
 /** The engines of the last run. The next one reuses them, because a WebAssembly instance is expensive. */
 let idleEngines: World['engines'] | undefined
@@ -66,6 +70,7 @@ export async function runSchedule(
     if (!(error instanceof RunAborted)) throw error
   } finally {
     for (const host of hosts.values()) host.retire()
+    cluster.operator.stopStrays()
     resumeSlicing()
     idleEngines = engines
   }
@@ -85,15 +90,23 @@ async function injectFaults(cluster: SimulatedCluster): Promise<void> {
 }
 
 async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
-  const [first, second, third] = cluster.world.schedule.probes as [
-    ClientRequest,
-    ClientRequest,
-    ClientRequest,
-  ]
-  // While members disagree about the membership, no particular majority is certain to be a quorum.
-  if (cluster.operator.hasActed) await converge(cluster, first)
-  await breakMinority(cluster, second)
-  await converge(cluster, third)
+  const { schedule, hosts, report } = cluster.world
+  const { probes, removesHealthyMember, lastingFault } = schedule
+  // Founding a cluster takes all members. During a membership change, no majority is certain to be a quorum.
+  if (cluster.operator.hasIntervened || cluster.world.history.commands.length === 0)
+    await converge(cluster, probes.settled)
+  const quorum = breakMinority(cluster)
+  await probeQuorum(cluster, quorum, probes.degraded)
+  if (quorum.length < hosts.size) report.livenessChecks += 1
+  // A member with a hung disk looks healthy until its first write is overdue.
+  if (removesHealthyMember && quorum.length < hosts.size && lastingFault !== 'stuck on a hung disk') {
+    const [via, { id }] = quorum as [Host, Host]
+    cluster.note({ at: 0, member: via.id, kind: 'remove', id })
+    report.operatorMistakes += 1
+    await cluster.finish('the removal did not end', cluster.operator.perform(via, { kind: 'remove', id }))
+    await probeQuorum(cluster, quorum, probes.reduced)
+  }
+  await converge(cluster, probes.healed)
 }
 
 function heal({ network, hosts }: World): void {
@@ -102,11 +115,12 @@ function heal({ network, hosts }: World): void {
 }
 
 /** Heals only a quorum. Healing everything would hide the bugs that a restart or a returning member cures. */
-async function breakMinority(cluster: SimulatedCluster, probe: ClientRequest): Promise<void> {
-  const { world, clients } = cluster
+function breakMinority(cluster: SimulatedCluster): Host[] {
+  const { world } = cluster
   const { seed, lastingFault, lastingDelaySteps } = world.schedule
   const dice = new Dice(seed, 'minority')
   const quorum = new Set(world.hosts.values())
+  cluster.note('the faults end')
   heal(world)
   while (quorum.size - 1 > world.hosts.size / 2) {
     const host = dice.pick([findLeader(world), undefined]) ?? dice.pick([...quorum])
@@ -118,13 +132,17 @@ async function breakMinority(cluster: SimulatedCluster, probe: ClientRequest): P
     cluster.note(`every link keeps a delay of ${lastingDelaySteps} steps`)
     world.network.inject({ kind: 'delay', delaySteps: lastingDelaySteps })
   }
-  cluster.note(`the other faults end, and the healthy members propose ${formatRequest(probe)}`)
-  const probes = [...quorum].map((host) => clients.probe(host, probe))
-  await cluster.finish(
-    'a healthy quorum did not serve a write and a read on each member',
-    Promise.all(probes),
-  )
-  if (quorum.size < world.hosts.size) world.report.livenessChecks += 1
+  return [...quorum]
+}
+
+async function probeQuorum(
+  cluster: SimulatedCluster,
+  quorum: readonly Host[],
+  probe: ClientRequest,
+): Promise<void> {
+  cluster.note(`the healthy members propose ${formatRequest(probe)}`)
+  const probes = Promise.all(quorum.map((host) => cluster.clients.probe(host, probe)))
+  await cluster.finish('a healthy quorum did not serve a write and a read on each member', probes)
 }
 
 function breakForGood(host: Host): void {
@@ -147,21 +165,27 @@ async function converge(cluster: SimulatedCluster, probe: ClientRequest): Promis
     'the cluster did not recover',
     () => clients.waiting === 0 && findLeader(world) !== undefined,
   )
-  await cluster.finish('the leader did not recover', clients.read(findLeader(world) as Host))
-  for (const host of world.hosts.values())
-    if (findLeader(world)?.status?.members.has(host.id) === false) host.retire()
+  await cluster.finish('a membership change did not complete', cluster.operator.tidyUp())
   for (const host of world.hosts.values()) clients.spawn(clients.probe(host, probe))
   await cluster.until('the members did not converge', () => clients.waiting === 0 && hasConverged(world))
 }
 
 function hasConverged(world: World): boolean {
   const leader = findLeader(world)?.status
-  return [...world.hosts.values()].every(
-    ({ status, process }) =>
-      leader &&
-      status?.term === leader.term &&
-      process?.machine?.position?.revision === world.history.commands.length,
+  return (
+    isSteady(world) && [...world.hosts.values()].every(({ status }) => status?.applied === leader?.applied)
   )
+}
+
+function checkHousekeeping({ id, status, process, world }: Host): void {
+  const snapshots = process?.storage?.snapshots.list().length ?? 0
+  if (snapshots > maxSnapshots) world.history.fail(`member ${id} keeps ${snapshots} snapshots`)
+  if (status?.role !== 'leader') return
+  const [tracked, listed] = [status.progress, status.members].map(
+    (members) => `${[...members.keys()].sort()}`,
+  )
+  if (tracked !== listed)
+    world.history.fail(`member ${id} lists the members ${listed}, but its engine has ${tracked}`)
 }
 
 /** Ends every run with a planned restart, so that each one saves and recovers its final state. */
@@ -169,9 +193,17 @@ async function restartLeader(cluster: SimulatedCluster): Promise<void> {
   const { world, clients } = cluster
   cluster.perform({ at: 0, member: 'leader', kind: 'snapshot' })
   await cluster.until('the snapshot did not finish', () => clients.waiting === 0 && hasConverged(world))
+  for (const host of world.hosts.values()) checkHousekeeping(host)
   const leader = findLeader(world) as Host
   cluster.perform({ at: 0, member: leader.id, kind: 'restart', durationSteps: 0 })
+  if (world.hosts.size >= 3)
+    await cluster.until(
+      `member ${leader.id} closed without handing over`,
+      () => findLeader(world) !== undefined,
+      maxHandoverSteps,
+    )
   await cluster.until(`member ${leader.id} did not restart`, () => leader.status !== undefined)
+  for (const host of world.hosts.values()) checkHousekeeping(host)
 }
 
 async function shutDown(cluster: SimulatedCluster): Promise<void> {

@@ -9,11 +9,25 @@ export class Volume {
   disk: SimulatedDisk
   /** The last index that an on-disk machine declared durable. */
   syncedIndex = 0
+  /** Whether the volume was mounted by mistake, in place of the member's current one. */
+  isWrong = false
   /** The offset of the flipped bit in each corrupted file. */
   readonly #flips = new Map<string, number>()
 
-  constructor(dice: Dice) {
-    this.disk = new SimulatedDisk({ seed: dice.integer(0, 2 ** 32 - 1), delayTicks: dice.pick([0, 0, 1]) })
+  private constructor(disk: SimulatedDisk) {
+    this.disk = disk
+  }
+
+  static empty(dice: Dice): Volume {
+    return new Volume(
+      new SimulatedDisk({ seed: dice.integer(0, 2 ** 32 - 1), delayTicks: dice.pick([0, 0, 1]) }),
+    )
+  }
+
+  copy(): Volume {
+    const copy = new Volume(this.disk.kill())
+    for (const [path, offset] of this.#flips) copy.#flips.set(path, offset)
+    return copy
   }
 
   /** Flips a bit in a snapshot's data. Returns false if there is nothing to corrupt. */

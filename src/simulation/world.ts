@@ -29,7 +29,7 @@ export interface SimulationReport {
   /** Acknowledged additions, removals and changes of address. */
   membershipChanges: number
   operatorMistakes: number
-  /** Terms that had a leader. */
+  /** Elections won. */
   elections: number
   /** Times that a running leader became a follower. */
   stepDowns: number
@@ -75,7 +75,15 @@ export interface World {
 
 /** Returns the running leader with the highest term. */
 export function findLeader({ hosts }: World): Host | undefined {
+  const termOf = ({ process }: Host): number => process?.monitor.term ?? 0
   return [...hosts.values()]
-    .filter(({ status }) => status?.role === 'leader')
-    .sort((a, b) => (b.status?.term ?? 0) - (a.status?.term ?? 0))[0]
+    .filter(({ id, process }) => process?.serving && process.monitor.leader === id)
+    .sort((a, b) => termOf(b) - termOf(a))[0]
+}
+
+/** Returns whether all members are healthy, ready and in contact with each other. */
+export function isSteady({ hosts }: World): boolean {
+  return [...hosts.values()].every(
+    ({ isHealthy, status }) => isHealthy && status?.state === 'ready' && status.unreachable.length === 0,
+  )
 }

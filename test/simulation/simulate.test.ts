@@ -137,7 +137,7 @@ engineTest('minimizes the trace, and reproduces it from the seed', async () => {
   }
   const fail = () => run({ apply }, { shrink: true, faults: ['crash', 'slow disk'] }).catch(String)
   const message = await fail()
-  expect(message).toMatch(/threw at index \d+: no sevens.*\nTrace:\n.* starts\n.*7'\nTo reproduce/)
+  expect(message).toMatch(/threw at index \d+: no sevens.*\nTrace:\n.* starts\n(.* end\n)?.*7'\nTo reproduce/)
   expect(await fail()).toBe(message)
 })
 

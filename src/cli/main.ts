@@ -28,12 +28,17 @@ Repair
   truncate DIR         truncate a log at its first corrupt entry
                          --from INDEX: the first entry to remove;  --yes: skip the confirmation
 
+Manage a running cluster member
+  status DIR           show the member's state; exits with 0 only if it is ready
+  members DIR ACTION   list | add ID HOST:PORT | update ID HOST:PORT | remove ID
+                         --timeout SECONDS: how long to wait (default: 60, or 5 for status)
+
 Set up
   init DIR             create an empty log (run only once per node)
   doctor [DIR]         check that this machine and directory are suitable for a store
 
 Options
-  --json               print JSON (inspect, verify, doctor; dump prints one object per line)
+  --json               print JSON (inspect, verify, doctor, status, members; dump prints one object per line)
   --log NAME           select one log of an LMDB environment (inspect, verify, dump, copy)
   --decode MODULE      decode payloads with MODULE (inspect, dump): export default (data, item) => ...
 
@@ -42,7 +47,7 @@ even while the node is running.
 
 Exit codes
   0   success
-  1   data is corrupt or inconsistent, or a doctor check failed
+  1   data is corrupt or inconsistent, a doctor check failed, or the member is not ready
   2   invalid command or path; nothing was changed
   3   could not complete, for example: permission denied, disk full, or store locked
   70  internal error; please report it
@@ -54,6 +59,7 @@ const options = {
   decode: { type: 'string' },
   from: { type: 'string' },
   to: { type: 'string' },
+  timeout: { type: 'string' },
   lmdb: { type: 'boolean' },
   yes: { type: 'boolean' },
   'new-cluster': { type: 'boolean' },
@@ -66,7 +72,7 @@ type Values = ReturnType<typeof parse>['values']
 type Flags = Omit<Values, 'from' | 'to'> & IndexRange
 
 interface Command {
-  /** The number of directory arguments. */
+  /** The number of arguments. */
   readonly arity: readonly [min: number, max: number]
   readonly allowedOptions: readonly (keyof typeof options)[]
   readonly run: (directories: readonly string[], flags: Flags) => Promise<ExitCode>
@@ -120,6 +126,17 @@ const commands: Readonly<Record<string, Command>> = {
         hasExternalState: flags['external-state'],
       }),
   },
+  status: {
+    arity: [1, 1],
+    allowedOptions: ['json', 'timeout'],
+    run: async ([directory = ''], flags) => (await import('./members.ts')).showStatus(directory, flags),
+  },
+  members: {
+    arity: [1, 4],
+    allowedOptions: ['json', 'timeout'],
+    run: async ([directory = '', ...words], flags) =>
+      (await import('./members.ts')).manageMembers(directory, words, flags),
+  },
   init: {
     arity: [1, 1],
     allowedOptions: [],
@@ -160,7 +177,9 @@ async function run(): Promise<ExitCode> {
   if (command === undefined) throw usageError(`Unknown command ${JSON.stringify(name)}`)
   const [min, max] = command.arity
   if (directories.length < min || directories.length > max)
-    throw usageError(`holdfast ${name} takes ${max === 2 ? 'two directories' : 'one directory'}`)
+    throw usageError(
+      `holdfast ${name} takes ${max === 2 ? 'two directories' : 'one directory'}${max > 2 ? ' and one action' : ''}`,
+    )
   for (const option of Object.keys(values) as (keyof Values)[])
     if (!command.allowedOptions.includes(option))
       throw usageError(`holdfast ${name} has no option --${option}`)

@@ -1,4 +1,6 @@
 /** Exports for higher layers of this package. Not part of the public API. */
+
+export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.ts'
 export { identityCodec, identityKey } from './identity.ts'
 export { RunningMember } from './running-member.ts'
 export { type MemberSettings, startMember } from './start-member.ts'

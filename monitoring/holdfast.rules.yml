@@ -109,6 +109,46 @@ groups:
           description: It cannot serve reads or writes.
           runbook_url: docs/operate.md#holdfastnoleader
 
+      - alert: HoldfastMemberStalled
+        expr: holdfast_member_stalled > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} has stalled
+          description: Its disk or state machine makes no progress, so requests to it time out.
+          runbook_url: docs/operate.md#holdfastmemberstalled
+
+      - alert: HoldfastPeerUnreachable
+        expr: holdfast_member_unreachable_peers > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} cannot reach a peer
+          description: The cluster may not tolerate the loss of another member.
+          runbook_url: docs/operate.md#holdfastpeerunreachable
+
+      - alert: HoldfastPeerRejected
+        expr: holdfast_member_rejected_peers > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} rejects a peer
+          description: A process with the wrong store or member list is running, and may be serving clients.
+          runbook_url: docs/operate.md#holdfastpeerrejected
+
+      - alert: HoldfastLearnerStuck
+        expr: holdfast_member_learners > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} has a learner that is not catching up
+          description: A member was added 30 minutes ago and still does not vote.
+          runbook_url: docs/operate.md#holdfastlearnerstuck
+
       - alert: HoldfastMemberBehind
         expr: holdfast_follower_lag_entries > 1000
         for: 5m

@@ -201,6 +201,66 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
+  - name: fires only while a member has stalled for long
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_stalled{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 1x2 0
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="HoldfastMemberStalled"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+  - name: fires only while a member cannot reach a peer for long
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_unreachable_peers{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 1x6 0
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - labels: '{alertname="HoldfastPeerUnreachable"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+  - name: fires only while a member rejects a peer for long
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_rejected_peers{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 1x2 0
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="HoldfastPeerRejected"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+  - name: fires only while a member has a learner that is not catching up for long
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_learners{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 1x31 0
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 32m
+        exp_samples:
+          - labels: '{alertname="HoldfastLearnerStuck"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 33m
   - name: fires for a lagging member but not for one that catches up
     interval: 1m
     input_series:

@@ -191,6 +191,54 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     }),
     type: 'counter',
   },
+  memberGauge({
+    name: 'member_ready',
+    aggregator: 'min',
+    help: '1 if the member is a voter that knows a leader and has caught up.',
+    read: ({ isReady }) => Number(isReady),
+  }),
+  memberGauge({
+    name: 'member_stalled',
+    aggregator: 'max',
+    help: '1 if the disk or state machine of the member has stopped making progress.',
+    read: ({ isStalled }) => Number(isStalled),
+  }),
+  memberGauge({
+    name: 'member_learners',
+    aggregator: 'max',
+    help: 'Members that have been added but do not vote yet.',
+    read: ({ learners }) => learners,
+  }),
+  memberGauge({
+    name: 'member_unreachable_peers',
+    aggregator: 'max',
+    help: 'Members with which this member has no working link.',
+    read: ({ unreachablePeers }) => unreachablePeers,
+  }),
+  memberGauge({
+    name: 'member_rejected_peers',
+    aggregator: 'max',
+    help: 'Peers that fail the identity check, for example because they belong to another cluster.',
+    read: ({ rejectedPeers }) => rejectedPeers,
+  }),
+  {
+    ...memberGauge({
+      name: 'step_downs_total',
+      aggregator: 'sum',
+      help: 'Leadership transfers started by the member: on request, before closing or during a stall.',
+      read: ({ stepDowns }) => stepDowns,
+    }),
+    type: 'counter',
+  },
+  {
+    ...memberGauge({
+      name: 'snapshot_send_failures_total',
+      aggregator: 'sum',
+      help: 'Snapshot transfers to followers that failed.',
+      read: ({ snapshotSendFailures }) => snapshotSendFailures,
+    }),
+    type: 'counter',
+  },
   {
     ...gauge('follower_lag_entries', 'max', ['log', 'member']),
     help: 'Entries by which each follower lags the leader. Exported only by the leader.',

@@ -5,6 +5,8 @@ import type { OutgoingSnapshot } from '../replica/index.ts'
 import type { MemberContext } from './member-context.ts'
 import type { Peers } from './peers.ts'
 
+const transferRetryMs = 500
+
 export class CatchUp {
   readonly #context: MemberContext
   readonly #peers: Peers
@@ -63,9 +65,10 @@ export class CatchUp {
   }
 
   async sendSnapshot({ to: peer, snapshot: index, data }: EngineMessage): Promise<void> {
-    const { transport, engine, emit, input } = this.#context
+    const { transport, engine, waits, emit, input } = this.#context
     let isReceived = false
-    if (this.#outgoing?.info.index === index) {
+    // A stalled follower may still be installing an earlier snapshot, and further ones would fill its disk.
+    if (this.#outgoing?.info.index === index && this.#peers.isAvailable(peer)) {
       const { offer, info, read } = this.#outgoing
       this.#sentIndexes.set(peer, index)
       try {
@@ -79,6 +82,8 @@ export class CatchUp {
         emit({ kind: 'snapshot-sent', peer, index })
       } catch (error) {
         emit({ kind: 'snapshot-sent', peer, index, error })
+        // The engine retries with the first heartbeat after the report.
+        await waits.until(() => this.#context.isClosing, { timeoutMs: transferRetryMs })
       }
     }
     input(() => engine.snapshotSent(peer, isReceived))

@@ -57,9 +57,7 @@ class ChaosCluster {
       this.#open(id, this.#initialMembers[id] ?? '', id === 1 ? this.#smallDisk : undefined)
   }
 
-  /**
-   * Writes a value and records the operation. Retries on random members as long as a proposal id is known.
-   */
+  /** Writes a value and records the operation. Retries on random members with the same idempotency key. */
   async write(): Promise<void> {
     this.#commands += 1
     const number = this.#commands
@@ -75,18 +73,14 @@ class ChaosCluster {
       value: operation.value,
       padding: 'x'.repeat(this.random.integer(0, 40_000)),
     }
-    let proposal: string | undefined
-    for (;;) {
-      const { error } = await this.#randomMember().request('write', { command, proposal })
+    while (!this.isOver) {
+      const { error } = await this.#randomMember().request('write', { command })
       if (error === undefined || error.code === 'HOLDFAST_RESULT_LOST') {
         this.acked.push(number)
         this.history.push({ ...operation, returnedAt: performance.now() })
         return
       }
-      // After an unknown outcome, a retry is safe only with the original proposal id.
-      proposal = error.proposal ?? proposal
-      if (error.code === 'HOLDFAST_NOT_COMMITTED' && proposal === undefined) return
-      if (proposal === undefined || this.isOver) break
+      await setTimeout(10)
     }
     this.history.push({ ...operation, returnedAt: undefined })
   }
@@ -136,9 +130,9 @@ class ChaosCluster {
     const old = this.#randomMember()
     this.#lastId += 1
     const added = { id: this.#lastId, address: await freeAddress() }
-    await this.#changeMembership('add', added)
     const isOnSmallDisk = dirname(old.options.directory) === this.#smallDisk
     this.#open(added.id, added.address, isOnSmallDisk ? this.#smallDisk : undefined)
+    await this.#changeMembership('add', added)
     await this.#changeMembership('remove', { id: old.options.id })
     this.members = this.members.filter((member) => member !== old)
     await old.kill()
@@ -186,11 +180,11 @@ class ChaosCluster {
     this.members.push(member)
   }
 
-  /** Retries a membership change until it succeeds or is rejected as already applied. */
+  /** Retries a membership change until it succeeds. */
   async #changeMembership(kind: 'add' | 'remove', change: object): Promise<void> {
     for (;;) {
       const { error } = await this.#randomMember().request(kind, change)
-      if (error === undefined || error.code === 'HOLDFAST_INVALID_ARGUMENT') return
+      if (error === undefined) return
       await setTimeout(100)
     }
   }

@@ -1,14 +1,13 @@
 /** Runs a member in a child process, so that tests can pause and kill it. */
 import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 
-const program = fileURLToPath(new URL('./children/member.mjs', import.meta.url))
+const defaultProgram = fileURLToPath(new URL('./children/member.mjs', import.meta.url))
 
 export interface MemberReply {
   readonly result?: unknown
   /** The failure, if any. `code` is `undefined` if the process exited before replying. */
-  readonly error?: { readonly code?: string; readonly message: string; readonly proposal?: string }
+  readonly error?: { readonly code?: string; readonly message: string }
 }
 
 export interface MemberProcessOptions {
@@ -17,12 +16,16 @@ export interface MemberProcessOptions {
   readonly address: string
   /** Initial membership of the cluster. */
   readonly members: Readonly<Record<number, string>>
+  /** The start script and its additional environment. Default: `children/member.mjs`. */
+  readonly program?: { readonly path: string; readonly env: Readonly<Record<string, string>> }
 }
 
 export class MemberProcess {
   readonly options: MemberProcessOptions
   /** The last 10,000 characters written to stderr. */
   stderr = ''
+  /** Resolves with the exit code of the latest run. */
+  exited: Promise<number | null> = Promise.resolve(null)
   #child: ChildProcess | undefined
   #isStopped = false
   #calls = 0
@@ -42,18 +45,26 @@ export class MemberProcess {
   }
 
   start(): void {
-    const { directory, id, members, address } = this.options
-    const child = fork(program, [directory, `${id}`, JSON.stringify(members), address], {
+    const { directory, id, members, address, program } = this.options
+    const env = {
+      STATE_DIRECTORY: directory,
+      MEMBER_ID: `${id}`,
+      FOUNDERS: JSON.stringify(members),
+      ADDRESS: address,
+    }
+    const child = fork(program?.path ?? defaultProgram, {
+      env: { ...process.env, ...env, ...program?.env },
       stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
     })
     this.#child = child
+    this.exited = new Promise((resolve) => child.on('close', resolve))
     child.stderr?.on('data', (data) => {
       this.stderr = `${this.stderr}${data}`.slice(-10_000)
     })
     child.on('message', (message: 'ready' | ({ readonly call: number } & MemberReply)) => {
       if (message !== 'ready') this.#settle(message.call, message)
     })
-    child.on('exit', () => {
+    child.on('close', () => {
       this.#child = undefined
       for (const call of this.#waiting.keys())
         this.#settle(call, { error: { message: 'the process exited' } })
@@ -72,7 +83,7 @@ export class MemberProcess {
     })
   }
 
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+  signal(signal: NodeJS.Signals): void {
     this.#isStopped = signal === 'SIGSTOP'
     this.#child?.kill(signal)
   }
@@ -81,7 +92,7 @@ export class MemberProcess {
     const child = this.#child
     if (child === undefined) return
     child.kill('SIGKILL')
-    await once(child, 'exit')
+    await this.exited
   }
 
   #settle(call: number, reply: MemberReply): void {

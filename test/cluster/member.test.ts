@@ -11,9 +11,8 @@ import {
   ResultLostError,
 } from '../../src/cluster/index.ts'
 import { startEtcdRaft } from '../../src/engines/index.ts'
-import type { SimulatedNode } from '../../src/simulation/node.ts'
 import { engineTest } from '../engines/engine-test.ts'
-import { caught, type Put, type Puts, TestCluster } from './test-cluster.ts'
+import { caught, type Put, TestCluster } from './test-cluster.ts'
 
 const put = (key: string, value = key): Put => ({ key, value })
 
@@ -21,8 +20,8 @@ engineTest('a sole member returns the result of apply and recovers its state aft
   const cluster = await TestCluster.start(1)
   expect(await cluster.until(cluster.member(1).propose(put('a')))).toBe(1)
   expect(await cluster.until(cluster.member(1).propose(put('b')))).toBe(2)
-  cluster.nodes.get(1)?.crash()
-  await cluster.nodes.get(1)?.start()
+  cluster.node(1).crash()
+  await cluster.node(1).start()
   expect(await cluster.until(cluster.member(1).read(() => [...cluster.machine(1).values.keys()]))).toEqual([
     'a',
     'b',
@@ -59,16 +58,16 @@ engineTest('survives a leader crash, and the old leader catches up from a snapsh
   await cluster.until(cluster.member(1).propose(put('first')))
   const leader = cluster.member(1).status.leader as number
   const [other] = [1, 2, 3].filter((id) => id !== leader) as [number]
-  cluster.nodes.get(leader)?.crash()
+  cluster.node(leader).crash()
   // Write enough for more than two snapshots, so that the entries the crashed member needs are purged.
   for (let at = 0; at < 60; at++)
     await cluster.until(cluster.member(other).propose(put(`${at}`, 'x'.repeat(1000))))
-  const member = await cluster.nodes.get(leader)?.start()
-  const appliedAtStart = member?.status.applied ?? 0
+  const member = await cluster.node(leader).start()
+  const appliedAtStart = member.status.applied
   await cluster.while(() => cluster.machine(leader).count < 61)
   expect(cluster.machine(leader).values).toEqual(cluster.machine(other).values)
   expect(appliedAtStart).toBeLessThan(5)
-  expect(cluster.nodes.get(leader)?.storage.log.purgeBoundary.index).toBeGreaterThan(20)
+  expect(cluster.node(leader).storage.log.purgeBoundary.index).toBeGreaterThan(20)
 })
 
 engineTest('an added member receives the entire state, and a removed member cannot rejoin', async () => {
@@ -145,15 +144,15 @@ engineTest('reports each outcome without a quorum, and applies a retried proposa
   // Retry on both members, including the one that did not submit the original proposal.
   for (const id of [leader, other])
     expect(await cluster.until(cluster.member(id).propose(put('b'), { idempotencyKey: 'b' }))).toBe(2)
-  cluster.nodes.get(other)?.crash()
-  await cluster.nodes.get(other)?.start()
+  cluster.node(other).crash()
+  await cluster.node(other).start()
   expect(await cluster.until(cluster.member(other).propose(put('d')))).toBe(3)
 })
 
 engineTest('does not reuse ReadIndex contexts after a restart', async () => {
   const contexts: number[] = []
   const cluster = await TestCluster.start(1)
-  const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
+  const node = cluster.node(1)
   const startEngine: typeof startEtcdRaft = async (options) => {
     const engine = await startEtcdRaft(options)
     const readIndex = engine.readIndex.bind(engine)
@@ -177,9 +176,9 @@ engineTest('deduplicates a proposal that is covered by a snapshot', async () => 
   for (let at = 0; at < 2; at++)
     expect(await cluster.until(cluster.member(1).propose(command, options))).toBe(1)
   for (let at = 0; at < 12; at++) await cluster.until(cluster.member(1).propose(put('a', 'x'.repeat(1000))))
-  await cluster.while(() => cluster.nodes.get(1)?.storage.snapshots.list()[0]?.index === 1)
-  cluster.nodes.get(1)?.crash()
-  await cluster.nodes.get(1)?.start()
+  await cluster.while(() => cluster.node(1).storage.snapshots.list()[0]?.index === 1)
+  cluster.node(1).crash()
+  await cluster.node(1).start()
   expect(await caught(cluster.until(cluster.member(1).propose(command, options)))).toBeInstanceOf(
     ResultLostError,
   )
@@ -191,7 +190,7 @@ engineTest('stops and reports the log index when the state machine throws', asyn
   await cluster.until(cluster.member(1).propose(put('a')))
   const failed = await caught(cluster.until(cluster.member(1).propose(put('a', 'throw'))))
   expect(failed).toBeInstanceOf(OutcomeUnknownError)
-  const failure = cluster.nodes.get(1)?.failure as MachineFailedError
+  const failure = cluster.node(1).failure as MachineFailedError
   expect(failure).toBeInstanceOf(MachineFailedError)
   expect(failure.index).toBe(4)
   expect(failure.message).toMatch(/no such value/)
@@ -200,7 +199,7 @@ engineTest('stops and reports the log index when the state machine throws', asyn
 
 engineTest('stops writing after a failed write, even while an earlier write is in flight', async () => {
   const cluster = await TestCluster.start(1)
-  const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
+  const node = cluster.node(1)
   node.crash()
   let now = 0
   // Simulate a slow disk, so that writes are asynchronous.
@@ -224,12 +223,12 @@ engineTest('stops writing after a failed write, even while an earlier write is i
 engineTest('loses no data when two of three disks fill up, and resumes once space is freed', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
   await cluster.until(cluster.member(1).propose(put('a')))
-  for (const id of [1, 2]) cluster.nodes.get(id)?.failpoints.arm('log.commit.before', 'return(ENOSPC)')
+  for (const id of [1, 2]) cluster.node(id).failpoints.arm('log.commit.before', 'return(ENOSPC)')
   const failed = (await caught(
     cluster.until(cluster.member(3).propose(put('b'), { idempotencyKey: 'b' })),
   )) as OutcomeUnknownError
   expect(failed.code).toMatch(/OUTCOME_UNKNOWN|NOT_COMMITTED/)
-  const full = [1, 2].map((id) => cluster.nodes.get(id)) as SimulatedNode<Put, number, Puts>[]
+  const full = [1, 2].map((id) => cluster.node(id))
   await cluster.while(() => full.some(({ failure }) => failure === undefined))
   for (const node of full) {
     expect(node.failure).toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', reason: 'no_space' })
@@ -242,7 +241,7 @@ engineTest('loses no data when two of three disks fill up, and resumes once spac
 
 engineTest('close() settles all pending operations', async () => {
   const cluster = await TestCluster.start(1)
-  const node = cluster.nodes.get(1) as SimulatedNode<Put, number, Puts>
+  const node = cluster.node(1)
   let acked = 0
   for (let steps = 0; steps < 40; steps++) {
     const member = cluster.member(1)
@@ -268,17 +267,17 @@ engineTest('close() settles all pending operations', async () => {
 
 engineTest('rejects the store of another member', async () => {
   const cluster = await TestCluster.start(1)
-  const node = cluster.nodes.get(1)
-  node?.crash()
-  expect(await caught(node?.start({ id: 2 }))).toBeInstanceOf(IdentityMismatchError)
+  const node = cluster.node(1)
+  node.crash()
+  expect(await caught(node.start({ id: 2 }))).toBeInstanceOf(IdentityMismatchError)
 })
 
 engineTest('a sole member never serves a stale read, however soon after a restart it arrives', async () => {
   const cluster = await TestCluster.start(1)
   for (let steps = 0; steps < 20; steps++) {
     const count = await cluster.until(cluster.member(1).propose(put('a')))
-    cluster.nodes.get(1)?.crash()
-    await cluster.nodes.get(1)?.start()
+    cluster.node(1).crash()
+    await cluster.node(1).start()
     for (let step = 0; step < steps; step++) await cluster.step(false)
     expect(await cluster.until(cluster.member(1).read(() => cluster.machine(1).count))).toBe(count)
   }
@@ -299,9 +298,9 @@ engineTest('every member awaits a lazy thenable returned by apply', async () => 
 })
 
 engineTest('rejects a store with an older cluster format', async () => {
-  const node = (await TestCluster.start(1)).nodes.get(1)
+  const node = (await TestCluster.start(1)).node(1)
   const value = identityCodec.encode({ cluster: 'simulated', id: 1, storageId: 1, starts: 1, runIds: [1] })
-  node?.storage.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
-  node?.crash()
-  expect(await caught(node?.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })
+  node.storage.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
+  node.crash()
+  expect(await caught(node.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })
 })

@@ -40,6 +40,8 @@ engineTest('exports leadership, follower lag, proposal outcomes and failures', a
     expect(series.get(`leader_changes_total{${other}}`)).toBeGreaterThan(0)
     expect(series.get(`follower_lag_entries{${log},member="${3 - leader}"}`)).toBe(0)
     expect(series.get(`follower_lag_entries{${log},member="3"}`)).toBeGreaterThanOrEqual(3)
+    expect(series.get(`member_ready{${other}}`)).toBe(1)
+    expect(series.get(`member_unreachable_peers{${log}}`)).toBe(1)
     expect(series.get(`follower_lag_entries{${other},member="3"}`)).toBe(undefined)
   }, 60_000)
 

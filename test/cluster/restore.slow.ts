@@ -34,7 +34,7 @@ engineTest('bootstraps a cluster from a backup under a new name, then adds a mem
   const old = await Promise.all([1, 2, 3].map((id) => start(id, membership(1, 2, 3), 'old')))
   await old[0]?.member.propose({ key: 'a', value: 'b' })
   // The new cluster must not replay this membership change.
-  await old[0]?.member.members.add(4, `${addresses[12]}`)
+  await old[0]?.member.members.remove(3)
   const backup = join(home, 'backup')
   expect(await run(['backup', join(home, '1'), backup])).toMatchObject({ code: 0, stderr: '' })
   expect((await run(['inspect', backup])).stdout).toContain('cluster old, id 1')

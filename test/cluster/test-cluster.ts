@@ -1,10 +1,10 @@
 /** An in-process cluster without random faults. Simulated time advances only while a test waits. */
 import { setImmediate } from 'node:timers/promises'
-import { createRandom } from '../../failpoints/random.ts'
 import type { SimpleMachine } from '../../src/cluster/index.ts'
+import type { MemberChange } from '../../src/cluster/membership.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
 import { MemoryNetwork } from '../../src/simulation/memory-network.ts'
-import { SimulatedNode } from '../../src/simulation/node.ts'
+import { type NodeSettings, TestNode } from './test-node.ts'
 
 export interface Put {
   readonly key: string
@@ -37,13 +37,18 @@ export class Puts implements SimpleMachine<Put, number> {
   }
 }
 
+/** Returns a member list in which each address is the id. */
+export function addressesOf(...ids: readonly number[]): Map<number, string> {
+  return new Map(ids.map((id) => [id, `${id}`]))
+}
+
 export class TestCluster {
   readonly network = new MemoryNetwork({ manual: true })
-  readonly nodes = new Map<number, SimulatedNode<Put, number, Puts>>()
-  readonly #members: ReadonlyMap<number, string>
+  readonly nodes = new Map<number, TestNode>()
+  readonly #settings: NodeSettings
 
-  private constructor(ids: readonly number[]) {
-    this.#members = new Map(ids.map((id) => [id, `${id}`]))
+  constructor(founders: readonly number[], settings: NodeSettings = {}) {
+    this.#settings = { members: addressesOf(...founders), ...settings }
   }
 
   static async start(...ids: readonly number[]): Promise<TestCluster> {
@@ -52,29 +57,51 @@ export class TestCluster {
     return cluster
   }
 
-  async add(id: number, snapshotAfterBytes = 10_000): Promise<RunningMember<Put, number>> {
-    const node = new SimulatedNode<Put, number, Puts>({
-      id,
-      members: this.#members,
-      network: this.network,
-      machine: () => new Puts(),
-      random: createRandom(id, 'member'),
-      snapshotAfterBytes,
-    })
-    this.nodes.set(id, node)
-    return await node.start()
+  /** Starts a new node. `overrides` apply to its first run only. */
+  async add(id: number, overrides?: NodeSettings): Promise<RunningMember<Put, number>> {
+    this.nodes.set(id, new TestNode(id, this.network, () => ({ ...this.#settings, machine: new Puts() })))
+    return await this.node(id).start(overrides)
+  }
+
+  node(id: number): TestNode {
+    return this.nodes.get(id) as TestNode
   }
 
   member(id: number): RunningMember<Put, number> {
-    return this.nodes.get(id)?.member as RunningMember<Put, number>
+    return this.node(id).member
   }
 
   machine(id: number): Puts {
-    return this.nodes.get(id)?.machine as Puts
+    return this.node(id).machine
+  }
+
+  write(id: number, value = 'a'): Promise<number> {
+    return this.until(this.member(id).propose({ key: 'a', value }))
+  }
+
+  change(id: number, change: MemberChange): Promise<void> {
+    return this.until(this.member(id).change(change))
+  }
+
+  /** Waits until all nodes are ready, and returns them with the leader first. */
+  async ready(): Promise<[TestNode, TestNode, TestNode, ...TestNode[]]> {
+    const nodes = [...this.nodes.values()] as [TestNode, TestNode, TestNode]
+    await this.while(() => nodes.some(({ member }) => member.status.state !== 'ready'))
+    const rank = ({ member }: TestNode): number => Number(member.status.role !== 'leader')
+    return nodes.sort((a, b) => rank(a) - rank(b))
+  }
+
+  async ticks(count: number): Promise<void> {
+    for (let steps = 0; steps < 5 * count; steps++) await this.step(steps % 5 === 4)
+  }
+
+  /** Delivers messages until `work` settles, while the clock stands still. */
+  withoutTicks<T>(work: Promise<T>): Promise<T> {
+    return this.until(work, false)
   }
 
   /** Advances the simulation until `work` settles. */
-  async until<T>(work: Promise<T>): Promise<T> {
+  async until<T>(work: Promise<T>, isTicking = true): Promise<T> {
     let isSettled = false
     const settle = (): void => {
       isSettled = true
@@ -82,7 +109,7 @@ export class TestCluster {
     work.then(settle, settle)
     for (let steps = 0; !isSettled; steps++) {
       if (steps === 10_000) throw new Error('Timed out after 10,000 steps')
-      await this.step(steps % 5 === 4)
+      await this.step(isTicking && steps % 5 === 4)
     }
     return await work
   }

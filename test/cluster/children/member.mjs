@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { text } from 'node:stream/consumers'
 import { openMember } from 'holdfast/cluster'
 
-const [directory, id, members, address] = process.argv.slice(2)
+const { STATE_DIRECTORY: directory, MEMBER_ID: id, FOUNDERS: members, ADDRESS: address } = process.env
 
 let values = new Map()
 /** Numbers of the applied commands, in order. */
@@ -33,7 +33,7 @@ const member = await openMember({
 })
 
 const calls = {
-  write: ({ command, proposal }) => member.propose(command, { id: proposal }),
+  write: ({ command }) => member.propose(command, { idempotencyKey: `${command.number}` }),
   read: ({ key }) => member.read(() => values.get(key)),
   state: () =>
     member.read(() => ({
@@ -50,8 +50,8 @@ const calls = {
 process.on('message', async ({ call, kind, ...payload }) => {
   try {
     process.send({ call, result: await calls[kind](payload) })
-  } catch ({ code, message, id: proposal }) {
-    process.send({ call, error: { code, message, proposal } })
+  } catch ({ code, message }) {
+    process.send({ call, error: { code, message } })
   }
 })
 process.on('disconnect', () => process.exit())

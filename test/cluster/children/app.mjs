@@ -1,0 +1,28 @@
+/** The application behind the start script of docs/deploy.md: registers that the parent reaches over IPC. */
+import { json } from 'node:stream/consumers'
+
+let values = new Map()
+
+export const machine = {
+  apply: ({ key, value }) => void values.set(key, value),
+  save: () => [Buffer.from(JSON.stringify([...values]))],
+  async load(data) {
+    values = new Map(await json(data))
+  },
+}
+
+export function serve(member) {
+  const calls = {
+    write: ({ key, value }) => member.propose({ key, value }),
+    read: ({ key }) => member.read(() => values.get(key)),
+    ping: () => undefined,
+  }
+  process.on('message', async ({ call, kind, ...payload }) => {
+    try {
+      process.send({ call, result: await calls[kind](payload) })
+    } catch ({ code, message }) {
+      process.send({ call, error: { code, message } })
+    }
+  })
+  process.on('disconnect', () => process.exit())
+}

@@ -1,0 +1,71 @@
+/** Runs the start script of `docs/deploy.md` in real processes, and administers them as an operator would. */
+import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { expect, onTestFinished, vi } from 'vitest'
+import type { TlsIdentity } from '../../src/cluster/index.ts'
+import type { AdminStatus } from '../../src/cluster/internal.ts'
+import { run } from '../cli/command.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { MemberProcess } from './member-process.ts'
+
+export class Deployment {
+  readonly #home = temporaryDirectory()
+  readonly #founders: Record<number, string>
+  readonly #processes = new Map<number, MemberProcess>()
+
+  constructor(founders: Record<number, string>) {
+    const [, code = ''] =
+      /^```js service\.mjs\n(.*?)^```$/ms.exec(readFileSync('docs/deploy.md', 'utf8')) ?? []
+    this.#founders = founders
+    mkdirSync(join(this.#home, 'node_modules'))
+    symlinkSync(resolve('.'), join(this.#home, 'node_modules/holdfast'))
+    writeFileSync(join(this.#home, 'service.mjs'), code)
+    copyFileSync('test/cluster/children/app.mjs', join(this.#home, 'app.mjs'))
+  }
+
+  process(id: number): MemberProcess {
+    return this.#processes.get(id) as MemberProcess
+  }
+
+  start(id: number, address: string = this.process(id).options.address): MemberProcess {
+    const directory = join(this.#home, `node-${id}`)
+    const program = { path: join(this.#home, 'service.mjs'), env: { TLS_DIRECTORY: this.#home } }
+    const member = new MemberProcess({ id, address, directory, members: this.#founders, program })
+    onTestFinished(() => member.kill())
+    this.#processes.set(id, member)
+    member.start()
+    return member
+  }
+
+  /** Installs credentials, and has the running members reload them. */
+  async installTls({ key, cert, ca }: TlsIdentity): Promise<void> {
+    for (const [name, pem] of Object.entries({ 'tls.key': key, 'tls.crt': cert, 'ca.crt': ca }))
+      writeFileSync(join(this.#home, name), pem)
+    for (const member of [...this.#processes.values()].filter(({ isRunning }) => isRunning)) {
+      member.stderr = ''
+      member.signal('SIGHUP')
+      await vi.waitFor(() => expect(member.stderr).toContain('tls-reloaded'), 120_000)
+    }
+  }
+
+  /** Runs `holdfast COMMAND DIR ...` on member `id`, and requires it to succeed. */
+  async holdfast(command: string, id: number, ...words: readonly (string | number)[]): Promise<AdminStatus> {
+    const member = this.process(id)
+    const { stdout, ...outcome } = await run([
+      command,
+      member.options.directory,
+      ...words.map(String),
+      '--json',
+    ])
+    expect(outcome, `${command} ${words.join(' ')}: ${stdout}\n${member.stderr}`).toEqual({
+      code: 0,
+      stderr: '',
+    })
+    return JSON.parse(stdout)
+  }
+
+  async ready(id: number): Promise<AdminStatus> {
+    await this.process(id).request('ping')
+    return await vi.waitFor(() => this.holdfast('status', id), 120_000)
+  }
+}

@@ -1,0 +1,115 @@
+/** Handovers, stalls, and the limits that hold during them. */
+import { expect, vi } from 'vitest'
+import { InvalidArgumentError } from '../../src/base/index.ts'
+import { MemberTimeoutError, NoQuorumError, OverloadedError } from '../../src/cluster/index.ts'
+import { engineTest } from '../engines/engine-test.ts'
+import { caught, TestCluster } from './test-cluster.ts'
+
+const put = { key: 'a', value: 'a' }
+
+engineTest('close() hands over and finishes all requests without waiting for a tick', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const nodes = await cluster.ready()
+  const [leader, follower] = nodes
+  const calls = nodes.flatMap(({ member }) => [member.propose(put), member.read(() => 0)])
+  await cluster.withoutTicks(Promise.all([...calls, leader.member.close()]))
+  expect(await cluster.withoutTicks(follower.member.propose(put))).toBe(4)
+  expect({ ...leader.member.status }).toMatchObject({ state: 'stopped', role: 'follower', leader: undefined })
+})
+
+engineTest('whileLeading follows transfers with rising terms, and reports a failure', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [leader, next, third] = await cluster.ready()
+  const { term } = leader.member.status
+  const runs: { id: number; term: number; signal: AbortSignal }[] = []
+  const stops = [leader, next].map(({ id, member }) =>
+    member.whileLeading((lead) => runs.push({ id, ...lead })),
+  )
+  next.member.whileLeading(() => Promise.reject(new Error('bug')))
+  await cluster.until(third.member.transferLeadership(next.id))
+  await cluster.ready()
+  expect(runs.map((run) => [run.id, run.term, run.signal.aborted])).toEqual([
+    [leader.id, term, true],
+    [next.id, term + 1, false],
+  ])
+  expect(next.count('task-failed')).toBe(1)
+  for (const stop of stops) stop()
+  await cluster.until(next.member.transferLeadership(leader.id))
+  await cluster.ready()
+  expect(runs.map(({ signal }) => signal.aborted)).toEqual([true, true])
+  await expect(cluster.until(next.member.transferLeadership(9))).rejects.toThrow(InvalidArgumentError)
+})
+
+engineTest('a leader with a hung disk steps down, and recovers with the disk', async () => {
+  const cluster = new TestCluster([1, 2, 3], { blockingWrites: false })
+  for (const id of [1, 2, 3]) await cluster.add(id)
+  const [leader, follower] = await cluster.ready()
+  leader.disk.onCall = ({ syscall }) => (syscall === 'write' ? { kind: 'hang' } : undefined)
+  await cluster.write(follower.id)
+  await cluster.ticks(25)
+  expect(leader.member.status).toMatchObject({ role: 'follower', isStalled: true, state: 'catching-up' })
+  expect(await cluster.write(follower.id)).toBe(2)
+  leader.disk.onCall = undefined
+  leader.disk.resume()
+  await cluster.ready()
+  expect(await cluster.write(leader.id)).toBe(3)
+})
+
+engineTest('a leader with a hung machine steps down, and all of its calls end', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [{ member, machine, events }, follower] = await cluster.ready()
+  vi.spyOn(machine, 'apply').mockReturnValue(new Promise(() => undefined) as never)
+  await cluster.write(follower.id)
+  const callAll = (options: object) =>
+    Promise.all(
+      [
+        member.read(() => 0, options),
+        member.takeSnapshot(options),
+        member.transferLeadership(undefined, options),
+        member.change({ kind: 'remove', id: follower.id }, options),
+      ].map(caught),
+    )
+  const controller = new AbortController()
+  const aborted = callAll({ signal: controller.signal })
+  controller.abort('enough')
+  expect(await aborted).toEqual(Array(4).fill('enough'))
+  expect(await cluster.until(callAll({}))).toEqual([
+    expect.any(NoQuorumError),
+    ...Array(3).fill(expect.any(MemberTimeoutError)),
+  ])
+  expect(events).toContainEqual({ kind: 'step-down', reason: 'stalled', to: member.status.leader })
+  await expect(cluster.until(member.close())).rejects.toThrow(MemberTimeoutError)
+})
+
+engineTest(
+  'reads succeed on slow links with a longer election timeout, and overload is rejected',
+  async () => {
+    const cluster = new TestCluster([1, 2], {
+      electionTimeoutMs: 5000,
+      maxPendingBytes: 1024,
+      timeoutMs: 60_000,
+    })
+    for (const id of [1, 2]) await cluster.add(id)
+    // `until` ticks on every fifth step, so each message takes 1.2 seconds.
+    cluster.network.inject({ kind: 'delay', delaySteps: 60 })
+    await cluster.write(1)
+    const follower = cluster.member(3 - (cluster.member(1).status.leader ?? 0))
+    const errors = await cluster.until(Promise.all([1, 2, 3, 4].map(() => caught(follower.read(() => 0)))))
+    expect(errors).toEqual([undefined, undefined, undefined, expect.any(OverloadedError)])
+  },
+)
+
+engineTest('a member that is restarted in a loop on a full disk recovers once space is freed', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [leader, full] = await cluster.ready()
+  full.disk.capacityBytes = full.disk.usedBytes
+  await cluster.write(leader.id, 'x'.repeat(300_000))
+  for (let restarts = 0; restarts < 3; restarts++) {
+    await cluster.while(() => full.member.status.state !== 'stopped')
+    expect(full.failure).toMatchObject({ reason: 'no_space' })
+    await cluster.until(full.member.close())
+    await full.start()
+  }
+  full.disk.capacityBytes = Number.POSITIVE_INFINITY
+  expect(await cluster.write(full.id)).toBe(2)
+})

@@ -1,0 +1,128 @@
+/** Membership changes, and the catch-up of new members. */
+import { EventEmitter, once } from 'node:events'
+import { expect, vi } from 'vitest'
+import { InvalidArgumentError } from '../../src/base/index.ts'
+import { MemberRemovedError, MemberTimeoutError, QuorumLossError } from '../../src/cluster/index.ts'
+import { engineTest } from '../engines/engine-test.ts'
+import { caught, TestCluster } from './test-cluster.ts'
+
+engineTest('a member at a mistyped address stays a learner until the address is corrected', async () => {
+  const cluster = await TestCluster.start(1)
+  await cluster.add(2)
+  await expect(cluster.change(1, { kind: 'add', id: 2, address: 'typo' })).rejects.toThrow(MemberTimeoutError)
+  expect(cluster.member(1).status).toMatchObject({ state: 'ready', learners: [2], unreachable: [2] })
+  for (const change of [
+    { kind: 'add', id: 2, address: '2' },
+    { kind: 'update', id: 2, address: '1' },
+    { kind: 'update', id: 3, address: '3' },
+    { kind: 'remove', id: 1 },
+  ] as const)
+    await expect(cluster.change(1, change)).rejects.toThrow(InvalidArgumentError)
+  await cluster.change(1, { kind: 'update', id: 2, address: '2' })
+  await cluster.ready()
+  expect(await cluster.write(2)).toBe(1)
+})
+
+engineTest('rejects changes that need a member that has only just gone silent', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [leader, healthy, silent] = await cluster.ready()
+  cluster.network.inject({ kind: 'delay', from: silent.id, delaySteps: 1e6 })
+  await expect(cluster.change(leader.id, { kind: 'remove', id: healthy.id })).rejects.toThrow(QuorumLossError)
+  await expect(cluster.change(leader.id, { kind: 'update', id: healthy.id, address: 'x' })).rejects.toThrow(
+    QuorumLossError,
+  )
+  await cluster.change(healthy.id, { kind: 'remove', id: silent.id })
+  expect(await cluster.write(leader.id)).toBe(1)
+})
+
+engineTest('rejects the second of two concurrent removals that together lose the quorum', async () => {
+  const cluster = await TestCluster.start(1, 2, 3, 4)
+  const [leader, ...others] = await cluster.ready()
+  others.pop()?.crash()
+  const errors = await cluster.until(
+    Promise.all(others.map(({ id }) => caught(leader.member.change({ kind: 'remove', id })))),
+  )
+  expect(errors).toEqual([undefined, expect.any(QuorumLossError)])
+  expect(await cluster.write(leader.id)).toBe(1)
+})
+
+engineTest("a leader's removal of itself survives a power failure of both members", async () => {
+  const cluster = await TestCluster.start(1, 2)
+  const [leader, follower] = await cluster.ready()
+  await cluster.change(leader.id, { kind: 'remove', id: leader.id })
+  expect([leader.member.status.state, leader.failure]).toEqual(['removed', undefined])
+  await follower.restart()
+  await expect(leader.restart()).rejects.toThrow(MemberRemovedError)
+  expect(await cluster.write(follower.id)).toBe(1)
+})
+
+engineTest('a member that was removed while it was down finds out and stops', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [leader, removed] = await cluster.ready()
+  removed.crash()
+  await cluster.change(leader.id, { kind: 'remove', id: removed.id })
+  await removed.start()
+  await cluster.ticks(10)
+  expect(removed.events.at(-1)).toEqual({ kind: 'shutdown', reason: 'removed' })
+})
+
+engineTest('a voter that missed the commit of a change learns of it without a leader', async () => {
+  const cluster = await TestCluster.start(1, 2, 3, 4, 5)
+  const [leader, informed, unaware, ...others] = await cluster.ready()
+  const index = leader.storage.log.lastIndex + 1
+  void caught(leader.member.change({ kind: 'add', id: 6, address: '6' }))
+  while (unaware.storage.log.lastIndex < index) await cluster.step(false)
+  cluster.network.isolate(unaware.id)
+  await cluster.while(() => !informed.member.status.members.has(6))
+  for (const node of [leader, ...others]) node.crash()
+  expect(unaware.member.status.learners).toEqual([])
+  cluster.network.heal()
+  await cluster.ticks(30)
+  expect(unaware.member.status).toMatchObject({ leader: undefined, learners: [6] })
+})
+
+engineTest.each([
+  [1_000_000, 1],
+  [20_000, 2],
+])('with %i bytes of retention, a slow learner needs %i snapshots', async (maxRetainedLogBytes, installs) => {
+  const cluster = new TestCluster([1], { maxRetainedLogBytes })
+  const leader = await cluster.add(1)
+  await cluster.add(2)
+  const [machine, gate] = [cluster.machine(2), new EventEmitter()]
+  vi.spyOn(machine, 'load').mockImplementationOnce(async (data) => {
+    await once(gate, 'open')
+    await machine.load(data)
+  })
+  const added = leader.change({ kind: 'add', id: 2, address: '2' }, { timeoutMs: 100_000 })
+  await cluster.while(() => !cluster.member(2).status.isStalled)
+  for (let count = 0; count < 80; count++) {
+    await cluster.write(1, 'x'.repeat(1000))
+    await cluster.ticks(1)
+  }
+  gate.emit('open')
+  await cluster.until(added)
+  await cluster.until(cluster.member(2).read(() => undefined))
+  expect([machine.count, cluster.node(2).count('snapshot-installed')]).toEqual([80, installs])
+  for (let count = 0; count < 30; count++) await cluster.write(1, 'x'.repeat(1000))
+  await cluster.ticks(30)
+  for (const { storage } of cluster.nodes.values()) {
+    expect(storage.log.purgeBoundary.index).toBeGreaterThan(80)
+    expect(storage.snapshots.list().length).toBeLessThanOrEqual(2)
+  }
+})
+
+engineTest('replaces a corrupt snapshot after one failed transfer', async () => {
+  const cluster = await TestCluster.start(1)
+  const { member, disk, storage, events } = cluster.node(1)
+  await cluster.write(1)
+  await caught(cluster.until(member.change({ kind: 'add', id: 2, address: '2' }, { timeoutMs: 1000 })))
+  await cluster.until(member.takeSnapshot())
+  disk.flipBit(`/node/snapshots/${storage.snapshots.list()[0]?.id}/data`, 1, 0)
+  await cluster.add(2)
+  await cluster.ready()
+  expect(events.filter(({ kind }) => kind === 'snapshot-sent').map((event) => 'error' in event)).toEqual([
+    true,
+    false,
+  ])
+  expect(cluster.machine(2).count).toBe(1)
+})

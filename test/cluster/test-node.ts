@@ -1,0 +1,98 @@
+/** A member on a simulated disk, network and clock. */
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { createRandom } from '../../failpoints/random.ts'
+import type { MemberEvent, Transport } from '../../src/cluster/index.ts'
+import type { RunningMember } from '../../src/cluster/running-member.ts'
+import { type MemberSettings, startMember } from '../../src/cluster/start-member.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { EtcdRaftFactory } from '../../src/engines/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import type { MemoryNetwork } from '../../src/simulation/memory-network.ts'
+import type { Put, Puts } from './test-cluster.ts'
+
+export type NodeSettings = Partial<MemberSettings<Put, number>>
+
+export class TestNode {
+  readonly id: number
+  readonly failpoints: FailpointRegistry = new FailpointRegistry({ seed: 0 })
+  readonly events: MemberEvent[] = []
+  disk: SimulatedDisk = new SimulatedDisk()
+  /** The parts of the latest run. */
+  storage!: RaftStorage
+  machine!: Puts
+  member!: RunningMember<Put, number>
+  /** The last fatal error, if any. */
+  failure: unknown
+  readonly #network: MemoryNetwork
+  readonly #settings: () => NodeSettings & { machine: Puts }
+  readonly #random: () => number
+  readonly #engines = new EtcdRaftFactory()
+  #transport: Transport | undefined
+  #now = 0
+
+  constructor(id: number, network: MemoryNetwork, settings: () => NodeSettings & { machine: Puts }) {
+    this.id = id
+    this.#network = network
+    this.#settings = settings
+    this.#random = createRandom(id, 'member')
+  }
+
+  async start(overrides: NodeSettings = {}): Promise<RunningMember<Put, number>> {
+    const { id, failpoints, disk } = this
+    const settings = this.#settings()
+    this.storage = RaftStorage.open('/node', {
+      fileSystem: disk,
+      create: true,
+      segmentBytes: 65_536,
+      failpoints,
+    })
+    this.machine = settings.machine
+    this.#transport = this.#network.transport()
+    this.member = await startMember({
+      id,
+      cluster: 'simulated',
+      address: `${id}`,
+      members: new Map(),
+      storage: this.storage,
+      transport: this.#transport,
+      snapshotAfterBytes: 10_000,
+      startEngine: (options) => this.#engines.start({ ...options, now: () => 0 }),
+      runtime: {
+        // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
+        random: () => Math.floor(this.#random() * 2 ** 32),
+        now: () => this.#now,
+        wallTime: () => this.#now,
+      },
+      onEvent: (event) => this.events.push(event),
+      onFailed: (error) => {
+        this.failure = error
+      },
+      ...settings,
+      ...overrides,
+    })
+    return this.member
+  }
+
+  tick(): void {
+    this.#now += 100
+    this.member?.tick()
+  }
+
+  /** Cuts the power. The next start finds `disk`, by default the remains of the current one. */
+  crash(disk: SimulatedDisk = this.disk.crash()): void {
+    void this.#transport?.close()
+    this.member.simulateCrash()
+    this.storage.simulateCrash()
+    this.failpoints.disarmAll()
+    this.disk = disk
+  }
+
+  async restart(disk?: SimulatedDisk): Promise<void> {
+    this.crash(disk)
+    await this.start()
+  }
+
+  count(kind: MemberEvent['kind']): number {
+    return this.events.filter((event) => event.kind === kind).length
+  }
+}

@@ -118,7 +118,7 @@ export class Peers {
 
   greetAll(wantsReply = false): void {
     const { id, membership } = this.#context
-    for (const peer of new Set([...membership.members.keys(), ...this.#reachable]))
+    for (const peer of new Set([...membership.members.keys(), ...this.#contacts.keys()]))
       if (peer !== id) this.greet(peer, wantsReply)
     this.#dismissRemoved()
   }

@@ -126,3 +126,15 @@ engineTest('replaces a corrupt snapshot after one failed transfer', async () => 
   ])
   expect(cluster.machine(2).count).toBe(1)
 })
+
+engineTest('catches up from a leader outside its member list, even after a silent period', async () => {
+  const cluster = await TestCluster.start(1)
+  await cluster.add(2, { members: new Map() })
+  const added = cluster.member(1).change({ kind: 'add', id: 2, address: '2' })
+  while (cluster.member(2).status.clusterId === undefined) await cluster.step(false)
+  cluster.network.inject({ kind: 'delay', delaySteps: 1e6 })
+  await cluster.ticks(30)
+  cluster.network.heal()
+  await cluster.until(added)
+  expect(await cluster.write(2)).toBe(1)
+})

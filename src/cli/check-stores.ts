@@ -4,7 +4,7 @@ import { verifyBackupManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
-import { findInconsistency, needsExternalState } from './stores/nodes.ts'
+import { describeExternalState, findInconsistency, needsExternalState } from './stores/nodes.ts'
 import { type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
 import { manifestName } from './stores/walk-tree.ts'
 
@@ -66,7 +66,7 @@ export async function checkStores({ stores, nodes }: Capture, progress: Progress
     else if (node !== undefined && node.rebase === undefined && errors.length === 0) {
       if (needsExternalState(node))
         warnings.push(
-          'no state machine or snapshot here covers the purged entries: the node can start only with a state kept elsewhere',
+          `no state machine or snapshot here covers the purged entries: ${describeExternalState(node)}`,
         )
       else errors.push(...[findInconsistency(node)].filter(isIntegrityError))
     }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { symlinkSync } from 'node:fs'
 import { dirname, relative, sep } from 'node:path'
-import { flushDirectorySync, makeDirectoryDurable, markBackup, type Path } from '../files/index.ts'
+import { findOwner, flushDirectorySync, makeDirectoryDurable, markBackup, type Path } from '../files/index.ts'
 import { checkStores } from './check-stores.ts'
 import { type BackupInfo, verifyBackupManifest, writeManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
@@ -12,7 +12,15 @@ import { type Capture, withCapture } from './stores/capture.ts'
 import type { CutRequest } from './stores/engines.ts'
 import { findStores, type StoreLocation } from './stores/find-stores.ts'
 import type { Gap } from './stores/log-store.ts'
-import { assertSelfContained, findInconsistency, needsExternalState, usableRange } from './stores/nodes.ts'
+import {
+  assertSelfContained,
+  describeExternalState,
+  findInconsistency,
+  type NodeStores,
+  needsExternalState,
+  withExternalState,
+} from './stores/nodes.ts'
+import { planRepair } from './stores/repair.ts'
 import { formatIntegrityError, type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
 import { type Alias, manifestName } from './stores/walk-tree.ts'
 import { CliUsageError, InconclusiveError } from './usage-error.ts'
@@ -28,6 +36,8 @@ export interface CopyReport {
   readonly lost: readonly string[]
   /** Files that belong to no store, and were not copied. */
   readonly others: readonly string[]
+  /** Instructions for each node whose machine keeps a state that the copy does not include. */
+  readonly externalStates: readonly string[]
 }
 
 /**
@@ -50,6 +60,7 @@ export async function createBackup(
         `No log found in ${source}: check that its volume is mounted. To back up a store without a log, specify its own directory`,
       )
     assertStartable(capture, hasExternalState)
+    capture.nodes.forEach(assertExternalStateIsStill)
     await withStaging(source, target, async (staging) => {
       throwFirst([...(await copyAll(capture, staging, progress)).values()].flat())
       await verifyCopy(capture, staging, hasExternalState, progress)
@@ -60,7 +71,7 @@ export async function createBackup(
         progress,
       )
     })
-    return { lost: [], others: capture.others }
+    return { lost: [], ...describeUncopied(capture) }
   })
 }
 
@@ -100,7 +111,7 @@ export async function salvageStores(
         { hasExternalState, lost, gaps, aliases: [...capture.aliases, ...(inherited?.aliases ?? [])] },
         progress,
       )
-      return { lost, others: capture.others }
+      return { lost, ...describeUncopied(capture) }
     }),
   )
 }
@@ -122,7 +133,9 @@ export async function restoreBackup(
         if (info.lost.length === 0) return { newClusterAfterTerm }
         // The stores of a log that is lost entirely must not be attributed to another one.
         const isPaired = node.isPaired && Object.keys(info.gaps).length === capture.nodes.length
-        const range = usableRange({ ...node, isPaired }, info.gaps[storeKey(node.location)] ?? [])
+        const stores = { ...(info.hasExternalState ? withExternalState(node) : node), isPaired }
+        const { request: range, lost: losses } = planRepair(stores, info.gaps[storeKey(node.location)] ?? [])
+        lost.push(...losses.map((loss) => `${formatLocation(node.location)}: ${loss}`))
         const last = node.log.view.nextIndex - 1
         if (range.to <= last)
           lost.push(
@@ -133,7 +146,7 @@ export async function restoreBackup(
       throwFirst([...errors.values()].flat())
       await verifyCopy(capture, staging, info.hasExternalState, progress)
       for (const alias of info.aliases) restoreAlias(staging, alias)
-      return { lost, others: capture.others }
+      return { lost, ...describeUncopied(capture) }
     }),
   )
 }
@@ -179,6 +192,27 @@ function assertStartable({ nodes }: Capture, hasExternalState: boolean): void {
     if (!needsExternalState(node)) throwFirst([findInconsistency(node)].filter(isIntegrityError))
     else if (!hasExternalState) assertSelfContained(node)
   }
+}
+
+/**
+ * Rejects a running replica that depends on its own database. A copy of the database made before the backup
+ * can be older than the checkpoint, and one made afterward can be ahead of the log.
+ */
+function assertExternalStateIsStill(node: NodeStores): void {
+  if (!node.log.engine.replica || !needsExternalState(node) || !findOwner(node.location.directory)) return
+  throw new InconclusiveError(
+    `The node in ${node.location.directory} is running, so a separate copy of its database may not match this backup. Stop the node, or take a snapshot with member.snapshot() first`,
+  )
+}
+
+function describeUncopied({ nodes, others }: Capture): Omit<CopyReport, 'lost'> {
+  const externalStates = nodes.flatMap((node) => {
+    const name = formatLocation(node.location)
+    if (!node.rebase && needsExternalState(node)) return [`${name}: ${describeExternalState(node)}`]
+    if (node.states.length > 0 || !node.log.engine.replica?.checkpoint) return []
+    return [`${name}: start the restored node with an empty database, which it rebuilds from this copy`]
+  })
+  return { others, externalStates }
 }
 
 /** Uses `node:fs` directly, because only the real file system has symbolic links. */

@@ -7,7 +7,7 @@ import { formatInline, toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
 import { noProgress } from './progress.ts'
 import { findStores } from './stores/find-stores.ts'
-import { type IndexRange, isIntegrityError } from './stores/store.ts'
+import { type IndexRange, type Item, isIntegrityError } from './stores/store.ts'
 import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
@@ -37,7 +37,8 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
   }
   const lines = async function* (): AsyncIterable<string> {
     const range = from === undefined && to === undefined ? undefined : { from, to }
-    for await (const item of store.items(noProgress, range)) yield formatItem(item)
+    for await (const item of store.items(noProgress, range))
+      yield* (isIntegrityError(item) ? [item] : splitItem(item)).map(formatItem)
     yield* store.openErrors.map(formatItem)
   }
   await writeLines(lines())
@@ -45,4 +46,8 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
   if (!hasErrors) return exitCodes.success
   process.stderr.write('holdfast: some data is unreadable; run "holdfast verify" for details\n')
   return exitCodes.checkFailed
+}
+
+function splitItem({ parts = [{}], ...common }: Item): Item[] {
+  return parts.map((part) => ({ ...common, ...part }))
 }

@@ -11,7 +11,8 @@ import { noProgress, type Progress, withProgress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
 import { findStores } from './stores/find-stores.ts'
-import { assertSelfContained, coveredPosition, findInconsistency, usableRange } from './stores/nodes.ts'
+import { assertSelfContained, coveredPosition, findInconsistency, withExternalState } from './stores/nodes.ts'
+import { planRepair } from './stores/repair.ts'
 import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
@@ -94,14 +95,15 @@ async function planCut(
   const gaps = log.findGaps(progress)
   const mismatch = findInconsistency(node)
   const isStateAhead = mismatch instanceof ReplicaMismatchError && mismatch.kind === 'ahead'
+  const stores = hasExternalState ? withExternalState(node) : node
+  const { request: range, lost } = planRepair(stores, gaps)
   if (
     from === undefined &&
     gaps.length + log.openErrors.length + badSectors.errors().length === 0 &&
     !isStateAhead
   )
     throw new CliUsageError('The log is intact: specify the first entry to remove with --from')
-  const range = usableRange(node, gaps)
-  const covered = coveredPosition(node)
+  const covered = coveredPosition(stores)
   const lowest = Math.max(
     range.from,
     log.view.compactedIndex,
@@ -120,6 +122,7 @@ async function planCut(
     ...(cut.from > log.view.firstIndex
       ? [`It also purges the entries before ${cut.from}, which a state machine or snapshot covers.`]
       : []),
+    ...lost.map((loss) => `Warning: ${loss}.`),
   ])
   return cut
 }

@@ -2,5 +2,6 @@
 
 export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.ts'
 export { identityCodec, identityKey } from './identity.ts'
+export { reduceMembership } from './membership.ts'
 export { RunningMember } from './running-member.ts'
 export { type MemberSettings, startMember } from './start-member.ts'

@@ -16,7 +16,7 @@ import { matchingSnapshots } from './recovery.ts'
 import type { Awaitable, MachineSnapshot } from './state-machine.ts'
 
 /** The log metadata key of the index and cumulative log size at the last compaction. */
-const compactionKey = 'replica.compaction'
+export const replicaCompactionKey = 'replica.compaction'
 const retainedSnapshots = 2
 
 export interface CompactorDeps {
@@ -48,9 +48,8 @@ export class Compactor {
     const index = checkpoint ? decodeControlRecord(checkpoint, name).position.index : 0
     // A checkpoint ahead of the machine describes a state directory that was lost.
     if (index <= appliedIndex) this.#checkpointIndex = index
-    const compaction = log.metadata.getMeta(compactionKey)
-    const fields = compaction && new FieldReader(compaction)
-    if (fields) this.#lastCompaction = { index: fields.number(), logBytes: fields.number() }
+    const compaction = log.metadata.getMeta(replicaCompactionKey)
+    if (compaction) this.#lastCompaction = decodeCompaction(compaction)
   }
 
   /** The highest index that recovery does not need from the log (rule R3). */
@@ -152,7 +151,9 @@ export class Compactor {
     else await this.#snapshot()
     const index = this.coveredIndex
     this.#lastCompaction = { index, logBytes }
-    log.metadata.defer([{ kind: 'setMeta', key: compactionKey, value: encodeFields([index, logBytes]) }])
+    log.metadata.defer([
+      { kind: 'setMeta', key: replicaCompactionKey, value: encodeFields([index, logBytes]) },
+    ])
     const through = Math.min(previous, index)
     this.purge(Math.min(through, this.#deps.limitPurge(through, logBytes)))
     await this.#removeObsoleteSnapshots()
@@ -218,6 +219,11 @@ export class Compactor {
     await log.flush(0)
     for (const { id } of obsolete) await snapshots.remove(id)
   }
+}
+
+export function decodeCompaction(bytes: Uint8Array): { index: number; logBytes: number } {
+  const fields = new FieldReader(bytes)
+  return { index: fields.number(), logBytes: fields.number() }
 }
 
 /** Returns whether a write failed without any effect, so that it can be retried. */

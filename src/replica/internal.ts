@@ -1,4 +1,10 @@
 /** Stored formats, for the `holdfast` command. Not part of the public API. */
-export { decodeControlRecord, replicaCheckpointKey } from './control-state.ts'
+export { decodeCompaction, replicaCompactionKey } from './compactor.ts'
+export {
+  type ControlRecord,
+  ControlState,
+  decodeControlRecord,
+  replicaCheckpointKey,
+} from './control-state.ts'
 export { decodeEnvelope } from './envelope.ts'
-export { replicaStoreIdKey } from './recovery.ts'
+export { replicaStoreIdKey, staleStateError } from './recovery.ts'

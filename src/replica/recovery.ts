@@ -65,8 +65,12 @@ export async function recoverControlState(
   }
   assertConsistent(log, stored ?? { index: 0, term: 0 }, unusable)
   if (stored === undefined) return new ControlState(settings)
-  const detail = `the state at index ${stored.index} is older than the last checkpoint, and no snapshot covers the gap. Restore the current state directory, or rebuild this node`
-  throw new ReplicaMismatchError('gap', log.name, stored.index + 1, detail)
+  throw staleStateError(log.name, stored.index)
+}
+
+export function staleStateError(log: string, index: number): ReplicaMismatchError {
+  const detail = `the state at index ${index} is older than the last checkpoint, and no snapshot covers the gap. Restore the current state directory, or rebuild this node`
+  return new ReplicaMismatchError('gap', log, index + 1, detail)
 }
 
 /** Replays entries from the newest control record up to `stored`, without calling the machine. */

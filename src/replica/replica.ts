@@ -98,7 +98,9 @@ export class Replica<C, R> {
     const { disk } = settings.machine
     let opened: { close(): unknown } | undefined
     try {
-      const stored = await disk?.open({ storeId: await loadStoreId(settings) })
+      // Every log gets an ID, because the `holdfast` command recognizes a replica's entries by its presence.
+      const storeId = await loadStoreId(settings)
+      const stored = await disk?.open({ storeId })
       opened = disk
       if (disk)
         for (const field of ['index', 'term', 'time'] as const)

@@ -6,6 +6,9 @@
  * unless the node has meanwhile purged past them. The first view is then advanced to their position, like the
  * log of a follower that installs a snapshot. Either way, everything committed before the capture is
  * included.
+ *
+ * A replica also needs a control record at or before its state, but the log keeps only the latest one. If the
+ * node writes a checkpoint during the capture, the record comes from the first view.
  */
 
 import { type Path, readLockFile } from '../../files/index.ts'
@@ -15,6 +18,7 @@ import type { CutRequest } from './engines.ts'
 import { type DiscoveredStores, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
 import { LogOnDisk } from './log-store.ts'
 import {
+  canReplay,
   coveredPosition,
   findInconsistency,
   groupIntoNodes,
@@ -97,16 +101,40 @@ async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStor
 }
 
 function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][number] {
-  if (earlier.view.firstIndex === node.log.view.firstIndex) return node
+  const checkpointIndex = ({ engine }: LogOnDisk) => engine.replica?.checkpoint?.position.index
+  const isSameStart = earlier.view.firstIndex === node.log.view.firstIndex
+  if (isSameStart && checkpointIndex(earlier) === checkpointIndex(node.log)) return node
   if (node.states.length + node.snapshots.length === 0) return { ...node, log: earlier }
   if (!node.isPaired) return { ...node, isRacing: true }
   if (!isGap(findInconsistency(node))) return node
+  if (node.log.engine.replica) return reconcileReplica(node, earlier)
   const older = { ...node, log: earlier }
   const start = earlier.engine.positions?.purgeBoundary.index
   if (start === undefined) return { ...node, isRacing: true }
   return (coveredPosition(older)?.index ?? -1) < start
     ? node
     : { ...older, rebase: usableRange(older, [], true) }
+}
+
+function reconcileReplica(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][number] {
+  const { view, engine } = node.log
+  const { positions, replica } = earlier.engine
+  const [state] = node.states
+  if (
+    state &&
+    replica?.checkpoint &&
+    engine.positions &&
+    canReplay(engine.positions, replica.checkpoint.position, state)
+  )
+    return {
+      ...node,
+      rebase: { from: view.firstIndex, to: view.nextIndex, checkpoint: replica.checkpoint.bytes },
+    }
+  // The first view cannot be advanced to the state, because the entries in between determine its control record.
+  const covered = coveredPosition(node)
+  const isCovered =
+    covered && positions && (covered.index < positions.purgeBoundary.index || positions.contains(covered))
+  return isCovered ? { ...node, log: earlier } : { ...node, isRacing: true }
 }
 
 function hasSuspectRunningStore({ stores, nodes }: Capture): boolean {

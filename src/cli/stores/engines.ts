@@ -2,6 +2,7 @@
 
 import { CorruptionError } from '../../base/index.ts'
 import { identityCodec, identityKey } from '../../cluster/internal.ts'
+import { createCborCodec } from '../../codec/index.ts'
 import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
@@ -20,8 +21,10 @@ import {
   type RaftState,
   raftMetaKeys,
 } from '../../raft/internal.ts'
-import { decodeEnvelope } from '../../replica/internal.ts'
-import { type Item, isIntegrityError, tryRead } from './store.ts'
+import type { ReplicaEntry } from '../../replica/index.ts'
+import { readMeta } from './read-meta.ts'
+import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
+import { type Item, isIntegrityError } from './store.ts'
 
 export interface CutRequest {
   readonly from: number
@@ -30,6 +33,19 @@ export interface CutRequest {
   readonly base?: LogId | undefined
   /** Prepares the log to start a new cluster, in a term above this one. */
   readonly newClusterAfterTerm?: number | undefined
+  /** An index that a state or snapshot proves to be committed. */
+  readonly minCommitted?: number | undefined
+  /** A control record that replaces the replica's checkpoint. */
+  readonly checkpoint?: Uint8Array | undefined
+}
+
+/** A log in a state machine's numbering. */
+export interface LogPositions extends LogTermView {
+  /** Returns the log's own index of the entry that follows `applied`. */
+  indexAfter(applied: LogId): number
+  /** Returns whether the log is known to hold the committed entry `id`, or to start right after it. */
+  contains(id: LogId): boolean
+  toEntry(entry: LogEntry): ReplicaEntry
 }
 
 export interface EngineAdapter {
@@ -39,13 +55,15 @@ export interface EngineAdapter {
   readonly summary: Readonly<Record<string, () => unknown>>
   /** Whether every index within the bounds must have an entry. */
   readonly isDense: boolean
-  /** The log's bounds in a state machine's numbering. Absent for a plain log. */
-  readonly positions?: LogTermView & { indexAfter(applied: LogId): number }
+  /** Absent for a plain log. */
+  readonly positions?: LogPositions
+  readonly replica?: ReplicaRecords | undefined
   /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
   readonly hasOwnSnapshot?: boolean
   readonly raft?: RaftState & { readonly isClusterMember: boolean }
   /** @throws {CorruptionError} If the entry contradicts the metadata. */
   validate(entry: LogEntry): void
+  /** Throws an integrity error if a replica could not decode the entry. */
   item(entry: LogEntry): Item
   /** Adjusts the metadata to a log that has only the requested range, whose entries are `kept`. */
   cut(request: CutRequest, kept: Iterable<LogEntry | CorruptionError>): LogCut
@@ -86,12 +104,20 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   const boundary = { index: boundaryIndex, term: term(boundaryIndex) }
   const lastIndex = Math.max(0, view.nextIndex - 1)
   const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms: metadata.terms, lastIndex }
-  const decodeContent = (value: Uint8Array): Item =>
-    owner ? decodeProposalItem(entryData(value)) : { data: entryData(value) }
+  const replica = readReplicaRecords(view)
+  const toEntry = ({ index, value }: LogEntry): ReplicaEntry => {
+    const { term = 0, kind } = decodeEntryHeader(value) ?? {}
+    return { index, term, data: kind === 'noop' ? new Uint8Array() : entryData(value) }
+  }
+  const decodeContent = (entry: LogEntry): Item =>
+    replica
+      ? decodeReplicaEntry(toEntry(entry).data, view.name, entry.index)
+      : { data: entryData(entry.value) }
   return {
     kind: 'Raft storage',
     prefix: 'raft.',
     isDense: true,
+    replica,
     raft: { ...state, isClusterMember: owner !== undefined },
     positions: {
       name: view.name,
@@ -99,6 +125,8 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       lastIndex,
       term,
       indexAfter: ({ index }) => index + 1,
+      contains: (id) => boundary.index <= id.index && id.index <= lastIndex && term(id.index) === id.term,
+      toEntry,
     },
     summary: {
       term: () => vote.currentTerm,
@@ -107,7 +135,7 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       firstIndex: () => boundary.index + 1,
       lastEntry: () => ({ index: lastIndex, term: term(lastIndex) }),
       boundary: () => boundary,
-      [owner ? 'lastMembershipChange' : 'members']: () => newestConfig(view, decodeContent),
+      [replica ? 'lastMembershipChange' : 'members']: () => newestConfig(view, decodeContent),
     },
     validate({ index, value }) {
       const found = decodeEntryHeader(value)?.term
@@ -117,10 +145,7 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
         found === undefined ? 'is not a Raft entry' : `has term ${found}, expected ${term(index)}`
       throw new CorruptionError({ log: view.name, index }, `entry ${index} ${problem}`)
     },
-    item({ index, value }) {
-      const header = decodeEntryHeader(value)
-      return { index, ...header, ...(owner && header?.kind === 'noop' ? undefined : decodeContent(value)) }
-    },
+    item: (entry) => ({ index: entry.index, ...decodeEntryHeader(entry.value), ...decodeContent(entry) }),
     cut({ from, to, base = boundary, newClusterAfterTerm }, kept) {
       const terms: LogId[] = []
       for (const entry of kept) {
@@ -151,8 +176,14 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
 function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   const storage = new PaxosStorage<unknown>(view)
   const common = plain(view)
+  const replica = readReplicaRecords(view)
+  const decidedIndex = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, view.nextIndex)
   return {
     ...common,
+    ...(replica && {
+      replica,
+      item: ({ index, value }) => ({ index, ...decodeReplicaEntry(paxosEntryData(value), view.name, index) }),
+    }),
     kind: 'Paxos storage',
     prefix: 'paxos.',
     hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
@@ -162,6 +193,8 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       lastIndex: view.nextIndex,
       term: () => 0,
       indexAfter: ({ index }) => index,
+      contains: ({ index }) => view.firstIndex <= index && index <= Math.max(decidedIndex, view.firstIndex),
+      toEntry: ({ index, value }) => ({ index: index + 1, term: 0, data: paxosEntryData(value) }),
     },
     summary: {
       promise: () => storage.getPromise(),
@@ -171,25 +204,17 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       stopSign: () => storage.getStopsign(),
       snapshotBytes: () => view.getMeta(paxosKeys.snapshot)?.length,
     },
-    cut({ from, to, base = noLogId }) {
+    cut({ from, to, base = noLogId, minCommitted = base.index }) {
       const compactedIndex = Math.max(view.compactedIndex, base.index)
       const end = Math.max(to, compactedIndex)
       const meta = new Map<string, Uint8Array | undefined>()
-      if (end < view.nextIndex || base.index > 0 || salvaged) {
-        const decided = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, end)
-        meta.set(paxosKeys.decidedIdx, encodeNumber(Math.max(decided, base.index)))
-      }
+      if (end < view.nextIndex || minCommitted > 0 || salvaged)
+        meta.set(paxosKeys.decidedIdx, encodeNumber(Math.min(Math.max(decidedIndex, minCommitted), end)))
       // A stop sign follows the last entry, so remove it if that entry is removed.
       if (end < view.nextIndex) meta.set(paxosKeys.stopsign, undefined)
       return { from, to, compactedIndex, meta }
     },
   }
-}
-
-/** Treats a corrupt value as absent. The store reports it separately. */
-function readMeta<T>(view: LogView, key: string, decode: (bytes: Uint8Array) => T): T | undefined {
-  const bytes = tryRead(() => view.getMeta(key))
-  return bytes === undefined || isIntegrityError(bytes) ? undefined : decode(bytes)
 }
 
 /** A commit index saved after a lost commit may refer to entries that the lost commit replaced. */
@@ -199,20 +224,25 @@ function readCommitIndex(view: LogView, key: string, salvaged: CorruptLog | unde
   return decodeNumber(salvaged.lastCertain.meta.get(key) ?? encodeNumber(0))
 }
 
-/** Decodes an entry written by `holdfast/cluster`. */
-function decodeProposalItem(data: Uint8Array): Item {
-  const { session, sequence, proposals } = decodeEnvelope(data, 'log')
-  return { proposal: `${session}-${sequence}`, data: proposals[0]?.payload }
+const cbor = createCborCodec<unknown>()
+/** Every CBOR encoding of bytes starts at or above this, and a replica's entry starts below it. */
+const cborByteString = 0x40
+
+/** Returns a replica's entry, whether the storage uses `bytesCodec` or its default CBOR codec. */
+function paxosEntryData(value: Uint8Array): Uint8Array {
+  const decoded = (value[0] ?? 0) < cborByteString ? value : cbor.decode(value)
+  return decoded instanceof Uint8Array ? decoded : value
 }
 
 const entriesPerStep = 1000
 
 /** Searches backwards in blocks, because the log reads much faster forwards. */
-function newestConfig(view: LogView, decodeContent: (value: Uint8Array) => Item): Item | undefined {
+function newestConfig(view: LogView, decodeContent: (entry: LogEntry) => Item): Item | undefined {
   for (let to = view.nextIndex; to > view.firstIndex; to -= entriesPerStep) {
     let found: Item | undefined
     for (const { index, value } of view.entries(Math.max(0, to - entriesPerStep), to))
-      if (decodeEntryHeader(value)?.kind === 'config') found = { index, ...decodeContent(value) }
+      if (decodeEntryHeader(value)?.kind === 'config')
+        found = { index, data: decodeContent({ index, value }).data }
     if (found !== undefined) return found
   }
   return undefined

@@ -1,4 +1,5 @@
 /** Adapts a journal or LMDB log to the {@link Store} interface. */
+
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
@@ -15,6 +16,7 @@ import {
 import type { Progress } from '../progress.ts'
 import { type CutRequest, detectEngine, type EngineAdapter } from './engines.ts'
 import { scanEntries } from './entries.ts'
+import { cutReplicaRecords, replicaPrefix, summarizeReplica } from './replica-records.ts'
 import {
   type IndexRange,
   type IntegrityError,
@@ -73,9 +75,14 @@ export class LogOnDisk implements Store {
   summary(): ReturnType<Store['summary']> {
     const { view, engine } = this
     const { entries, sizeBytes, usedBytes } = view.stats()
-    const others = view.metaKeys().filter((key) => engine.prefix === '' || !key.startsWith(engine.prefix))
+    const isInterpreted = (key: string): boolean =>
+      engine.prefix !== '' &&
+      (key.startsWith(engine.prefix) ||
+        (key.startsWith(replicaPrefix) && !isIntegrityError(tryRead(() => view.getMeta(key)))))
+    const others = view.metaKeys().filter((key) => !isInterpreted(key))
     return {
       ...readSummary(engine.summary),
+      ...(engine.replica && summarizeReplica(engine.replica)),
       entries,
       fileBytes: sizeBytes,
       usedBytes,
@@ -86,7 +93,7 @@ export class LogOnDisk implements Store {
   *items(progress: Progress, range?: IndexRange): Generator<Item | IntegrityError> {
     for (const found of scanEntries(this.view, this.engine, range)) {
       progress.advance(1)
-      yield isIntegrityError(found) ? found : this.engine.item(found)
+      yield isIntegrityError(found) ? found : tryRead(() => this.engine.item(found))
     }
     if (range !== undefined) return
     yield* this.corruptMetadata()
@@ -114,7 +121,11 @@ export class LogOnDisk implements Store {
   /** Plans a cut. By default it keeps every entry, and only makes the metadata agree with them. */
   planCut(request: Partial<CutRequest> = {}): LogCut {
     const complete = { from: this.view.firstIndex, to: this.view.nextIndex, ...request }
-    return this.engine.cut(complete, scanEntries(this.view, this.engine, complete))
+    const { replica, raft } = this.engine
+    const cut = this.engine.cut(complete, scanEntries(this.view, this.engine, complete))
+    if (replica === undefined) return cut
+    const records = cutReplicaRecords(replica, raft ? cut.to - 1 : cut.to, request.checkpoint)
+    return { ...cut, meta: new Map([...cut.meta, ...records]) }
   }
 
   async copyTo(

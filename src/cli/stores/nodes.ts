@@ -4,11 +4,12 @@ import { join, sep } from 'node:path'
 import { ReplicaMismatchError } from '../../base/index.ts'
 import { assertConsistent, isInstallPending, type LogId, type SnapshotInfo } from '../../raft/index.ts'
 import { assertRaftStateIntact, classifySnapshot, noLogId } from '../../raft/internal.ts'
+import { staleStateError } from '../../replica/internal.ts'
 import { InconclusiveError } from '../usage-error.ts'
-import type { CutRequest, EngineAdapter } from './engines.ts'
+import type { CutRequest, LogPositions } from './engines.ts'
 import type { StoreLocation } from './find-stores.ts'
 import { type Gap, LogOnDisk } from './log-store.ts'
-import { type IntegrityError, type Store, tryRead } from './store.ts'
+import { type AppliedState, type IntegrityError, type Store, tryRead } from './store.ts'
 
 export interface OpenStore {
   readonly location: StoreLocation
@@ -19,22 +20,22 @@ export interface NodeStores {
   readonly location: StoreLocation
   readonly log: LogOnDisk
   /** The applied positions of the state machines that may belong to the log. */
-  readonly states: readonly LogId[]
+  readonly states: readonly AppliedState[]
   readonly snapshots: readonly SnapshotInfo[]
   /** Whether `states` and `snapshots` certainly belong to this log. Only then may it be cut to match. */
   readonly isPaired: boolean
 }
 
 /**
- * Assigns state machines and snapshot stores to logs. No store records which log it belongs to, so only the
- * directory tree can decide. If it is ambiguous, a store is assigned to all candidate logs, which stay
- * unpaired.
+ * Assigns state machines and snapshot stores to logs. A replica's state records the ID of its log. For other
+ * stores, only the directory tree can decide. Where it does not, a store is shared among the candidates, which
+ * are left unpaired.
  */
 export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
   const logs = stores.filter(({ location }) => location.role === 'log')
   const companions = stores
     .filter(({ location }) => location.role !== 'log')
-    .map((open) => ({ ...open, owners: candidateOwners(open.location, logs) }))
+    .map((open) => ({ ...open, owners: candidateOwners(open.location, recordedOwners(open, logs)) }))
   const exclusive = (log: OpenStore, role: StoreLocation['role']) =>
     companions.filter(
       ({ location, owners }) => location.role === role && owners.length === 1 && owners[0] === log,
@@ -58,13 +59,23 @@ export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
     const [state, snapshot] = [assign(open, 'state'), assign(open, 'snapshots')]
     const states = state.stores.flatMap(({ store }) => store.applied ?? [])
     const snapshots = snapshot.stores.flatMap(({ store }) => store.snapshots ?? [])
-    // Snapshot indexes have a known meaning only under Raft or under a state machine.
+    // Snapshot indexes have a known meaning only under Raft, a replica or a state machine.
     const isUnderstood =
-      log.engine.raft !== undefined || (log.engine.positions !== undefined && states.length > 0)
+      (log.engine.raft ?? log.engine.replica) !== undefined ||
+      (log.engine.positions !== undefined && states.length > 0)
     return [
       { location, log, states, snapshots, isPaired: isUnderstood && state.isCertain && snapshot.isCertain },
     ]
   })
+}
+
+/** Returns the logs with the ID that a state has recorded, or all logs if there are none. */
+function recordedOwners({ store: { applied } }: OpenStore, logs: readonly OpenStore[]): readonly OpenStore[] {
+  const owners = logs.filter(
+    ({ store }) =>
+      applied?.storeId && store instanceof LogOnDisk && store.engine.replica?.storeId === applied.storeId,
+  )
+  return owners.length > 0 ? owners : logs
 }
 
 /** Returns the Raft or Paxos logs closest in the directory tree, and any plain log at least as close. */
@@ -80,24 +91,60 @@ function candidateOwners({ relativePath, role }: StoreLocation, logs: readonly O
   return logs.filter((log) => sharedComponents(log) >= nearest)
 }
 
-function positionsOf({ store }: OpenStore): EngineAdapter['positions'] {
+function positionsOf({ store }: OpenStore): LogPositions | undefined {
   return store instanceof LogOnDisk ? store.engine.positions : undefined
 }
 
 /** Returns the error that the node would fail to start with, if any. */
-export function findInconsistency({
-  log,
-  states,
-  snapshots,
-  isPaired,
-}: NodeStores): IntegrityError | undefined {
-  const { raft, positions, hasOwnSnapshot } = log.engine
-  if (positions === undefined || (!raft && states.length === 0 && (hasOwnSnapshot || snapshots.length > 0)))
-    return undefined
-  const mismatchAt = (at: LogId): IntegrityError | undefined =>
-    tryRead(() => assertConsistent(positions, at)) ?? undefined
+export function findInconsistency(node: NodeStores): IntegrityError | undefined {
+  const { raft, positions, replica } = node.log.engine
+  if (positions === undefined) return undefined
   const internal = raft && tryRead(() => assertRaftStateIntact(raft))
   if (internal) return internal
+  if (replica === undefined) return findStorageMismatch(node, positions)
+  // Without a state that is known to be its own, the node may also start with an empty one.
+  const states = node.isPaired && node.states.length > 0 ? node.states : [undefined, ...node.states]
+  const errors = states.map(
+    (state) => tryRead(() => assertReplicaRecovers(node, positions, state)) ?? undefined,
+  )
+  return errors.includes(undefined) ? undefined : errors[0]
+}
+
+/** Follows the decisions of `Replica.open`, without replaying entries or restoring a snapshot. */
+function assertReplicaRecovers(
+  { log, snapshots }: NodeStores,
+  positions: LogPositions,
+  state: AppliedState | undefined,
+): void {
+  const { storeId, checkpoint } = log.engine.replica ?? {}
+  if (state?.storeId && storeId && state.storeId !== storeId) {
+    const detail = `the state belongs to the log with ID ${state.storeId}, but this log has ID ${storeId}. Use the state directory of this node`
+    throw new ReplicaMismatchError('cluster', positions.name, undefined, detail)
+  }
+  const applied = state ?? noLogId
+  const hasSnapshot = snapshots.some((info) => info.control !== undefined && positions.contains(info))
+  if (applied.index >= positions.purgeBoundary.index || !hasSnapshot) assertConsistent(positions, applied)
+  if (!hasSnapshot && !canReplay(positions, checkpoint?.position ?? noLogId, applied))
+    throw staleStateError(positions.name, applied.index)
+}
+
+/** Returns whether the control state at `applied` follows from the log and the record at `checkpoint`. */
+export function canReplay({ purgeBoundary }: LogPositions, checkpoint: LogId, applied: LogId): boolean {
+  return (
+    purgeBoundary.index === 0 ||
+    (purgeBoundary.index <= checkpoint.index && checkpoint.index <= applied.index)
+  )
+}
+
+/** Checks a node that uses Raft or Paxos storage without a replica. */
+function findStorageMismatch(
+  { log, states, snapshots, isPaired }: NodeStores,
+  positions: LogPositions,
+): IntegrityError | undefined {
+  const { raft, hasOwnSnapshot } = log.engine
+  if (!raft && states.length === 0 && (hasOwnSnapshot || snapshots.length > 0)) return undefined
+  const mismatchAt = (at: LogId): IntegrityError | undefined =>
+    tryRead(() => assertConsistent(positions, at)) ?? undefined
   const [applied] = states
   if (applied === undefined || !isPaired) {
     const canStart =
@@ -118,9 +165,10 @@ export function isGap(error: IntegrityError | undefined): boolean {
 
 /** Returns whether the node can start only with a state that its application keeps somewhere else. */
 export function needsExternalState(node: NodeStores): boolean {
+  const { replica } = node.log.engine
   return (
     (node.states.length === 0 || !node.isPaired) &&
-    !node.log.engine.raft?.isClusterMember &&
+    (replica === undefined || replica.checkpoint !== undefined) &&
     isGap(findInconsistency(node))
   )
 }
@@ -128,11 +176,26 @@ export function needsExternalState(node: NodeStores): boolean {
 /** @throws {InconclusiveError} If the node {@link needsExternalState}. */
 export function assertSelfContained(node: NodeStores): void {
   if (!needsExternalState(node)) return
+  const advice = node.log.engine.replica
+    ? 'If the machine keeps its own database, take a snapshot with member.snapshot() first. Or stop the node, copy the database yourself, and'
+    : 'If the application manages its own state,'
   throw new InconclusiveError(
     `The log in "${node.location.relativePath}" starts at entry ${node.log.view.firstIndex}, and no state machine or ` +
       "snapshot in the directory is known to cover the earlier entries. Specify a directory with all of the node's " +
-      'stores. If the application manages its own state, pass --external-state to backup, salvage or truncate',
+      `stores. ${advice} pass --external-state to backup, salvage or truncate`,
   )
+}
+
+/** Describes the state that a node needs if it {@link needsExternalState}. */
+export function describeExternalState({ log: { engine } }: NodeStores): string {
+  const from = engine.replica?.checkpoint?.position ?? engine.positions?.purgeBoundary
+  return `the node can start only with a state kept elsewhere, whose applied index is from ${from?.index} to ${engine.positions?.lastIndex}`
+}
+
+/** Represents a replica's own database by the last checkpoint, which the database is known to include. */
+export function withExternalState(node: NodeStores): NodeStores {
+  const checkpoint = node.log.engine.replica?.checkpoint
+  return checkpoint && node.states.length === 0 ? { ...node, states: [checkpoint.position] } : node
 }
 
 /** Returns the highest position covered by the node's state machine or snapshots. */

@@ -1,10 +1,19 @@
 import { createHash } from 'node:crypto'
 import { SnapshotError } from '../../base/index.ts'
 import { hasCode, type Path } from '../../files/index.ts'
-import { type SnapshotFile, SnapshotStore } from '../../raft/index.ts'
+import { type SnapshotFile, type SnapshotInfo, SnapshotStore } from '../../raft/index.ts'
+import { decodeControlRecord } from '../../replica/internal.ts'
 import { listSnapshotDirectories, StagedDirectory, stripStateSuffix } from '../../snapshots/index.ts'
 import type { Progress } from '../progress.ts'
-import { type IntegrityError, isIntegrityError, type Store, tryReadAsync } from './store.ts'
+import { summarizeControl } from './replica-records.ts'
+import {
+  type IntegrityError,
+  isIntegrityError,
+  type ReportFields,
+  type Store,
+  tryRead,
+  tryReadAsync,
+} from './store.ts'
 
 const chunkBytes = 1024 * 1024
 
@@ -22,22 +31,22 @@ export function openSnapshots(directory: Path): Store {
     openErrors,
     summary: () => ({
       snapshots: list.length,
-      newest: newest && { index: newest.index, term: newest.term },
+      newest: newest && tryRead(() => describePosition(newest)),
       members: newest?.membership && { index: newest.index, data: newest.membership },
       fileBytes,
     }),
     async *items(progress) {
       for (const file of files) {
-        const { id, index, term, bytes, createdAt, membership } = file.info
+        const { id, bytes, createdAt, membership } = file.info
         const error = await tryReadAsync(() => readVerified(file, progress))
-        yield error ?? {
-          index,
-          term,
-          fileBytes: bytes,
-          createdAt: new Date(createdAt).toISOString(),
-          id,
-          data: membership,
-        }
+        yield error ??
+          tryRead(() => ({
+            ...describePosition(file.info),
+            fileBytes: bytes,
+            createdAt: new Date(createdAt).toISOString(),
+            id,
+            data: membership,
+          }))
       }
     },
     async copyTo(target, progress) {
@@ -49,6 +58,10 @@ export function openSnapshots(directory: Path): Store {
       for (const file of files) void file.close()
     },
   }
+}
+
+function describePosition({ id, index, term, control }: SnapshotInfo): ReportFields {
+  return control ? summarizeControl(decodeControlRecord(control, id)) : { index, term }
 }
 
 function pinSnapshots(directory: Path): { files: SnapshotFile[]; openErrors: IntegrityError[] } {

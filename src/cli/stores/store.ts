@@ -4,6 +4,14 @@ import type { Path } from '../../files/index.ts'
 import type { LogId, SnapshotInfo } from '../../raft/index.ts'
 import type { Progress } from '../progress.ts'
 
+/** The position of an on-disk state machine. */
+export interface AppliedState extends LogId {
+  readonly time: number
+  readonly revision: number
+  /** The ID of the replica's log, if the state has recorded one. */
+  readonly storeId?: string | undefined
+}
+
 /** A point-in-time view of any kind of store. */
 export interface Store {
   /** A label such as "Raft storage". */
@@ -16,7 +24,7 @@ export interface Store {
   readonly openErrors: readonly IntegrityError[]
   readonly discardedTail?: DiscardedTail | undefined
   /** A state machine's last applied entry. */
-  readonly applied?: LogId
+  readonly applied?: AppliedState
   readonly snapshots?: readonly SnapshotInfo[]
   /** Returns the fields that `inspect` prints. An unreadable value is an {@link IntegrityError}. */
   summary(): ReportFields
@@ -53,6 +61,8 @@ export type ReportFields = Readonly<Record<string, unknown>>
 /** An entry, a snapshot or a key. `data` is the payload that is passed to the decoder. */
 export interface Item extends ReportFields {
   readonly data?: Uint8Array | undefined
+  /** The proposals of an entry, which `dump` prints on separate lines. */
+  readonly parts?: readonly Item[] | undefined
 }
 
 /** A half-open range of log indexes. */

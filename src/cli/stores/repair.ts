@@ -1,0 +1,75 @@
+/** Plans the cut after which a damaged node can start. */
+import { reduceMembership } from '../../cluster/internal.ts'
+import { type ControlRecord, ControlState, decodeControlRecord } from '../../replica/internal.ts'
+import type { CutRequest, LogPositions } from './engines.ts'
+import { scanEntries } from './entries.ts'
+import type { Gap } from './log-store.ts'
+import { coveredPosition, type NodeStores, usableRange } from './nodes.ts'
+import { type AppliedState, isIntegrityError } from './store.ts'
+
+interface RepairPlan {
+  readonly request: CutRequest
+  /** Descriptions of anything lost apart from the entries outside the range. */
+  readonly lost: readonly string[]
+}
+
+/**
+ * Chooses the usable range of the log. A replica resumes from its on-disk state only with a control record
+ * between the start of that range and the state, so one is rebuilt if none is left.
+ */
+export function planRepair(node: NodeStores, gaps: readonly Gap[]): RepairPlan {
+  const { replica, positions } = node.log.engine
+  const request = { ...usableRange(node, gaps), minCommitted: coveredPosition(node)?.index }
+  const [state] = node.states
+  if (!replica || !positions || !state || !node.isPaired) return { request, lost: [] }
+  const boundary = (request.base ?? positions.purgeBoundary).index
+  const [record] = node.snapshots
+    .flatMap(({ control }) => (control ? [decodeControlRecord(control, positions.name)] : []))
+    .concat(replica.checkpoint ? [decodeControlRecord(replica.checkpoint.bytes, positions.name)] : [])
+    .filter(({ position }) => position.index <= state.index)
+    .sort((a, b) => b.position.index - a.position.index)
+  const recordIndex = record?.position.index ?? 0
+  if (state.index < boundary || recordIndex >= boundary) return { request, lost: [] }
+  const { checkpoint, isExact } = rebuildCheckpoint(node, positions, state, record)
+  const loss =
+    `the state includes entries ${recordIndex + 1} to ${state.index}, but some of their idempotency keys, ` +
+    'upgrades and membership changes may be lost, so a retried command can be applied again'
+  return { request: { ...request, checkpoint }, lost: isExact ? [] : [loss] }
+}
+
+/** Replays the readable entries after `record`, and takes the position from the state. */
+function rebuildCheckpoint(
+  { log: { view, engine } }: NodeStores,
+  { name, indexAfter, toEntry }: LogPositions,
+  state: AppliedState,
+  record: ControlRecord | undefined,
+): { checkpoint: Uint8Array; isExact: boolean } {
+  let isExact = true
+  const reduce = (current: Uint8Array | undefined, change: Uint8Array, index: number) => {
+    if (engine.raft?.isClusterMember) return current && reduceMembership(current, change, index)
+    // Another engine's reducer is unknown here, so assume the default one.
+    isExact = false
+    return change
+  }
+  const control = new ControlState(
+    { name, clusterId: record?.clusterId ?? '', initialMembership: undefined, reduceMembership: reduce },
+    record,
+  )
+  const skipTo = (index: number): void => {
+    if (index > control.position.index) isExact = false
+    control.skipTo({ ...control.position, index })
+  }
+  for (const found of scanEntries(view, engine, {
+    from: indexAfter(control.position),
+    to: indexAfter(state),
+  })) {
+    if (isIntegrityError(found)) continue
+    const entry = toEntry(found)
+    skipTo(entry.index - 1)
+    control.advance(entry)
+  }
+  skipTo(state.index)
+  const { term, time, revision } = state
+  control.skipTo({ ...control.position, term, time, revision })
+  return { checkpoint: control.encode(), isExact }
+}

@@ -33,13 +33,33 @@ groups:
           runbook_url: docs/operate.md#holdfastcorruption
 
       - alert: HoldfastSnapshotsFail
-        expr: holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint", reason!~"injected|invalid|corrupt"} < 86400
+        expr: holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint|replica_checkpoint", reason!~"injected|invalid|corrupt"} < 86400
         labels:
           severity: warning
         annotations:
           summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} failed ({{ $labels.reason }})"
-          description: No attempt has succeeded since. Without snapshots, the log grows until the disk is full.
+          description: No attempt has succeeded since. The log may grow until the disk is full.
           runbook_url: docs/operate.md#holdfastsnapshotsfail
+
+      - alert: HoldfastApplyStuck
+        expr: holdfast_replica_lag_entries > 0 and changes(holdfast_replica_applied_index[2m]) == 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: The state machine of {{ $labels.log }} on {{ $labels.instance }} makes no progress
+          description: "{{ $value }} committed entries are waiting to be applied."
+          runbook_url: docs/operate.md#holdfastapplystuck
+
+      - alert: HoldfastUpgradeStuck
+        expr: holdfast_machine_supported_version > holdfast_machine_version
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: Machine version {{ $value }} of {{ $labels.log }} on {{ $labels.instance }} is not in force
+          description: Another member is stopped or still runs older code.
+          runbook_url: docs/operate.md#holdfastupgradestuck
 
       - alert: HoldfastUnreachable
         expr: up == 0 and on (job, instance) max_over_time(holdfast_start_time_seconds[1d])

@@ -293,3 +293,37 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 11m
+  - name: fires for a machine that hangs but not for one that is busy
+    interval: 1m
+    input_series:
+      - series: 'holdfast_replica_lag_entries{job="node", instance="a:1", log="cluster-1"}'
+        values: 50x30
+      - series: 'holdfast_replica_applied_index{job="node", instance="a:1", log="cluster-1"}'
+        values: 0+100x10 1000x9 1100+100x9
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - labels: '{alertname="HoldfastApplyStuck"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 23m
+  - name: fires for an upgrade that does not finish within an hour
+    interval: 1m
+    input_series:
+      - series: 'holdfast_machine_supported_version{job="node", instance="a:1", log="cluster-1"}'
+        values: 2x80
+      - series: 'holdfast_machine_version{job="node", instance="a:1", log="cluster-1"}'
+        values: 1x70 2x9
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - labels: '{alertname="HoldfastUpgradeStuck"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 75m

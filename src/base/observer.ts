@@ -146,12 +146,13 @@ export interface StateOpenEvent extends LogEvent {
 export interface ApplyEvent extends LogEvent {
   readonly durationMs: number
   readonly appliedIndex: number
-  /** The number of entries per result code. */
-  readonly results: ReadonlyMap<string, number>
+  /** The number of commands in the batch, excluding duplicates. */
+  readonly commands: number
 }
 
 export interface ApplyFailureEvent extends LogEvent {
-  readonly durationMs: number
+  /** Whether the replica retries the batch. Otherwise it stops. */
+  readonly isRetried: boolean
   readonly reason: FailureReason
   readonly error: unknown
 }
@@ -162,7 +163,7 @@ export interface CollectEvent extends LogEvent {
 }
 
 export interface InstallEvent extends LogEvent {
-  /** The time from the start of verification until the new state is active. */
+  /** The time taken to restore the machine, excluding the transfer. */
   readonly durationMs: number
   readonly bytes: number
 }
@@ -188,6 +189,14 @@ export interface StateCheckpointFailureEvent extends LogEvent {
 export interface ReplicaStats {
   readonly committedIndex: number
   readonly appliedIndex: number
+  /** The index of the last checkpoint, or `undefined` for an in-memory machine. */
+  readonly checkpointIndex: number | undefined
+  /** The machine version in force. */
+  readonly version: number
+  /** The newest machine version that this replica's code implements. */
+  readonly supportedVersion: number
+  /** The approximate memory held by pending proposals. */
+  readonly pendingBytes: number
   readonly hasFailed: boolean
 }
 
@@ -196,7 +205,14 @@ export interface ReplicaOpenEvent extends LogEvent {
   readonly stats: () => ReplicaStats
 }
 
-export interface ReplicaFailureEvent extends LogEvent {
+export interface ReplicaCheckpointEvent extends LogEvent {
+  /** The applied index at which the machine was synced. */
+  readonly index: number
+  readonly durationMs: number
+}
+
+export interface CompactionFailureEvent extends LogEvent {
+  readonly operation: 'snapshot' | 'checkpoint'
   readonly reason: FailureReason
   readonly error: unknown
 }
@@ -280,17 +296,9 @@ export interface StoreObserver {
   onSnapshotFailure?(event: SnapshotFailureEvent): void
   /** Called after a state machine has been opened and recovered. */
   onStateOpen?(event: StateOpenEvent): void
-  /** Called after a batch has been applied and is visible to reads. */
-  onApply?(event: ApplyEvent): void
-  /** Called when a batch fails or is rejected. No part of the batch is visible. */
-  onApplyFailure?(event: ApplyFailureEvent): void
   /** Called after expired keys are removed, either separately or as part of a batch. */
   onCollect?(event: CollectEvent): void
-  /** Called after a snapshot from another replica has been activated. */
-  onInstall?(event: InstallEvent): void
-  /** Called when a snapshot from another replica cannot be installed. */
-  onInstallFailure?(event: InstallFailureEvent): void
-  /** Called after a state machine writes a checkpoint, which makes earlier journal records obsolete. */
+  /** Called after the key-value store writes a checkpoint, which makes earlier journal records obsolete. */
   onCheckpoint?(event: StateCheckpointEvent): void
   /** Called when a checkpoint fails. The journal keeps growing until a later checkpoint succeeds. */
   onCheckpointFailure?(event: StateCheckpointFailureEvent): void
@@ -298,10 +306,18 @@ export interface StoreObserver {
   onStateClose?(event: CloseEvent): void
   /** Called after a replica has been opened. `event.log` is the name of its log. */
   onReplicaOpen?(event: ReplicaOpenEvent): void
-  /** Called when a replica's state machine fails with a recoverable error. The replica retries the batch. */
-  onReplicaStall?(event: ReplicaFailureEvent): void
-  /** Called when an automatic snapshot, or the purge that follows it, fails. */
-  onReplicaSnapshotFailure?(event: ReplicaFailureEvent): void
+  /** Called after a replica has applied a batch to its machine. */
+  onApply?(event: ApplyEvent): void
+  /** Called when a replica cannot read, decode or apply a batch. */
+  onApplyFailure?(event: ApplyFailureEvent): void
+  /** Called after a replica has restored its machine from a received snapshot. */
+  onInstall?(event: InstallEvent): void
+  /** Called when a replica cannot restore its machine from a received snapshot. The replica stops. */
+  onInstallFailure?(event: InstallFailureEvent): void
+  /** Called after a replica has synced its on-disk machine and recorded a checkpoint in the log. */
+  onReplicaCheckpoint?(event: ReplicaCheckpointEvent): void
+  /** Called when a replica's snapshot or checkpoint fails, or the purge that follows it. */
+  onCompactionFailure?(event: CompactionFailureEvent): void
   /** Called when a replica closes, including by `simulateCrash()`. This is its last event. */
   onReplicaClose?(event: CloseEvent): void
   /** Called after a cluster member has been opened. `event.log` is the name of its log. */

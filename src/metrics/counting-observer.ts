@@ -37,15 +37,24 @@ export function createCountingObserver(countersFor: (event: LogEvent) => LogCoun
       countersFor(event).stores.state.opened(event)
       countersFor(event).recordRecovery(event.discardedTail)
     },
-    onApplyFailure: failed('apply'),
-    onInstall: (event) => countersFor(event).recordSuccess('install'),
-    onInstallFailure: failed('install'),
     onCheckpoint: (event) => countersFor(event).recordSuccess('checkpoint'),
     onCheckpointFailure: failed('checkpoint'),
     onStateClose: (event) => countersFor(event).stores.state.closed(event),
     onReplicaOpen: (event) => countersFor(event).stores.replica.opened(event),
-    onReplicaStall: failed('apply'),
-    onReplicaSnapshotFailure: failed('snapshot'),
+    onApply: (event) => {
+      const counters = countersFor(event)
+      counters.appliedCommands += event.commands
+      counters.applySeconds += event.durationMs / 1000
+    },
+    onApplyFailure: failed('apply'),
+    onInstall: (event) => {
+      countersFor(event).installs += 1
+      countersFor(event).recordSuccess('install')
+    },
+    onInstallFailure: failed('install'),
+    onReplicaCheckpoint: (event) => countersFor(event).recordSuccess('replica_checkpoint'),
+    onCompactionFailure: (event) =>
+      failed(event.operation === 'snapshot' ? 'snapshot' : 'replica_checkpoint')(event),
     onReplicaClose: (event) => countersFor(event).stores.replica.closed(event),
     onMemberOpen: (event) => countersFor(event).stores.member.opened(event),
     onProposal: (event) => countersFor(event).recordProposal(event),

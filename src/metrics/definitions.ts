@@ -165,6 +165,55 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Entries committed but not yet applied.',
     read: ({ committedIndex, appliedIndex }) => Math.max(0, committedIndex - appliedIndex),
   }),
+  replicaGauge({
+    name: 'replica_applied_index',
+    aggregator: 'max',
+    help: 'Index of the last entry that the replica applied.',
+    read: ({ appliedIndex }) => appliedIndex,
+  }),
+  replicaGauge({
+    name: 'replica_checkpoint_index',
+    aggregator: 'min',
+    help: 'Index of the last checkpoint of an on-disk machine. A restart reads the entries after it.',
+    read: ({ checkpointIndex }) => checkpointIndex,
+  }),
+  replicaGauge({
+    name: 'replica_pending_bytes',
+    aggregator: 'sum',
+    help: 'Approximate memory held by pending proposals, which maxPendingBytes limits.',
+    read: ({ pendingBytes }) => pendingBytes,
+  }),
+  replicaGauge({
+    name: 'machine_version',
+    aggregator: 'min',
+    help: 'Machine version in force.',
+    read: ({ version }) => version,
+  }),
+  replicaGauge({
+    name: 'machine_supported_version',
+    aggregator: 'max',
+    help: 'Newest machine version that the running code implements.',
+    read: ({ supportedVersion }) => supportedVersion,
+  }),
+  {
+    ...counter('applied_commands_total'),
+    help: 'Commands applied, excluding duplicates. Includes those replayed at startup.',
+    collect: collectPerLog(({ stores, appliedCommands }) =>
+      stores.replica.isExported ? appliedCommands : undefined,
+    ),
+  },
+  {
+    ...counter('apply_seconds_total'),
+    help: 'Time spent applying batches, in seconds. A rate near 1 means that the machine limits throughput.',
+    collect: collectPerLog(({ stores, applySeconds }) =>
+      stores.replica.isExported ? applySeconds : undefined,
+    ),
+  },
+  {
+    ...counter('installs_total'),
+    help: 'Snapshots from other replicas that were restored into the machine.',
+    collect: collectPerLog(({ stores, installs }) => (stores.replica.isExported ? installs : undefined)),
+  },
   {
     ...gauge('member_role', 'sum', ['log', 'role']),
     help: "1 for the member's current role: leader, follower, candidate or precandidate.",

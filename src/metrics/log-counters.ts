@@ -15,7 +15,15 @@ import { RecentMaximum } from './recent-maximum.ts'
 import { StoreTracker } from './store-tracker.ts'
 
 /** The values of the `op` label. */
-export type FailedOperation = 'open' | 'write' | 'read' | 'apply' | 'snapshot' | 'install' | 'checkpoint'
+export type FailedOperation =
+  | 'open'
+  | 'write'
+  | 'read'
+  | 'apply'
+  | 'snapshot'
+  | 'install'
+  | 'checkpoint'
+  | 'replica_checkpoint'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -60,6 +68,9 @@ export class LogCounters {
   appendedEntries = 0
   appendedBytes = 0
   snapshots = 0
+  installs = 0
+  appliedCommands = 0
+  applySeconds = 0
   discardedTails = 0
   discardedTailBytes = 0
 
@@ -129,7 +140,7 @@ export class LogCounters {
    * Clears the last failure time of `op`. Writes are excluded, because the next write would hide the failure
    * before a scrape saw it.
    */
-  recordSuccess(op: 'snapshot' | 'install' | 'checkpoint'): void {
+  recordSuccess(op: 'snapshot' | 'install' | 'checkpoint' | 'replica_checkpoint'): void {
     for (const failures of this.failures.values()) if (failures.op === op) failures.lastAtMs = undefined
   }
 }

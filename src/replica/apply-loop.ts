@@ -126,7 +126,7 @@ export class ApplyLoop {
     try {
       for (let sliceEnd = runtime.now() + sliceMs; !this.#stopError && !this.#stall; ) {
         const { index } = this.#applied
-        if (this.#prepared) await this.#apply(this.#prepared)
+        if (this.#prepared) await this.#applyNext()
         else if (this.#tasks.length > 0) await this.#tasks.shift()?.run()
         else if (index >= this.#committedIndex) break
         else if (runtime.now() >= sliceEnd)
@@ -134,12 +134,27 @@ export class ApplyLoop {
         else if (index < log.purgeBoundary.index) await this.#restore()
         // Rule R1: the machine must not get ahead of the log that survives a power failure.
         else if (index >= log.durableIndex) await log.flush(0)
-        else this.#prepared = this.#prepare(Math.min(this.#committedIndex, log.durableIndex))
+        else await this.#applyNext()
       }
     } catch (error) {
       this.#deps.onFailed(error)
     }
     this.#running = undefined
+  }
+
+  async #applyNext(): Promise<void> {
+    try {
+      this.#prepared ??= this.#prepare(Math.min(this.#committedIndex, this.#settings.log.durableIndex))
+      await this.#apply(this.#prepared)
+    } catch (error) {
+      this.#reportFailure(error, false)
+      throw error
+    }
+  }
+
+  #reportFailure(error: unknown, isRetried: boolean): void {
+    const { name, observer } = this.#settings
+    notify(() => observer.onApplyFailure?.({ log: name, isRetried, reason: reasonOf(error), error }))
   }
 
   #prepare(lastIndex: number): PreparedBatch {
@@ -151,6 +166,7 @@ export class ApplyLoop {
 
   async #apply({ effects, through }: PreparedBatch): Promise<void> {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
+    const startedAt = runtime.now()
     let results: readonly unknown[]
     try {
       // Without the commit index, a restart would resume with an outdated membership or version.
@@ -163,7 +179,7 @@ export class ApplyLoop {
     } catch (error) {
       if (!isRecoverable(error)) throw error
       this.#stall = { error, retryAt: runtime.now() + stallRetryMs }
-      notify(() => observer.onReplicaStall?.({ log: name, reason: reasonOf(error), error }))
+      this.#reportFailure(error, true)
       return this.#resumeReads()
     }
     const expected = through.revision - this.#applied.revision
@@ -175,6 +191,14 @@ export class ApplyLoop {
     hitFailpoint('replica.apply.after')
     this.#prepared = undefined
     this.#applied = through
+    notify(() =>
+      observer.onApply?.({
+        log: name,
+        appliedIndex: through.index,
+        commands: expected,
+        durationMs: runtime.now() - startedAt,
+      }),
+    )
     if (!this.#stopError) this.#deps.onBatch(effects, results)
     this.#resumeReads()
   }

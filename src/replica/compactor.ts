@@ -1,5 +1,6 @@
 /** Writes checkpoints and snapshots, and deletes the log entries and snapshots that they make obsolete. */
 import {
+  type CompactionFailureEvent,
   HoldfastError,
   notify,
   PurgeRefusedError,
@@ -57,6 +58,10 @@ export class Compactor {
     return Math.max(this.#checkpointIndex, this.newestSnapshot()?.index ?? 0)
   }
 
+  get checkpointIndex(): number {
+    return this.#checkpointIndex
+  }
+
   /** Resolves when no snapshot is reading from the machine. */
   get machineReleased(): Promise<unknown> {
     return this.#writing
@@ -82,7 +87,7 @@ export class Compactor {
       const info = await this.#snapshot()
       await this.#removeObsoleteSnapshots()
       return info
-    })
+    }, 'snapshot')
   }
 
   /** Cleans up in the background after a received snapshot was restored. */
@@ -94,10 +99,11 @@ export class Compactor {
 
   /** Syncs an on-disk machine and records the control state. The caller must exclude concurrent batches. */
   async checkpoint(control: ControlState): Promise<void> {
-    const { machine, log, hitFailpoint } = this.#settings
+    const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const { index } = control.position
     if (machine.disk === undefined || index === this.#checkpointIndex) return
     this.#checkpointAttemptIndex = index
+    const startedAt = runtime.now()
     // Rule R2: sync before writing the record, so that it is never ahead of the machine's durable state.
     const record = control.encode()
     hitFailpoint('replica.checkpoint.captured')
@@ -106,6 +112,7 @@ export class Compactor {
     log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }])
     this.#checkpointIndex = index
     hitFailpoint('replica.checkpoint.written')
+    notify(() => observer.onReplicaCheckpoint?.({ log: name, index, durationMs: runtime.now() - startedAt }))
   }
 
   purge(index: number): void {
@@ -127,7 +134,10 @@ export class Compactor {
     return matchingSnapshots(this.#settings).filter(({ id }) => !this.#settings.snapshots.isKnownCorrupt(id))
   }
 
-  #enqueue<T>(task: () => Promise<T>): Promise<T> {
+  #enqueue<T>(
+    task: () => Promise<T>,
+    operation: CompactionFailureEvent['operation'] = this.#settings.machine.disk ? 'checkpoint' : 'snapshot',
+  ): Promise<T> {
     const { observer, name } = this.#settings
     this.#queued += 1
     const result = this.#queue.then(task).finally(() => {
@@ -135,7 +145,7 @@ export class Compactor {
     })
     this.#queue = result.catch((error) => {
       if (this.#isStopped) return
-      notify(() => observer.onReplicaSnapshotFailure?.({ log: name, reason: reasonOf(error), error }))
+      notify(() => observer.onCompactionFailure?.({ log: name, operation, reason: reasonOf(error), error }))
       if (!isRecoverable(error) && !(error instanceof SnapshotError)) this.#deps.onFailed(error)
     })
     return result

@@ -391,7 +391,7 @@ export class Replica<C, R> {
   }
 
   async #catchUp(): Promise<void> {
-    const { log, name, observer } = this.#settings
+    const { log, name, observer, machine, version } = this.#settings
     this.committed(log.committedIndex)
     await this.#loop.idle()
     if (this.#failure) throw this.#failure.cause
@@ -399,6 +399,10 @@ export class Replica<C, R> {
     const stats = () => ({
       committedIndex: this.#loop.committedIndex,
       appliedIndex: this.applied.index,
+      checkpointIndex: machine.disk && this.#compactor.checkpointIndex,
+      version: this.applied.version,
+      supportedVersion: version,
+      pendingBytes: this.pendingBytes,
       hasFailed: this.#failure !== undefined,
     })
     notify(() => observer.onReplicaOpen?.({ log: name, stats }))

@@ -1,0 +1,84 @@
+// A bank in a replicated SQLite database. The three members share a process here only for brevity.
+// Usage: npm install && node main.mjs
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { openMember } from 'holdfast/cluster'
+import { RaftStorage } from 'holdfast/raft'
+import { SqliteMachine } from './sqlite-machine.mjs'
+
+const port = Number(process.env.PORT ?? 8080)
+const members = Object.fromEntries([1, 2, 3].map((id) => [id, `127.0.0.1:${port + id}`]))
+const home = mkdtempSync(join(tmpdir(), 'holdfast-sqlite-'))
+const print = (line) => process.stdout.write(`${line}\n`)
+
+const bank = {
+  schema: `
+    CREATE TABLE accounts (name TEXT PRIMARY KEY, balance INTEGER NOT NULL CHECK (balance >= 0)) STRICT;
+    CREATE TABLE transfers (
+      id INTEGER PRIMARY KEY,
+      time INTEGER NOT NULL,
+      source TEXT NOT NULL REFERENCES accounts,
+      target TEXT NOT NULL REFERENCES accounts,
+      amount INTEGER NOT NULL CHECK (amount > 0)
+    ) STRICT`,
+  procedures: {
+    openAccount(database, { name, balance }) {
+      database.prepare('INSERT INTO accounts VALUES (?, ?)').run(name, balance)
+    },
+    transfer(database, { from, to, amount }, { revision, time }) {
+      const add = database.prepare('UPDATE accounts SET balance = balance + ? WHERE name = ?')
+      add.run(amount, to)
+      add.run(-amount, from)
+      database.prepare('INSERT INTO transfers VALUES (?, ?, ?, ?, ?)').run(revision, time, from, to, amount)
+      return revision
+    },
+  },
+}
+
+async function start(id) {
+  const machine = new SqliteMachine(join(home, `bank-${id}.db`), bank)
+  let commandCount = 0
+  const member = await openMember({
+    directory: join(home, `node-${id}`),
+    id,
+    members,
+    machine,
+    timeoutMs: 60_000,
+    observer: { onApply: ({ commands }) => (commandCount += commands) },
+  })
+  const report = async (title) => {
+    const rows = await member.read(() => machine.database.prepare('SELECT * FROM accounts ORDER BY name').all())
+    const balances = rows.map(({ name, balance }) => `${name} ${balance}`).join(', ')
+    print(`${title}: ${balances}. Commands applied since its start: ${commandCount}`)
+  }
+  return { member, report }
+}
+
+// In production, run `npx holdfast init` once per member instead.
+for (const id of [1, 2, 3]) RaftStorage.open(join(home, `node-${id}`), { create: true }).close()
+let [first, second, third] = await Promise.all([1, 2, 3].map(start))
+const transfer = ({ member }, amount, idempotencyKey) =>
+  member.propose({ procedure: 'transfer', args: { from: 'ada', to: 'grace', amount } }, { idempotencyKey })
+
+for (const name of ['ada', 'grace'])
+  await first.member.propose({ procedure: 'openAccount', args: { name, balance: 100 } })
+print(`Paid invoice 1 with transfer ${(await transfer(first, 30, 'invoice 1')).value}`)
+print(`A retry on member 2 returns transfer ${(await transfer(second, 30, 'invoice 1')).value}`)
+print(`An overdraft is rolled back: ${(await transfer(second, 500, 'invoice 2')).error}`)
+await third.report('Member 3')
+
+await third.member.close()
+await transfer(first, 5, 'invoice 3')
+third = await start(3)
+await third.report('Member 3 after a restart')
+
+// `holdfast backup` cannot copy the database, but it copies this snapshot of it.
+await third.member.snapshot()
+await third.member.close()
+rmSync(join(home, 'bank-3.db'))
+third = await start(3)
+await third.report('Member 3 after losing its database')
+
+await Promise.all([first, second, third].map(({ member }) => member.close()))
+rmSync(home, { recursive: true })

@@ -1,0 +1,99 @@
+// An on-disk state machine for SQLite. The database stores its applied position in the same transaction as
+// each batch, so a restarted member resumes from there instead of rebuilding the database.
+import { createReadStream } from 'node:fs'
+import { open, rename, rm, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import Database from 'better-sqlite3'
+
+export class SqliteMachine {
+  /** The connection. Query it only inside `member.read`, because a restore replaces it. */
+  database
+  #path
+  #schema
+  #procedures
+
+  /**
+   * @param schema SQL that creates the tables of an empty database.
+   * @param procedures Functions `(database, args, at)` by name. The command `{ procedure, args }` runs one
+   *   atomically. They must be deterministic: use `at.time` instead of `datetime('now')`, and no `random()`.
+   */
+  constructor(path, { schema, procedures }) {
+    this.#path = path
+    this.#schema = schema
+    this.#procedures = new Map(Object.entries(procedures))
+  }
+
+  disk = {
+    open: () => {
+      this.#connect()
+      return this.database.prepare('SELECT "index", term, time FROM applied').get()
+    },
+    sync: () => {
+      const [{ busy }] = this.database.pragma('wal_checkpoint(FULL)')
+      if (busy) throw new Error(`Cannot sync ${this.#path}: close the other connections to it`)
+    },
+    close: () => void this.database.close(),
+  }
+
+  applyBatch(commands, { index, term, time }) {
+    return this.database.transaction(() => {
+      this.database.prepare('UPDATE applied SET "index" = ?, term = ?, time = ?').run(index, term, time)
+      return commands.map(({ command, ...at }) => this.#call(command, at))
+    })()
+  }
+
+  async snapshot() {
+    const copy = `${this.#path}.outgoing`
+    await rm(copy, { force: true })
+    await this.database.backup(copy)
+    return {
+      data: { [Symbol.asyncIterator]: () => createReadStream(copy)[Symbol.asyncIterator]() },
+      release: () => rm(copy),
+    }
+  }
+
+  /** The image includes its applied position, so one rename replaces both atomically. */
+  async restore(data) {
+    const copy = `${this.#path}.incoming`
+    await writeFile(copy, data)
+    await fsync(copy)
+    // Remove the old write-ahead log durably first, or SQLite could replay it into the new file.
+    this.database.pragma('journal_mode = DELETE')
+    this.database.close()
+    await fsync(dirname(this.#path))
+    await rename(copy, this.#path)
+    await fsync(dirname(this.#path))
+    this.#connect()
+  }
+
+  #connect() {
+    const database = new Database(this.#path)
+    this.database = database
+    database.pragma('journal_mode = WAL')
+    // Commits need no fsync, because the replica replays lost ones from its log.
+    database.pragma('synchronous = NORMAL')
+    if (database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'applied'").get()) return
+    database.transaction(() => {
+      database.exec('CREATE TABLE applied AS SELECT 0 AS "index", 0 AS term, 0 AS time')
+      database.exec(this.#schema)
+    })()
+  }
+
+  #call({ procedure, args }, at) {
+    const run = this.#procedures.get(procedure)
+    if (run === undefined) return { error: `Unknown procedure: ${procedure}` }
+    try {
+      // A nested transaction is a savepoint, so a rejected command does not undo the rest of its batch.
+      return { value: this.database.transaction(run)(this.database, args, at) }
+    } catch (error) {
+      // A constraint fails on every member alike. Other errors, such as a full disk, must stop this member.
+      if (error.code?.startsWith('SQLITE_CONSTRAINT')) return { error: error.message }
+      throw error
+    }
+  }
+}
+
+async function fsync(path) {
+  const file = await open(path)
+  await file.sync().finally(() => file.close())
+}

@@ -1,0 +1,40 @@
+/** Runs the examples that print a transcript. */
+import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { promisify } from 'node:util'
+import { expect } from 'vitest'
+import { engineTest } from '../engines/engine-test.ts'
+
+const execute = promisify(execFile)
+
+/** First of four ports below the ephemeral range, which do not overlap those of the key-value example. */
+const port = 20_015 + (process.pid % 500) * 20
+
+async function transcript(example: string, signal: AbortSignal): Promise<string[]> {
+  const options = { cwd: `examples/${example}`, env: { ...process.env, PORT: `${port}` }, signal }
+  return (await execute(process.execPath, ['main.mjs'], options)).stdout.trimEnd().split('\n')
+}
+
+engineTest('the lock example fences off a client whose lease has expired', async ({ signal }) => {
+  expect(await transcript('lock', signal)).toEqual([
+    'Ada writes with token 1: accepted',
+    'Grace finds the lock held',
+    'Ada pauses with 500 ms left on her lease, and her member stops',
+    expect.stringMatching(/^Grace writes with token \d+: accepted$/),
+    'Ada writes with token 1: rejected',
+    'Ada releases the lock: rejected',
+    'Grace releases the lock: accepted',
+  ])
+})
+
+engineTest('the SQLite example applies a retry once, resumes, and restores a lost database', async ({ signal }) => {
+  if (!existsSync('examples/sqlite/node_modules')) await execute('npm', ['run', 'example:install'], { signal })
+  expect(await transcript('sqlite', signal)).toEqual([
+    'Paid invoice 1 with transfer 3',
+    'A retry on member 2 returns transfer 3',
+    'An overdraft is rolled back: CHECK constraint failed: balance >= 0',
+    'Member 3: ada 70, grace 130. Commands applied since its start: 4',
+    'Member 3 after a restart: ada 65, grace 135. Commands applied since its start: 1',
+    'Member 3 after losing its database: ada 65, grace 135. Commands applied since its start: 0',
+  ])
+})

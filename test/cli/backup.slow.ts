@@ -21,7 +21,7 @@ const success = { code: 0, stderr: '' }
 const newPath = (): string => join(temporaryDirectory(), 'copy')
 
 test('backup of a running node is a prefix of its log, cannot be opened, and restores to a new cluster', async () => {
-  const { directory, storage, replica, add } = await startNode()
+  const { directory, storage, add, close } = await startNode({ snapshotAfterBytes: 50_000 })
   await add(100)
   const [to, restored] = [newPath(), newPath()]
   const copying = run(['backup', directory, to])
@@ -29,14 +29,13 @@ test('backup of a running node is a prefix of its log, cannot be opened, and res
   void copying.then(() => {
     isCopied = true
   })
-  for (let round = 1; !isCopied; round++) {
+  while (!isCopied) {
     await add(20)
-    if (round % 50 === 0) await replica.takeSnapshot()
     await setImmediate()
   }
   const last = storage.log.lastIndex
   expect(await copying).toMatchObject(success)
-  await replica.close()
+  await close()
 
   expect(errorOf(() => RaftStorage.open(to))).toBeInstanceOf(InvalidArgumentError)
   expect(await run(['restore', to, restored, '--new-cluster'])).toMatchObject(success)
@@ -46,9 +45,9 @@ test('backup of a running node is a prefix of its log, cannot be opened, and res
   expect(copied).toBeLessThanOrEqual(last)
   // As the only member, the node would commit the remaining entries. All but one entry add a key.
   node.replica.committed(copied)
-  await node.replica.settled()
-  expect(node.replica.stateMachine.size().keys).toBe(copied - 1)
-  await node.replica.close()
+  await node.replica.read(copied, () => undefined)
+  expect(node.machine.size().keys).toBe(copied - 1)
+  await node.close()
 })
 
 test('restore without --new-cluster explains the risk and creates nothing', async () => {
@@ -114,6 +113,10 @@ test.each([undefined, LmdbStateMachine])(
 test('truncate cuts a log before the corruption after confirmation, and the log reopens', async () => {
   const directory = await stoppedNode()
   for (const name of ['state', 'snapshots']) rmSync(join(directory, name), { recursive: true })
+  // Without these keys it is the log of an application that uses no replica.
+  const log = openLog(directory)
+  log.commit(['replica.store_id', 'replica.checkpoint'].map((key) => ({ kind: 'deleteMeta', key })))
+  log.close()
   corruptText(directory, 'value 25.')
   expect(await run(['truncate', directory, '--yes'])).toMatchObject({ code: 3 })
   expect(await run(['truncate', directory, '--external-state'])).toMatchObject({
@@ -127,9 +130,7 @@ test('truncate cuts a log before the corruption after confirmation, and the log 
   )
   using storage = RaftStorage.open(directory)
   expect(storage.log.lastLogId).toEqual({ index: 18, term: 2 })
-  // Every saved commit index is in or after the corrupt commit, so only the purged entries are known
-  // committed.
-  expect(storage.hardState.load()?.commit).toBe(15)
+  expect(storage.hardState.load()?.commit).toBe(18)
 })
 
 test('truncate --from lowers the commit index, and refuses to remove applied entries', async () => {

@@ -37,17 +37,18 @@ test('inspect prints the vote, indexes and members of a node, as text and as JSO
   expect(text).toMatchObject({ code: 0, stderr: '' })
   expect(text.stdout).toContain(`${directory}: Raft storage, not open\n`)
   for (const field of [
-    'term             2',
-    'voted for        node-2',
+    'term  2',
+    'voted for  node-2',
     'committed index  30',
-    'first index      16',
-    'last entry       index 30, term 2',
-    'boundary         index 15, term 2',
-    'newest      index 20, term 2',
-    'applied        index 30, term 2',
-    'members        index 3, bytes 13, data node-1 node-2',
+    'first index  16',
+    'last entry  index 30, term 2',
+    'boundary  index 15, term 2',
+    'checkpoint  index 30, term 2, time 30, revision 29, version 1, sessions 1',
+    'checkpoint members  index 3, bytes 13, data node-1 node-2',
+    'newest  index 20, term 2, time 20, revision 19, version 1, sessions 1',
+    'applied  index 30, term 2',
   ])
-    expect(text.stdout).toContain(`  ${field}\n`)
+    expect(text.stdout.replaceAll(/ {2,}/g, '  ')).toContain(`  ${field}\n`)
   const { stores } = JSON.parse(json.stdout)
   expect(stores.map(({ kind }: { kind: string }) => kind)).toEqual([
     'Raft storage',
@@ -91,13 +92,13 @@ test('verify accepts an LMDB state machine by its own directory or its generatio
 testAsNobody(
   'another user can inspect, verify and dump a running node without changing it (needs a world-readable clone)',
   async () => {
-    const { directory, replica, add } = await startNode({
+    const { directory, replica, machine, add, close } = await startNode({
       directory: join(worldReadableDirectory(), 'node-1'),
     })
     await add(20)
     await replica.takeSnapshot()
     await add(1)
-    await replica.stateMachine.flush()
+    await machine.flush()
     const before = readFiles(directory)
     const results = await Promise.all(
       ['inspect', 'verify', 'dump'].map((command) => run([command, directory], { isNobody: true })),
@@ -107,7 +108,7 @@ testAsNobody(
     expect(readFiles(directory)).toEqual(before)
     // Unlike the read-only commands, copy requires a closed log.
     expect(await run(['copy', directory, join(directory, 'copy')])).toMatchObject({ code: 3, stdout: '' })
-    await replica.close()
+    await close()
   },
 )
 
@@ -122,8 +123,8 @@ test('dump prints a range of entries with term and kind, and supports a custom d
     run(['dump', directory, ...range, '--json']),
     run(['dump', directory, '--decode', join(directory, 'none.mjs')]),
   ])
-  const entry = 'index 29  term 2  kind command  bytes 22  data'
-  expect(plain.stdout).toBe(`${entry} {"command":{"kind":"put","key":"key-29","value":"value 29."}}\n`)
+  const entry = 'index 29  term 2  kind command  time 29  member 1  batch 7-29  proposal 0  bytes 22  data'
+  expect(plain.stdout).toBe(`${entry} {"kind":"put","key":"key-29","value":"value 29."}\n`)
   expect(decoded.stdout).toBe(`${entry} {"kind":"command","index":29,"length":22}\n`)
   expect(JSON.parse(json.stdout)).toMatchObject({ index: 29, base64: expect.any(String) })
   expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining('Cannot load the decoder') })
@@ -161,10 +162,10 @@ test('commands exit with 1 on corruption, report it in JSON, and print the reada
 })
 
 test('dump prints the rows that precede the corruption in a checkpoint', async () => {
-  const { directory, replica, add } = await startNode()
+  const { directory, machine, add, close } = await startNode()
   await add(1000)
-  await replica.stateMachine.checkpoint()
-  await replica.close()
+  await machine.checkpoint()
+  await close()
   const state = join(directory, 'state')
   corruptText(state, 'value 999.')
   const [verified, dumped] = await Promise.all(['verify', 'dump'].map((command) => run([command, state])))
@@ -179,13 +180,14 @@ test('dump prints the rows that precede the corruption in a checkpoint', async (
 
 test('verify finds a state that is ahead of its log', async () => {
   const [old, directory] = [join(temporaryDirectory(), 'old'), await stoppedNode()]
-  const { replica, add } = await startNode({ directory: old })
+  cpSync(directory, old, { recursive: true })
+  const { add, close } = await startNode({ directory })
   await add(10)
-  await replica.close()
+  await close()
   rmSync(join(old, 'state'), { recursive: true })
   cpSync(join(directory, 'state'), join(old, 'state'), { recursive: true })
   const { code, stdout } = await run(['verify', old])
-  expect({ code, stdout }).toMatchObject({ code: 1, stdout: expect.stringContaining('has applied index 30') })
+  expect({ code, stdout }).toMatchObject({ code: 1, stdout: expect.stringContaining('has applied index 40') })
 })
 
 test.each<[string, (directory: string) => void]>([

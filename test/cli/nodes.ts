@@ -1,28 +1,38 @@
 /** Node fixtures for the command-line tests. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { StoreObserver } from '../../src/index.ts'
 import {
+  type ApplyResult,
+  type Command,
   encodeCommand,
   FileStateMachine,
+  type KeyValueStore,
   type LmdbStateMachine,
-  Replica,
-  raftReplicatedLog,
 } from '../../src/kv/index.ts'
 import { type HardState, RaftStorage } from '../../src/raft/index.ts'
+import { Replica, raftLog } from '../../src/replica/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { replicaEntry } from './replica-entry.ts'
 
 export interface NodeFixture {
   readonly directory: string
   readonly storage: RaftStorage
-  readonly replica: Replica
+  readonly replica: Replica<Command, ApplyResult>
+  readonly machine: KeyValueStore
   /** Appends, commits and applies `count` entries. */
   add(count: number): Promise<void>
+  close(): Promise<void>
 }
 
 export interface NodeOptions {
   readonly directory?: string
   readonly Machine?: typeof FileStateMachine | typeof LmdbStateMachine | undefined
   readonly hardState?: HardState
+  /** The machine's directory. Outside the node's, it is like a database that the tools cannot copy. */
+  readonly state?: string
+  readonly observer?: StoreObserver
+  readonly snapshotAfterBytes?: number
 }
 
 /** Starts a node with Raft storage and a state machine in `state/`. Entry 3 is a membership change. */
@@ -30,41 +40,61 @@ export async function startNode({
   directory = join(temporaryDirectory(), 'node-1'),
   Machine = FileStateMachine,
   hardState = { currentTerm: 2, votedFor: 'node-2' },
+  state = join(directory, 'state'),
+  observer,
+  snapshotAfterBytes,
 }: NodeOptions = {}): Promise<NodeFixture> {
-  const storage = RaftStorage.open(directory, { create: true })
+  const storage = RaftStorage.open(directory, { create: true, observer })
   storage.saveSync({ hardState })
-  const machine = new Machine(join(directory, 'state'), { create: true, snapshots: storage.snapshots })
-  const replica = await Replica.open(raftReplicatedLog(storage), machine, {
-    keepEntries: 5,
-    snapshots: false,
+  const machine = new Machine(state, { name: storage.name, observer })
+  const replica = await Replica.open({
+    log: raftLog(storage),
+    snapshots: storage.snapshots,
+    machine,
+    observer,
+    snapshotAfterBytes,
   })
   const add = async (count: number): Promise<void> => {
     const next = storage.log.lastIndex + 1
     const entries = Array.from({ length: count }, (_, at) => entryAt(next + at))
     await storage.save({ entries })
     replica.committed(next + count - 1)
-    await replica.settled()
+    await replica.read(next + count - 1, () => undefined)
   }
-  return { directory, storage, replica, add }
+  return {
+    directory,
+    storage,
+    replica,
+    machine,
+    add,
+    close: () => replica.close().finally(() => storage.close()),
+  }
 }
 
 function entryAt(index: number) {
-  if (index === 3) return { index, term: 2, kind: 'config', data: Buffer.from('node-1 node-2') } as const
+  if (index === 3)
+    return {
+      index,
+      term: 2,
+      kind: 'config',
+      data: replicaEntry(index, [Buffer.from('node-1 node-2')], true),
+    } as const
   const command = {
     kind: 'put',
     key: Buffer.from(`key-${index}`),
     value: Buffer.from(`value ${index}.`),
   } as const
-  return { index, term: 2, kind: 'command', data: encodeCommand({ command }) } as const
+  return { index, term: 2, kind: 'command', data: replicaEntry(index, [encodeCommand(command)]) } as const
 }
 
 /** Returns the directory of a stopped node with entries 16 to 30, a snapshot at index 20, and 29 keys. */
 export async function stoppedNode(options?: NodeOptions): Promise<string> {
-  const { directory, replica, add } = await startNode(options)
+  const { directory, replica, add, close } = await startNode(options)
   await add(20)
   await replica.takeSnapshot()
+  replica.purge(15)
   await add(10)
-  await replica.close()
+  await close()
   return directory
 }
 

@@ -1,21 +1,19 @@
-/** Nodes of every kind and layout for the tools to copy. Entry `n`, counted from 1, puts the key `n`. */
-import { buffer } from 'node:stream/consumers'
+/** Nodes of every kind and layout for the tools to copy. Entry `n`, counted from 1, puts two new keys. */
+import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
 import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../src/index.ts'
-import {
-  encodeCommand,
-  FileStateMachine,
-  paxosReplicatedLog,
-  Replica,
-  raftReplicatedLog,
-} from '../../src/kv/index.ts'
+import { encodeCommand, FileStateMachine } from '../../src/kv/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
+import { paxosLog, Replica, type ReplicaLog, raftLog, type StateMachine } from '../../src/replica/index.ts'
+import { decodeControlRecord, replicaCheckpointKey } from '../../src/replica/internal.ts'
+import { replicaEntry } from '../cli/replica-entry.ts'
 
 export const nodeShape = fc.record({
   engine: fc.constantFrom('raft', 'paxos'),
-  hasState: fc.boolean(),
+  /** `none` uses the storage without a replica. `database` is an on-disk machine that the tools cannot copy. */
+  machine: fc.noBias(fc.constantFrom('keyValue', 'keyValue', 'memory', 'database', 'none')),
   layout: fc.constantFrom(
     { log: '.', state: 'state', snapshots: 'snapshots' },
     { log: 'wal', state: 'data', snapshots: 'data/snapshots' },
@@ -25,62 +23,70 @@ export const nodeShape = fc.record({
 
 export type NodeShape = typeof nodeShape extends fc.Arbitrary<infer Shape> ? Shape : never
 
-export const actions = ['append', 'overwrite', 'largeValue', 'purge', 'snapshot', 'checkpoint'] as const
+export const actions = ['append', 'overwrite', 'largeValue', 'purge', 'snapshot', 'apply'] as const
 export type Action = (typeof actions)[number]
 
-const command = (number: number, text = 'value') =>
-  encodeCommand({
-    command: {
-      kind: 'put',
-      key: Buffer.from(`${number}`),
-      value: Buffer.from(`${text} ${number};`.padEnd(700)),
+function entryAt(index: number, label = 'value'): Uint8Array {
+  const value = Buffer.from(`${label} ${index};`.padEnd(300))
+  const puts = ['a', 'b'].map((name) => encodeCommand({ kind: 'put', key: Buffer.from(name + index), value }))
+  return replicaEntry(index, puts)
+}
+
+type CountingMachine = StateMachine<unknown, unknown> & { size(): { readonly keys: number } }
+
+/** Counts commands. As a database it always opens empty, like that of a node restored without it. */
+function countingMachine(isDatabase: boolean): CountingMachine {
+  let keys = 0
+  return {
+    codec: bytesCodec,
+    disk: isDatabase ? { open: () => ({ index: 0, term: 0, time: 0 }), sync() {}, close() {} } : undefined,
+    applyBatch: (commands) => commands.map(() => ++keys),
+    snapshot: () => ({ data: [Buffer.from(`${keys}`)] }),
+    async restore(data) {
+      keys = Number(await text(data))
     },
-  })
+    size: () => ({ keys }),
+  }
+}
 
 export class TestedNode {
   readonly log: LogStore
   readonly #storage: RaftStorage | PaxosStorage<Uint8Array>
-  readonly #machine: FileStateMachine | undefined
+  readonly #replicaLog: ReplicaLog
+  readonly #snapshots: SnapshotStore
+  readonly #machine: CountingMachine | undefined
+  #replica: Replica<unknown, unknown> | undefined
   #term = 0
-  #covered = 0
+  #snapshotIndex = 0
 
-  constructor(
-    fileSystem: FileSystem,
-    root: string,
-    { engine, hasState, layout }: NodeShape,
-    create: boolean,
-  ) {
-    const options = { fileSystem, create, segmentBytes: 4096 }
-    this.log = openLog(`${root}/${layout.log}`, options)
-    const snapshots = SnapshotStore.open(`${root}/${layout.snapshots}`, { fileSystem })
+  constructor(fileSystem: FileSystem, root: string, { engine, machine, layout }: NodeShape, create: boolean) {
+    const options = { fileSystem, segmentBytes: 4096 }
+    this.log = openLog(`${root}/${layout.log}`, { ...options, create })
+    this.#snapshots = SnapshotStore.open(`${root}/${layout.snapshots}`, { fileSystem })
     this.#storage =
       engine === 'raft'
-        ? new RaftStorage({ log: this.log, snapshots })
+        ? new RaftStorage({ log: this.log, snapshots: this.#snapshots })
         : new PaxosStorage(this.log, { entryCodec: bytesCodec })
-    // A state that salvage could not copy is rebuilt from a snapshot and the log.
-    this.#machine = hasState
-      ? new FileStateMachine(`${root}/${layout.state}`, { ...options, create: true, snapshots })
-      : undefined
-    if (this.#storage instanceof RaftStorage && this.#machine !== undefined)
-      this.#storage.attachStateMachine(this.#machine)
+    this.#replicaLog = this.#storage instanceof RaftStorage ? raftLog(this.#storage) : paxosLog(this.#storage)
+    if (machine === 'keyValue') this.#machine = new FileStateMachine(`${root}/${layout.state}`, options)
+    else if (machine !== 'none') this.#machine = countingMachine(machine === 'database')
   }
 
   static async create(fileSystem: FileSystem, root: string, shape: NodeShape): Promise<TestedNode> {
     const node = new TestedNode(fileSystem, root, shape, true)
-    await node.#machine?.start()
+    await node.#openReplica()
     node.actSync('overwrite')
     return node
   }
 
   /** The number of entries ever committed. */
   get count(): number {
-    return this.#storage instanceof RaftStorage ? this.#storage.log.lastIndex : this.log.nextIndex
+    return this.#replicaLog.lastIndex
   }
 
   /** Ignores the asynchronous actions. */
   actSync(action: Action): void {
     const { count } = this
-    const storage = this.#storage
     if (action === 'append')
       for (let number = count + 1; number <= count + 4; number++) this.#write(number, true)
     if (action === 'largeValue')
@@ -90,74 +96,85 @@ export class TestedNode {
       this.#term += 1
       this.#write(count + 1, true)
     }
-    if (action !== 'purge') return
-    const index = this.#covered
-    if (storage instanceof RaftStorage) storage.log.purge({ index, term: storage.log.term(index) })
-    else
-      storage.writeAtomically([
-        { kind: 'trim', upTo: index },
-        { kind: 'setCompactedIdx', index },
-      ])
-    storage.flush()
+    if (action === 'purge') this.#purge()
   }
 
   async act(action: Action): Promise<void> {
     this.actSync(action)
-    if (action !== 'snapshot' && action !== 'checkpoint') return
-    const [storage, machine, index] = [this.#storage, this.#machine, this.count]
-    if (machine !== undefined) {
-      const limit = { entries: index, bytes: 2 ** 30 }
-      await machine.applyBatch(this.#replicatedLog().entries(machine.applied().index + 1, index, limit))
-      await (action === 'snapshot' ? machine.createSnapshot() : machine.checkpoint())
-    } else if (storage instanceof RaftStorage) {
+    if (action !== 'snapshot' && action !== 'apply') return
+    const [storage, replica, index] = [this.#storage, this.#replica, this.count]
+    replica?.committed(index)
+    await replica?.read(index, () => undefined)
+    // Only the key-value store can be purged without a snapshot and still be backed up.
+    if (action === 'apply' && this.#machine instanceof FileStateMachine) {
+      await this.#machine.checkpoint()
+      return
+    }
+    if (replica) await replica.takeSnapshot()
+    else if (storage instanceof RaftStorage) {
       await storage
         .createSnapshot({ index, term: storage.log.term(index) })
         .end(`${index}`)
         .finish()
       await storage.snapshots.retain(1)
     } else storage.setSnapshot(index)
-    this.#covered = index
+    this.#snapshotIndex = index
   }
 
   /** Starts the node as an engine would, verifies all committed data, and returns the commit index. */
   async start(): Promise<number> {
-    const [storage, machine] = [this.#storage, this.#machine]
-    const replicated = this.#replicatedLog()
-    if (machine !== undefined) {
-      const replica = await Replica.open(replicated, machine, { snapshots: false })
-      replica.committed(replicated.committedIndex)
-      await replica.settled()
-      expect(machine.size().keys).toBe(replicated.committedIndex)
+    const [storage, log] = [this.#storage, this.#replicaLog]
+    const checkpoint = this.log.getMeta(replicaCheckpointKey)
+    if (checkpoint)
+      expect(decodeControlRecord(checkpoint, 'log').position.index).toBeLessThanOrEqual(this.count)
+    await this.#openReplica()
+    if (this.#replica) {
+      const index = log.committedIndex
+      expect(this.#replica.applied).toMatchObject({ index, time: index, revision: 2 * index })
+      expect(this.#machine?.size().keys).toBe(2 * index)
     } else if (storage instanceof RaftStorage) {
       const { snapshot } = await storage.recover()
-      if (snapshot)
-        expect(String(await buffer(storage.snapshots.open(snapshot.id)))).toBe(`${snapshot.index}`)
+      if (snapshot) expect(await text(storage.snapshots.open(snapshot.id))).toBe(`${snapshot.index}`)
     }
     if (storage instanceof PaxosStorage) expect(storage.getDecidedIdx()).toBeLessThanOrEqual(this.count)
-    const { purgeBoundary, committedIndex } = replicated
-    for (let index = purgeBoundary.index + 1; index <= committedIndex; index++) {
-      const [entry] = replicated.entries(index, index, { entries: 1, bytes: 1 })
-      expect(Buffer.from(entry?.command as Uint8Array).toString()).toBe(
-        Buffer.from(command(index)).toString(),
+    for (let index = log.purgeBoundary.index + 1; index <= log.committedIndex; index++) {
+      const [entry] = log.entries(index, index + 1, 1)
+      expect(Buffer.from(entry?.data ?? []).toString('latin1')).toBe(
+        Buffer.from(entryAt(index)).toString('latin1'),
       )
     }
     expect(this.log.audit()).toEqual([])
-    return committedIndex
+    return log.committedIndex
   }
 
+  /** Closes the stores without the replica's final checkpoint, so that the state can be ahead of the last one. */
   async close(): Promise<void> {
-    await this.#machine?.close()
+    this.#replica?.simulateCrash()
+    await this.#machine?.disk?.close()
     this.#storage.close()
   }
 
-  #replicatedLog() {
-    return this.#storage instanceof RaftStorage
-      ? raftReplicatedLog(this.#storage)
-      : paxosReplicatedLog(this.#storage)
+  async #openReplica(): Promise<void> {
+    const [log, snapshots, machine] = [this.#replicaLog, this.#snapshots, this.#machine]
+    if (machine) this.#replica = await Replica.open({ log, snapshots, machine, checkpointAfterEntries: 10 })
+  }
+
+  #purge(): void {
+    const [storage, replica] = [this.#storage, this.#replica]
+    const index =
+      replica && this.#machine instanceof FileStateMachine ? replica.coveredIndex : this.#snapshotIndex
+    if (storage instanceof PaxosStorage)
+      storage.writeAtomically([
+        { kind: 'trim', upTo: index },
+        { kind: 'setCompactedIdx', index },
+      ])
+    else if (replica) replica.purge(index)
+    else storage.log.purge({ index, term: storage.log.term(index) })
+    storage.flush()
   }
 
   #write(index: number, isCommitted: boolean): void {
-    const data = command(index, isCommitted ? 'value' : 'stale')
+    const data = entryAt(index, isCommitted ? 'value' : 'stale')
     const commit = isCommitted ? index : index - 1
     const term = this.#term
     if (this.#storage instanceof RaftStorage)

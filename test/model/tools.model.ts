@@ -52,7 +52,7 @@ function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: S
   const work = async (): Promise<void> => {
     if (budget-- <= 0) return
     for (const node of nodes)
-      for (const action of ['append', pick(actions, random), 'checkpoint', 'purge'] as const)
+      for (const action of ['append', pick(actions, random), 'apply', 'purge'] as const)
         await node.act(action)
   }
   return decorate<FileSystem>(disk, {
@@ -182,6 +182,8 @@ test('salvage accounts for every entry of a corrupt log, and restore and truncat
       const node = await buildNode(disk, '/node', shape, [
         ...steps.filter((step) => step !== 'largeValue'),
         ...(corruption === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
+        ...(seed % 3 === 0 ? [] : (['apply', 'append'] as const)),
+        ...(seed % 3 === 1 ? (['apply'] as const) : []),
       ])
       const entries = [...node.log.entries()]
       await node.close()

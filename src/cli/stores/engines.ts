@@ -37,6 +37,8 @@ export interface CutRequest {
   readonly minCommitted?: number | undefined
   /** A control record that replaces the replica's checkpoint. */
   readonly checkpoint?: Uint8Array | undefined
+  /** The replica's store ID, in case the log has lost it. */
+  readonly storeId?: string | undefined
 }
 
 /** A log in a state machine's numbering. */

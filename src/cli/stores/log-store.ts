@@ -121,10 +121,9 @@ export class LogOnDisk implements Store {
   /** Plans a cut. By default it keeps every entry, and only makes the metadata agree with them. */
   planCut(request: Partial<CutRequest> = {}): LogCut {
     const complete = { from: this.view.firstIndex, to: this.view.nextIndex, ...request }
-    const { replica, raft } = this.engine
+    const { replica = {}, raft } = this.engine
     const cut = this.engine.cut(complete, scanEntries(this.view, this.engine, complete))
-    if (replica === undefined) return cut
-    const records = cutReplicaRecords(replica, raft ? cut.to - 1 : cut.to, request.checkpoint)
+    const records = cutReplicaRecords(replica, raft ? cut.to - 1 : cut.to, request)
     return { ...cut, meta: new Map([...cut.meta, ...records]) }
   }
 

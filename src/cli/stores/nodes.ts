@@ -101,7 +101,7 @@ export function findInconsistency(node: NodeStores): IntegrityError | undefined 
   if (positions === undefined) return undefined
   const internal = raft && tryRead(() => assertRaftStateIntact(raft))
   if (internal) return internal
-  if (replica === undefined) return findStorageMismatch(node, positions)
+  if (!replica && !(node.isPaired && node.states[0]?.storeId)) return findStorageMismatch(node, positions)
   // Without a state that is known to be its own, the node may also start with an empty one.
   const states = node.isPaired && node.states.length > 0 ? node.states : [undefined, ...node.states]
   const errors = states.map(
@@ -116,16 +116,21 @@ function assertReplicaRecovers(
   positions: LogPositions,
   state: AppliedState | undefined,
 ): void {
-  const { storeId, checkpoint } = log.engine.replica ?? {}
-  if (state?.storeId && storeId && state.storeId !== storeId) {
-    const detail = `the state belongs to the log with ID ${state.storeId}, but this log has ID ${storeId}. Use the state directory of this node`
-    throw new ReplicaMismatchError('cluster', positions.name, undefined, detail)
-  }
+  assertOwnState(log, state)
+  const checkpoint = log.engine.replica?.checkpoint
   const applied = state ?? noLogId
   const hasSnapshot = snapshots.some((info) => info.control !== undefined && positions.contains(info))
   if (applied.index >= positions.purgeBoundary.index || !hasSnapshot) assertConsistent(positions, applied)
   if (!hasSnapshot && !canReplay(positions, checkpoint?.position ?? noLogId, applied))
     throw staleStateError(positions.name, applied.index)
+}
+
+/** @throws {ReplicaMismatchError} If the state has recorded the ID of another log. */
+export function assertOwnState({ view, engine }: LogOnDisk, state: AppliedState | undefined): void {
+  const storeId = engine.replica?.storeId
+  if (!state?.storeId || state.storeId === storeId) return
+  const detail = `the state belongs to store ${state.storeId}, but the log has ${storeId ? `ID ${storeId}` : 'no ID'}. Use the state directory of this node`
+  throw new ReplicaMismatchError('cluster', view.name, undefined, detail)
 }
 
 /** Returns whether the control state at `applied` follows from the log and the record at `checkpoint`. */

@@ -4,7 +4,7 @@ import { type ControlRecord, ControlState, decodeControlRecord } from '../../rep
 import type { CutRequest, LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { Gap } from './log-store.ts'
-import { coveredPosition, type NodeStores, usableRange } from './nodes.ts'
+import { assertOwnState, coveredPosition, type NodeStores, usableRange } from './nodes.ts'
 import { type AppliedState, isIntegrityError } from './store.ts'
 
 interface RepairPlan {
@@ -19,13 +19,18 @@ interface RepairPlan {
  */
 export function planRepair(node: NodeStores, gaps: readonly Gap[]): RepairPlan {
   const { replica, positions } = node.log.engine
-  const request = { ...usableRange(node, gaps), minCommitted: coveredPosition(node)?.index }
-  const [state] = node.states
-  if (!replica || !positions || !state || !node.isPaired) return { request, lost: [] }
+  const state = node.isPaired ? node.states[0] : undefined
+  if (replica?.storeId) assertOwnState(node.log, state)
+  const request = {
+    ...usableRange(node, gaps),
+    minCommitted: coveredPosition(node)?.index,
+    storeId: state?.storeId,
+  }
+  if (!positions || !state || !(replica || state.storeId)) return { request, lost: [] }
   const boundary = (request.base ?? positions.purgeBoundary).index
   const [record] = node.snapshots
     .flatMap(({ control }) => (control ? [decodeControlRecord(control, positions.name)] : []))
-    .concat(replica.checkpoint ? [decodeControlRecord(replica.checkpoint.bytes, positions.name)] : [])
+    .concat(replica?.checkpoint ? [decodeControlRecord(replica.checkpoint.bytes, positions.name)] : [])
     .filter(({ position }) => position.index <= state.index)
     .sort((a, b) => b.position.index - a.position.index)
   const recordIndex = record?.position.index ?? 0

@@ -9,6 +9,7 @@ import {
   replicaCompactionKey,
   replicaStoreIdKey,
 } from '../../replica/internal.ts'
+import type { CutRequest } from './engines.ts'
 import { readMeta } from './read-meta.ts'
 import type { Item, ReportFields } from './store.ts'
 
@@ -78,13 +79,14 @@ export function decodeReplicaEntry(data: Uint8Array, log: string, index: number)
  * because recovery would accept it once different entries had reached its index.
  */
 export function cutReplicaRecords(
-  { checkpoint, compactionIndex = 0 }: ReplicaRecords,
+  { checkpoint, compactionIndex = 0 }: Partial<ReplicaRecords>,
   lastIndex: number,
-  newCheckpoint: Uint8Array | undefined,
+  { checkpoint: newCheckpoint, storeId }: Partial<CutRequest>,
 ): Map<string, Uint8Array | undefined> {
   const meta = new Map<string, Uint8Array | undefined>()
   if (newCheckpoint || (checkpoint?.position.index ?? 0) > lastIndex)
     meta.set(replicaCheckpointKey, newCheckpoint)
   if (compactionIndex > lastIndex) meta.set(replicaCompactionKey, undefined)
+  if (storeId) meta.set(replicaStoreIdKey, Buffer.from(storeId))
   return meta
 }

@@ -1,0 +1,152 @@
+/** The commands on replicas whose log is purged to a checkpoint, without a snapshot. */
+import { cpSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { bytesCodec, openLog } from '../../src/index.ts'
+import { LmdbStateMachine } from '../../src/kv/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
+import { paxosLog, Replica, SnapshotStore } from '../../src/replica/index.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { run } from './command.ts'
+import { corruptText, type NodeOptions, startNode } from './nodes.ts'
+import { replicaEntry } from './replica-entry.ts'
+
+const success = { code: 0, stderr: '' }
+const newPath = (): string => join(temporaryDirectory(), 'copy')
+
+/** Starts a node whose log is purged to a checkpoint at index 20, and whose state is durable at index 30. */
+async function purgedNode(options: NodeOptions = {}) {
+  const first = await startNode(options)
+  await first.add(20)
+  await first.close()
+  const node = await startNode({ ...options, directory: first.directory })
+  node.replica.purge(20)
+  node.storage.flush()
+  await node.add(10)
+  await node.machine.flush()
+  return node
+}
+
+/** Expects a node with all 30 entries that can apply another. */
+async function expectComplete(options: NodeOptions): Promise<void> {
+  const node = await startNode({ ...options, hardState: { currentTerm: 3, votedFor: 'node-9' } })
+  await node.add(1)
+  expect(node.replica.applied).toMatchObject({ index: 31, revision: 30 })
+  expect(node.replica.membership?.index).toBe(3)
+  expect(node.machine.size().keys).toBe(30)
+  await node.close()
+}
+
+async function restored(backup: string): Promise<string> {
+  const directory = newPath()
+  expect(await run(['restore', backup, directory, '--new-cluster'])).toMatchObject(success)
+  return directory
+}
+
+test('a running LMDB node is backed up without a snapshot', async () => {
+  const [node, backup] = [await purgedNode({ Machine: LmdbStateMachine }), newPath()]
+  expect(await run(['backup', node.directory, backup])).toMatchObject(success)
+  await node.close()
+  await expectComplete({ directory: await restored(backup), Machine: LmdbStateMachine })
+})
+
+test('a running node with its own database is backed up only after a snapshot', async () => {
+  const [node, backup] = [await purgedNode({ state: newPath() }), newPath()]
+  for (const flags of [[], ['--external-state']])
+    expect(await run(['backup', node.directory, backup, ...flags])).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('member.snapshot()'),
+    })
+  await node.replica.takeSnapshot()
+  expect(await run(['backup', node.directory, backup])).toMatchObject({
+    ...success,
+    stdout: expect.stringContaining('with an empty database'),
+  })
+  await node.close()
+  await expectComplete({ directory: await restored(backup), state: newPath() })
+})
+
+test('a stopped node with its own database is verified, backed up and truncated', async () => {
+  const [state, stateCopy, backup] = [newPath(), newPath(), newPath()]
+  const { directory, close } = await purgedNode({ state })
+  await close()
+  cpSync(state, stateCopy, { recursive: true })
+  for (const args of [
+    ['verify', directory],
+    ['backup', directory, backup, '--external-state'],
+  ])
+    expect(await run(args)).toMatchObject({ ...success, stdout: expect.stringContaining('from 30 to 30') })
+  await expectComplete({ directory: await restored(backup), state: stateCopy })
+  corruptText(directory, 'value 25.')
+  expect(await run(['truncate', directory, '--yes', '--external-state'])).toMatchObject(success)
+  await expectComplete({ directory, state })
+})
+
+test('verify and backup reject a state that is older than the only checkpoint', async () => {
+  const [node, old] = [await purgedNode(), newPath()]
+  const state = join(node.directory, 'state')
+  await node.close()
+  cpSync(state, old, { recursive: true })
+  const later = await startNode({ directory: node.directory })
+  await later.add(1)
+  await later.close()
+  rmSync(state, { recursive: true })
+  renameSync(old, state)
+  const message = expect.stringContaining('older than the last checkpoint')
+  expect(await run(['verify', node.directory])).toMatchObject({ code: 1, stdout: message })
+  expect(await run(['backup', node.directory, newPath()])).toMatchObject({ code: 1, stderr: message })
+})
+
+test("verify and truncate reject another node's state", async () => {
+  const [node, other] = [await purgedNode(), await purgedNode()]
+  await other.add(5)
+  await Promise.all([node.close(), other.close()])
+  renameSync(join(node.directory, 'state'), join(other.directory, 'own'))
+  renameSync(join(other.directory, 'state'), join(node.directory, 'state'))
+  const message = expect.stringContaining('Use the state directory of this node')
+  expect(await run(['verify', node.directory])).toMatchObject({ code: 1, stdout: message })
+  expect(await run(['truncate', node.directory, '--yes'])).toMatchObject({ code: 1, stderr: message })
+})
+
+test('truncate rebuilds the checkpoint if the state covers a later loss, and says what is unknown', async () => {
+  const { directory, replica, machine, storage } = await purgedNode()
+  replica.simulateCrash()
+  await machine.close()
+  storage.close()
+  corruptText(directory, 'value 25.')
+  expect(await run(['truncate', directory, '--yes'])).toMatchObject({
+    ...success,
+    stdout: expect.stringMatching(/entries 21 to 30, but .* idempotency keys/),
+  })
+  await expectComplete({ directory })
+})
+
+test('truncate takes a lost store ID from the state', async () => {
+  const { directory, close } = await purgedNode()
+  await close()
+  corruptText(directory, 'replica.store_id')
+  expect(await run(['truncate', directory, '--yes'])).toMatchObject(success)
+  await expectComplete({ directory })
+})
+
+test.each([{}, { entryCodec: bytesCodec }])(
+  'dump prints each proposal of a Paxos replica, and reports an entry from a newer version (%#)',
+  async (options) => {
+    const directory = newPath()
+    const storage = new PaxosStorage<Uint8Array>(openLog(directory, { create: true }), options)
+    const snapshots = SnapshotStore.open(join(directory, 'snapshots'))
+    const machine = { apply() {}, save: () => [], load() {} }
+    await (await Replica.open({ log: paxosLog(storage), snapshots, machine })).close()
+    const payloads = ['one', 'two'].map((text) => Buffer.from(text))
+    storage.appendEntries([replicaEntry(1, payloads), replicaEntry(2, []), replicaEntry(3, []).fill(9, 0, 1)])
+    storage.close()
+    const { code, stdout } = await run(['dump', directory])
+    expect([code, ...stdout.trimEnd().split('\n')]).toEqual([
+      1,
+      'index 0  kind command  time 1  member 1  batch 7-1  proposal 0  bytes 3  data one',
+      'index 0  kind command  time 1  member 1  batch 7-1  proposal 1  bytes 3  data two',
+      'index 1  kind barrier  time 2  member 1  batch 7-2',
+      expect.stringMatching(/^unreadable: .*version 9/),
+    ])
+  },
+)

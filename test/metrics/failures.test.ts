@@ -3,7 +3,6 @@ import { rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { noop, put } from '../../conformance/src/subjects/state-machine-entries.ts'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { WriteFailedError } from '../../src/base/index.ts'
 import { FileStateMachine } from '../../src/kv/index.ts'
@@ -11,8 +10,6 @@ import { type LogStore, MemoryLog, openLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
-import { applySteps } from '../kv/expectations.ts'
-import { append, newHome, openNode } from '../kv/replica/replica-rig.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { scrape, seriesWith, valueIn } from './scrape.ts'
@@ -130,13 +127,13 @@ test('a state machine failure is exported until the state machine is reopened', 
   const machine = new FileStateMachine(directory, common)
   await machine.start()
   failpoints.arm('state.files.checkpoint.write', '1*return(ENOSPC)')
-  await applySteps(machine, [put('a', '1')])
+  await machine.execute([{ kind: 'put', key: Buffer.from('a'), value: Buffer.from('1') }])
   await expect(machine.checkpoint()).rejects.toThrow()
   failpoints.arm('state.apply.after', '1*return')
-  await expect(applySteps(machine, [noop])).rejects.toThrow()
+  await expect(machine.execute([])).rejects.toThrow()
   await machine.close()
   expect(await failed('state')).toBe(1)
-  expect(await failures()).toStrictEqual(['1 checkpoint no_space', '1 apply injected'])
+  expect(await failures()).toStrictEqual(['1 checkpoint no_space'])
   failpoints.arm('state.open', '1*return(EIO)')
   await expect(new FileStateMachine(directory, common).open()).rejects.toThrow()
   expect((await failures()).at(-1)).toBe('1 open io')
@@ -144,31 +141,6 @@ test('a state machine failure is exported until the state machine is reopened', 
   await again.start()
   expect(await failed('state')).toBe(0)
   await again.close()
-})
-
-test('a replica exports the reason for a stall, and is still reported as failed after closing', async () => {
-  // Fake timers prevent automatic retries.
-  vi.useFakeTimers({ toFake: ['setTimeout'] })
-  onTestFinished(() => void vi.useRealTimers())
-  const { registry, failpoints, observer } = createFixture()
-  const replica = { observer, snapshots: false } as const
-  const node = await openNode(newHome(temporaryDirectory()), { failpoints, replica })
-  const commit = async (index: number) => {
-    append(node, index)
-    node.replica.committed(index)
-    await node.replica.settled()
-  }
-  failpoints.arm('state.apply.before', '1*return(ENOSPC)')
-  await commit(3)
-  expect(await valueIn(registry, 'replica_lag_entries{log="log"}')).toBe(3)
-  expect(await valueIn(registry, 'failures_total{log="log",op="apply",reason="no_space"}')).toBe(1)
-  failpoints.arm('replica.snapshot.before', '1*return(ENOSPC)')
-  await expect(node.replica.takeSnapshot()).rejects.toThrow()
-  expect(await valueIn(registry, 'failures_total{log="log",op="snapshot",reason="no_space"}')).toBe(1)
-  failpoints.arm('state.apply.after', '1*return')
-  await commit(4)
-  await node.replica.close()
-  expect(await valueIn(registry, 'failed{log="log",store="replica"}')).toBe(1)
 })
 
 describe('a flush that hangs', () => {

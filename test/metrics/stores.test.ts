@@ -3,7 +3,7 @@ import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MemoryLog, openLog } from '../../src/log/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
-import { append, newHome, openNode } from '../kv/replica/replica-rig.ts'
+import { startNode } from '../cli/nodes.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { scrape, seriesWith, valueIn } from './scrape.ts'
@@ -32,18 +32,15 @@ test('a log exports its indexes, sizes and append counters', async () => {
 test('one log with state machine, replica and snapshots has at most 60 series', async () => {
   const registry = new Registry()
   const observer = createMetrics({ registry })
-  const home = newHome(temporaryDirectory())
-  const machine = { name: 'log', observer }
-  using _log = new MemoryLog({ observer })
-  const node = await openNode(home, { machine, replica: { observer } })
-  onTestFinished(() => node.replica.close())
-  append(node, 5)
-  node.replica.committed(5)
+  const node = await startNode({ observer })
+  onTestFinished(() => node.close())
+  await node.add(5)
   await node.replica.takeSnapshot()
   const count = (await seriesWith(registry, 'log="log"')).length
   expect(count).toBeGreaterThan(15)
   expect(count).toBeLessThanOrEqual(60)
   expect(await valueIn(registry, 'state_applied_index{log="log"}')).toBe(5)
+  expect(await valueIn(registry, 'applied_commands_total{log="log"}')).toBe(4)
   expect(await valueIn(registry, 'replica_lag_entries{log="log"}')).toBe(0)
 })
 

@@ -1,0 +1,117 @@
+/** The events and metrics that a replica reports for any state machine. */
+import { Registry } from 'prom-client'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { createMetrics } from '../../src/metrics/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import { Replica, raftLog, type StateMachine, systemRuntime } from '../../src/replica/index.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { scrape } from './scrape.ts'
+
+const disk = { open: () => ({ index: 0, term: 0, time: 0 }), sync() {}, close() {} }
+
+/** Opens the leader of a one-member cluster. Each batch takes 250 ms on its clock. */
+async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {
+  const [registry, failpoints, clock] = [new Registry(), new FailpointRegistry(), { now: 0 }]
+  const storage = RaftStorage.open(temporaryDirectory(), { create: true, name: 'log' })
+  storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
+  const machine: StateMachine<string, string> = {
+    applyBatch(commands) {
+      clock.now += 250
+      return commands.map(({ command }) => command)
+    },
+    snapshot: () => ({ data: [] }),
+    restore() {},
+    ...traits,
+  }
+  const replica = await Replica.open({
+    log: raftLog(storage),
+    snapshots: storage.snapshots,
+    machine,
+    id: 1,
+    memberIds: () => [1],
+    checkpointAfterEntries: 1,
+    runtime: { ...systemRuntime, now: () => clock.now },
+    observer: createMetrics({ registry }),
+    failpoints,
+  })
+  onTestFinished(() => replica.close().finally(() => storage.close()))
+  replica.leaderChanged(true)
+  const append = (data: Uint8Array): boolean => {
+    storage.saveSync({ entries: [{ index: storage.log.lastIndex + 1, term: 1, kind: 'command', data }] })
+    replica.committed(storage.log.lastIndex)
+    return true
+  }
+  const commit = (...commands: string[]) => {
+    const results = Promise.all(commands.map((command) => replica.propose(command)))
+    replica.sendProposals((entry) => replica.admit(entry, append))
+    return results
+  }
+  const value = async (name: string, labels = '') =>
+    (await scrape(registry)).get(`${name}{log="log"${labels && `,${labels}`}}`)
+  return { replica, failpoints, clock, append, commit, value }
+}
+
+test('exports pending bytes, and the commands and time of each batch', async () => {
+  const { replica, commit, value } = await openLeader()
+  const waiting = replica.propose('x'.repeat(5000))
+  expect(await value('replica_pending_bytes')).toBeGreaterThan(5000)
+  await Promise.all([waiting, commit('a', 'b')])
+  expect(await value('replica_pending_bytes')).toBe(0)
+  expect(await value('replica_applied_index')).toBe(1)
+  expect(await value('applied_commands_total')).toBe(3)
+  expect(await value('apply_seconds_total')).toBe(0.25)
+  expect(await value('replica_checkpoint_index')).toBeUndefined()
+})
+
+test('exports the version in force before and after an upgrade', async () => {
+  const { commit, value } = await openLeader({ version: 2 })
+  expect([await value('machine_version'), await value('machine_supported_version')]).toEqual([1, 2])
+  for (const command of ['announce', 'upgrade']) await commit(command)
+  expect(await value('machine_version')).toBe(2)
+})
+
+test('a successful checkpoint clears the failure of an earlier one', async () => {
+  const { failpoints, commit, value } = await openLeader({ disk })
+  const age = () => value('last_failure_age_seconds', 'op="replica_checkpoint",reason="no_space"')
+  failpoints.arm('replica.checkpoint.synced', '1*return(ENOSPC)')
+  await commit('a')
+  await vi.waitUntil(age, 60_000)
+  expect(await value('replica_checkpoint_index')).toBe(0)
+  await commit('b')
+  expect(await vi.waitUntil(() => value('replica_checkpoint_index'), 60_000)).toBe(2)
+  expect(await age()).toBeUndefined()
+})
+
+test('exports the reason for a stall and a failed snapshot, and stays failed after closing', async () => {
+  const { replica, failpoints, clock, append, commit, value } = await openLeader()
+  failpoints.arm('replica.apply.before', '1*return(ENOSPC)')
+  const stalled = commit('a')
+  expect(await vi.waitUntil(() => value('failures_total', 'op="apply",reason="no_space"'), 60_000)).toBe(1)
+  expect([await value('replica_lag_entries'), await value('failed', 'store="replica"')]).toEqual([1, 0])
+  clock.now += 1000
+  replica.tick()
+  await stalled
+  failpoints.arm('replica.snapshot.before', '1*return(ENOSPC)')
+  await expect(replica.takeSnapshot()).rejects.toThrow()
+  expect(await value('failures_total', 'op="snapshot",reason="no_space"')).toBe(1)
+  append(Uint8Array.of(0))
+  await expect(replica.read(2, () => undefined)).rejects.toThrow()
+  await replica.close()
+  expect(await value('failures_total', 'op="apply",reason="corrupt"')).toBe(1)
+  expect(await value('failed', 'store="replica"')).toBe(1)
+})
+
+test.each([true, false])('counts an install once (succeeds: %s)', async (succeeds) => {
+  const sender = await openLeader()
+  const { replica, value } = await openLeader(
+    succeeds ? {} : { restore: () => Promise.reject(new Error('no')) },
+  )
+  await sender.commit('a')
+  await sender.replica.takeSnapshot()
+  const incoming = replica.receiveSnapshot(sender.replica.sendSnapshot()?.offer as Uint8Array)
+  await incoming.finish()
+  await Promise.allSettled([replica.install(incoming)])
+  const counts = [await value('installs_total'), await value('failures_total', 'op="install",reason="other"')]
+  expect(counts).toEqual(succeeds ? [1, undefined] : [0, 1])
+})

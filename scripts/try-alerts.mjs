@@ -100,9 +100,8 @@ const tracers = []
  */
 async function runNode(directory, port, fault) {
   const { RaftStorage } = await import('../dist/src/raft/index.js')
-  const { encodeCommand, FileStateMachine, raftReplicatedLog, Replica } = await import(
-    '../dist/src/kv/index.js'
-  )
+  const { FileStateMachine } = await import('../dist/src/kv/index.js')
+  const { openSoleLeader } = await import('./sole-leader.mjs')
   const common = {
     name: 'node',
     observer: await serveMetrics(port),
@@ -113,28 +112,29 @@ async function runNode(directory, port, fault) {
     isPoisoned = true
   })
   const value = Buffer.alloc(100_000)
-  const put = encodeCommand({ command: { kind: 'put', key: Buffer.from('key'), value } })
+  const put = { kind: 'put', key: Buffer.from('key'), value }
   for (;;) {
     const opened = []
     try {
       const raft = RaftStorage.open(join(directory, 'raft'), common)
       opened.push(raft)
-      const snapshots = raft.snapshots
-      const machine = new FileStateMachine(join(directory, 'state'), { ...common, snapshots })
-      opened.push(machine)
-      const policy = { snapshots: { entries: 50 }, keepEntries: 100 }
-      const replica = await Replica.open(raftReplicatedLog(raft), machine, { ...common, ...policy })
-      opened.push(replica)
+      const replica = await openSoleLeader(raft, {
+        machine: new FileStateMachine(join(directory, 'state'), common),
+        observer: common.observer,
+        snapshotAfterBytes: 100 * value.length,
+        timeoutMs: 60_000,
+        shouldBlock: () => fault === syncCommitHang,
+      })
+      const ticking = setInterval(() => replica.tick(), 100)
+      opened.push(replica, { close: () => clearInterval(ticking) })
       common.create = false
       for (;;) {
         const index = raft.log.lastIndex + 1
-        const entry = { index, term: 1, kind: 'command', data: isPoisoned ? Buffer.from('?') : put }
-        const changes = { hardState: { currentTerm: 1, votedFor: 1 }, entries: [entry] }
-        if (fault === syncCommitHang) raft.saveSync(changes)
-        else await raft.save(changes)
-        const result = replica.result(entry)
-        replica.committed(index)
-        await result
+        if (isPoisoned)
+          raft.saveSync({ entries: [{ index, term: 1, kind: 'command', data: Uint8Array.of(0) }] })
+        await replica.propose(put)
+        // An on-disk machine writes snapshots only on demand. The replica reports a failure to the observer.
+        if (index % 50 === 0) await Promise.allSettled([replica.takeSnapshot()])
         raft.log.entries(raft.log.firstIndex, raft.log.firstIndex + 1)
         await sleep(100)
       }

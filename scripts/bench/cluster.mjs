@@ -23,7 +23,7 @@ const valueBytes = 100
 const sizes = [1, 3]
 const clientCounts = [1, 64, 1000]
 
-async function freePorts(count) {
+export async function freePorts(count) {
   const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
   await Promise.all(servers.map((server) => once(server, 'listening')))
   const ports = servers.map((server) => server.address().port)

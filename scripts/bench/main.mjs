@@ -12,9 +12,9 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { openLog } from '../../dist/src/index.js'
 import { benchCluster } from './cluster.mjs'
+import { benchLargeState } from './large-state.mjs'
 import { benchNode } from './node.mjs'
 import { installPeers, openPeers, peers, programPeer } from './peers.mjs'
-import { benchRestart } from './restart.mjs'
 import { slowerDisk } from './slow-disk.mjs'
 
 const { values: options } = parseArgs({
@@ -29,7 +29,7 @@ const { values: options } = parseArgs({
     part: {
       type: 'string',
       multiple: true,
-      default: ['commits', 'group', 'server', 'length', 'node', 'restart', 'cluster'],
+      default: ['commits', 'group', 'server', 'length', 'node', 'state', 'cluster'],
     },
     help: { type: 'boolean', default: false },
   },
@@ -42,8 +42,8 @@ if (options.help) {
   --seconds N          duration of each node run with 64 and 1,000 clients (default 10)
   --entries N          entries in the long log (default 10,000,000, which takes 2.6 GB)
   --peer NAME=PROGRAM  compare with an external program: see programPeer in scripts/bench/peers.mjs
-  --mebibytes N        state size for the restart benchmark (default 1,024, which takes 5 GB on disk)
-  --part NAME          commits, group, server, length, node, restart or cluster; repeatable (default: all)
+  --mebibytes N        size of the state that restarts and is transferred (default 1,024, which takes 8 GB on disk)
+  --part NAME          commits, group, server, length, node, state or cluster; repeatable (default: all)
 `)
   process.exit()
 }
@@ -247,9 +247,9 @@ print(
 try {
   const node = () =>
     benchNode(root, { seconds: Number(options.seconds), rounds: Number(options.rounds) / 2, print })
-  const restart = () => benchRestart(root, { mebibytes: Number(options.mebibytes), print })
+  const state = () => benchLargeState(root, { mebibytes: Number(options.mebibytes), print })
   const cluster = () => benchCluster(root, { print })
-  const parts = { commits, group, server, length, node, restart, cluster }
+  const parts = { commits, group, server, length, node, state, cluster }
   for (const part of options.part) {
     await parts[part]()
     print()

@@ -5,27 +5,25 @@ import { join } from 'node:path'
 import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import { openLog } from '../../dist/src/index.js'
-import {
-  encodeCommand,
-  FileStateMachine,
-  LmdbStateMachine,
-  Replica,
-  raftReplicatedLog,
-} from '../../dist/src/kv/index.js'
+import { encodeCommand, FileStateMachine, LmdbStateMachine } from '../../dist/src/kv/index.js'
 import { RaftStorage } from '../../dist/src/raft/index.js'
+import { openSoleLeader } from '../sole-leader.mjs'
 import { installPeers, peers } from './peers.mjs'
 import { quantileOf } from './statistics.mjs'
 
 const keys = 100_000
 const valueBytes = 100
-const term = 1
 /**
  * Formats the key as a BigInt, because V8 caches the strings of plain numbers, and garbage collection of that
  * cache would distort the results.
  */
 const encodeKey = (number) => Buffer.from(`key-${BigInt((number * 7919) % keys)}`)
-const encodePut = (number) =>
-  encodeCommand({ command: { kind: 'put', key: encodeKey(number), value: Buffer.alloc(valueBytes, number) } })
+const putCommand = (number) => ({
+  kind: 'put',
+  key: encodeKey(number),
+  value: Buffer.alloc(valueBytes, number),
+})
+const encodePut = (number) => encodeCommand(putCommand(number))
 
 /** Batches the items that arrive during a save into the next save, as a consensus engine does. */
 function batched(save) {
@@ -50,22 +48,15 @@ function batched(save) {
 function nodeWith(Machine) {
   return async (directory) => {
     const raft = RaftStorage.open(join(directory, 'raft'), { create: true })
-    const machine = new Machine(join(directory, 'state'), { create: true, snapshots: raft.snapshots })
-    const replica = await Replica.open(raftReplicatedLog(raft), machine)
-    raft.hardState.save({ currentTerm: term, votedFor: 1 })
-    let { lastIndex } = raft.log
-    const append = batched(async (entries) => {
-      // Save a single entry synchronously, because waking a worker thread costs as much as the write.
-      if (entries.length === 1) raft.saveSync({ entries })
-      else await raft.save({ entries })
-      replica.committed(entries.at(-1).index)
+    const replica = await openSoleLeader(raft, {
+      machine: new Machine(join(directory, 'state')),
+      // Save a single put synchronously, because waking a worker thread costs as much as the write.
+      shouldBlock: ([{ data }]) => data.length < 2 * valueBytes,
     })
-    const put = (number) => {
-      const entry = { index: ++lastIndex, term, kind: 'command', data: encodePut(number) }
-      append(entry)
-      return replica.result(entry)
+    return {
+      put: (number) => replica.propose(putCommand(number)),
+      close: () => replica.close().finally(() => raft.close()),
     }
-    return { put, close: () => replica.close() }
   }
 }
 

@@ -2,27 +2,19 @@
 // by hand: node member.mjs 1
 import { createServer } from 'node:http'
 import { join } from 'node:path'
-import { json, text } from 'node:stream/consumers'
-import { NotCommittedError, OutcomeUnknownError, openMember, ResultLostError } from 'holdfast/cluster'
+import { text } from 'node:stream/consumers'
+import { InvalidArgumentError } from 'holdfast'
+import { NotCommittedError, OutcomeUnknownError, openKeyValue, ResultLostError } from 'holdfast/cluster'
 
 const id = Number(process.argv[2])
 const port = Number(process.env.PORT ?? 8080)
-const values = new Map()
 
-const member = await openMember({
+const kv = await openKeyValue({
   directory: join(import.meta.dirname, `data/node-${id}`),
   id,
   members: { 1: `127.0.0.1:${port + 11}`, 2: `127.0.0.1:${port + 12}`, 3: `127.0.0.1:${port + 13}` },
-  machine: {
-    apply({ key, value }) {
-      values.set(key, value)
-    },
-    save: () => [Buffer.from(JSON.stringify([...values]))],
-    async load(data) {
-      values.clear()
-      for (const [key, value] of await json(data)) values.set(key, value)
-    },
-  },
+  // Members may use different backends.
+  backend: id === 3 ? 'lmdb' : 'file',
   timeoutMs: 3000,
   // Exit on a fatal error, such as a full disk, so that the process can be restarted.
   onFailed(error) {
@@ -31,13 +23,14 @@ const member = await openMember({
   },
 })
 
-/** Writes a value. To retry a write with an unknown outcome without applying it twice, pass `retryId`. */
-async function write(key, value, retryId) {
+/** Writes a value. Of all writes with the same `id`, only the first is applied, so a retry is safe. */
+async function write(key, value, { id: idempotencyKey, ttl }) {
   try {
-    await member.propose({ key, value }, { id: retryId })
+    await kv.put(key, value, { idempotencyKey, ttlMs: ttl ? Math.round(ttl * 1000) : undefined })
   } catch (error) {
+    if (error instanceof InvalidArgumentError) return [400, { outcome: 'rejected', error: error.message }]
     if (error instanceof NotCommittedError) return [503, { outcome: 'rejected' }]
-    if (error instanceof OutcomeUnknownError) return [504, { outcome: 'unknown', id: error.id }]
+    if (error instanceof OutcomeUnknownError) return [504, { outcome: 'unknown' }]
     // ResultLostError means that an earlier attempt succeeded.
     if (!(error instanceof ResultLostError)) throw error
   }
@@ -47,15 +40,21 @@ async function write(key, value, retryId) {
 async function handle(request) {
   const { pathname, searchParams } = new URL(request.url, 'http://localhost')
   if (pathname === '/status') {
-    const { role, leader, term, applied } = member.status
-    return [200, { role, leader, term, applied, values: [...values] }]
+    const { role, leader, term, applied } = kv.member.status
+    // A local read shows this member's own copy, even without a quorum.
+    const values = kv.store
+      .scan({ limit: 100 })
+      .items.map(([key, { value, expireAt }]) => [
+        Buffer.from(key).toString(),
+        { value: Buffer.from(value).toString(), expireAt },
+      ])
+    return [200, { role, leader, term, applied, values }]
   }
   const key = decodeURIComponent(/^\/keys\/(.+)$/.exec(pathname)?.[1] ?? '')
   if (key === '') return [404, { error: 'Unknown path: expected /status or /keys/KEY' }]
-  if (request.method === 'PUT')
-    return await write(key, await text(request), searchParams.get('id') ?? undefined)
+  if (request.method === 'PUT') return await write(key, await text(request), Object.fromEntries(searchParams))
   // The read is linearizable, so no member returns a stale value.
-  const value = await member.read(() => values.get(key))
+  const value = (await kv.get(key))?.value.toString()
   return value === undefined ? [404, { error: `Key not found: ${key}` }] : [200, { value }]
 }
 

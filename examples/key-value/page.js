@@ -50,10 +50,23 @@ function summarize(statuses) {
   return `Member ${leader.id} is the leader.${stopped === 1 ? ' One member is stopped, but the other two form a quorum.' : ''}`
 }
 
+/** The members on which each key has been seen. Nothing deletes keys, so one that disappears has expired. */
+const seenOn = new Map()
+
+function renderValue(cell, { value, expireAt }) {
+  cell.textContent = value
+  if (expireAt === undefined) return
+  const seconds = Math.ceil((expireAt - Date.now()) / 1000)
+  const note = document.createElement('small')
+  note.textContent = seconds > 0 ? `expires in ${seconds} s` : 'expiry not applied yet'
+  cell.append(note)
+}
+
 function renderValues(statuses) {
   const copies = statuses.map(({ values = [] }) => new Map(values))
-  const keys = new Set(copies.flatMap((copy) => [...copy.keys()]))
-  const rows = [...keys].map((key) => {
+  for (const [at, copy] of copies.entries())
+    for (const key of copy.keys()) seenOn.set(key, new Set(seenOn.get(key)).add(at))
+  const rows = [...seenOn].map(([key, seen]) => {
     const row = document.createElement('tr')
     const header = document.createElement('th')
     header.scope = 'row'
@@ -61,8 +74,8 @@ function renderValues(statuses) {
     row.append(header)
     for (const [at, copy] of copies.entries()) {
       const cell = row.insertCell()
-      cell.textContent = copy.get(key) ?? '–'
-      if (statuses[at].state !== 'running') cell.className = 'old'
+      renderValue(cell, copy.get(key) ?? { value: seen.has(at) ? '(expired)' : '–' })
+      if (!copy.has(key) || statuses[at].state !== 'running') cell.className = 'old'
     }
     return row
   })
@@ -83,19 +96,15 @@ async function refresh() {
   renderValues(statuses)
 }
 
-/**
- * Sends a write. The outcome is `written`, `rejected` or `unknown`. An unknown outcome may include an `id`,
- * which makes a retry idempotent.
- */
-async function write({ key, value, member, id }) {
-  const query = id === undefined ? '' : `?id=${id}`
-  const path = `/members/${member}/keys/${encodeURIComponent(key)}${query}`
+/** Sends a write. The outcome is `written`, `rejected` or `unknown`. A retry with the same `id` is safe. */
+async function write({ key, value, member, ...query }) {
+  const path = `/members/${member}/keys/${encodeURIComponent(key)}?${new URLSearchParams(query)}`
   return await (await fetch(path, { method: 'PUT', body: value })).json()
 }
 
 const outcomeLabels = {
   written: 'Written: durable on a quorum.',
-  rejected: 'Rejected: the write had no effect. Retry on this or another member.',
+  rejected: 'Rejected: this attempt had no effect. Retry on this or another member.',
   unknown: 'Unknown: the write may have committed, or may commit later.',
 }
 
@@ -105,14 +114,14 @@ async function submitWrite(change, item) {
   title.textContent = 'Writing …'
   item.className = ''
   item.replaceChildren(title, ` ${change.key} = ${change.value}, through member ${change.member} `)
-  const { outcome, id } = await write(change)
+  const { outcome = 'unknown' } = await write(change)
   item.className = outcome
   title.textContent = outcomeLabels[outcome]
   if (outcome !== 'unknown') return
   const retryButton = document.createElement('button')
-  retryButton.textContent = id === undefined ? 'Retry' : 'Retry (applied at most once)'
+  retryButton.textContent = 'Retry (applied at most once)'
   retryButton.addEventListener('click', () =>
-    submitWrite({ ...change, member: find('select').value, id }, item),
+    submitWrite({ ...change, member: find('[name=member]').value }, item),
   )
   item.append(retryButton)
 }
@@ -121,14 +130,14 @@ find('form').addEventListener('submit', (event) => {
   event.preventDefault()
   const item = document.createElement('li')
   find('#writes').prepend(item)
-  void submitWrite(Object.fromEntries(new FormData(event.target)), item)
+  void submitWrite({ ...Object.fromEntries(new FormData(event.target)), id: crypto.randomUUID() }, item)
 })
 
 /** Increments the counter through the first running member. */
 async function count() {
   const target = [...members.values()].find(({ state }) => state === 'running')
   if (!find('#count').checked || target === undefined) return
-  const last = new Map(target.values).get('count') ?? 0
+  const last = new Map(target.values).get('count')?.value ?? 0
   await write({ key: 'count', value: Number(last) + 1, member: target.id })
 }
 

@@ -10,7 +10,7 @@ interface Member {
   readonly id: number
   readonly state: string
   readonly role?: string
-  readonly values?: readonly (readonly [string, string])[]
+  readonly values?: readonly (readonly [string, object])[]
 }
 
 /** First of the 14 ports reserved for the example, chosen below the ephemeral port range. */
@@ -34,7 +34,7 @@ function waitForMembers(predicate: (members: readonly Member[]) => boolean): Pro
 const findLeader = (members: readonly Member[]) =>
   members.find(({ state, role }) => state === 'running' && role === 'leader')?.id
 
-engineTest('the key-value server survives a leader crash, and the restarted member catches up', async () => {
+engineTest('the key-value server survives a leader crash, catches up, and expires a key', async () => {
   const directory = temporaryDirectory()
   cpSync('examples/key-value', directory, { recursive: true, filter: (path) => !path.endsWith('data') })
   mkdirSync(join(directory, 'node_modules'))
@@ -58,4 +58,14 @@ engineTest('the key-value server survives a leader crash, and the restarted memb
 
   await call('POST', `/members/${first}/start`)
   await waitForMembers((members) => members.every(({ values }) => values?.length === 2))
+
+  const session = `/members/${first}/keys/session`
+  await call('PUT', `${session}?ttl=3600&id=login`, 'first')
+  await call('PUT', `${session}?ttl=3600&id=login`, 'retried')
+  const [member] = await waitForMembers((members) => members.every(({ values }) => values?.length === 3))
+  expect(member?.values?.[2]).toEqual(['session', { value: 'first', expireAt: expect.any(Number) }])
+  expect(await call('PUT', `${session}?ttl=soon`, 'x')).toMatchObject({ status: 400 })
+  expect(await call('PUT', `${session}?ttl=0.5`, 'brief')).toMatchObject({ status: 200 })
+  await waitForMembers((members) => members.every(({ values }) => values?.length === 2))
+  expect(await call('GET', session)).toMatchObject({ status: 404 })
 })

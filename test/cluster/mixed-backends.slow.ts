@@ -1,0 +1,187 @@
+/**
+ * Three key-value processes with mixed backends, killed under load at every step of a checkpoint, a snapshot
+ * and an install. HOLDFAST_SEED seeds the clients' choices, but timing still varies between runs.
+ */
+import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import { expect, onTestFailed, onTestFinished } from 'vitest'
+import {
+  fileStateSites,
+  type LogStats,
+  lmdbStateSites,
+  replicaSites,
+  snapshotSites,
+  stateSites,
+} from '../../src/base/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import { engineTest } from '../engines/engine-test.ts'
+import { maxSeed, SeededRandom } from '../seeded-random.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { freeAddress } from '../transport/transports.ts'
+import { KeyValueProcess } from './key-value-process.ts'
+import { findViolation, type Operation } from './linearizability.ts'
+
+const seed = Number(process.env['HOLDFAST_SEED'] ?? Math.floor(Math.random() * maxSeed))
+const registers = ['a', 'b', 'c'] as const
+const leaseMs = 150
+/** Allows for the difference between the leader's wall clock and this process's monotonic clock. */
+const clockErrorMs = 20
+
+/** The sites that each trigger reaches. They are selected by pattern, so that new sites are included. */
+const triggers = {
+  load: /^replica\.(checkpoint|purge)\.|^state\.(files\.flush|lmdb\.commit)/,
+  checkpoint: /^state\.files\.checkpoint\./,
+  snapshot: /^(replica|state)\.snapshot\./,
+  install: /\.install\.|^snapshot\.(write|finish)|^state\.(files\.checkpoint|lmdb\.(build|publish|remove))/,
+}
+
+function stepsFor({ options }: KeyValueProcess): { trigger: string; site: string }[] {
+  const sites = [
+    replicaSites,
+    snapshotSites,
+    stateSites,
+    options.backend === 'lmdb' ? lmdbStateSites : fileStateSites,
+  ]
+  return Object.entries(triggers).flatMap(([trigger, pattern]) =>
+    sites.flat().flatMap(({ name: site }) => (pattern.test(site) ? [{ trigger, site }] : [])),
+  )
+}
+
+class Clients {
+  readonly history: Operation[] = []
+  writes = 0
+  retries = 0
+  #isRunning = false
+  readonly #random = new SeededRandom(seed, 'mixed backends')
+  readonly #members: readonly KeyValueProcess[]
+  readonly #leases: string[] = []
+  readonly #acknowledged: object[] = []
+
+  constructor(members: readonly KeyValueProcess[]) {
+    this.#members = members
+  }
+
+  /** Runs one client per member until `during` has settled and every write is acknowledged. */
+  async run(during: () => Promise<void>): Promise<void> {
+    this.#isRunning = true
+    const stopped = during().finally(() => {
+      this.#isRunning = false
+    })
+    await Promise.all([stopped, ...this.#members.map((member) => this.#runClient(member))])
+  }
+
+  async #runClient(member: KeyValueProcess): Promise<void> {
+    for (; this.#isRunning; await setTimeout(20)) {
+      const action = this.#random.weighted({ put: 3, lease: 1, repeat: 1, get: 3 })
+      if (action === 'get')
+        await this.#get(member, this.#random.pick([...registers, ...this.#leases.slice(-3)]))
+      else if (action === 'lease') await this.#lease(member)
+      // A long TTL never ends during the test, but its expiry time is part of the digest.
+      else if (action === 'put') await this.#put(member, this.#random.pick(registers), 86_400_000)
+      else if (this.#acknowledged.length > 0)
+        await this.#send(member, this.#random.pick(this.#acknowledged as [object]))
+    }
+  }
+
+  async #get(member: KeyValueProcess, key: string): Promise<void> {
+    const calledAt = performance.now()
+    const { code, result: value } = await member.request<string>('get', { key })
+    if (code === undefined)
+      this.history.push({ kind: 'read', key, value, calledAt, returnedAt: performance.now() })
+  }
+
+  async #put(member: KeyValueProcess, key: string, ttlMs: number) {
+    const [value, calledAt] = [`${++this.writes}`, performance.now()]
+    const request = { key, value, ttlMs, idempotencyKey: value }
+    await this.#send(member, request)
+    const operation = { kind: 'write', key, value, calledAt, returnedAt: performance.now() } as const
+    this.history.push(operation)
+    this.#acknowledged.push(request)
+    return operation
+  }
+
+  /** Records the expiry as a deletion one TTL after the put, so that an early or late one is a violation. */
+  async #lease(member: KeyValueProcess): Promise<void> {
+    const key = `lease ${this.#leases.length}`
+    this.#leases.push(key)
+    const put = await this.#put(member, key, leaseMs)
+    const [calledAt, returnedAt] = [
+      put.calledAt + leaseMs - clockErrorMs,
+      put.returnedAt + leaseMs + clockErrorMs,
+    ]
+    this.history.push({ ...put, value: undefined, calledAt, returnedAt })
+  }
+
+  async #send(first: KeyValueProcess, request: object): Promise<void> {
+    for (let member = first; (await member.request('put', request)).code; await setTimeout(20)) {
+      member = this.#random.pick(this.#members as [KeyValueProcess])
+      this.retries += 1
+    }
+  }
+}
+
+async function startCluster(): Promise<KeyValueProcess[]> {
+  const abort = new AbortController()
+  const home = temporaryDirectory()
+  const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
+  const processes = (['file', 'lmdb', 'lmdb'] as const).map((backend, at) => {
+    const directory = join(home, `${at + 1}`)
+    RaftStorage.open(directory, { create: true }).close()
+    return new KeyValueProcess({ directory, id: at + 1, members, backend }, abort)
+  })
+  onTestFinished(async () => {
+    abort.abort()
+    await Promise.allSettled(processes.map(({ killedAt }) => killedAt))
+  })
+  for (const member of processes) await member.until('keys')
+  return processes
+}
+
+/** Isolates `victim` until the other members have purged entries that it lacks. */
+async function leaveBehind(victim: KeyValueProcess, members: readonly KeyValueProcess[]): Promise<void> {
+  await victim.request('isolate', true)
+  const { nextIndex } = await victim.until<LogStats>('log')
+  for (const member of members)
+    if (member !== victim) await member.until<LogStats>('log', ({ firstIndex }) => firstIndex > nextIndex)
+}
+
+engineTest(
+  'members killed at every checkpoint and install step agree, and the history is linearizable',
+  async () => {
+    const steps: string[] = []
+    onTestFailed(() => void process.stderr.write(`HOLDFAST_SEED=${seed}, last step: ${steps.at(-1)}\n`))
+    const members = await startCluster()
+    const clients = new Clients(members)
+    for (const victim of members.slice(0, 2)) {
+      for (const { trigger, site } of stepsFor(victim)) {
+        steps.push(`${victim.options.backend} ${trigger} ${site}`)
+        process.stderr.write(`DBG ${new Date().toISOString()} ${steps.at(-1)} ${clients.writes}\n`)
+        await clients.run(async () => {
+          if (trigger === 'install') await leaveBehind(victim, members)
+          await victim.request('arm', site)
+          if (trigger === 'install') await victim.request('isolate', false)
+          else if (trigger !== 'load') while ((await victim.request(trigger)).code === undefined);
+          expect(await victim.killedAt).toBe(site)
+          victim.restart()
+        })
+        // The clients pause here, because the member would otherwise need another snapshot, which would hide a divergence.
+        await expectAgreement(members, clients.writes)
+      }
+    }
+    process.stdout.write(`${steps.length} kills, ${clients.writes} writes, ${clients.retries} retries\n`)
+    expect(steps.length).toBeGreaterThanOrEqual(45)
+    expect(clients.retries).toBeGreaterThan(0)
+    const leaseReads = clients.history.filter(({ kind, key }) => kind === 'read' && key.startsWith('lease'))
+    expect(leaseReads.length).toBeGreaterThan(0)
+    expect(findViolation(clients.history)).toBeUndefined()
+  },
+)
+
+/** Waits for the leases to expire. The revision then shows that each write was applied exactly once. */
+async function expectAgreement(members: readonly KeyValueProcess[], writes: number): Promise<void> {
+  for (const member of members)
+    await member.until<string[]>('keys', (keys) => !keys.some((key) => key.startsWith('lease')))
+  const [first, ...others] = await Promise.all(members.map((member) => member.until('digest')))
+  expect(first).toMatchObject({ revision: writes, sha256: expect.any(String) })
+  expect(others).toEqual([first, first])
+}

@@ -335,7 +335,7 @@ export class Replica<C, R> {
    */
   receiveSnapshot(offer: Uint8Array): IncomingSnapshot & LogId {
     this.#assertOpen()
-    const { name, clusterId } = this.#settings
+    const { name, clusterId, hitFailpoint } = this.#settings
     const info = decodeSnapshotOffer(offer, name)
     const { id, index, term, bytes } = info
     const found = this.#clusterOf(info)
@@ -344,8 +344,12 @@ export class Replica<C, R> {
         { snapshot: id, kind: 'mismatch' },
         `Cannot receive a snapshot of cluster ${formatValue(found)}: this replica belongs to ${formatValue(clusterId)}. Check the peer's address`,
       )
-    if (index > this.applied.index) return { index, term, ...this.#receiver.receive(info) }
-    return { index, term, offset: bytes, write: async () => undefined, finish: async () => undefined }
+    if (index <= this.applied.index)
+      return { index, term, offset: bytes, write: async () => undefined, finish: async () => undefined }
+    const incoming = this.#receiver.receive(info)
+    // The site is here, because some engines update the log themselves before they call `install`.
+    const finish = () => incoming.finish().then(() => hitFailpoint('replica.install.before'))
+    return { index, term, ...incoming, finish }
   }
 
   /**
@@ -357,11 +361,10 @@ export class Replica<C, R> {
    */
   async install({ index, term }: LogId): Promise<void> {
     this.#assertOpen()
-    const { log, snapshots, hitFailpoint } = this.#settings
+    const { log, snapshots } = this.#settings
     if (index > Math.max(this.#loop.committedIndex, log.purgeBoundary.index)) {
       if (!snapshots.list().some((info) => info.index === index && info.term === term))
         throw missingSnapshotError(index)
-      hitFailpoint('replica.install.before')
       log.install({ index, term })
     }
     this.committed(index)

@@ -79,7 +79,7 @@ export const replicaSites: readonly ReplicaFailpointSite[] = [
   {
     name: 'replica.install.before',
     description: 'After a received snapshot is published, before the log is updated.',
-    onReturn: 'the installation fails and the old state remains active',
+    onReturn: 'the transfer fails and the old state remains active',
   },
   {
     name: 'replica.install.committed',

@@ -32,7 +32,7 @@ function toStore(state: StateOnDisk, kind: string): Store {
   return {
     kind,
     unit: 'keys',
-    applied,
+    applied: { ...applied, storeId },
     workUnits: counts.keys,
     openErrors: [],
     discardedTail: state.discardedTail,
@@ -41,6 +41,7 @@ function toStore(state: StateOnDisk, kind: string): Store {
       checksum: applied.rollingChecksum.toString(16).padStart(8, '0'),
       ...(applied.time > 0 && { clock: new Date(applied.time).toISOString() }),
       revision: applied.revision,
+      storeId: storeId || undefined,
       ...counts,
     }),
     *items(progress) {

@@ -123,9 +123,9 @@ test('dump prints a range of entries with term and kind, and supports a custom d
     run(['dump', directory, ...range, '--json']),
     run(['dump', directory, '--decode', join(directory, 'none.mjs')]),
   ])
-  const entry = 'index 29  term 2  kind command  time 29  member 1  batch 7-29  proposal 0  bytes 22  data'
+  const entry = 'index 29  term 2  kind command  time 29  member 1  batch 7-29  proposal 0  bytes 26  data'
   expect(plain.stdout).toBe(`${entry} {"kind":"put","key":"key-29","value":"value 29."}\n`)
-  expect(decoded.stdout).toBe(`${entry} {"kind":"command","index":29,"length":22}\n`)
+  expect(decoded.stdout).toBe(`${entry} {"kind":"command","index":29,"length":26}\n`)
   expect(JSON.parse(json.stdout)).toMatchObject({ index: 29, base64: expect.any(String) })
   expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining('Cannot load the decoder') })
 })

@@ -134,6 +134,7 @@ test.each([{}, { entryCodec: bytesCodec }])(
   async (options) => {
     const directory = newPath()
     const storage = new PaxosStorage<Uint8Array>(openLog(directory, { create: true }), options)
+    storage.setPromise({ configId: 1, n: 1, priority: 0, pid: 1 })
     const snapshots = SnapshotStore.open(join(directory, 'snapshots'))
     const machine = { apply() {}, save: () => [], load() {} }
     await (await Replica.open({ log: paxosLog(storage), snapshots, machine })).close()

@@ -5,7 +5,6 @@ import {
   FormatVersionError,
   hitFailpoint,
   notify,
-  reasonOf,
   type StateSite,
   WriteFailedError,
 } from '../../base/index.ts'
@@ -47,20 +46,13 @@ export class StateWriter {
   }
 
   async apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
-    const { observer } = this.#settings
-    const log = this.#backend.name
-    const startedAt = performance.now()
     try {
       checkBatch(commands, through, this.#backend.applied)
       const plan = planBatch(this.#backend, commands, through, this.#watchers.isActive)
       await this.#write(plan)
-      const event = { log, durationMs: performance.now() - startedAt, appliedIndex: through.index }
-      notify(() => observer.onApply?.({ ...event, results: countCodes(plan.results) }))
       return plan.results
     } catch (error) {
       if (this.reportIfUnreadable(error)) this.#fail(error)
-      const durationMs = performance.now() - startedAt
-      notify(() => observer.onApplyFailure?.({ log, durationMs, reason: reasonOf(error), error }))
       throw error
     }
   }
@@ -155,10 +147,4 @@ function deadlineAfter(plan: BatchPlan, deadline: number): number | undefined {
     next = Math.min(next, after?.expireAt ?? never)
   }
   return next > plan.after.time ? next : undefined
-}
-
-function countCodes(results: readonly ApplyResult[]): Map<string, number> {
-  const counts = new Map<string, number>()
-  for (const { code } of results) counts.set(code, (counts.get(code) ?? 0) + 1)
-  return counts
 }

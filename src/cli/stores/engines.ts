@@ -105,7 +105,9 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   const boundaryIndex = Math.max(0, view.compactedIndex - 1)
   const boundary = { index: boundaryIndex, term: term(boundaryIndex) }
   const lastIndex = Math.max(0, view.nextIndex - 1)
-  const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms: metadata.terms, lastIndex }
+  // In a corrupt log, the commit that recorded the first term after the boundary may be lost.
+  const terms = [metadata.boundary, ...metadata.terms]
+  const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms, lastIndex }
   const replica = readReplicaRecords(view)
   const toEntry = ({ index, value }: LogEntry): ReplicaEntry => {
     const { term = 0, kind } = decodeEntryHeader(value) ?? {}

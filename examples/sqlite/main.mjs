@@ -48,7 +48,9 @@ async function start(id) {
     observer: { onApply: ({ commands }) => (commandCount += commands) },
   })
   const report = async (title) => {
-    const rows = await member.read(() => machine.database.prepare('SELECT * FROM accounts ORDER BY name').all())
+    const rows = await member.read(() =>
+      machine.database.prepare('SELECT * FROM accounts ORDER BY name').all(),
+    )
     const balances = rows.map(({ name, balance }) => `${name} ${balance}`).join(', ')
     print(`${title}: ${balances}. Commands applied since its start: ${commandCount}`)
   }

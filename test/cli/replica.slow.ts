@@ -1,12 +1,15 @@
 /** The commands on replicas whose log is purged to a checkpoint, without a snapshot. */
-import { cpSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { openKeyValue } from '../../src/cluster/index.ts'
 import { bytesCodec, openLog } from '../../src/index.ts'
 import { LmdbStateMachine } from '../../src/kv/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { paxosLog, Replica, SnapshotStore } from '../../src/replica/index.ts'
+import { engineTest } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { freeAddress } from '../transport/transports.ts'
 import { run } from './command.ts'
 import { corruptText, type NodeOptions, startNode } from './nodes.ts'
 import { replicaEntry } from './replica-entry.ts'
@@ -49,6 +52,35 @@ test('a running LMDB node is backed up without a snapshot', async () => {
   await node.close()
   await expectComplete({ directory: await restored(backup), Machine: LmdbStateMachine })
 })
+
+engineTest(
+  'a key-value member without a snapshot restores to a cluster that knows its idempotency keys',
+  async () => {
+    const [directory, backup] = [newPath(), newPath()]
+    const open = async (directory: string, cluster: string) =>
+      openKeyValue({
+        directory,
+        cluster,
+        id: 1,
+        members: { 1: await freeAddress() },
+        snapshotAfterBytes: 1000,
+        timeoutMs: 120_000,
+      })
+    openLog(directory, { create: true }).close()
+    await using old = await open(directory, 'old')
+    // This many keys move the checkpoint into a file of its own.
+    await Promise.all(
+      Array.from({ length: 400 }, (_, at) => old.put('a', `${at}`, { idempotencyKey: `${at}` })),
+    )
+    while (readdirSync(join(directory, 'snapshots')).length > 0) await old.put('b', Buffer.alloc(1000))
+    expect(await run(['backup', directory, backup])).toMatchObject(success)
+    await using kv = await open(await restored(backup), 'new')
+    await expect(kv.put('a', '0', { idempotencyKey: '0' })).rejects.toMatchObject({
+      code: 'HOLDFAST_RESULT_LOST',
+    })
+    expect((await kv.digest()).sha256).toBe((await old.digest()).sha256)
+  },
+)
 
 test('a running node with its own database is backed up only after a snapshot', async () => {
   const [node, backup] = [await purgedNode({ state: newPath() }), newPath()]

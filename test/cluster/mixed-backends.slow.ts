@@ -155,7 +155,6 @@ engineTest(
     for (const victim of members.slice(0, 2)) {
       for (const { trigger, site } of stepsFor(victim)) {
         steps.push(`${victim.options.backend} ${trigger} ${site}`)
-        process.stderr.write(`DBG ${new Date().toISOString()} ${steps.at(-1)} ${clients.writes}\n`)
         await clients.run(async () => {
           if (trigger === 'install') await leaveBehind(victim, members)
           await victim.request('arm', site)
@@ -164,7 +163,7 @@ engineTest(
           expect(await victim.killedAt).toBe(site)
           victim.restart()
         })
-        // The clients pause here, because the member would otherwise need another snapshot, which would hide a divergence.
+        // Compare after every restart, because a later install would hide a divergence.
         await expectAgreement(members, clients.writes)
       }
     }

@@ -27,14 +27,18 @@ engineTest('the lock example fences off a client whose lease has expired', async
   ])
 })
 
-engineTest('the SQLite example applies a retry once, resumes, and restores a lost database', async ({ signal }) => {
-  if (!existsSync('examples/sqlite/node_modules')) await execute('npm', ['run', 'example:install'], { signal })
-  expect(await transcript('sqlite', signal)).toEqual([
-    'Paid invoice 1 with transfer 3',
-    'A retry on member 2 returns transfer 3',
-    'An overdraft is rolled back: CHECK constraint failed: balance >= 0',
-    'Member 3: ada 70, grace 130. Commands applied since its start: 4',
-    'Member 3 after a restart: ada 65, grace 135. Commands applied since its start: 1',
-    'Member 3 after losing its database: ada 65, grace 135. Commands applied since its start: 0',
-  ])
-})
+engineTest(
+  'the SQLite example applies a retry once, resumes, and restores a lost database',
+  async ({ signal }) => {
+    if (!existsSync('examples/sqlite/node_modules'))
+      await execute('npm', ['run', 'example:install'], { signal })
+    expect(await transcript('sqlite', signal)).toEqual([
+      'Paid invoice 1 with transfer 3',
+      'A retry on member 2 returns transfer 3',
+      'An overdraft is rolled back: CHECK constraint failed: balance >= 0',
+      'Member 3: ada 70, grace 130. Commands applied since its start: 4',
+      'Member 3 after a restart: ada 65, grace 135. Commands applied since its start: 1',
+      'Member 3 after losing its database: ada 65, grace 135. Commands applied since its start: 0',
+    ])
+  },
+)

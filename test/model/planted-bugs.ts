@@ -206,10 +206,25 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'from !== this.#next ||',
     '',
   ],
-  'backup ignores a concurrent checkpoint': [backup, 'cli/stores/nodes.ts', '&& checkpoint.index <= applied.index', ''],
-  'control record not copied': [backup, 'cli/stores/snapshots-store.ts', '(target, file.info)', '(target, { ...file.info, control: undefined })'],
+  'backup ignores a concurrent checkpoint': [
+    backup,
+    'cli/stores/nodes.ts',
+    '&& checkpoint.index <= applied.index',
+    '',
+  ],
+  'control record not copied': [
+    backup,
+    'cli/stores/snapshots-store.ts',
+    '(target, file.info)',
+    '(target, { ...file.info, control: undefined })',
+  ],
   'checkpoint not rebuilt': [repair, 'cli/stores/repair.ts', '{ ...request, checkpoint }', 'request'],
-  'revision not taken from the state': [repair, 'cli/stores/repair.ts', 'term, time, revision })', 'term, time })'],
+  'revision not taken from the state': [
+    repair,
+    'cli/stores/repair.ts',
+    'term, time, revision })',
+    'term, time })',
+  ],
   'backup not flushed': [interrupted, 'cli/staging.ts', 'flushDirectorySync(staging.parent)', ''],
 }
 

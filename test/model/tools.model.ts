@@ -14,6 +14,13 @@ import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './t
 
 const seed = fc.noBias(fc.nat())
 const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 20, size: 'max' })
+/** The last steps before a corruption: they decide whether a state, a checkpoint or nothing covers it. */
+const endings: readonly (readonly Action[])[] = [
+  [],
+  ['apply', 'append'],
+  ['apply', 'append', 'apply'],
+  ['snapshot', 'purge', 'append'],
+]
 const pick = <T>(items: readonly T[], random: Source): T => items[random(items.length)] as T
 
 /** Reports a small disk, for which the tools choose small segments. */
@@ -182,8 +189,7 @@ test('salvage accounts for every entry of a corrupt log, and restore and truncat
       const node = await buildNode(disk, '/node', shape, [
         ...steps.filter((step) => step !== 'largeValue'),
         ...(corruption === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
-        ...(seed % 3 === 0 ? [] : (['apply', 'append'] as const)),
-        ...(seed % 3 === 1 ? (['apply'] as const) : []),
+        ...pick(endings, random),
       ])
       const entries = [...node.log.entries()]
       await node.close()

@@ -29,7 +29,7 @@ const opening = openKeyValue({
   electionTimeoutMs: 500,
   checkpointAfterEntries: 5,
   snapshotAfterBytes: 20_000,
-  maxRetainedLogBytes: 1,
+  maxRetainedLogBytes: 0,
   observer: { onOpen: ({ stats }) => (logStats = stats) },
   onFailed(error) {
     writeSync(2, `${error.stack}\n`)

@@ -58,6 +58,7 @@ test('finds runnable examples in the documentation', () => {
 /** The expected output of examples that document it. */
 const printed: Readonly<Record<string, string>> = {
   'docs/embed.md 1': 'starting in term 0 after entry 0\nsending ack for entry 1\n',
+  'docs/key-value.md 1': 'fast\nreset\nput\nexpire\n',
   'docs/log.md 1': "[ 'a', 'b', 'c' ]\n",
   'docs/snapshots.md 1': 'true 4211 19\n19\n',
   'docs/state-machine.md 1': 'OK\nOK\nCAS_MISMATCH\n4\n',

@@ -252,14 +252,7 @@ export class ReplicaMismatchError extends HoldfastError {
 }
 
 /** The reason a snapshot operation failed. */
-export type SnapshotErrorKind =
-  | 'corrupt'
-  | 'incomplete'
-  | 'notFound'
-  | 'mismatch'
-  | 'closed'
-  | 'inProgress'
-  | 'stale'
+export type SnapshotErrorKind = 'corrupt' | 'incomplete' | 'notFound' | 'mismatch' | 'closed'
 
 const snapshotReasons: Readonly<Record<SnapshotErrorKind, FailureReason>> = {
   corrupt: 'corrupt',
@@ -267,8 +260,6 @@ const snapshotReasons: Readonly<Record<SnapshotErrorKind, FailureReason>> = {
   notFound: 'other',
   mismatch: 'invalid',
   closed: 'other',
-  inProgress: 'other',
-  stale: 'invalid',
 }
 
 /** A snapshot is unusable, or an operation on it is not allowed. `kind` identifies the case. */

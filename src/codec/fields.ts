@@ -23,7 +23,7 @@ export class FieldReader {
   }
 
   /**
-   * Reads a length-prefixed byte array. The result is a copy unless the input is a `Buffer`.
+   * Reads a length-prefixed byte array. The result is a copy.
    *
    * @throws {RangeError} If the length is invalid or exceeds the remaining input.
    */
@@ -33,7 +33,7 @@ export class FieldReader {
     if (!Number.isInteger(length) || length < 0 || length > remaining)
       throw new RangeError(`Invalid field length ${length}: expected an integer from 0 to ${remaining}`)
     this.#offset += length
-    return this.#bytes.slice(this.#offset - length, this.#offset)
+    return new Uint8Array(this.#bytes.subarray(this.#offset - length, this.#offset))
   }
 
   list<T>(item: () => T): T[] {

@@ -46,9 +46,7 @@ export interface RaftStorageDeps {
 export interface DurableState {
   /** Returns the last applied entry whose effects would survive a power failure. */
   durableApplied(): LogId
-  /** Returns the last applied entry, after which the engine resumes. Default: {@link durableApplied}. */
-  applied?(): LogId
-  /** Returns the membership at the last applied entry, if the state machine stores it. */
+  /** Returns the membership at that entry, if the state machine stores it. */
   membership?(): { readonly bytes: Uint8Array } | undefined
 }
 
@@ -180,8 +178,7 @@ export class RaftStorage<T = Uint8Array> {
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
     assertRaftStateIntact(this.#core.state)
     const { snapshot, unusable } = await this.#findSnapshot(options)
-    const applied =
-      snapshot ?? this.#stateMachine?.applied?.() ?? this.#stateMachine?.durableApplied() ?? noLogId
+    const applied = snapshot ?? this.#stateMachine?.durableApplied() ?? noLogId
     const needsInstall =
       snapshot === undefined
         ? isInstallPending(this.log.lastIndex, applied, this.snapshots.list())

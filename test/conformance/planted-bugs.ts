@@ -157,39 +157,49 @@ const raft: Bugs = {
 
 const stateMachine: Bugs = {
   'the clock moves backwards': {
-    file: 'kv/core/apply.ts',
-    find: 'Math.max(state.clock, time ?? 0)',
-    replace: 'time ?? state.clock',
+    file: 'kv/core/plan-batch.ts',
+    find: 'if (time <= this.#time)',
+    replace: 'if (time === 0)',
   },
   'a command sees a key that has expired': {
     file: 'kv/core/apply.ts',
-    find: 'isVisible(row, clock) ? row : undefined',
-    replace: 'true ? row : undefined',
+    find: 'isVisible(row, state.time) ? row',
+    replace: 'true ? row',
   },
-  'overwriting a key resets its createIndex': {
+  'overwriting a key resets its createRevision': {
     file: 'kv/core/apply.ts',
-    find: 'previous?.createIndex ?? index',
-    replace: 'index',
+    find: 'previous?.createRevision ?? revision',
+    replace: 'revision',
+  },
+  'a delete ignores its expected value': {
+    file: 'kv/core/apply.ts',
+    find: 'if (!isExpected(',
+    replace: "if (command.kind !== 'delete' && !isExpected(",
   },
   'a command sees the state before its batch': {
     file: 'kv/core/plan-batch.ts',
-    find: 'return changed === undefined ? this.#stored(keyString, key) : changed.after',
-    replace: 'return this.#stored(keyString, key)',
+    find: 'changed === undefined ? this.#stored',
+    replace: 'true ? this.#stored',
   },
   'a rewritten key is reported as expired': {
     file: 'kv/core/plan-batch.ts',
-    find: 'expiries.filter(({ key }) => !this.#rows.has(keyToString(key)))',
-    replace: 'expiries',
+    find: '!this.#rows.has(keyToString(key))',
+    replace: 'true',
   },
-  'a gap in the log is accepted': {
+  'a missing revision is accepted': {
     file: 'kv/core/check-batch.ts',
-    find: 'if (index !== applied.index + 1)',
-    replace: 'if (index <= applied.index)',
+    find: 'revision !== expected',
+    replace: 'revision < expected',
   },
   'keys that have expired are counted': {
     file: 'kv/stored/stored-expiries.ts',
     find: 'keys: keys - expired.length',
     replace: 'keys',
+  },
+  'a scan modifies its prefix': {
+    file: 'kv/stored/reads.ts',
+    find: 'new Uint8Array(prefix.subarray(0, end + 1))',
+    replace: 'prefix.slice(0, end + 1)',
   },
   'a stale TTL expires a key rewritten without one': {
     file: 'kv/files/memory-state.ts',
@@ -198,8 +208,8 @@ const stateMachine: Bugs = {
   },
   'a TTL renewal is lost in a crash': {
     file: 'kv/files/memory-state.ts',
-    find: 'if (row !== undefined)\n                    this.put({ ...row, expireAt: effect.expireAt });',
-    replace: '',
+    find: '{ ...row, expireAt: effect.expireAt }',
+    replace: 'row',
   },
   'a read view sees later writes': {
     file: 'kv/files/memory-state.ts',
@@ -211,20 +221,15 @@ const stateMachine: Bugs = {
     find: 'this.append(bytes);',
     replace: '',
   },
-  'a corrupt snapshot block is accepted': {
-    file: 'kv/snapshots/stored-install.ts',
-    find: 'crc32(bytes, 0) === checksums[block]',
-    replace: 'true',
+  'a truncated snapshot is accepted': {
+    file: 'kv/snapshot/build-state.ts',
+    find: 'readState(reader, builder)',
+    replace: 'readState(reader, builder).catch(() => at)',
   },
-  'received snapshot blocks are lost in a crash': {
-    file: 'kv/snapshots/install-directory.ts',
-    find: '!isOfSameImage(path, manifest)',
-    replace: 'true',
-  },
-  'snapshots outlive a reset': {
-    file: 'kv/snapshots/state-snapshots.ts',
-    find: 'store.remove(id)',
-    replace: 'void id',
+  'a restore drops the rolling checksum': {
+    file: 'kv/snapshot/build-state.ts',
+    find: 'builder.finish(applied)',
+    replace: 'builder.finish({ ...applied, rollingChecksum: 0 })',
   },
   'snapshots omit TTLs': {
     file: 'kv/core/row-codec.ts',

@@ -1,10 +1,12 @@
 /** Factories for the key-value stores under test. */
+import { onTestFinished } from 'vitest'
 import {
   FileStateMachine,
   type KeyValueStore,
   LmdbStateMachine,
   type StateMachineOptions,
 } from '../../src/kv/index.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
 
 export interface StateMachineAdapter {
   readonly name: string
@@ -19,4 +21,24 @@ export const lmdbAdapter: StateMachineAdapter = {
 export const fileAdapter: StateMachineAdapter = {
   name: 'FileStateMachine',
   create: (directory, options) => new FileStateMachine(directory, { create: true, ...options }),
+}
+
+export const lmdbStreamAdapter: StateMachineAdapter = {
+  name: 'LmdbStateMachine (stream)',
+  create: (directory, options) =>
+    new LmdbStateMachine(directory, { create: true, snapshotFormat: 'stream', ...options }),
+}
+
+export const backends = [fileAdapter, lmdbAdapter]
+
+/** Starts a standalone store, which is closed when the test finishes. */
+export async function startStore(
+  { create }: StateMachineAdapter,
+  options?: StateMachineOptions,
+  directory: string = temporaryDirectory(),
+): Promise<KeyValueStore> {
+  const machine = create(directory, options)
+  onTestFinished(() => machine.close())
+  await machine.start()
+  return machine
 }

@@ -21,6 +21,9 @@ test.each([
       valueBytes,
     ].map(String)
     const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
-    expect({ status, stdout, stderr }).toMatchObject({ status: 0, stdout: `true ${keys}\n` })
+    expect({ status, stdout, stderr }).toMatchObject({ status: 0 })
+    const { peakBytes, ...received } = JSON.parse(stdout)
+    expect(received).toEqual({ isSame: true, keys })
+    expect(peakBytes).toBeLessThan(300 * 2 ** 20)
   },
 )

@@ -1,7 +1,7 @@
 /** Tests that write buffering is invisible to readers. */
 import fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { put, realEntry, text } from '../../conformance/src/subjects/state-machine-entries.ts'
+import { applyModelEntries, put, text } from '../../conformance/src/subjects/state-machine-entries.ts'
 import {
   applyEntry,
   emptyModelView,
@@ -12,12 +12,10 @@ import { WriteFailedError } from '../../src/base/index.ts'
 import { BufferedBackend } from '../../src/kv/buffered/buffered-backend.ts'
 import { ChangeBuffer } from '../../src/kv/buffered/change-buffer.ts'
 import { LayeredState } from '../../src/kv/buffered/layered-state.ts'
-import { keyAfter } from '../../src/kv/canonical/encode-state.ts'
-import { emptyMetadata, keyToString, type Row } from '../../src/kv/core/values.ts'
-import { StoredStateMachine } from '../../src/kv/stored-state-machine.ts'
+import { initialAppliedState, keyAfter, keyToString, type Row } from '../../src/kv/core/values.ts'
+import { KeyValueStore } from '../../src/kv/key-value-store.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { SeededRandom } from '../seeded-random.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
 import { applySteps, assertState } from './expectations.ts'
 import { LogGenerator } from './history.ts'
 import { type DiskContents, emptyDiskContents, MemoryReader, MemoryStateDisk } from './memory-state-disk.ts'
@@ -60,9 +58,9 @@ function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
 
-async function start(stored: DiskContents, gate: Gate): Promise<StoredStateMachine> {
-  const disk = new MemoryStateDisk(temporaryDirectory('/dev/shm'), stored, gate.pass)
-  const machine = new StoredStateMachine(new BufferedBackend(disk), { collectPerApply: 2 })
+async function start(stored: DiskContents, gate: Gate): Promise<KeyValueStore> {
+  const disk = new MemoryStateDisk(stored, gate.pass)
+  const machine = new KeyValueStore(new BufferedBackend(disk), { collectPerApply: 2 })
   await machine.start()
   return machine
 }
@@ -81,7 +79,7 @@ class History {
   readonly #entries: ModelEntry[] = []
   readonly #stored = emptyDiskContents()
   readonly #gate = new Gate()
-  #machine: StoredStateMachine | undefined
+  #machine: KeyValueStore | undefined
   #model: ModelView = emptyModelView
 
   constructor(seed: number) {
@@ -104,7 +102,7 @@ class History {
     await this.#open.close()
   }
 
-  get #open(): StoredStateMachine {
+  get #open(): KeyValueStore {
     if (this.#machine === undefined) throw new Error('The store has not been started')
     return this.#machine
   }
@@ -134,11 +132,12 @@ class History {
     const entries = this.#log.entries(this.#random.integer(1, 6))
     this.#entries.push(...entries)
     this.#applyToModel(entries)
-    await this.#open.applyBatch(entries.map(realEntry))
+    await applyModelEntries(this.#open, entries)
   }
 
   async #applyWithOpenView(): Promise<void> {
     const view = this.#open.view()
+    expect(view.at).toEqual(this.#open.applied())
     const expected = modelKeys(this.#model)
     await this.#apply()
     await this.#gate.release()
@@ -151,13 +150,13 @@ class History {
     this.#gate.isClosed = false
     // A flush in flight at the crash may still reach the disk.
     await this.#gate.release(this.#random.chance(0.5) ? diskFullError() : undefined)
-    const { index } = this.#stored.metadata.applied
+    const { index } = this.#stored.applied
     this.#model = emptyModelView
     this.#applyToModel(this.#entries.slice(0, index))
     await this.#start()
     assertState(this.#open, this.#model)
     this.#applyToModel(this.#entries.slice(index))
-    await this.#open.applyBatch(this.#entries.slice(index).map(realEntry))
+    if (index < this.#entries.length) await applyModelEntries(this.#open, this.#entries.slice(index))
   }
 
   #assertScans(): void {
@@ -177,7 +176,13 @@ function modelKeys({ rows }: ModelView): string[] {
 }
 
 function createRow(key: number, value: string): Row {
-  return { key: Buffer.of(key), value: Buffer.from(value), createIndex: 1, modIndex: 1, expireAt: undefined }
+  return {
+    key: Buffer.of(key),
+    value: Buffer.from(value),
+    createRevision: 1,
+    modRevision: 1,
+    expireAt: undefined,
+  }
 }
 
 test('matches the model across flushes, flush failures and crashes', async () => {
@@ -225,12 +230,22 @@ test('merges buffered and on-disk rows at any page size', () => {
         for (const [key, exists] of changed) {
           const row = createRow(key, 'new')
           const at = keyToString(row.key)
-          changes.add(at, { before: merged.get(at), after: exists ? row : undefined })
+          changes.add(at, {
+            before: merged.has(at) ? { bytes: 4, expireAt: undefined } : undefined,
+            after: exists ? row : undefined,
+          })
           if (exists) merged.set(at, row)
           else merged.delete(at)
         }
-        const layered = new LayeredState(emptyMetadata, new MemoryReader(emptyMetadata, disk), changes)
-        const expected = new MemoryReader(emptyMetadata, merged).rows({ reverse }, { rows: 99, bytes: 999 })
+        const layered = new LayeredState(
+          initialAppliedState,
+          new MemoryReader(initialAppliedState, disk),
+          changes,
+        )
+        const expected = new MemoryReader(initialAppliedState, merged).rows(
+          { reverse },
+          { rows: 99, bytes: 999 },
+        )
         const found: Row[] = []
         for (let page = layered.rows({ reverse }, { rows, bytes: 9 }); page.length > 0; ) {
           found.push(...page)

@@ -1,30 +1,21 @@
 /** Shared operations and assertions for key-value store tests. */
 import assert from 'node:assert/strict'
 import {
+  applyModelEntries,
   type CommandStep,
   entriesFrom,
   readModelView,
-  realEntry,
 } from '../../conformance/src/subjects/state-machine-entries.ts'
-import type { ModelEntry, ModelView } from '../../conformance/src/subjects/state-machine-model.ts'
-import type { ApplyOptions, ApplyReport, KeyValueStore, SnapshotManifest } from '../../src/kv/index.ts'
+import type { ModelView } from '../../conformance/src/subjects/state-machine-model.ts'
+import type { ApplyResult, KeyValueStore } from '../../src/kv/index.ts'
 
 /** Applies `steps` as one batch starting at the next index. */
 export function applySteps(
   machine: KeyValueStore,
   steps: readonly CommandStep[],
-  options?: ApplyOptions,
-): Promise<ApplyReport> {
+): Promise<readonly ApplyResult[]> {
   const { index, term } = machine.applied()
-  return applyEntries(machine, entriesFrom(index + 1, steps, Math.max(term, 1)), options)
-}
-
-export function applyEntries(
-  machine: KeyValueStore,
-  entries: readonly ModelEntry[],
-  options?: ApplyOptions,
-): Promise<ApplyReport> {
-  return machine.applyBatch(entries.map(realEntry), options)
+  return applyModelEntries(machine, entriesFrom(index + 1, steps, Math.max(term, 1)))
 }
 
 /** Asserts that the observable state of `machine` matches the model. */
@@ -33,7 +24,7 @@ export function assertState(machine: KeyValueStore, view: ModelView): void {
   const expiringRows = view.rows.filter(({ expireAt }) => expireAt !== undefined)
   const expiries = expiringRows.map(({ expireAt }) => expireAt ?? 0)
   assert.deepEqual(
-    { ...machine.size(), nextExpiry: machine.expiries.nextExpiry() },
+    { ...machine.size(), nextExpiry: machine.nextDeadline() },
     {
       keys: view.rows.length,
       expiringKeys: expiringRows.length,
@@ -52,19 +43,8 @@ export function computeDigest(machine: KeyValueStore): ReturnType<KeyValueStore[
   return machine.digest({ deep: true })
 }
 
-/** Sends snapshot `id` from one store to another and installs it. */
-export async function transfer(
-  from: KeyValueStore,
-  to: KeyValueStore,
-  id: string,
-): Promise<SnapshotManifest> {
-  const source = await from.openSnapshot(id)
-  try {
-    const install = await to.beginInstall(source.manifest)
-    for await (const { block, bytes } of source.blocks()) await install.write(block, bytes)
-    await install.commit()
-    return source.manifest
-  } finally {
-    await source.close()
-  }
+/** Restores `to` from a snapshot of `from`. */
+export async function transfer(from: KeyValueStore, to: KeyValueStore): Promise<void> {
+  const { data, at, release } = await from.snapshot()
+  await to.restore(data, at).finally(release)
 }

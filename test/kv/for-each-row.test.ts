@@ -2,12 +2,10 @@
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { PinnedState } from '../../src/kv/backend.ts'
-import { emptyMetadata, type Row } from '../../src/kv/core/values.ts'
+import { initialAppliedState, type Row } from '../../src/kv/core/values.ts'
 import { MemoryState } from '../../src/kv/files/memory-state.ts'
 import { LmdbStateDisk } from '../../src/kv/lmdb/lmdb-state-disk.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-
-const format = { clusterId: '', isTtlEnabled: true }
 
 /** Rows with values from empty to larger than LMDB's reusable read buffer. */
 const rows = [0, 1, 100, 5_000, 100_000].map((valueBytes, index): Row => {
@@ -15,8 +13,8 @@ const rows = [0, 1, 100, 5_000, 100_000].map((valueBytes, index): Row => {
   return {
     key,
     value: Buffer.alloc(valueBytes, index),
-    createIndex: 1,
-    modIndex: index + 2 ** 40,
+    createRevision: 1,
+    modRevision: index + 2 ** 40,
     expireAt: index % 2 === 0 ? undefined : index,
   }
 })
@@ -28,13 +26,12 @@ async function onLmdb(): Promise<PinnedState> {
     directory,
     failpoints: undefined,
     allowUnlocked: false,
-    create: true,
   })
   onTestFinished(() => backend.close())
-  backend.recover(format)
+  backend.recover({ create: true, storeId: '' })
   const builder = backend.build()
   await builder.add(rows)
-  builder.finish(emptyMetadata)
+  builder.finish(initialAppliedState)
   builder.publish()
   const pin = backend.pin()
   onTestFinished(() => pin.release())

@@ -9,7 +9,7 @@ const weights = {
   cas: 26,
   touch: 8,
   noop: 6,
-  config: 2,
+  conditional: 6,
   invalid: 2,
 } as const
 /** Keys shared by all generated logs. */
@@ -66,8 +66,12 @@ export class LogGenerator {
         return { kind, key, ttlMs: this.#random.integer(1, 200) }
       case 'noop':
         return { kind }
-      case 'config':
-        return { kind, membership: `members at ${this.#index}` }
+      case 'conditional': {
+        const condition = { key, expected: this.#random.pick(values) }
+        return this.#random.chance(0.5)
+          ? { kind: 'delete', ...condition }
+          : { kind: 'touch', ttlMs: 50, ...condition }
+      }
       case 'invalid':
         return { kind: 'put', key: this.#random.pick(['', 'k'.repeat(1025), 'ttl']), value: 'x', ttlMs: 0 }
       default:

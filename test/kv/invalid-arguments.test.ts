@@ -1,61 +1,41 @@
-import { expect, onTestFinished, test } from 'vitest'
-import { HoldfastError } from '../../src/base/index.ts'
-import {
-  encodeCommand,
-  encodeManifest,
-  FileStateMachine,
-  Replica,
-  raftReplicatedLog,
-} from '../../src/kv/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
-import { MemorySnapshotStore, RaftStorage } from '../../src/raft/index.ts'
+import { expect, test } from 'vitest'
+import { InvalidArgumentError } from '../../src/base/index.ts'
+import { type Command, encodeCommand, type KeyValueStore } from '../../src/kv/index.ts'
 import { oddValues } from '../odd-values.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { backends, fileAdapter, startStore } from './adapters.ts'
 
-async function open(): Promise<Replica> {
-  const raft = new RaftStorage({ log: new MemoryLog(), snapshots: new MemorySnapshotStore() })
-  const machine = new FileStateMachine(temporaryDirectory(), { create: true })
-  const replica = await Replica.open(raftReplicatedLog(raft), machine)
-  onTestFinished(() => replica.close())
-  return replica
-}
+const noop: Command = { kind: 'noop' }
+const entry = (index: number) => ({ index, term: 1, time: 0, revision: index, command: noop })
 
-const entry = (index: number) => ({ index, term: 1, command: { kind: 'noop' } }) as const
-
-const calls: Readonly<Record<string, (replica: Replica, invalid: never) => unknown>> = {
-  'applyBatch()': ({ stateMachine }, invalid) => stateMachine.applyBatch(invalid),
-  'applyBatch() with one bad entry': ({ stateMachine }, invalid) =>
-    stateMachine.applyBatch([entry(1), invalid, entry(3)]),
-  'get()': ({ stateMachine }, invalid) => stateMachine.get(invalid),
-  'getMulti()': ({ stateMachine }, invalid) => stateMachine.getMulti(invalid),
-  'scan()': ({ stateMachine }, invalid) => stateMachine.scan(invalid),
-  'waitApplied()': ({ stateMachine }, invalid) => stateMachine.waitApplied(invalid),
-  'openSnapshot()': ({ stateMachine }, invalid) => stateMachine.openSnapshot(invalid),
-  'beginInstall()': ({ stateMachine }, invalid) => stateMachine.beginInstall(invalid),
-  'collectExpired()': ({ stateMachine }, invalid) => stateMachine.collectExpired(invalid),
-  'Replica.committed()': (replica, invalid) => replica.committed(invalid),
-  'Replica.result()': (replica, invalid) => replica.result(invalid),
-  'Replica.beginInstall()': (replica, invalid) => replica.beginInstall(invalid),
+const calls: Readonly<Record<string, (machine: KeyValueStore, invalid: never) => unknown>> = {
+  'applyBatch()': (machine, invalid) => machine.applyBatch(invalid, entry(1)),
+  'applyBatch() with one bad command': (machine, invalid) =>
+    machine.applyBatch([entry(1), invalid], entry(2)),
+  'applyBatch() with a bad position': (machine, invalid) => machine.applyBatch([entry(1)], invalid),
+  'execute()': (machine, invalid) => machine.execute(invalid),
+  'execute() with one bad command': (machine, invalid) => machine.execute([noop, invalid]),
+  'get()': (machine, invalid) => machine.get(invalid),
+  'getMulti()': (machine, invalid) => machine.getMulti(invalid),
+  'scan()': (machine, invalid) => machine.scan(invalid),
+  'watch()': (machine, invalid) => machine.watch(invalid).next(),
+  'restore()': (machine, invalid) => machine.restore([], invalid),
+  'collectExpired()': (machine, invalid) => machine.collectExpired(invalid),
   'encodeCommand()': (_, invalid) => encodeCommand(invalid),
-  'encodeManifest()': (_, invalid) => encodeManifest(invalid),
 }
 
 test.each(Object.entries(calls))(
   '%s rejects invalid arguments without changing the state',
   async (_, call) => {
-    const replica = await open()
+    const machine = await startStore(fileAdapter)
     for (const invalid of oddValues)
-      await expect((async () => call(replica, invalid as never))(), String(invalid)).rejects.toThrow(
-        HoldfastError,
+      await expect((async () => call(machine, invalid as never))(), String(invalid)).rejects.toThrow(
+        InvalidArgumentError,
       )
-    expect([replica.stateMachine.state, replica.stateMachine.applied().index]).toEqual(['running', 0])
+    expect([machine.state, machine.applied().index]).toEqual(['running', 0])
   },
 )
 
-test('rejects a sparse array of entries without applying any of them', async () => {
-  const { stateMachine } = await open()
-  const entries = [entry(1)]
-  entries[2] = entry(3)
-  await expect(stateMachine.applyBatch(entries)).rejects.toThrow(HoldfastError)
-  expect(stateMachine.applied().index).toBe(0)
+test.each(backends)('$name rejects unknown and invalid options', ({ create }) => {
+  for (const options of [{ snapshots: 2 }, { snapshotFormat: 'zip' }, { maxViewAgeMs: 0 }])
+    expect(() => create('unused', options as never)).toThrow(InvalidArgumentError)
 })

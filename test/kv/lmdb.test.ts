@@ -10,12 +10,14 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { exportSnapshot } from '../../conformance/src/subjects/state-machine-driver.ts'
 import { at, bytes, noop, put } from '../../conformance/src/subjects/state-machine-entries.ts'
-import { crc32, encodeFrame } from '../../src/codec/index.ts'
-import { LmdbStateMachine, type LmdbStateMachineOptions, type SnapshotManifest } from '../../src/kv/index.ts'
-import { blockBytes } from '../../src/kv/snapshots/manifest.ts'
-import { rootOf } from '../../src/kv/snapshots/manifest-codec.ts'
+import { encodeFrame } from '../../src/codec/index.ts'
+import { LmdbStateMachine, type LmdbStateMachineOptions } from '../../src/kv/index.ts'
+import { LmdbGeneration } from '../../src/kv/lmdb/generation.ts'
+import { encodeSignature } from '../../src/kv/snapshot/format.ts'
 import { LmdbEnvironment } from '../../src/lmdb/index.ts'
+import { openFiles } from '../open-files.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { applySteps, computeDigest, transfer } from './expectations.ts'
 
@@ -38,14 +40,6 @@ async function directoryWith(value: string): Promise<string> {
   await applySteps(machine, [put('k', value), put('l', 'expiring', 100)])
   await machine.close()
   return directory
-}
-
-async function readImage(machine: LmdbStateMachine, id: string): Promise<Uint8Array> {
-  const source = await machine.openSnapshot(id)
-  const blocks: Uint8Array[] = []
-  for await (const block of source.blocks()) blocks.push(block.bytes)
-  await source.close()
-  return Buffer.concat(blocks)
 }
 
 const generation = (directory: string): string => join(directory, 'gen-00000001')
@@ -98,7 +92,7 @@ test('detects a record stored under the wrong key', async () => {
 
 test('detects an expiry index entry that does not match its row during garbage collection', async () => {
   const directory = await directoryWith('v')
-  tamper(directory, 'state.leases', new Uint8Array([0, 0, 0, 0, 0, 0, 0, 1, 0x6b]), new Uint8Array())
+  tamper(directory, 'state.expiries', new Uint8Array([0, 0, 0, 0, 0, 0, 0, 1, 0x6b]), new Uint8Array())
   const machine = await start(directory, { collectPerApply: 0 })
   await applySteps(machine, [at(50, noop)])
   await expect(machine.collectExpired(10)).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
@@ -112,9 +106,9 @@ test.each(['applied', 'format'])('rejects a state whose "%s" record is missing',
 
 test('rejects a state with a newer format version', async () => {
   const directory = await directoryWith('v')
-  const newerFormat = new Uint8Array([0, 0, 0, 2, 1])
+  const newerFormat = new Uint8Array([0, 0, 0, 3])
   tamper(directory, 'state.meta', bytes('format'), encodeFrame(bytes('format'), newerFormat))
-  await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 2 })
+  await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 3 })
 })
 
 test('rejects a truncated data file without crashing the process', async () => {
@@ -143,7 +137,7 @@ test('removes and reports leftovers from a crash', async () => {
   writeFileSync(join(directory, 'CURRENT.new'), 'gen-0')
   const machine = create(directory)
   expect((await machine.open()).removed).toEqual(['gen-00000009'])
-  expect(readdirSync(directory).sort()).toEqual(['CURRENT', 'gen-00000001', 'holdfast.lock', 'snapshots'])
+  expect(readdirSync(directory).sort()).toEqual(['CURRENT', 'gen-00000001', 'holdfast.lock'])
 })
 
 test('recreates the first generation after a power failure during its creation', async () => {
@@ -176,31 +170,22 @@ test('deletes the old generation after its last view is released', async () => {
   expect(readdirSync(directory).filter((name) => name.startsWith('gen-'))).toEqual(['gen-00000002'])
 })
 
-test('rejects a truncated native image with valid checksums before LMDB maps it', async () => {
+test('rejects a truncated native image before LMDB maps it', async () => {
   const source = await start(temporaryDirectory())
   await applySteps(
     source,
     Array.from({ length: 50 }, (_, number) => put(`k${number}`, 'v'.repeat(2000))),
   )
-  const manifest = await source.createSnapshot({ kind: 'native' })
-  const image = await readImage(source, manifest.id)
-  expect(image.length).toBeLessThan(blockBytes)
-  const short = image.subarray(0, image.length - 8192)
-  const checksums = [crc32(short, 0)]
-  const forged: SnapshotManifest = {
-    ...manifest,
-    bytes: short.length,
-    checksums,
-    root: rootOf(short.length, checksums),
-  }
+  const { at, image } = await exportSnapshot(source)
   const target = await start(temporaryDirectory())
   await applySteps(target, [put('old', 'old')])
   const before = await computeDigest(target)
-  const install = await target.beginInstall(forged)
-  await install.write(0, short)
-  await expect(install.commit()).rejects.toMatchObject({ code: 'HOLDFAST_SNAPSHOT', kind: 'corrupt' })
+  await expect(target.restore([image.subarray(0, -8192)], at)).rejects.toMatchObject({
+    code: 'HOLDFAST_SNAPSHOT',
+    kind: 'corrupt',
+  })
   expect(await computeDigest(target)).toEqual(before)
-  await transfer(source, target, manifest.id)
+  await transfer(source, target)
   expect(await computeDigest(target)).toEqual(await computeDigest(source))
 })
 
@@ -211,22 +196,10 @@ test('rejects a native image of an unrelated LMDB environment', async () => {
   const image = readFileSync(join(unrelated, 'data.mdb')).subarray(0, 65_536)
   const target = await start(join(directory, 'target'))
   await applySteps(target, [noop])
-  const checksums = [crc32(image, 0)]
-  const install = await target.beginInstall({
-    version: 2,
-    kind: 'lmdb',
-    id: 'foreign',
-    clusterId: '',
-    isTtlEnabled: true,
-    applied: { index: 9, term: 1, clock: 0, rollingChecksum: 0 },
-    membership: undefined,
-    bytes: image.length,
-    checksums,
-    root: rootOf(image.length, checksums),
-    counts: { keys: 0, expiringKeys: 0, bytes: 0 },
+  await expect(target.restore([encodeSignature('native'), image], target.applied())).rejects.toMatchObject({
+    code: 'HOLDFAST_SNAPSHOT',
+    kind: 'corrupt',
   })
-  await install.write(0, image)
-  await expect(install.commit()).rejects.toMatchObject({ code: 'HOLDFAST_SNAPSHOT', kind: 'corrupt' })
   expect(target.applied().index).toBe(1)
 })
 
@@ -248,11 +221,40 @@ test('captures a native image at the time of the request despite concurrent writ
     Array.from({ length: 300 }, (_, at) => put(`k${at}`, 'v'.repeat(2500 + round)))
   await applySteps(source, rows(0))
   const expected = await computeDigest(source)
-  const snapshot = source.createSnapshot({ kind: 'native' })
-  for (let round = 1; round < 20; round++) await applySteps(source, rows(round))
+  const snapshot = await source.snapshot()
+  for (let round = 1; round < 20; round++) await applySteps(source, rows(round)).then(() => source.flush())
   const target = await start(temporaryDirectory())
-  await transfer(source, target, (await snapshot).id)
+  await target.restore(snapshot.data, snapshot.at)
   expect(await computeDigest(target)).toEqual(expected)
   // Regression check: batches like these crashed LMDB when applied to a freshly compacted copy.
   for (let round = 1; round < 20; round++) await applySteps(target, rows(round))
+})
+
+test.runIf(existsSync('/proc/self/fd'))(
+  'closes and removes a native image with a newer format version',
+  async () => {
+    const source = await directoryWith('v')
+    tamper(source, 'state.meta', bytes('format'), encodeFrame(bytes('format'), Uint8Array.of(0, 0, 0, 3)))
+    const directory = temporaryDirectory()
+    const target = await start(directory)
+    const image = [encodeSignature('native'), readFileSync(dataFile(source))]
+    await expect(target.restore(image, target.applied())).rejects.toMatchObject({ found: 3, supported: 2 })
+    const staged = join(directory, 'gen-00000002')
+    expect(existsSync(staged)).toBe(false)
+    await expect.poll(() => openFiles().join(), { timeout: 20_000 }).not.toContain(staged)
+  },
+)
+
+test('releases the read transaction of a pin whose position is unreadable', async () => {
+  const directory = await directoryWith('v')
+  const opened = LmdbGeneration.open(
+    { name: 'state', directory, failpoints: undefined, allowUnlocked: false },
+    1,
+  )
+  opened.environment.transact({ log: 'state', operation: 'tamper' }, () =>
+    opened.tables.meta.remove(bytes('applied')),
+  )
+  expect(() => opened.pin()).toThrow(/applied index is missing/)
+  // Closing waits for every pin, so a leak would time out.
+  await opened.close()
 })

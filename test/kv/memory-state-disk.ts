@@ -1,45 +1,44 @@
 /** An in-memory `StateDisk` that lets tests delay or fail each write. */
 import { strict as assert } from 'node:assert'
-import { mkdirSync } from 'node:fs'
+import { Path } from '../../src/files/index.ts'
 import type {
   BackendRecovery,
+  DiskBuilder,
   ExpiryRange,
   FlushBatch,
   PinnedState,
   RowLimit,
   RowRange,
-  StateBuilder,
   StateDisk,
   StateReader,
 } from '../../src/kv/backend.ts'
 import { unpackRow } from '../../src/kv/core/packed-row.ts'
 import {
+  type AppliedState,
   compareExpiries,
   copyRow,
   type ExpiryEntry,
   emptyCounts,
-  emptyMetadata,
+  initialAppliedState,
   keyToString,
   type Row,
-  type StateFormat,
-  type StateMetadata,
   type StoredCounts,
   stringToKey,
 } from '../../src/kv/core/values.ts'
 
 /** Data that survives a simulated crash. */
 export interface DiskContents {
-  metadata: StateMetadata
+  applied: AppliedState
   counts: StoredCounts
   rows: Map<string, Row>
 }
 
 export class MemoryReader implements StateReader {
-  readonly metadata: StateMetadata
+  readonly applied: AppliedState
   readonly #rows: ReadonlyMap<string, Row>
 
-  constructor(metadata: StateMetadata, rows: ReadonlyMap<string, Row>) {
-    this.metadata = metadata
+  constructor(applied: AppliedState, rows: ReadonlyMap<string, Row>) {
+    this.applied = applied
     this.#rows = rows
   }
 
@@ -79,29 +78,26 @@ export class MemoryReader implements StateReader {
 
 export class MemoryStateDisk implements StateDisk {
   readonly name = 'state'
-  readonly directory: string
+  readonly directory = new Path('/state')
+  readonly storeId = ''
   readonly #stored: DiskContents
   readonly #beforeWrite: () => Promise<void>
-  #format: StateFormat = { clusterId: '', isTtlEnabled: true }
 
   /** @param beforeWrite Awaited before each write. If it rejects, the write fails with that error. */
-  constructor(directory: string, stored: DiskContents, beforeWrite: () => Promise<void>) {
-    this.directory = directory
+  constructor(stored: DiskContents, beforeWrite: () => Promise<void>) {
     this.#stored = stored
     this.#beforeWrite = beforeWrite
   }
 
-  get format(): StateFormat {
-    return this.#format
+  get applied(): AppliedState {
+    return this.#stored.applied
   }
 
-  get metadata(): StateMetadata {
-    return this.#stored.metadata
+  borrowRow(key: Uint8Array): Row | undefined {
+    return this.row(key)
   }
 
-  recover(format: StateFormat): BackendRecovery {
-    mkdirSync(this.directory, { recursive: true })
-    this.#format = format
+  recover(): BackendRecovery {
     return { isNew: false, replayedEntries: 0, removed: [] }
   }
 
@@ -117,7 +113,7 @@ export class MemoryStateDisk implements StateDisk {
     return this.#reader().expiries(range, limit)
   }
 
-  async write({ metadata, counts, rows }: FlushBatch): Promise<void> {
+  async write({ applied, counts, rows }: FlushBatch): Promise<void> {
     await this.#beforeWrite()
     for (const [keyString, { row, storedExpiry }] of rows) {
       assert.equal(
@@ -128,7 +124,7 @@ export class MemoryStateDisk implements StateDisk {
       if (row === undefined) this.#stored.rows.delete(keyString)
       else this.#stored.rows.set(keyString, unpackRow(keyString, row))
     }
-    Object.assign(this.#stored, { metadata, counts })
+    Object.assign(this.#stored, { applied, counts })
   }
 
   counts(): StoredCounts {
@@ -136,11 +132,11 @@ export class MemoryStateDisk implements StateDisk {
   }
 
   pin(): PinnedState {
-    const reader = new MemoryReader(this.metadata, new Map(this.#stored.rows))
+    const reader = new MemoryReader(this.applied, new Map(this.#stored.rows))
     return Object.assign(reader, { release: () => undefined })
   }
 
-  build(): StateBuilder {
+  build(): DiskBuilder {
     return {
       add: () => undefined,
       finish: () => undefined,
@@ -160,10 +156,10 @@ export class MemoryStateDisk implements StateDisk {
   simulateCrash(): void {}
 
   #reader(): MemoryReader {
-    return new MemoryReader(this.metadata, this.#stored.rows)
+    return new MemoryReader(this.applied, this.#stored.rows)
   }
 }
 
 export function emptyDiskContents(): DiskContents {
-  return { metadata: emptyMetadata, counts: emptyCounts, rows: new Map() }
+  return { applied: initialAppliedState, counts: emptyCounts, rows: new Map() }
 }

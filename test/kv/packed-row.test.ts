@@ -11,8 +11,8 @@ function createRow(valueBytes: number, rest: Partial<Row> = {}): Row {
   return {
     key: bytes(256),
     value: bytes(valueBytes),
-    createIndex: 1,
-    modIndex: 2,
+    createRevision: 1,
+    modRevision: 2,
     expireAt: undefined,
     ...rest,
   }
@@ -28,7 +28,7 @@ const rows = [
   createRow(128, { key: bytes(1) }),
   createRow(512, { key: bytes(1024), expireAt: 1 }),
   createRow(513),
-  createRow(2_000, { createIndex: maxInteger - 1, modIndex: maxInteger, expireAt: maxInteger }),
+  createRow(2_000, { createRevision: maxInteger - 1, modRevision: maxInteger, expireAt: maxInteger }),
 ]
 
 test.each(rows)('round-trips a row into independent buffers', (row) => {

@@ -6,7 +6,7 @@ test('scan() reads only one row beyond the limit', () => {
   const state = new MemoryState()
   const bytes = (text: string) => new Uint8Array(Buffer.from(text))
   for (const key of ['a', 'b', 'c', 'd', 'e'])
-    state.put({ key: bytes(key), value: bytes('v'), createIndex: 1, modIndex: 1, expireAt: undefined })
+    state.put({ key: bytes(key), value: bytes('v'), createRevision: 1, modRevision: 1, expireAt: undefined })
   const rows = vi.spyOn(state, 'rows')
   const { items, next } = scanState(state, { limit: 2 })
   expect(items.map(([key]) => Buffer.from(key).toString())).toEqual(['a', 'b'])

@@ -14,7 +14,7 @@ const scans: readonly (readonly [options: ScanOptions, has: (key: string) => boo
   [{ limit: 2 }, () => true],
   [{ limit: 2, reverse: true }, () => true],
   [{ limit: 1, gte: bytes('ab'), lt: bytes('b') }, (key) => key >= 'ab' && key < 'b'],
-  [{ limit: 9, prefix: Buffer.from('b') }, (key) => key.startsWith('b')],
+  [{ limit: 9, prefix: bytes('b') }, (key) => key.startsWith('b')],
 ]
 
 type QueryResults = Readonly<Record<string, unknown>>
@@ -64,7 +64,9 @@ function scanAllPages(machine: KeyValueStore, options: ScanOptions): string[] {
   const seen: string[] = []
   for (let next: Uint8Array | undefined, page = 0; page < maxPages; page++) {
     const from = next && (options.reverse ? { lt: next } : { gte: next })
-    const found = machine.scan({ ...options, ...from })
+    // Pass a Buffer, because its `slice` does not copy.
+    const prefix = options.prefix && { prefix: Buffer.from(options.prefix) }
+    const found = machine.scan({ ...options, ...prefix, ...from })
     seen.push(...found.items.slice(0, options.limit).map(([key]) => text(key)))
     next = found.next
     if (next === undefined) return seen

@@ -22,6 +22,8 @@ export function encodeBatchRecord(
 
 /** Replays a batch record. Returns false and changes nothing if it is malformed or out of sequence. */
 export function replayBatch(state: MemoryState, { buffer, byteOffset, length }: Buffer): boolean {
+  // The journal marks a clean close with an empty record.
+  if (length === 0) return true
   // `subarray` is about twice as fast on a Uint8Array as on a Buffer.
   const body = new Uint8Array(buffer, byteOffset, length)
   if (length < headerBytes || readU64(body, appliedBytes) !== state.applied.index) return false

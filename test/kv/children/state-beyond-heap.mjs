@@ -1,5 +1,5 @@
 // Fills an LMDB store beyond the heap limit and transfers it to a second store. Prints whether the digests
-// match and the number of keys received.
+// match, the number of keys received, and the peak size of the heap and buffers during the transfers.
 import { join } from 'node:path'
 import { LmdbStateMachine } from '../../../dist/src/kv/index.js'
 
@@ -8,33 +8,43 @@ const [keys, valueBytes] = numbers.map(Number)
 const batch = 1000
 const value = Buffer.alloc(valueBytes, 'v')
 
-const start = async (name) => {
-  const machine = new LmdbStateMachine(join(directory, name), { create: true })
+const start = async (name, snapshotFormat) => {
+  const machine = new LmdbStateMachine(join(directory, name), { create: true, snapshotFormat })
   await machine.start()
   return machine
 }
 
-const source = await start('source')
+let source = await start('source')
 for (let from = 1; from <= keys; from += batch) {
-  const entries = Array.from({ length: Math.min(batch, keys + 1 - from) }, (_, at) => ({
-    index: from + at,
-    term: 1,
-    command: { kind: 'put', key: Buffer.from(`key ${from + at}`), value },
+  const commands = Array.from({ length: Math.min(batch, keys + 1 - from) }, (_, at) => ({
+    kind: 'put',
+    key: Buffer.from(`key ${from + at}`),
+    value,
   }))
-  await source.applyBatch(entries)
+  await source.execute(commands)
 }
+const { sha256 } = await source.digest({ deep: true })
 let target = await start('target')
-for (const kind of ['stream', 'native']) {
+let isSame = true
+let peakBytes = 0
+
+async function* measured(chunks) {
+  for await (const chunk of chunks) {
+    const { heapUsed, arrayBuffers } = process.memoryUsage()
+    peakBytes = Math.max(peakBytes, heapUsed + arrayBuffers)
+    yield chunk
+  }
+}
+
+for (const format of ['stream', 'native']) {
+  await source.close()
+  source = await start('source', format)
   await target.reset()
-  const { id } = await source.createSnapshot({ kind })
-  const sent = await source.openSnapshot(id)
-  const install = await target.beginInstall(sent.manifest)
-  for await (const { block, bytes } of sent.blocks()) await install.write(block, bytes)
-  await sent.close()
-  await install.commit()
+  const { data, at, release } = await source.snapshot()
+  await target.restore(measured(data), at).finally(release)
   await target.close()
   target = await start('target')
+  isSame &&= (await target.digest({ deep: true })).sha256 === sha256
 }
-const isSame = (await target.digest({ deep: true })).sha256 === (await source.digest({ deep: true })).sha256
-process.stdout.write(`${isSame} ${target.size().keys}\n`)
+process.stdout.write(JSON.stringify({ isSame, keys: target.size().keys, peakBytes }))
 await Promise.all([source.close(), target.close()])

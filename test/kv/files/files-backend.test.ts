@@ -12,12 +12,11 @@ import {
   WriteFailedError,
 } from '../../../src/base/index.ts'
 import { Path } from '../../../src/files/index.ts'
-import { encodeState } from '../../../src/kv/canonical/encode-state.ts'
-import { StateIdentityMismatchError } from '../../../src/kv/errors.ts'
-import { CheckpointFiles } from '../../../src/kv/files/checkpoint-files.ts'
+import type { StateReader } from '../../../src/kv/backend.ts'
 import { CheckpointReader } from '../../../src/kv/files/checkpoint-reader.ts'
-import { FilesBackend } from '../../../src/kv/files/files-backend.ts'
-import { MemoryState } from '../../../src/kv/files/memory-state.ts'
+import type { FilesBackend } from '../../../src/kv/files/files-backend.ts'
+import { decodeRecoveryPoint, fileStateVersion } from '../../../src/kv/files/recovery-point.ts'
+import { encodeState } from '../../../src/kv/snapshot/encode-state.ts'
 import { openFiles } from '../../open-files.ts'
 import { thrownBy } from '../../thrown-by.ts'
 import {
@@ -26,13 +25,12 @@ import {
   eventually,
   fastDirectory,
   filesIn,
-  format,
   openBackend,
   put,
   serializeState,
 } from './fixtures.ts'
 
-const later = { applied: { index: 50, term: 3, clock: 7, rollingChecksum: 1 }, membership: undefined }
+const later = { index: 50, term: 3, time: 7, revision: 40, rollingChecksum: 1 }
 
 function storedIn(backend: FilesBackend, key: string): string | undefined {
   const row = backend.row(bytes(key))
@@ -60,25 +58,20 @@ test('creates a state only if `create` is set', async () => {
 test('reports synced batches as durable and recovers them after a crash', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
-  await applyCommands(backend, [
-    put('a', '1'),
-    put('b', '2', 500),
-    { kind: 'config', membership: bytes('three') },
-  ])
+  await applyCommands(backend, [put('a', '1'), put('b', '2', 500), { kind: 'noop' }])
   await applyCommands(backend, [
     { kind: 'touch', key: bytes('b'), ttlMs: 9000 },
     { kind: 'delete', key: bytes('a') },
   ])
   expect(backend.durable.index).toBe(0)
   await backend.sync()
-  expect(backend.durable).toEqual(backend.metadata.applied)
+  expect(backend.durable).toEqual(backend.applied)
   const before = serializeState(backend)
   await applyCommands(backend, [put('c', 'lost')])
   backend.simulateCrash()
   const reopened = await openBackend(directory)
   expect(reopened.recovery.replayedEntries).toBe(5)
   expect(serializeState(reopened.backend)).toBe(before)
-  expect(reopened.backend.metadata.membership).toEqual({ at: { index: 3, term: 1 }, bytes: bytes('three') })
 })
 
 test('allows concurrent sync() calls', async () => {
@@ -153,19 +146,12 @@ test('writes a checkpoint when the journal has grown, and retries after a failur
   await eventually(() => expect(events).toEqual(['no_space', 'written']))
 })
 
-test('rejects a second owner, another cluster ID and another TTL setting', async () => {
+test('rejects a second owner', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
   await expect(openBackend(directory)).rejects.toBeInstanceOf(LogLockedError)
   await backend.close()
-  for (const other of [
-    { ...format, clusterId: 'other' },
-    { ...format, isTtlEnabled: false },
-  ])
-    await expect(new FilesBackend(directory).recover(other)).rejects.toBeInstanceOf(
-      StateIdentityMismatchError,
-    )
   expect(storedIn((await openBackend(directory)).backend, 'a')).toBe('1')
 })
 
@@ -176,14 +162,13 @@ test('publish() replaces the state without affecting existing pins', async () =>
   const pin = backend.pin()
   const before = serializeState(pin)
   const builder = backend.build()
-  const row = { key: bytes('n'), value: bytes('new'), createIndex: 3, modIndex: 4, expireAt: 77 }
+  const row = { key: bytes('n'), value: bytes('new'), createRevision: 3, modRevision: 4, expireAt: 77 }
   await builder.add([row])
-  const metadata = { ...later, membership: { at: { index: 8, term: 2 }, bytes: bytes('member') } }
-  await Promise.all([builder.finish(metadata), backend.checkpoint()])
+  await Promise.all([builder.finish(later), backend.checkpoint()])
   expect(storedIn(backend, 'a')).toBe('old')
   await builder.publish()
   await builder.discard()
-  expect(backend.durable).toEqual(metadata.applied)
+  expect(backend.durable).toEqual(later)
   expect(serializeState(pin)).toBe(before)
   await applyCommands(backend, [put('b', 'later')], 3)
   await backend.sync()
@@ -304,7 +289,7 @@ test.each(['ENOSPC', 'EMFILE'])(
     armed.disarm()
     await fill(backend, 1)
     await backend.close()
-    expect((await openBackend(directory)).backend.metadata.applied.index).toBe(2)
+    expect((await openBackend(directory)).backend.applied.index).toBe(2)
   },
 )
 
@@ -357,20 +342,23 @@ test('preserves the value of a touched row that an earlier entry of the batch mo
 test('keeps a snapshot chunk valid while another snapshot is encoded', async () => {
   const { backend } = await openBackend(fastDirectory())
   await applyCommands(backend, [put('a', 'old')])
-  const before = serializeState(backend)
-  const chunks: Buffer[] = []
+  const encode = async (state: StateReader, between?: () => Promise<unknown>): Promise<Buffer> => {
+    const chunks: Buffer[] = []
+    for await (const chunk of encodeState(state)) {
+      await between?.()
+      chunks.push(Buffer.from(chunk))
+    }
+    return Buffer.concat(chunks)
+  }
+  const before = await encode(backend)
   const pin = backend.pin()
   await applyCommands(backend, [put('a', 'new')])
-  for (const chunk of encodeState(pin, format)) {
-    serializeState(backend)
-    chunks.push(Buffer.from(chunk))
-  }
-  expect(Buffer.concat(chunks).toString('base64')).toBe(before)
+  expect(await encode(pin, () => encode(backend))).toEqual(before)
 })
 
-test('rejects a checkpoint with another format version', async () => {
-  const files = new CheckpointFiles(new Path(fastDirectory()), 'state', undefined)
-  const { version = 0, ...first } = await files.write(new MemoryState(), new AbortController().signal)
-  for (const other of [first, { ...first, version: version + 1 }])
-    await expect(files.read(other, false)).rejects.toBeInstanceOf(FormatVersionError)
+test('rejects a recovery point with another format version', () => {
+  for (const version of [undefined, fileStateVersion + 1])
+    expect(() => decodeRecoveryPoint('state', Buffer.from(JSON.stringify({ version })))).toThrow(
+      FormatVersionError,
+    )
 })

@@ -10,15 +10,7 @@ import { findJournal } from '../../../src/journal/index.ts'
 import { CheckpointFiles } from '../../../src/kv/files/checkpoint-files.ts'
 import { recoverState } from '../../../src/kv/files/recover-state.ts'
 import { propertyParameters } from '../../property-parameters.ts'
-import {
-  applyCommands,
-  fastDirectory,
-  filesIn,
-  format,
-  openBackend,
-  put,
-  serializeState,
-} from './fixtures.ts'
+import { applyCommands, fastDirectory, filesIn, openBackend, put, serializeState } from './fixtures.ts'
 
 test('detects a flipped bit in any file, except in the last write', async () => {
   const directory = fastDirectory()
@@ -35,8 +27,7 @@ test('detects a flipped bit in any file, except in the last write', async () => 
   backend.simulateCrash()
   const checkpoints = new CheckpointFiles(new Path(directory), log, undefined)
   const context = { directory: new Path(directory), log, checkpoints }
-  const recover = () =>
-    recoverState(context, findJournal(context.directory, { log, kind: 'state machine' }), format)
+  const recover = () => recoverState(context, findJournal(context.directory, { log, kind: 'state machine' }))
   const { journal, recoveryPoint } = await recover()
   const needed = filesIn(directory).filter((name) => /^(segment|checkpoint)-/.test(name))
   expect(journal.sequence - recoveryPoint.from.sequence).toBeGreaterThan(1)

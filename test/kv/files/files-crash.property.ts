@@ -78,14 +78,17 @@ async function run(home: string, steps: readonly Step[]): Promise<{ states: stri
 }
 
 async function replace(backend: FilesBackend): Promise<void> {
-  const { index } = backend.metadata.applied
+  const { index } = backend.applied
   const builder = backend.build()
   await builder.add([
-    { key: bytes('n'), value: bytes('new'), createIndex: 1, modIndex: index, expireAt: undefined },
+    { key: bytes('n'), value: bytes('new'), createRevision: 1, modRevision: index, expireAt: undefined },
   ])
   await builder.finish({
-    applied: { index: index + 5, term: 1, clock: 1, rollingChecksum: 7 },
-    membership: undefined,
+    index: index + 5,
+    term: 1,
+    time: 1,
+    revision: index,
+    rollingChecksum: 7,
   })
   await builder.publish()
 }
@@ -151,7 +154,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     .map(([name, length, ttl]) => put(name, 'v'.repeat(length), ttl)),
   key.map((name): Command => ({ kind: 'delete', key: bytes(name) })),
   key.map((name): Command => ({ kind: 'touch', key: bytes(name), ttlMs: 3 })),
-  fc.constant<Command>({ kind: 'config', membership: bytes('members') }),
+  fc.constant<Command>({ kind: 'noop' }),
 )
 const step: fc.Arbitrary<Step> = fc.oneof(
   {

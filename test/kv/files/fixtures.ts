@@ -4,15 +4,13 @@ import { readdirSync } from 'node:fs'
 import { onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import type { BackendRecovery, StateReader } from '../../../src/kv/backend.ts'
-import { encodeState } from '../../../src/kv/canonical/encode-state.ts'
-import type { DecodedEntry } from '../../../src/kv/core/apply.ts'
 import type { Command } from '../../../src/kv/core/command.ts'
+import { encodeEffect } from '../../../src/kv/core/effects.ts'
 import { planBatch } from '../../../src/kv/core/plan-batch.ts'
+import { encodeApplied, isVisible, type StatePosition } from '../../../src/kv/core/values.ts'
 import { FilesBackend, type FilesBackendOptions } from '../../../src/kv/files/files-backend.ts'
+import type { BatchCommand } from '../../../src/kv/index.ts'
 import { removeDirectory, temporaryDirectory } from '../../log/temporary-directories.ts'
-import { concatChunks } from '../copy-chunks.ts'
-
-export const format = { clusterId: 'test', isTtlEnabled: true }
 
 interface OpenedBackend {
   readonly backend: FilesBackend
@@ -23,11 +21,11 @@ interface OpenedBackend {
 /** Opens a backend, which is closed without flushing when the test finishes. */
 export async function openBackend(
   directory: string,
-  options: FilesBackendOptions = {},
+  { create = true, ...options }: FilesBackendOptions & { readonly create?: boolean } = {},
   failpoints: FailpointRegistry = new FailpointRegistry(),
 ): Promise<OpenedBackend> {
-  const backend = new FilesBackend(directory, { create: true, failpoints, ...options })
-  const recovery = await backend.recover(format)
+  const backend = new FilesBackend(directory, { failpoints, ...options })
+  const recovery = await backend.recover({ create, storeId: 'test' })
   try {
     onTestFinished(() => backend.simulateCrash())
   } catch {
@@ -44,24 +42,39 @@ export function put(key: string, value: string, ttlMs?: number): Command {
   return { kind: 'put', key: bytes(key), value: bytes(value), ...(ttlMs === undefined ? {} : { ttlMs }) }
 }
 
+/** Returns the arguments of `applyBatch` for one entry per command, `stepMs` apart. */
+export function nextBatch(
+  from: StatePosition,
+  commands: readonly Command[],
+  { term = 1, stepMs = 1 } = {},
+): [BatchCommand[], StatePosition] {
+  const after = (count: number) => ({
+    index: from.index + count,
+    term,
+    time: from.time + count * stepMs,
+    revision: from.revision + count,
+  })
+  return [commands.map((command, at) => ({ ...after(at + 1), command })), after(commands.length)]
+}
+
 /** Applies `commands` as the next batch, advancing the clock by 1 ms per entry. */
 export async function applyCommands(
   backend: FilesBackend,
   commands: readonly Command[],
   term = 1,
 ): Promise<void> {
-  const { applied } = backend.metadata
-  const entries: DecodedEntry[] = commands.map((command, at) => {
-    return { index: applied.index + 1 + at, term, time: applied.clock + 1 + at, command }
-  })
-  const plan = planBatch(backend, entries, { format, wantPrev: false })
+  const plan = planBatch(backend, ...nextBatch(backend.applied, commands, { term }), false)
   await backend.write({ ...plan, collected: [] })
 }
 
 /** Serializes the observable state. Two states are equal if and only if their strings are. */
 export function serializeState(state: StateReader): string {
-  const stream = concatChunks(encodeState(state, format))
-  return stream.toString('base64')
+  const rows = state.rows({}, { rows: Number.MAX_SAFE_INTEGER, bytes: Number.MAX_SAFE_INTEGER })
+  const live = rows.filter((row) => isVisible(row, state.applied.time))
+  return Buffer.concat([
+    encodeApplied(state.applied),
+    ...live.map((row) => encodeEffect('OK', { kind: 'put', row })),
+  ]).toString('base64')
 }
 
 export function filesIn(directory: string): string[] {

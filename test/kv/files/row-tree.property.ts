@@ -31,11 +31,11 @@ interface Modelled {
 
 function createRow(text: string, bytes: number, index = 1): Row {
   const value = noise.subarray(index, index + bytes)
-  return { key: stringToKey(text), value, createIndex: 1, modIndex: index, expireAt: undefined }
+  return { key: stringToKey(text), value, createRevision: 1, modRevision: index, expireAt: undefined }
 }
 
 function formatRow(row: Row | undefined): string | undefined {
-  return row && `${row.key} ${row.modIndex} ${crc32(row.value, 0)}`
+  return row && `${row.key} ${row.modRevision} ${crc32(row.value, 0)}`
 }
 
 function set({ tree, model }: Modelled, text: string, row: Row | undefined): void {

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { realEntry } from '../../conformance/src/subjects/state-machine-entries.ts'
+import { applyModelEntries } from '../../conformance/src/subjects/state-machine-entries.ts'
 import type { ModelEntry } from '../../conformance/src/subjects/state-machine-model.ts'
 import type { KeyValueStore } from '../../src/kv/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
@@ -35,9 +35,9 @@ async function applyThrough(replica: Replica, log: readonly ModelEntry[], index:
   const { adapter, directory, random } = replica
   while (replica.machine.applied().index < index) {
     const { machine } = replica
-    const from = Math.max(0, machine.applied().index - random.integer(0, 2))
+    const from = machine.applied().index
     const to = Math.min(index, machine.applied().index + random.integer(1, 24))
-    await machine.applyBatch(log.slice(from, to).map(realEntry))
+    await applyModelEntries(machine, log.slice(from, to))
     const action = random.weighted({ nothing: 12, collect: 3, checkpoint: 1, die: 2, reopen: 1 })
     if (action === 'collect') await machine.collectExpired(random.integer(1, 9))
     if (action === 'checkpoint') await machine.checkpoint()
@@ -68,12 +68,10 @@ test('replicas agree at each index regardless of batching, crashes, garbage coll
           await applyThrough(leader, log, index)
           const expected = await computeDigest(leader.machine)
           for (const [position, other] of others.entries()) {
-            // The last replica alternates between applying entries and installing a snapshot of either kind.
-            if (position === others.length - 1 && index % (2 * step) === 0) {
-              const kind = other.random.chance(0.5) ? 'native' : 'stream'
-              const { id } = await leader.machine.createSnapshot({ kind })
-              await transfer(leader.machine, other.machine, id)
-            } else await applyThrough(other, log, index)
+            // The last two replicas alternate between applying entries and installing a snapshot of either format.
+            const sender = other.random.pick(replicas.slice(0, 2))
+            if (position > 0 && index % (2 * step) === 0) await transfer(sender.machine, other.machine)
+            else await applyThrough(other, log, index)
             expect(await computeDigest(other.machine)).toEqual(expected)
           }
         }

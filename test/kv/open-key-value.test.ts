@@ -1,0 +1,233 @@
+/** Runs `openKeyValue` on real files and an in-memory network. Only the wall clock is faked. */
+import { cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { InvalidArgumentError } from '../../src/base/index.ts'
+import {
+  type KeyValue,
+  type KeyValueOptions,
+  MemberClosedError,
+  openKeyValue,
+} from '../../src/cluster/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import { MemoryNetwork } from '../../src/simulation/index.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { takeEvents } from './watch-events.ts'
+
+const hourMs = 3_600_000
+
+/** Creates the stores of a cluster in which members with odd IDs use LMDB by default. */
+function createCluster(ids: readonly number[], options: Partial<KeyValueOptions> = {}) {
+  const home = temporaryDirectory()
+  const network = new MemoryNetwork()
+  const members = Object.fromEntries(ids.map((id) => [id, `member-${id}:1`]))
+  for (const id of ids) RaftStorage.open(join(home, `${id}`), { create: true }).close()
+  async function open(id = 1): Promise<KeyValue> {
+    const backend = id % 2 === 1 ? 'lmdb' : 'file'
+    const kv = await openKeyValue({
+      directory: join(home, `${id}`),
+      id,
+      members,
+      backend,
+      transport: network.transport(),
+      timeoutMs: 60_000,
+      ...options,
+    })
+    onTestFinished(() => kv.close())
+    return kv
+  }
+  return { open, network, state: join(home, '1', 'state') }
+}
+
+async function startThree(options?: Partial<KeyValueOptions>) {
+  const { open, network } = createCluster([1, 2, 3], options)
+  const all = await Promise.all([open(1), open(2), open(3)])
+  await Promise.all(all.map((kv) => kv.get('ready')))
+  const follower = all.find(({ member }) => member.status.leader !== member.status.id) as KeyValue
+  return { all, network, follower, other: all.find((kv) => kv !== follower) as KeyValue }
+}
+
+function advanceWallClock(offsetMs: number): void {
+  const { now } = Date
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + offsetMs)
+  onTestFinished(() => clock.mockRestore())
+}
+
+/** With a small `snapshotAfterBytes`, writes enough for the earlier entries to be purged. */
+async function churn(kv: KeyValue): Promise<void> {
+  for (let round = 0; round < 30; round++) await kv.put('filler', 'v'.repeat(2000))
+}
+
+test('puts, gets, scans and deletes strings and bytes', async () => {
+  const kv = await createCluster([1]).open()
+  const results = await Promise.all([
+    kv.put('a/1', 'é'),
+    kv.put(Buffer.from('a/2'), Uint8Array.of(255)),
+    kv.put('b', ''),
+  ])
+  expect(results.map(({ revision }) => revision)).toEqual([1, 2, 3])
+  expect(await kv.get('a/1')).toEqual({
+    key: Buffer.from('a/1'),
+    value: Buffer.from('é'),
+    createRevision: 1,
+    modRevision: 1,
+  })
+  const { next } = await kv.scan({ prefix: 'a/', limit: 1 })
+  expect(await kv.scan({ prefix: 'a/', gte: next })).toMatchObject({
+    entries: [{ value: Buffer.of(255) }],
+    next: undefined,
+  })
+  expect((await kv.scan({ lt: 'b', reverse: true })).entries.map(({ key }) => `${key}`)).toEqual([
+    'a/2',
+    'a/1',
+  ])
+  const remove = () => kv.delete('b', { idempotencyKey: 'once' })
+  expect([await remove(), await remove()]).toEqual(
+    Array(2).fill({ ok: true, code: 'OK', changed: true, revision: 4 }),
+  )
+  expect(await kv.get('b')).toBeUndefined()
+})
+
+test('lets only the holder renew or release a lock, and fences it after the TTL', async () => {
+  const kv = await createCluster([1]).open()
+  const acquire = (holder: string) => kv.compareAndSwap('lock', null, holder, { ttlMs: hourMs })
+  expect(await Promise.all([acquire('a'), acquire('b')])).toMatchObject([
+    { ok: true, revision: 1 },
+    { ok: false },
+  ])
+  expect(await kv.touch('lock', 2 * hourMs, { expected: 'a' })).toMatchObject({ ok: true })
+  advanceWallClock(3 * hourMs)
+  expect(await acquire('b')).toMatchObject({ ok: true, revision: 4 })
+  expect(await kv.touch('lock', 1, { expected: 'a' })).toMatchObject({ code: 'CAS_MISMATCH' })
+  expect(await kv.delete('lock', { expected: 'a' })).toMatchObject({ code: 'CAS_MISMATCH' })
+  expect(await kv.delete('lock', { expected: 'b' })).toMatchObject({ changed: true })
+})
+
+test('rejects invalid requests without proposing them', async () => {
+  const kv = await createCluster([1]).open()
+  for (const call of [
+    () => kv.put('', 'v'),
+    () => kv.put('k'.repeat(1025), 'v'),
+    () => kv.put('k', 7 as never),
+    () => kv.put('k', Buffer.alloc(4 * 2 ** 20)),
+    () => kv.put('k', 'v', { ttlMs: 0 }),
+    () => kv.put('k', 'v', { ttl: 5 } as never),
+    () => kv.touch('k', undefined as never),
+    () => kv.compareAndSwap('k', undefined as never, 'v'),
+    () => kv.scan({ limit: 0 }),
+    () => kv.watch('', { maxBufferBytes: 0 }).next(),
+    // This used to encode to an entry that no member could decode.
+    () => kv.member.propose({ kind: 'delete', key: Buffer.from('k'), ttlMs: 5 } as never),
+    () => createCluster([1], { backend: 'rocks' as never }).open(),
+    () => createCluster([1], { unknown: 1 } as never).open(),
+  ])
+    await expect(call(), String(call)).rejects.toThrow(InvalidArgumentError)
+  expect(await kv.member.propose({ kind: 'delete', key: Buffer.alloc(70_000) })).toMatchObject({
+    code: 'KEY_TOO_LONG',
+    revision: 1,
+  })
+})
+
+describe.each(['wall', 'uptime'] as const)('with the %s clock', (clock) => {
+  test('expires a key written on a follower in an otherwise idle cluster', async () => {
+    const { all, follower } = await startThree({ clock })
+    const watches = all.map((kv) => kv.watch())
+    await Promise.all(watches.map((events) => events.next()))
+    await follower.put('k', 'v', { ttlMs: 100 })
+    for (const events of watches) expect(await takeEvents(events, 2)).toEqual(['1 put k=v', '1 expire k'])
+    expect(await follower.get('k')).toBeUndefined()
+  })
+
+  test.each(['file', 'lmdb'] as const)(
+    `${clock === 'wall' ? 'runs' : 'pauses'} TTLs during downtime: %s`,
+    async (backend) => {
+      const { open } = createCluster([1], { clock, backend })
+      const before = await open()
+      await before.put('short', 'v', { ttlMs: hourMs })
+      await before.put('long', 'v', { ttlMs: 3 * hourMs })
+      await before.close()
+      advanceWallClock(2 * hourMs)
+      const after = await open()
+      const keys = async () => (await after.scan()).entries.map(({ key }) => `${key}`)
+      const expected = clock === 'wall' ? ['long'] : ['long', 'short']
+      expect(await keys()).toEqual(expected)
+      await after.delete('other')
+      expect(await keys()).toEqual(expected)
+    },
+  )
+})
+
+test('resets a watch after a snapshot install, and reaches equal digests on mixed backends', async () => {
+  const { all, network, follower, other } = await startThree({
+    snapshotAfterBytes: 1000,
+    maxRetainedLogBytes: 1,
+  })
+  await other.put('w/old', 'v')
+  const events = follower.watch('w/')
+  expect(await takeEvents(events, 1)).toEqual(['1 reset w/old=v'])
+  network.isolate(follower.member.status.id)
+  await other.delete('w/old')
+  await other.put('w/new', 'v', { ttlMs: hourMs })
+  await churn(other)
+  network.heal()
+  expect(await takeEvents(events, 1)).toEqual(['33 reset w/new=v'])
+  await follower.put('w/next', 'v')
+  expect(await takeEvents(events, 1)).toEqual(['34 put w/next=v'])
+  const digests = await Promise.all(all.map((kv) => kv.digest()))
+  expect(new Set(digests.map(({ rollingChecksum, sha256 }) => `${rollingChecksum} ${sha256}`)).size).toBe(1)
+})
+
+test('ends a watch on close, and throws if the member fails', async () => {
+  const failpoints = new FailpointRegistry()
+  const { open } = createCluster([1], { failpoints, onFailed: () => undefined })
+  const closing = await open()
+  const ended = closing.watch()
+  await ended.next()
+  expect((await Promise.all([ended.next(), closing.close()]))[0].done).toBe(true)
+  const failing = await open()
+  const failed = failing.watch('unrelated')
+  await failed.next()
+  failpoints.arm('replica.apply.after', 'return(EIO)')
+  await Promise.all([
+    expect(failed.next()).rejects.toThrow(MemberClosedError),
+    expect(failing.put('k', 'v')).rejects.toThrow(),
+  ])
+})
+
+describe.each(['file', 'lmdb'] as const)('the state directory of the %s backend', (backend) => {
+  test('resumes without a snapshot, and is rebuilt from one if it is lost', async () => {
+    const failpoints = new FailpointRegistry()
+    const { open, state } = createCluster([1], { backend, failpoints })
+    const kv = await open()
+    await kv.put('before', 'v')
+    await kv.member.snapshot()
+    await kv.put('after', 'v')
+    const { sha256, rollingChecksum } = await kv.digest()
+    await kv.close()
+    const restores = failpoints.arm('state.install.publish', () => undefined)
+    for (const expected of [0, 1]) {
+      const reopened = await open()
+      expect(await reopened.digest()).toMatchObject({ sha256, rollingChecksum })
+      expect(restores.hits).toBe(expected)
+      await reopened.close()
+      rmSync(state, { recursive: true })
+    }
+  })
+
+  test('is reported as lost if the log was purged, and is not replaced by that of another node', async () => {
+    const [own, foreign] = [
+      createCluster([1], { backend, snapshotAfterBytes: 1000 }),
+      createCluster([1], { backend }),
+    ]
+    const kv = await own.open()
+    await churn(kv)
+    await kv.close()
+    await (await foreign.open()).close()
+    rmSync(own.state, { recursive: true })
+    await expect(own.open()).rejects.toThrow(/no local snapshot covers the gap/)
+    rmSync(own.state, { recursive: true })
+    cpSync(foreign.state, own.state, { recursive: true })
+    await expect(own.open()).rejects.toMatchObject({ code: 'HOLDFAST_STATE_IDENTITY_MISMATCH' })
+  })
+})

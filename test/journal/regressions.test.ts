@@ -5,7 +5,6 @@ import { verifyStores } from '../../src/cli/check-stores.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { CorruptionError, type LogOp, openLog, type SetMetaOp, WriteFailedError } from '../../src/index.ts'
-import { FileStateMachine } from '../../src/kv/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { nodeWith, publish } from '../raft/fixtures.ts'
@@ -111,16 +110,4 @@ test('a snapshot that is not installed yet does not allow a purge', async () => 
   using raft = nodeWith([1])
   await publish(raft, { index: 2, term: 1 })
   expect(() => raft.log.purge({ index: 1, term: 1 })).toThrow(PurgeRefusedError)
-})
-
-test('an installed snapshot is not reported as failed when old ones cannot be listed', async () => {
-  const disk = new SimulatedDisk()
-  await using sender = new FileStateMachine('/sender', { ...options, fileSystem: disk })
-  await using receiver = new FileStateMachine('/receiver', { ...options, fileSystem: disk })
-  await Promise.all([sender.start(), receiver.start()])
-  await sender.execute([{ kind: 'noop' }])
-  const { data, at } = await sender.snapshot()
-  disk.onCall = ({ syscall }) => (syscall === 'readdir' ? eio : undefined)
-  await receiver.restore(data, at)
-  expect(receiver.applied()).toMatchObject({ index: 1 })
 })

@@ -54,9 +54,9 @@ function advanceWallClock(offsetMs: number): void {
   onTestFinished(() => clock.mockRestore())
 }
 
-/** With a small `snapshotAfterBytes`, writes enough for the earlier entries to be purged. */
+/** Writes many times the size of an empty snapshot, so that a small `snapshotAfterBytes` causes a purge. */
 async function churn(kv: KeyValue): Promise<void> {
-  for (let round = 0; round < 30; round++) await kv.put('filler', 'v'.repeat(2000))
+  for (let round = 0; round < 30; round++) await kv.put('filler', 'v'.repeat(30_000))
 }
 
 test('puts, gets, scans and deletes strings and bytes', async () => {

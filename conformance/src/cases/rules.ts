@@ -46,7 +46,7 @@ export const rules: readonly Rule[] = [
       await storage.call(['close'])
       equal(failing.hits, hits, 'a poisoned store must not retry the write')
       failing.disarm()
-      await (await fixture.open()).call(write)
+      await (await fixture.open()).call(fixture.api.repeatableWrite ?? write)
     },
   },
   {

@@ -22,6 +22,8 @@ export interface StoreApi {
   /** Calls that populate a new store so that each of `writes` has an effect. */
   readonly setup: readonly MethodCall[]
   readonly writes: readonly MethodCall[]
+  /** A write that succeeds whether or not the first of `writes` took effect. Default: that write itself. */
+  readonly repeatableWrite?: MethodCall
   readonly reads: readonly MethodCall[]
   /** Names of the write methods whose durability is deferred. */
   readonly deferred: readonly string[]
@@ -183,6 +185,7 @@ const stateMachine: StoreApi = {
   setup: [['applyBatch', [{ ...position(1), command: { kind: 'put', key: value, value } }], position(1)]],
   writes: [['applyBatch', commands.map((command, at) => ({ ...position(2 + at), command })), position(4)]],
   reads: [['get', value], ['applied']],
+  repeatableWrite: ['execute', commands],
   deferred: [],
   openFailpoint: 'state.open',
   inDoubtFailpoint: 'state.apply.after',

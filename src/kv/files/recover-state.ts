@@ -56,8 +56,6 @@ async function replayCommits(
   const slice = new TimeSlice()
   for (const { sequence, records } of commits) {
     for (const { offset, body } of records) {
-      // A clean close leaves an empty record.
-      if (body.length === 0) continue
       if (decodeRecoveryPoint(log, body) !== undefined || replayBatch(state, body)) continue
       throw segmentCorruption(
         log,

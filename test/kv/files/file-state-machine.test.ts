@@ -1,10 +1,12 @@
 import { expect, onTestFinished, test } from 'vitest'
+import { Path } from '../../../src/files/index.ts'
 import {
   type Command,
   FileStateMachine,
   type KeyValueStore,
   LmdbStateMachine,
 } from '../../../src/kv/index.ts'
+import { salvageFileState } from '../../../src/kv/internal.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
 import { transfer } from '../expectations.ts'
 import { bytes, nextBatch, put } from './fixtures.ts'
@@ -87,4 +89,15 @@ test('writes checkpoints while a caller applies batches in a tight loop', async 
   const file = await started(new FileStateMachine(temporaryDirectory(), options))
   for (let index = 1; index <= 60; index++) await apply(file, [put('a', 'v'.repeat(1000))])
   expect(written).toBeGreaterThan(0)
+})
+
+test('salvages the batches on both sides of a clean close', async () => {
+  const directory = temporaryDirectory()
+  for (const key of ['a', 'b']) {
+    await using file = await started(new FileStateMachine(directory, { create: true }))
+    await apply(file, [put(key, 'v')])
+  }
+  const state = await salvageFileState(new Path(directory))
+  onTestFinished(() => state.close())
+  expect(state.counts.keys).toBe(2)
 })

@@ -1,5 +1,5 @@
 export { paxosSites } from '../base/index.ts'
 export type { Ballot } from './ballot.ts'
 export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp, PaxosOpKind } from './operations.ts'
-export { PaxosStorage, type PaxosStorageOptions } from './paxos-storage.ts'
+export { type OpenPaxosStorageOptions, PaxosStorage, type PaxosStorageOptions } from './paxos-storage.ts'
 export type { ClusterConfig, FlexibleQuorum, StopSign } from './stop-sign.ts'

@@ -4,21 +4,25 @@
  *
  * @see OmniPaxos, `omnipaxos/src/storage/mod.rs`, trait `Storage`
  */
-import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import type { StoreObserver } from '../base/index.ts'
 import {
+  checkDirectory,
   checkIndex,
   formatValue,
   InvalidArgumentError,
   paxosAtomicWriteName,
   paxosEngineSites,
   paxosOperationNames,
+  reportOpenFailure,
   WriteFailedError,
 } from '../base/index.ts'
 import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
+import type { StoreOptions } from '../journal/index.ts'
 import type { LogOp, LogStore } from '../log/index.ts'
-import { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from '../log/index.ts'
+import { assertOwnLog, EngineLog, type EngineWrite, encodeWith, openLog } from '../log/index.ts'
+import { SnapshotStore } from '../snapshots/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
 import { checkOperations, type StoredPaxos } from './check-operations.ts'
 import { isDeferred, type PaxosOp } from './operations.ts'
@@ -34,13 +38,19 @@ export interface PaxosStorageOptions<T, S> {
   readonly observer?: StoreObserver | undefined
 }
 
+/** Options for {@link PaxosStorage.open}. */
+export interface OpenPaxosStorageOptions<T, S> extends PaxosStorageOptions<T, S>, StoreOptions {
+  /** Log name used in errors and metrics. Default: `log`. */
+  readonly name?: string | undefined
+}
+
 export const paxosMetaKeys = {
   promise: 'paxos.promise',
   acceptedRound: 'paxos.accepted_round',
   decidedIdx: 'paxos.decided_idx',
   snapshot: 'paxos.snapshot',
   stopsign: 'paxos.stopsign',
-  /** Random token that identifies the latest write made inside `batch()`. */
+  /** One byte that changes with each write made inside `batch()`. */
   writeToken: 'paxos.mark',
 } as const
 
@@ -61,6 +71,7 @@ export class PaxosStorage<T, S = unknown> {
   readonly #engineLog: EngineLog
   readonly #entryCodec: Codec<T>
   readonly #snapshotCodec: Codec<S>
+  #snapshots: SnapshotStore | undefined
   /** Writes made by the running `batch()` callback, or `undefined` outside a batch. */
   #batchWrites: Promise<void>[] | undefined
 
@@ -76,6 +87,47 @@ export class PaxosStorage<T, S = unknown> {
     const { failpoints, observer } = options
     this.#engineLog = new EngineLog(log, { failpoints, observer, sites: paxosEngineSites })
     assertOwnLog(log, 'Paxos')
+  }
+
+  /**
+   * Opens the log and the snapshots in `directory`, and holds its lock until `close()`. Create the store with
+   * `holdfast init` or `create: true`.
+   *
+   * @throws Any error from `openLog`, the constructor or `SnapshotStore.open`. Nothing is left open.
+   */
+  static open<T, S = unknown>(
+    directory: string,
+    options: OpenPaxosStorageOptions<T, S> = {},
+  ): PaxosStorage<T, S> {
+    checkDirectory(directory)
+    const { name = 'log', failpoints, observer, fileSystem } = options
+    const log = openLog(directory, options)
+    try {
+      const storage = new PaxosStorage(log, options)
+      storage.#snapshots = SnapshotStore.open(join(directory, 'snapshots'), {
+        name,
+        failpoints,
+        observer,
+        fileSystem,
+      })
+      return storage
+    } catch (error) {
+      log.simulateCrash()
+      throw reportOpenFailure(observer, { log: name, store: 'log' }, error)
+    }
+  }
+
+  /**
+   * The state machine's snapshot files, for `Replica.open`. Unrelated to {@link setSnapshot}.
+   *
+   * @throws {InvalidArgumentError} If this storage was not created by {@link open}.
+   */
+  get snapshots(): SnapshotStore {
+    if (this.#snapshots !== undefined) return this.#snapshots
+    throw new InvalidArgumentError(
+      'log',
+      `Log "${this.#log.name}" has no snapshot store. Use PaxosStorage.open(), or open a SnapshotStore`,
+    )
   }
 
   /** Underlying log store. */
@@ -208,8 +260,8 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * Runs `work` and makes all its writes durable with one flush (group commit). Each write is visible
-   * immediately. Hold the engine's outgoing messages until the promise resolves.
+   * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible immediately,
+   * and deferred writes stay deferred. Hold the engine's outgoing messages until the promise resolves.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
@@ -239,9 +291,13 @@ export class PaxosStorage<T, S = unknown> {
     this.#log.flush()
   }
 
-  /** Flushes and closes the log. Idempotent. */
+  /** Flushes and closes the log and the snapshot store. Idempotent. */
   close(): void {
-    this.#log.close()
+    try {
+      this.#snapshots?.close()
+    } finally {
+      this.#log.close()
+    }
   }
 
   [Symbol.dispose](): void {
@@ -260,16 +316,17 @@ export class PaxosStorage<T, S = unknown> {
       checkOperations(this.#stored(), ops)
       return { class: writeClass, ops: translated }
     }
-    if (this.#batchWrites === undefined) this.#engineLog.write(operation, writeClass, translate)
+    if (this.#batchWrites === undefined || writeClass === 'deferred')
+      this.#engineLog.write(operation, writeClass, translate)
     else this.#writeInBatch(operation, translate, this.#batchWrites)
   }
 
   /**
    * Adds a write to the current batch. The log reports a rejection asynchronously, too late to stop the
-   * engine's next write. To detect it now, each write stores a random token that is immediately read back.
+   * engine's next write. To detect it now, each write stores a new token that is immediately read back.
    */
   #writeInBatch(operation: string, translate: () => EngineWrite, writes: Promise<void>[]): void {
-    const value = randomBytes(8)
+    const value = Buffer.of((this.#log.getMeta(paxosMetaKeys.writeToken)?.[0] ?? 0) + 1)
     const writeToken: LogOp = { kind: 'setMeta', key: paxosMetaKeys.writeToken, value }
     const written = this.#engineLog.writeAsync(operation, () => {
       const { class: writeClass, ops } = translate()

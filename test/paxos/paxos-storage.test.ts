@@ -150,3 +150,10 @@ test('batch() rejects with the error thrown by the callback', async () => {
   const batched = storage.batch(() => storage.setPromise(round(1)))
   await expect(batched).rejects.toBeInstanceOf(InvalidArgumentError)
 })
+
+test('batch() does not flush for deferred writes alone', async () => {
+  const storage = storageWith()
+  storage.flush()
+  await storage.batch(() => storage.setDecidedIdx(5))
+  expect([storage.getDecidedIdx(), storage.log.stats().deferredOps]).toEqual([5, 1])
+})

@@ -238,6 +238,8 @@ export interface MemberStats {
   readonly unreachablePeers: number
   /** The number of peers that currently fail the identity check. */
   readonly rejectedPeers: number
+  /** The unreachable members for which a Paxos leader retains entries. */
+  readonly trimBlockedBy?: readonly number[]
   /** The replication lag in entries, by member ID. Empty unless this member is the leader. */
   readonly followerLags: ReadonlyMap<number, number>
 }

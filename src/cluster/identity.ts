@@ -1,10 +1,15 @@
 /** Binds a store to one member of one cluster. The identity is written to the log metadata on first open. */
 
-import { FormatVersionError, InvalidArgumentError } from '../base/index.ts'
+import {
+  FormatVersionError,
+  IdentityMismatchError,
+  InvalidArgumentError,
+  MemberRemovedError,
+} from '../base/index.ts'
 import { type Codec, createCborCodec } from '../codec/index.ts'
 import type { LogStore } from '../log/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
-import { IdentityMismatchError, MemberRemovedError, StaleStoreError } from './errors.ts'
+import { StaleStoreError } from './errors.ts'
 import type { MemberRun } from './greeting.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
 

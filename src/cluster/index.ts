@@ -1,6 +1,8 @@
 /** State machine replication built on etcd's raft library. See `docs/cluster.md`. */
 
+export { IdentityMismatchError, MemberClosedError, MemberRemovedError } from '../base/index.ts'
 export type { ApplyResult, KeyValueEntry, StateDigest, WatchEvent, WatchOptions } from '../kv/index.ts'
+export type { LeaderTask } from '../replica/index.ts'
 export {
   type CommittedCommand,
   type Machine,
@@ -26,7 +28,6 @@ export type {
 export { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
 export * from './errors.ts'
 export type { MemberEvent } from './events.ts'
-export type { LeaderTask } from './leader-tasks.ts'
 export type { MemberStatus } from './member-status.ts'
 export * from './open-key-value.ts'
 export { type Member, type MemberOptions, openMember } from './open-member.ts'

@@ -8,11 +8,11 @@ import {
   reportOpenFailure,
 } from '../base/index.ts'
 import { RaftStorage } from '../raft/index.ts'
+import type { LeaderTask } from '../replica/index.ts'
 import { type Machine, type ProposeOptions, systemRuntime, toStateMachine } from '../replica/index.ts'
 import { type Transport, tcpTransport } from '../transport/index.ts'
 import { serveAdminSocket } from './admin-socket.ts'
 import { warnOfProblem } from './events.ts'
-import type { LeaderTask } from './leader-tasks.ts'
 import type { MemberStatus } from './member-status.ts'
 import {
   checkMemberAddress,

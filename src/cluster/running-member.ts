@@ -4,15 +4,14 @@
  * A member has no timers: time advances only through {@link RunningMember.tick} and `runtime`. Input that
  * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
-import { notify } from '../base/index.ts'
+import { MemberClosedError, MemberRemovedError, notify } from '../base/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
 import type { OutgoingSnapshot, ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
+import { type LeaderTask, LeaderTasks } from '../replica/index.ts'
 import type { IncomingSnapshot, Transport, TransportReceiver } from '../transport/index.ts'
 import { CatchUp } from './catch-up.ts'
-import { MemberClosedError, MemberRemovedError } from './errors.ts'
 import type { MemberEvent } from './events.ts'
 import { Handover } from './handover.ts'
-import { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
 import { LogWriter } from './log-writer.ts'
 import type { MemberContext } from './member-context.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'

@@ -67,8 +67,8 @@ export class Compactor {
     return this.#writing
   }
 
-  newestSnapshot(): SnapshotInfo | undefined {
-    return this.#intactSnapshots()[0]
+  newestSnapshot(index?: number): SnapshotInfo | undefined {
+    return this.#intactSnapshots().find((info) => index === undefined || info.index === index)
   }
 
   /** Starts a compaction or checkpoint in the background if one is due. */
@@ -217,7 +217,7 @@ export class Compactor {
   async #removeObsoleteSnapshots(): Promise<void> {
     const { snapshots, log } = this.#settings
     const retained = this.#intactSnapshots()
-      .slice(0, retainedSnapshots)
+      .filter(({ index }, age) => age < retainedSnapshots || index === this.#settings.pinnedSnapshotIndex())
       .map(({ id }) => id)
     const { coveredIndex } = this
     // Keep newer snapshots, because they were just received and may be about to be installed.

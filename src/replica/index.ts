@@ -18,6 +18,7 @@ export {
   ResultLostError,
 } from './errors.ts'
 export { idempotencyWindow } from './idempotency.ts'
+export { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
 export type { AppendEntry } from './leadership.ts'
 export {
   type ReplicaListener,

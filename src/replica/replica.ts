@@ -317,10 +317,12 @@ export class Replica<C, R> {
   /**
    * Returns the newest snapshot for transfer to a peer, or `undefined` if {@link takeSnapshot} is needed
    * first: none is intact, reaches the start of the log, and includes the current membership.
+   *
+   * @param index Selects the snapshot at exactly this index. See `pinnedSnapshotIndex`.
    */
-  sendSnapshot(): OutgoingSnapshot | undefined {
+  sendSnapshot(index?: number): OutgoingSnapshot | undefined {
     this.#assertOpen()
-    const info = this.#compactor.newestSnapshot()
+    const info = this.#compactor.newestSnapshot(index)
     if (info === undefined || info.index < (this.membership?.index ?? 0)) return undefined
     return this.#clusterOf(info) === this.#settings.clusterId
       ? offerSnapshot(this.#settings.snapshots, info)

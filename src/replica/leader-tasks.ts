@@ -9,6 +9,7 @@ interface Registration {
   controller?: AbortController
 }
 
+/** Implements `whileLeading` for an engine: starts and aborts tasks as leadership changes. */
 export class LeaderTasks {
   readonly #registrations = new Set<Registration>()
   readonly #onError: (error: unknown) => void
@@ -43,7 +44,7 @@ export class LeaderTasks {
     if (term === undefined || !this.#registrations.has(registration)) return
     registration.controller = new AbortController()
     const { signal } = registration.controller
-    // Start in a microtask, so that the work never runs inside the Ready loop.
+    // Start in a microtask, so that the work never runs inside the engine's loop.
     Promise.resolve()
       .then(() => signal.aborted || registration.work({ term, signal }))
       .catch((error) => signal.aborted || this.#onError(error))

@@ -3,16 +3,7 @@
  */
 
 import { randomFillSync } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
-import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
-import {
-  CompactedError,
-  EngineFailedError,
-  FeatureDisabledError,
-  type LogId,
-  UnavailableError,
-} from '../base/index.ts'
+import { CompactedError, EngineFailedError, type LogId, UnavailableError } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { EtcdRaftStorage, RaftEntry } from '../raft/index.ts'
 import {
@@ -23,6 +14,7 @@ import {
   type Ready,
   roles,
 } from './engine.ts'
+import { loadEngine } from './load-engine.ts'
 import { Wasi, type WasmMemory } from './wasi.ts'
 
 export interface EtcdRaftOptions {
@@ -66,8 +58,7 @@ export class EtcdRaftFactory {
 
   /** Compiles the module, after which {@link start} no longer waits for real I/O. */
   static async preload(): Promise<void> {
-    compiled ??= compile()
-    await compiled
+    await load()
   }
 
   /** Starts a node like {@link startEtcdRaft}. The previously returned engine must no longer be used. */
@@ -95,36 +86,15 @@ const maxReusedMemoryBytes = 64 * 1024 * 1024
 /** Free 64 KiB pages of a reused instance, so that a short run triggers no growth and no V8 collection. */
 const sparePages = 48
 
+const load = () => loadEngine('etcd-raft', 'Go 1.21 or later')
+
 async function instantiate(options: EtcdRaftOptions, extraPages = 0): Promise<Host> {
-  compiled ??= compile()
-  const module = await compiled
+  const createInstance = await load()
   const host = new Host(options)
-  // Instantiate synchronously to keep simulations deterministic.
-  const instance = new WebAssembly.Instance(module, host.imports)
-  host.exports = instance.exports as unknown as Exports
+  host.exports = createInstance(host.imports) as Exports
   host.memory.grow(extraPages)
   host.exports._initialize()
   return host
-}
-
-/** Subset of the WebAssembly API, which Node's type definitions do not include. */
-interface WebAssemblyApi {
-  readonly Instance: new (module: object, imports: object) => { readonly exports: object }
-  compile(bytes: Uint8Array): Promise<object>
-}
-
-const { WebAssembly } = globalThis as unknown as { readonly WebAssembly: WebAssemblyApi }
-
-let compiled: Promise<object> | undefined
-
-async function compile(): Promise<object> {
-  const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
-  const file = join(root, 'dist/engines/etcd-raft.wasm')
-  const bytes = await readFile(file).catch((cause) => {
-    const message = `Cannot start etcd's raft library: failed to read ${file}. Install Go 1.21 or later and run \`npm run build\``
-    throw new FeatureDisabledError('etcd-raft', message, { cause })
-  })
-  return await WebAssembly.compile(bytes)
 }
 
 /** Exports of `main.go`. `ready` and `progress` return a pointer to a uint32 address and length. */

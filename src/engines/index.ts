@@ -1,3 +1,4 @@
-/** Third-party consensus engines with a common interface. */
+/** Third-party consensus engines, compiled to WebAssembly. */
 export * from './engine.ts'
 export { EtcdRaftFactory, type EtcdRaftOptions, startEtcdRaft } from './etcd-raft.ts'
+export { loadOmniPaxos, type OmniPaxos, type StartOmniPaxos } from './omnipaxos.ts'

@@ -1,247 +1,185 @@
-//! An OmniPaxos node compiled to WebAssembly. The JavaScript host provides storage and message transport.
-//!
-//! All values cross the boundary as JSON. The host writes its input to the buffer returned by `reserve`, and
-//! receives output through the imported `storage` and `send` functions.
+//! An OmniPaxos node compiled to WebAssembly. The host provides storage and reliable FIFO sessions.
+
+mod host;
+mod storage;
 
 use std::cell::RefCell;
 
 use omnipaxos::{
     ClusterConfig, OmniPaxos, ServerConfig,
-    ballot_leader_election::Ballot,
-    macros::Entry,
-    messages::Message,
-    storage::{Entry, StopSign, Storage, StorageOp, StorageResult},
+    messages::{
+        Message,
+        ballot_leader_election::{HeartbeatMsg, HeartbeatReply},
+        sequence_paxos::{Compaction, PaxosMsg},
+    },
+    storage::{Entry, NoSnapshot},
+    util::LogSync,
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use storage::{Field, HostStorage, read};
 
-#[derive(Clone, Debug, Entry, Serialize, Deserialize)]
-struct Command(String);
+const HEARTBEAT_TICKS: u64 = 4;
+const MAX_EXCLUDED_ROUNDS: u32 = 4;
 
-#[link(wasm_import_module = "host")]
-unsafe extern "C" {
-    /// Calls a storage method. The host writes the result to the input buffer and returns its length.
-    fn storage(call: *const u8, length: usize) -> usize;
-    fn send(to: u32, message: *const u8, length: usize);
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Command(#[serde(with = "serde_bytes")] Vec<u8>);
+
+impl Entry for Command {
+    // With snapshots enabled, `sync_log` in OmniPaxos 0.2.4 loses decided entries.
+    type Snapshot = NoSnapshot;
+}
+
+struct Node {
+    paxos: OmniPaxos<Command, HostStorage>,
+    cluster: ClusterConfig,
+    excluded_rounds: u32,
 }
 
 thread_local! {
-    static NODE: RefCell<Option<OmniPaxos<Command, HostStorage>>> = const { RefCell::new(None) };
-    static INPUT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static NODE: RefCell<Option<Node>> = const { RefCell::new(None) };
 }
 
-/// Resizes the input buffer to `length` bytes for the host's next argument or result, and returns its address.
-#[unsafe(no_mangle)]
-extern "C" fn reserve(length: usize) -> *mut u8 {
-    INPUT.with_borrow_mut(|input| {
-        input.resize(length, 0);
-        input.as_mut_ptr()
+/// Runs `work`, and passes the resulting messages to the host.
+fn with_node<R>(work: impl FnOnce(&mut Node) -> R) -> R {
+    NODE.with_borrow_mut(|node| {
+        let node = node.as_mut().expect("start() must be called first");
+        let result = work(node);
+        let mut messages = Vec::new();
+        node.paxos.take_outgoing_messages(&mut messages);
+        for message in messages {
+            let bytes = postcard::to_allocvec(&message).expect("failed to serialize a message");
+            let is_heartbeat = matches!(message, Message::BLE(_));
+            let to = message.get_receiver() as u32;
+            host::send(to, is_heartbeat, bytes.as_ptr(), bytes.len());
+        }
+        result
     })
 }
 
-fn input<T: DeserializeOwned>() -> T {
-    INPUT.with_borrow(|input| serde_json::from_slice(input).expect("invalid JSON input"))
-}
-
-fn with_node(work: impl FnOnce(&mut OmniPaxos<Command, HostStorage>)) {
-    NODE.with_borrow_mut(|node| {
-        let node = node.as_mut().expect("start() must be called first");
-        work(node);
-        let mut messages = Vec::new();
-        node.take_outgoing_messages(&mut messages);
-        for message in messages {
-            let text = serde_json::to_vec(&message).expect("failed to serialize a message");
-            unsafe { send(message.get_receiver() as u32, text.as_ptr(), text.len()) };
-        }
-    });
-}
-
-/// Starts node `pid` from its stored state, in a cluster with IDs 1 to `nodes`.
+/// Starts node `pid` from its stored state, in a configuration with pids 1 to `nodes`.
 #[unsafe(no_mangle)]
-extern "C" fn start(pid: u32, nodes: u32) {
+extern "C" fn start(configuration_id: u32, pid: u32, nodes: u32) {
+    std::panic::set_hook(Box::new(|info| {
+        let text = info.to_string();
+        host::panicked(text.as_ptr(), text.len());
+    }));
     let cluster = ClusterConfig {
-        configuration_id: 1,
+        configuration_id,
         nodes: (1..=nodes.into()).collect(),
         flexible_quorum: None,
     };
     let server = ServerConfig {
         pid: pid.into(),
+        election_tick_timeout: HEARTBEAT_TICKS,
+        // The host retransmits. A repeated promise would make the leader send the whole suffix again.
+        resend_message_tick_timeout: u64::MAX,
+        buffer_size: 16,
         ..Default::default()
     };
-    let node = cluster
-        .build_for_server(server, HostStorage)
+    let paxos = cluster
+        .clone()
+        .build_for_server(server, HostStorage(cluster.clone()))
         .expect("invalid cluster configuration");
-    NODE.set(Some(node));
+    NODE.set(Some(Node {
+        paxos,
+        cluster,
+        excluded_rounds: 0,
+    }));
+    with_node(|_| ());
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn tick() {
-    with_node(|node| node.tick());
+    with_node(|node| node.paxos.tick());
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn reconnected(pid: u32) {
-    with_node(|node| node.reconnected(pid.into()));
+    with_node(|node| node.paxos.reconnected(pid.into()));
 }
 
-/// Handles the message in the input buffer.
+/// Appends the entry in the input buffer. Returns false after a stop sign.
 #[unsafe(no_mangle)]
-extern "C" fn receive() {
-    let message: Message<Command> = input();
-    with_node(|node| node.handle_incoming(message));
+extern "C" fn append() -> bool {
+    with_node(|node| node.paxos.append(Command(host::take_input())).is_ok())
 }
 
-/// Proposes the command in the input buffer. The proposal may be dropped without notice.
+/// Appends the host's stop sign from the input buffer. It travels as metadata, next to a placeholder
+/// configuration that OmniPaxos validates but never uses. Returns false after a stop sign.
 #[unsafe(no_mangle)]
-extern "C" fn propose() {
-    let command = input();
-    with_node(|node| drop(node.append(command)));
+extern "C" fn reconfigure() -> bool {
+    let sign = Some(host::take_input());
+    with_node(|node| node.paxos.reconfigure(node.cluster.clone(), sign).is_ok())
 }
 
-/// Proxy that forwards calls to the host's `PaxosStorage` by method name.
-struct HostStorage;
+#[unsafe(no_mangle)]
+extern "C" fn trim(index: usize) -> bool {
+    with_node(|node| node.paxos.trim(Some(index)).is_ok())
+}
 
-impl HostStorage {
-    fn call<R: DeserializeOwned>(&self, call: Value) -> StorageResult<R> {
-        let text = call.to_string();
-        let length = unsafe { storage(text.as_ptr(), text.len()) };
-        INPUT.with_borrow(|input| Ok(serde_json::from_slice(&input[..length])?))
+/// Returns the pid of the leader with which this node is synchronized, or 0.
+#[unsafe(no_mangle)]
+extern "C" fn leader() -> u32 {
+    with_node(|node| node.leader().unwrap_or(0) as u32)
+}
+
+/// Handles the message in the input buffer. Returns false, without any effect, if it is malformed.
+#[unsafe(no_mangle)]
+extern "C" fn receive(from: u32) -> bool {
+    let message = match postcard::take_from_bytes::<Message<Command>>(&host::take_input()) {
+        Ok((message, [])) if message.get_sender() == u64::from(from) => message,
+        _ => return false,
+    };
+    with_node(|node| message.get_receiver() == node.paxos.get_pid() && node.receive(message))
+}
+
+impl Node {
+    fn leader(&self) -> Option<u64> {
+        let (pid, is_synchronized) = self.paxos.get_current_leader()?;
+        is_synchronized.then_some(pid)
     }
 
-    fn read<R: DeserializeOwned>(&self, name: &str, arguments: &[usize]) -> StorageResult<R> {
-        self.call(json!([name, arguments]))
-    }
-
-    fn ballot(&self, name: &str) -> StorageResult<Option<Ballot>> {
-        let found: Option<HostBallot> = self.read(name, &[])?;
-        Ok(found.map(
-            |HostBallot {
-                 config_id,
-                 n,
-                 priority,
-                 pid,
-             }| Ballot {
-                config_id,
-                n,
-                priority,
-                pid,
+    fn receive(&mut self, mut message: Message<Command>) -> bool {
+        match &mut message {
+            Message::SequencePaxos(message) => match &mut message.msg {
+                PaxosMsg::AcceptSync(accept) => align_sync(&mut accept.log_sync),
+                PaxosMsg::Promise(promise) => promise.log_sync.iter_mut().for_each(align_sync),
+                // No correct peer sends these: the host forwards proposals itself, to validate them.
+                PaxosMsg::ProposalForward(_)
+                | PaxosMsg::ForwardStopSign(_)
+                | PaxosMsg::Compaction(Compaction::Snapshot(_)) => return false,
+                _ => (),
             },
-        ))
+            Message::BLE(message) => {
+                if let HeartbeatMsg::Reply(reply) = &message.msg {
+                    self.campaign_if_excluded(reply);
+                }
+            }
+        }
+        self.paxos.handle_incoming(message);
+        true
     }
-}
 
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct HostBallot {
-    config_id: u32,
-    n: u32,
-    priority: u32,
-    pid: u64,
-}
-
-fn host_ballot(
-    Ballot {
-        config_id,
-        n,
-        priority,
-        pid,
-    }: Ballot,
-) -> HostBallot {
-    HostBallot {
-        config_id,
-        n,
-        priority,
-        pid,
-    }
-}
-
-fn host_operation(operation: StorageOp<Command>) -> Value {
-    match operation {
-        StorageOp::AppendEntry(entry) => json!({ "kind": "appendEntry", "entry": entry }),
-        StorageOp::AppendEntries(entries) => json!({ "kind": "appendEntries", "entries": entries }),
-        StorageOp::AppendOnPrefix(from, entries) => {
-            json!({ "kind": "appendOnPrefix", "from": from, "entries": entries })
+    /// A node that promised a failed candidate cannot follow a working leader with a lower ballot, and
+    /// OmniPaxos holds no election while that leader has a quorum. The node would stay behind forever.
+    fn campaign_if_excluded(&mut self, reply: &HeartbeatReply) {
+        let is_from_leader = reply.happy && reply.ballot == reply.leader;
+        if self.leader().is_some() {
+            self.excluded_rounds = 0;
+        } else if is_from_leader && reply.ballot < self.paxos.get_promise() {
+            self.excluded_rounds += 1;
         }
-        StorageOp::SetPromise(ballot) => {
-            json!({ "kind": "setPromise", "ballot": host_ballot(ballot) })
-        }
-        StorageOp::SetAcceptedRound(ballot) => {
-            json!({ "kind": "setAcceptedRound", "ballot": host_ballot(ballot) })
-        }
-        StorageOp::SetDecidedIndex(index) => json!({ "kind": "setDecidedIdx", "index": index }),
-        StorageOp::SetCompactedIdx(index) => json!({ "kind": "setCompactedIdx", "index": index }),
-        StorageOp::Trim(index) => json!({ "kind": "trim", "upTo": index }),
-        StorageOp::SetStopsign(None) => json!({ "kind": "setStopsign" }),
-        StorageOp::SetSnapshot(None) => json!({ "kind": "setSnapshot" }),
-        StorageOp::SetStopsign(Some(_)) | StorageOp::SetSnapshot(Some(_)) => {
-            unreachable!("this harness does not use reconfiguration or snapshots")
+        if self.excluded_rounds == MAX_EXCLUDED_ROUNDS {
+            self.excluded_rounds = 0;
+            self.paxos.try_become_leader();
         }
     }
 }
 
-impl Storage<Command> for HostStorage {
-    fn write_atomically(&mut self, operations: Vec<StorageOp<Command>>) -> StorageResult<()> {
-        let operations: Vec<Value> = operations.into_iter().map(host_operation).collect();
-        self.call(json!(["writeAtomically", [operations]]))
-    }
-    fn append_entry(&mut self, entry: Command) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::AppendEntry(entry)])
-    }
-    fn append_entries(&mut self, entries: Vec<Command>) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::AppendEntries(entries)])
-    }
-    fn append_on_prefix(&mut self, from: usize, entries: Vec<Command>) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::AppendOnPrefix(from, entries)])
-    }
-    fn set_promise(&mut self, ballot: Ballot) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::SetPromise(ballot)])
-    }
-    fn set_decided_idx(&mut self, index: usize) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::SetDecidedIndex(index)])
-    }
-    fn get_decided_idx(&self) -> StorageResult<usize> {
-        self.read("getDecidedIdx", &[])
-    }
-    fn set_accepted_round(&mut self, ballot: Ballot) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::SetAcceptedRound(ballot)])
-    }
-    fn get_accepted_round(&self) -> StorageResult<Option<Ballot>> {
-        self.ballot("getAcceptedRound")
-    }
-    fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Command>> {
-        self.read("getEntries", &[from, to])
-    }
-    fn get_log_len(&self) -> StorageResult<usize> {
-        self.read("getLogLen", &[])
-    }
-    fn get_suffix(&self, from: usize) -> StorageResult<Vec<Command>> {
-        self.read("getSuffix", &[from])
-    }
-    fn get_promise(&self) -> StorageResult<Option<Ballot>> {
-        self.ballot("getPromise")
-    }
-    fn set_stopsign(&mut self, stop_sign: Option<StopSign>) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::SetStopsign(stop_sign)])
-    }
-    fn get_stopsign(&self) -> StorageResult<Option<StopSign>> {
-        self.read("getStopsign", &[])
-    }
-    fn trim(&mut self, index: usize) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::Trim(index)])
-    }
-    fn set_compacted_idx(&mut self, index: usize) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::SetCompactedIdx(index)])
-    }
-    fn get_compacted_idx(&self) -> StorageResult<usize> {
-        self.read("getCompactedIdx", &[])
-    }
-    fn set_snapshot(
-        &mut self,
-        snapshot: Option<<Command as Entry>::Snapshot>,
-    ) -> StorageResult<()> {
-        self.write_atomically(vec![StorageOp::SetSnapshot(snapshot)])
-    }
-    fn get_snapshot(&self) -> StorageResult<Option<<Command as Entry>::Snapshot>> {
-        Ok(None)
+/// If both logs end in the stop sign, OmniPaxos 0.2.4 counts it twice and then never decides it.
+fn align_sync(sync: &mut LogSync<Command>) {
+    let end = read(Field::NextIndex);
+    if sync.stopsign.is_some() && sync.suffix.is_empty() && sync.sync_idx == end + 1 {
+        sync.sync_idx = end;
     }
 }

@@ -1,0 +1,36 @@
+//! Functions that `src/engines/omnipaxos.ts` provides. If one throws, the host discards the instance.
+
+use std::cell::RefCell;
+
+#[link(wasm_import_module = "host")]
+unsafe extern "C" {
+    pub safe fn send(to: u32, is_heartbeat: bool, message: *const u8, length: usize);
+    pub safe fn panicked(message: *const u8, length: usize);
+    /// Adds an entry or a stop sign to the next staged operation.
+    pub safe fn stage_bytes(bytes: *const u8, length: usize);
+    /// Adds an operation to the next atomic write. `value` is an index, or the number of a ballot.
+    pub safe fn stage(operation: u32, value: usize, pid: u32);
+    pub safe fn write_staged();
+    pub safe fn read_number(field: u32) -> usize;
+    /// Copies an entry to the input buffer. Returns false if it does not exist.
+    pub safe fn read_entry(index: usize) -> bool;
+    /// Copies the stop sign to the input buffer. Returns false if there is none.
+    pub safe fn read_stop_sign() -> bool;
+}
+
+thread_local! {
+    static INPUT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Allocates the input buffer for the host's next argument or result, and returns its address.
+#[unsafe(no_mangle)]
+extern "C" fn reserve(length: usize) -> *mut u8 {
+    INPUT.with_borrow_mut(|input| {
+        input.resize(length, 0);
+        input.as_mut_ptr()
+    })
+}
+
+pub fn take_input() -> Vec<u8> {
+    INPUT.take()
+}

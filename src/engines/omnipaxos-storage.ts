@@ -1,0 +1,79 @@
+/** The storage functions that `engines/omnipaxos/src/host.rs` imports. */
+import assert from 'node:assert/strict'
+import type { Codec } from '../codec/index.ts'
+import { createCborCodec } from '../codec/index.ts'
+import type { PaxosOp, PaxosStorage, StopSign } from '../paxos/index.ts'
+
+type Storage = PaxosStorage<Uint8Array>
+type Operation = PaxosOp<Uint8Array, unknown>
+
+export interface EngineMemory {
+  copy(address: number, length: number): Uint8Array
+  setInput(bytes: Uint8Array): void
+}
+
+export const stopSignCodec: Codec<StopSign> = createCborCodec()
+
+/** Must match `Operation` in `storage.rs`. */
+const operationKinds = [
+  'appendEntries',
+  'appendOnPrefix',
+  'setPromise',
+  'setAcceptedRound',
+  'setDecidedIdx',
+  'setCompactedIdx',
+  'trim',
+  'setStopsign',
+] as const
+
+/** Must match `Field` in `storage.rs`. */
+const fields: readonly ((storage: Storage) => number | undefined)[] = [
+  (storage) => storage.log.nextIndex,
+  (storage) => storage.getDecidedIdx(),
+  (storage) => storage.getCompactedIdx(),
+  (storage) => storage.getPromise()?.n,
+  (storage) => storage.getPromise()?.pid,
+  (storage) => storage.getAcceptedRound()?.n,
+  (storage) => storage.getAcceptedRound()?.pid,
+]
+
+/** WebAssembly passes 32-bit integers as signed, so indexes are converted with `>>> 0`. */
+export function storageImports(storage: Storage, configId: number, memory: EngineMemory): object {
+  const values: Uint8Array[] = []
+  const staged: Operation[] = []
+  const reply = (bytes: Uint8Array | undefined): boolean => {
+    if (bytes !== undefined) memory.setInput(bytes)
+    return bytes !== undefined
+  }
+  const toOperation = (code: number, value: number, pid: number, entries: Uint8Array[]): Operation => {
+    const kind = operationKinds[code] ?? assert.fail(`unknown storage operation ${code}`)
+    if (kind === 'appendEntries') return { kind, entries }
+    if (kind === 'appendOnPrefix') return { kind, from: value, entries }
+    if (kind === 'trim') return { kind, upTo: value }
+    if (kind === 'setStopsign') return { kind, stopsign: entries[0] && stopSignCodec.decode(entries[0]) }
+    if (kind === 'setDecidedIdx' || kind === 'setCompactedIdx') return { kind, index: value }
+    return { kind, ballot: { configId, n: value, priority: 0, pid } }
+  }
+  return {
+    stage_bytes: (address: number, length: number) => values.push(memory.copy(address, length)),
+    stage: (code: number, value: number, pid: number) =>
+      staged.push(toOperation(code, value >>> 0, pid, values.splice(0))),
+    write_staged: () => write(storage, staged.splice(0)),
+    read_number: (field: number) => fields[field]?.(storage) ?? 0,
+    read_entry: (index: number) => reply(storage.getEntries(index >>> 0, (index >>> 0) + 1)[0]),
+    read_stop_sign() {
+      const stopSign = storage.getStopsign()
+      return reply(stopSign && stopSignCodec.encode(stopSign))
+    },
+  }
+}
+
+/** Uses the dedicated method for a single operation, so that it has its own failpoint and metric label. */
+function write(storage: Storage, operations: readonly Operation[]): void {
+  const only = operations.length === 1 ? operations[0] : undefined
+  if (only?.kind === 'appendEntries') storage.appendEntries(only.entries)
+  else if (only?.kind === 'setDecidedIdx') storage.setDecidedIdx(only.index)
+  else if (only?.kind === 'setPromise') storage.setPromise(only.ballot)
+  else if (only?.kind === 'setStopsign') storage.setStopsign(only.stopsign)
+  else storage.writeAtomically(operations)
+}

@@ -1,6 +1,14 @@
 /** Runs the code examples in the documentation and checks its links. */
 import { spawnSync } from 'node:child_process'
-import { accessSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  accessSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
@@ -64,7 +72,8 @@ const printed: Readonly<Record<string, string>> = {
   'docs/state-machine.md 1': 'OK\nOK\nCAS_MISMATCH\n4\n',
 }
 
-test.each(runnable)('runs example %s', (name, code) => {
+test.for(runnable)('runs example %s', ([name, code], { skip }) => {
+  skip(code.includes('openPaxosMember') && !existsSync('dist/engines/omnipaxos.wasm'), 'requires Rust')
   const { status, stdout, stderr } = run(code, userProject())
   expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed[name] ?? stdout, stderr: '' })
 })

@@ -289,6 +289,13 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     type: 'counter',
   },
   {
+    ...gauge('trim_blocked', 'max', ['log', 'member']),
+    help: '1 for each unreachable member that keeps a Paxos log from being trimmed. Exported only by the leader.',
+    collect: collectMembersBy('member', 'max', ({ trimBlockedBy = [] }) =>
+      trimBlockedBy.map((id) => [id, 1]),
+    ),
+  },
+  {
     ...gauge('follower_lag_entries', 'max', ['log', 'member']),
     help: 'Entries by which each follower lags the leader. Exported only by the leader.',
     collect: collectMembersBy('member', 'max', ({ followerLags }) => followerLags),

@@ -1,0 +1,184 @@
+import {
+  checkObject,
+  checkOptions,
+  checkPositive,
+  formatValue,
+  InvalidArgumentError,
+  messageOf,
+  reportOpenFailure,
+} from '../base/index.ts'
+import { bytesCodec } from '../codec/index.ts'
+import { loadOmniPaxos } from '../engines/index.ts'
+import { PaxosStorage } from '../paxos/index.ts'
+import {
+  type Machine,
+  paxosLog,
+  Replica,
+  type ReplicaRuntime,
+  type ReplicaTuning,
+  replicaTuningNames,
+  resolveReplicaTuning,
+  systemRuntime,
+  toStateMachine,
+} from '../replica/index.ts'
+import { type Transport, tcpTransport } from '../transport/index.ts'
+import type { PaxosMember, PaxosMemberEvent, PaxosMemberOptions } from './member.ts'
+import { changeRoster, type Roster, reduceRoster, rosterCodec, sortedIds } from './roster.ts'
+import { PaxosRunner, type RunnerDeps } from './runner.ts'
+import { claimPaxosStore, storedStart } from './store.ts'
+
+const warningIntervalMs = 10_000
+const optionNames = [
+  ...replicaTuningNames,
+  'directory',
+  'id',
+  'members',
+  'machine',
+  'address',
+  'listen',
+  'cluster',
+  'transport',
+  'electionTimeoutMs',
+  'onEvent',
+  'onFailed',
+]
+
+/**
+ * Opens a member of an OmniPaxos cluster and recovers its state from disk.
+ *
+ * @throws {InvalidArgumentError} If an option is invalid, or the store belongs to a Raft node.
+ * @throws {LogNotFoundError} If `directory` has no store. For a new member, run `holdfast init`.
+ * @throws {IdentityMismatchError} If the store belongs to another member, cluster or set of founders.
+ * @throws {FeatureDisabledError} If the WebAssembly build of OmniPaxos is missing.
+ */
+export async function openPaxosMember<C, R>(options: PaxosMemberOptions<C, R>): Promise<PaxosMember<C, R>> {
+  checkOptions(options, optionNames)
+  const { cluster = 'cluster', electionTimeoutMs = 1000, transport = tcpTransport() } = options
+  const { onEvent = warnOfErrors(), onFailed = (error) => process.emitWarning(error as Error) } = options
+  checkPositive('electionTimeoutMs', electionTimeoutMs)
+  const founders = checkFounders(options, transport)
+  const machine = toStateMachine(options.machine)
+  const { observer, failpoints } = resolveReplicaTuning(options)
+  const name = `${cluster}-${options.id}`
+  const storage = PaxosStorage.open(options.directory, { name, observer, failpoints, entryCodec: bytesCodec })
+  let timer: NodeJS.Timeout | undefined
+  const runner = await startPaxosRunner({
+    ...options,
+    cluster,
+    founders,
+    machine,
+    storage,
+    transport,
+    onFailed,
+    runtime: systemRuntime,
+    onEvent(event) {
+      if (event.kind === 'shutdown') clearInterval(timer)
+      onEvent(event)
+    },
+  }).catch(async (error) => {
+    await transport.close()
+    storage.close()
+    throw reportOpenFailure(observer, { log: name, store: 'member' }, error)
+  })
+  timer = setInterval(() => runner.tick(), electionTimeoutMs / 10)
+  return toMember(runner, transport)
+}
+
+export interface RunnerSettings<C, R>
+  extends Omit<RunnerDeps<C, R>, 'replica' | 'startEngine' | 'storageId' | 'starts'>,
+    ReplicaTuning {
+  readonly machine: Machine<C, R>
+  readonly runtime: ReplicaRuntime
+}
+
+/** Starts a member without a timer, so that a simulation can supply the ticks. */
+export async function startPaxosRunner<C, R>(settings: RunnerSettings<C, R>): Promise<PaxosRunner<C, R>> {
+  const { id, cluster, founders, storage, machine, runtime } = settings
+  const startEngine = await loadOmniPaxos()
+  const isFounder = founders.members.has(id)
+  const owner = { cluster, id, founders: isFounder ? sortedIds(founders) : [], storageId: runtime.random() }
+  const { storageId, starts } = claimPaxosStore(storage, owner)
+  const replica = await Replica.open({
+    ...resolveReplicaTuning(settings),
+    log: paxosLog(storage),
+    snapshots: storage.snapshots,
+    machine,
+    id,
+    runtime,
+    clusterId: cluster,
+    initialMembership: isFounder ? { index: 0, bytes: rosterCodec.encode(founders) } : undefined,
+    pinnedSnapshotIndex: () => storedStart(storage).index,
+    reduceMembership: reduceRoster,
+    memberIds: (bytes) => (bytes ? sortedIds(rosterCodec.decode(bytes)) : []),
+  })
+  try {
+    const runner = new PaxosRunner({ ...settings, replica, startEngine, storageId, starts })
+    await runner.start()
+    return runner
+  } catch (error) {
+    await Promise.allSettled([replica.close()])
+    throw error
+  }
+}
+
+function toMember<C, R>(runner: PaxosRunner<C, R>, transport: Transport): PaxosMember<C, R> {
+  const newcomer = (id: number, address: string) => ({
+    id: checkId(id),
+    address: checkAddress(address, transport),
+  })
+  return {
+    propose: (command, options) => runner.propose(command, options),
+    read: (read, options) => runner.read(read, options),
+    snapshot: () => runner.snapshot(),
+    whileLeading: (work) => runner.leaderTasks.add(work),
+    get status() {
+      return runner.status
+    },
+    members: {
+      add: async (id, address) => runner.change({ add: newcomer(id, address) }),
+      remove: async (id) => runner.change({ remove: checkId(id) }),
+      replace: async (oldId, id, address) =>
+        runner.change({ remove: checkId(oldId), add: newcomer(id, address) }),
+    },
+    close: () => runner.close(),
+    [Symbol.asyncDispose]: () => runner.close(),
+  }
+}
+
+function checkFounders<C, R>(
+  { id, members, address }: PaxosMemberOptions<C, R>,
+  transport: Transport,
+): Roster {
+  checkObject('members', members, 'addresses by member id')
+  const entries = Object.entries(members).map(
+    ([key, value]) => [checkId(Number(key)), checkAddress(value, transport)] as const,
+  )
+  const roster = changeRoster({ members: new Map(entries), removed: [] }, {})
+  if (typeof roster === 'string') throw new InvalidArgumentError('members', `Invalid members: ${roster}`)
+  if (!roster.members.has(checkId(id))) checkAddress(address, transport)
+  return roster
+}
+
+function checkId(id: number): number {
+  if (Number.isSafeInteger(id) && id > 0) return id
+  throw new InvalidArgumentError('id', `Invalid member id ${formatValue(id)}: expected a positive integer`)
+}
+
+function checkAddress(address: unknown, transport: Transport): string {
+  if (typeof address !== 'string' || address === '')
+    throw new InvalidArgumentError(
+      'address',
+      `Invalid member address ${formatValue(address)}: expected host:port`,
+    )
+  transport.checkAddress?.(address)
+  return address
+}
+
+function warnOfErrors(): (event: PaxosMemberEvent) => void {
+  let quietUntil = 0
+  return (event) => {
+    if (!('error' in event) || performance.now() < quietUntil) return
+    quietUntil = performance.now() + warningIntervalMs
+    process.emitWarning(messageOf(event.error), 'HoldfastPaxosWarning')
+  }
+}

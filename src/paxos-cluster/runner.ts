@@ -1,0 +1,200 @@
+/** The requests, events and lifecycle of a member. `StepLoop` runs its engine. */
+import {
+  checkOptions,
+  InvalidArgumentError,
+  MemberClosedError,
+  MemberRemovedError,
+  type MemberStats,
+  notify,
+} from '../base/index.ts'
+import { LeaderTasks, NotCommittedError, type ProposeOptions, type Replica } from '../replica/index.ts'
+import type { PaxosMemberEvent, PaxosMemberOptions, PaxosMemberStatus } from './member.ts'
+import { changeRoster, type Roster, type RosterChange, rosterChangeCodec, rosterCodec } from './roster.ts'
+import { StepLoop, type StepLoopDeps } from './step-loop.ts'
+
+export interface RunnerDeps<C, R>
+  extends Omit<StepLoopDeps, 'roster' | 'onStep'>,
+    Pick<PaxosMemberOptions<C, R>, 'address' | 'listen' | 'observer'> {
+  readonly cluster: string
+  readonly replica: Replica<C, R>
+  readonly founders: Roster
+}
+
+export class PaxosRunner<C, R> {
+  readonly leaderTasks: LeaderTasks = new LeaderTasks((error) => this.#emit({ kind: 'task-failed', error }))
+  readonly #deps: RunnerDeps<C, R>
+  readonly #loop: StepLoop
+  #roster: Roster
+  #leader: number | undefined
+  #term = 0
+  #leaderChanges = 0
+  /** The end of the log when the leader became known. */
+  #readyIndex = 0
+  #trimBlockedBy: readonly number[] = []
+  #stopError: MemberClosedError | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(deps: RunnerDeps<C, R>) {
+    const { membership } = deps.replica
+    this.#deps = deps
+    this.#roster = membership ? rosterCodec.decode(membership.bytes) : deps.founders
+    this.#loop = new StepLoop({
+      ...deps,
+      roster: () => this.#roster,
+      onStep: () => this.#publish(),
+      onEvent: (event) => this.#emit(event),
+      onFailed: (error) => this.#fail(error),
+    })
+  }
+
+  get status(): PaxosMemberStatus {
+    const { id, replica } = this.#deps
+    return {
+      id,
+      state: this.#state,
+      role: this.#leader === id ? 'leader' : 'follower',
+      leader: this.#leader,
+      term: this.#term,
+      configurationId: this.#loop.configurationId,
+      applied: replica.applied.index,
+      members: new Map(this.#roster.members),
+      trimBlockedBy: this.#trimBlockedBy,
+    }
+  }
+
+  async start(): Promise<void> {
+    const { id, cluster, listen, replica, transport, observer, storage, founders } = this.#deps
+    replica.listen({
+      onProposals: () => this.#loop.wake(),
+      onApplied: () => this.#updateLeaderTasks(),
+      onFailed: (error) => this.#fail(error),
+      onMembership: ({ bytes, index }) => {
+        this.#roster = rosterCodec.decode(bytes)
+        transport.setMembers(this.#roster.members, index)
+        this.#emit({ kind: 'membership', members: Object.fromEntries(this.#roster.members) })
+      },
+    })
+    const address = this.#roster.members.get(id) ?? founders.members.get(id) ?? this.#deps.address
+    await transport.start({ cluster, id, address, listen }, this.#loop)
+    transport.setMembers(this.#roster.members, replica.membership?.index ?? 0)
+    notify(() => observer?.onMemberOpen?.({ log: storage.log.name, stats: () => this.#stats }))
+  }
+
+  tick(): void {
+    this.#deps.replica.tick()
+    this.#loop.tick()
+  }
+
+  async propose(command: C, options?: ProposeOptions): Promise<R> {
+    this.#assertServing()
+    return await this.#deps.replica.propose(command, options)
+  }
+
+  async read<T>(read: () => T, options: Pick<ProposeOptions, 'signal'> = {}): Promise<T> {
+    checkOptions(options, ['signal'])
+    this.#assertServing()
+    try {
+      await this.#deps.replica.barrier(options.signal)
+      return await this.#deps.replica.read(0, read)
+    } catch (error) {
+      throw this.#stopError ?? error
+    }
+  }
+
+  async snapshot(): Promise<void> {
+    this.#assertServing()
+    await this.#deps.replica.takeSnapshot()
+  }
+
+  async change(change: RosterChange): Promise<void> {
+    const { add, remove } = change
+    const isDone = (): boolean =>
+      (add === undefined || this.#roster.members.get(add.id) === add.address) &&
+      (remove === undefined || this.#roster.removed.includes(remove))
+    // Validate inside a linearizable read, because this member's roster may be stale.
+    const next = await this.read(() => changeRoster(this.#roster, change))
+    if (isDone()) return
+    if (typeof next === 'string') throw new InvalidArgumentError('id', `Cannot change the members: ${next}`)
+    // The result is lost if this member learns of the change from a snapshot, so consult the roster instead.
+    await this.#deps.replica.proposeMembership(rosterChangeCodec.encode(change)).catch(async (error) => {
+      if (!isDone()) throw error
+    })
+    if (!isDone()) throw new NotCommittedError('it conflicts with a concurrent membership change')
+  }
+
+  close(): Promise<void> {
+    return this.#stop(undefined)
+  }
+
+  get #state(): PaxosMemberStatus['state'] {
+    if (this.#stopError) return 'stopped'
+    if (this.#roster.removed.includes(this.#deps.id)) return 'removed'
+    if (this.#leader === undefined) return 'no-leader'
+    return this.#deps.replica.applied.index < this.#readyIndex ? 'catching-up' : 'ready'
+  }
+
+  get #stats(): MemberStats {
+    return {
+      ...this.status,
+      ...this.#loop.stats,
+      isReady: this.#state === 'ready',
+      leaderChanges: this.#leaderChanges,
+      stepDowns: 0,
+      learners: 0,
+    }
+  }
+
+  #publish(): void {
+    const { leader, term = this.#term, trimBlockedBy = [] } = this.#loop.configuration ?? {}
+    const hasChanged = leader !== this.#leader || (leader !== undefined && term !== this.#term)
+    this.#leader = leader
+    this.#term = term
+    if (hasChanged && leader !== undefined) {
+      this.#leaderChanges += 1
+      this.#readyIndex = this.#deps.storage.log.nextIndex
+    }
+    this.#updateLeaderTasks()
+    if (hasChanged) this.#emit({ kind: 'leader', leader, term })
+    if (trimBlockedBy.join() === this.#trimBlockedBy.join()) return
+    this.#trimBlockedBy = trimBlockedBy
+    this.#emit({ kind: 'trim-blocked', ids: trimBlockedBy })
+  }
+
+  #updateLeaderTasks(): void {
+    this.leaderTasks.setTerm(
+      this.#leader === this.#deps.id && this.#state === 'ready' ? this.#term : undefined,
+    )
+  }
+
+  #emit(event: PaxosMemberEvent): void {
+    // Leave the step first, because a listener may call back into the member.
+    queueMicrotask(() => notify(() => this.#deps.onEvent(event)))
+  }
+
+  #fail(error: unknown): void {
+    if (this.#stopError) return
+    this.#stop(error).catch(() => undefined)
+    notify(() => this.#deps.onFailed(error))
+  }
+
+  #stop(cause: unknown): Promise<void> {
+    this.#stopError ??= new MemberClosedError(this.#deps.id, cause)
+    this.#closing ??= this.#close(cause !== undefined)
+    this.#publish()
+    return this.#closing
+  }
+
+  async #close(hasFailed: boolean): Promise<void> {
+    const { replica, transport, storage, observer } = this.#deps
+    const outcomes = await Promise.allSettled([this.#loop.stop(), replica.close(), transport.close()])
+    notify(() => observer?.onMemberClose?.({ log: storage.log.name, hasFailed }))
+    this.#emit({ kind: 'shutdown' })
+    storage.close()
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  #assertServing(): void {
+    if (this.#stopError) throw this.#stopError
+    if (this.#state === 'removed') throw new MemberRemovedError(this.#deps.id)
+  }
+}

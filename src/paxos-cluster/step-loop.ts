@@ -1,0 +1,254 @@
+/**
+ * Drives the engine in steps. A step handles all queued input, flushes once, and only then sends its messages.
+ * Input that arrives during the flush forms the next step (group commit).
+ */
+import { setImmediate } from 'node:timers/promises'
+import { type MemberStats, WriteFailedError } from '../base/index.ts'
+import type { IncomingSnapshot } from '../replica/index.ts'
+import type { Transport, TransportReceiver } from '../transport/index.ts'
+import { Configuration, type ConfigurationDeps } from './configuration.ts'
+import type { PaxosMemberEvent } from './member.ts'
+import { decodePacket, encodePacket, MalformedMessageError, type Packet, type PacketInit } from './packet.ts'
+import type { Roster } from './roster.ts'
+import { SnapshotExchange } from './snapshot-exchange.ts'
+import { isStopSignDecided, passStopSign, skipToSnapshot, storedPromise, verifyPeerStore } from './store.ts'
+
+const maxInboxBytes = 64 * 1024 * 1024
+const epochsPerStart = 2 ** 28
+const retryTicks = 10
+const stallTicks = 50
+/** Interval for refreshing the covered index, which lists the snapshot directory. */
+const coverTicks = 10
+
+export interface StepLoopDeps extends Pick<ConfigurationDeps, 'id' | 'storage' | 'replica' | 'startEngine'> {
+  readonly transport: Transport
+  readonly storageId: number
+  /** The number of times that the store has been opened. */
+  readonly starts: number
+  readonly roster: () => Roster
+  readonly onStep: () => void
+  readonly onEvent: (event: PaxosMemberEvent) => void
+  readonly onFailed: (error: unknown) => void
+}
+
+export class StepLoop implements TransportReceiver {
+  readonly #deps: StepLoopDeps
+  readonly #snapshots: SnapshotExchange
+  readonly #inbox: { readonly from: number; readonly bytes: Uint8Array }[] = []
+  readonly #held: { readonly to: number; readonly bytes: Uint8Array }[] = []
+  /** The tick at which each peer's last message was rejected. */
+  readonly #rejectedAt = new Map<number, number>()
+  #inboxBytes = 0
+  #configuration: Configuration | undefined
+  #configurationId: number
+  #hasEntered = false
+  #epoch: number
+  #ticks = 0
+  #handledTicks = 0
+  #coverAtTick = 0
+  #resumeAtTick = 0
+  #hasInput = false
+  #isStopped = false
+  #running: Promise<void> | undefined
+
+  constructor(deps: StepLoopDeps) {
+    this.#deps = deps
+    this.#epoch = deps.starts * epochsPerStart
+    this.#configurationId = storedPromise(deps.storage).configId
+    this.#snapshots = new SnapshotExchange({
+      ...deps,
+      request: (to) => this.#hold(to, { kind: 'snapshotRequest' }),
+    })
+  }
+
+  /** Absent before joining, after removal, between configurations, and after a failed write. */
+  get configuration(): Configuration | undefined {
+    return this.#configuration
+  }
+
+  get configurationId(): number {
+    return this.#configurationId
+  }
+
+  get stats(): Pick<
+    MemberStats,
+    'followerLags' | 'unreachablePeers' | 'rejectedPeers' | 'isStalled' | 'snapshotSendFailures'
+  > {
+    return {
+      followerLags: this.#configuration?.followerLags ?? new Map(),
+      unreachablePeers: this.#configuration?.unreachablePeers ?? 0,
+      rejectedPeers: this.#rejectedAt.size,
+      isStalled: this.#ticks - this.#handledTicks > stallTicks,
+      snapshotSendFailures: this.#snapshots.sendFailures,
+    }
+  }
+
+  message(from: number, bytes: Uint8Array): void {
+    if (this.#inboxBytes > maxInboxBytes) return
+    this.#inboxBytes += bytes.length
+    this.#inbox.push({ from, bytes })
+    this.wake()
+  }
+
+  async snapshot(from: number, message: Uint8Array): Promise<IncomingSnapshot> {
+    return this.#snapshots.receive(from, message)
+  }
+
+  tick(): void {
+    this.#ticks += 1
+    for (const [id, tick] of this.#rejectedAt)
+      if (this.#ticks - tick > stallTicks) this.#rejectedAt.delete(id)
+    this.wake()
+  }
+
+  wake(): void {
+    this.#hasInput = true
+    this.#running ??= this.#run()
+  }
+
+  /** Resolves when the step in progress has ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#configuration = undefined
+    await this.#running
+  }
+
+  async #run(): Promise<void> {
+    await setImmediate()
+    try {
+      while (this.#hasInput && !this.#isStopped && this.#ticks >= this.#resumeAtTick) {
+        this.#hasInput = false
+        await (this.#hasEntered ? this.#step() : this.#enter()).catch((error) => this.#recover(error))
+        this.#deps.onStep()
+      }
+    } catch (error) {
+      this.#deps.onFailed(error)
+    }
+    this.#running = undefined
+  }
+
+  async #step(): Promise<void> {
+    const { storage } = this.#deps
+    await storage.batch(() => this.#handleInput())
+    if (this.#isStopped) return
+    this.#release()
+    if (isStopSignDecided(storage) || this.#snapshotToInstall) this.#leave()
+    else if (this.#ticks >= this.#coverAtTick) await this.#refreshCoveredIndex()
+  }
+
+  #handleInput(): void {
+    const { id, roster } = this.#deps
+    const isMember = this.#configurationId > 0 && roster().members.has(id)
+    if (isMember) this.#configuration ??= this.#startConfiguration()
+    this.#inboxBytes = 0
+    for (const { from, bytes } of this.#inbox.splice(0)) {
+      const packet = decodePacket(bytes)
+      if (packet) this.#receive(from, packet)
+      else this.#reject(from, new MalformedMessageError(from, 'its header is invalid'))
+    }
+    // Merge the ticks of a slow flush, because no heartbeat could be answered between them.
+    if (this.#handledTicks < this.#ticks) {
+      this.#handledTicks = this.#ticks
+      this.#configuration?.tick()
+      this.#snapshots.tick()
+      // A removed member may be the only one that knows the stop sign to be decided.
+      if (!isMember) for (const peer of roster().members.keys()) this.#hold(peer, { kind: 'status' })
+    }
+    this.#configuration?.finishStep()
+  }
+
+  #receive(from: number, packet: Packet): void {
+    const { members, removed } = this.#deps.roster()
+    this.#snapshots.observe(from, packet.configurationId)
+    if (!members.has(from) && !removed.includes(from)) return
+    if (!verifyPeerStore(this.#deps.storage, from, packet.storageId))
+      this.#reject(
+        from,
+        new MalformedMessageError(
+          from,
+          'its store has changed, so it has lost its promises and must be replaced',
+        ),
+      )
+    else if (packet.kind === 'snapshotRequest') void this.#snapshots.send(from, !members.has(from))
+    else if (members.has(from)) this.#configuration?.receive(from, packet)
+    // Only a running engine has an epoch, so this peer has not learned of its removal.
+    else if (packet.senderEpoch > 0) this.#hold(from, { kind: 'status' })
+  }
+
+  #reject(id: number, error: MalformedMessageError): void {
+    // A misconfigured peer sends on every tick, so report only the first of a series.
+    if (!this.#rejectedAt.has(id)) this.#deps.onEvent({ kind: 'message-rejected', id, error })
+    this.#rejectedAt.set(id, this.#ticks)
+  }
+
+  #hold(to: number, packet: PacketInit): void {
+    const { storageId } = this.#deps
+    this.#held.push({
+      to,
+      bytes: encodePacket({ storageId, configurationId: this.#configurationId, ...packet }),
+    })
+  }
+
+  #release(): void {
+    for (const { to, bytes } of this.#held.splice(0)) this.#deps.transport.send(to, bytes)
+  }
+
+  async #refreshCoveredIndex(): Promise<void> {
+    const configuration = this.#configuration
+    const { coveredIndex } = this.#deps.replica
+    this.#coverAtTick = this.#ticks + coverTicks
+    if (configuration === undefined || configuration.coveredIndex === coveredIndex) return
+    // Peers will trim on this report, but the checkpoint and the decided index are deferred writes.
+    await this.#deps.storage.log.write([])
+    configuration.coveredIndex = coveredIndex
+  }
+
+  #startConfiguration(): Configuration {
+    return new Configuration({
+      ...this.#deps,
+      roster: this.#deps.roster(),
+      nextEpoch: () => ++this.#epoch,
+      hold: (to, packet) => this.#hold(to, packet),
+      onMalformed: (error) => this.#reject(error.from, error),
+    })
+  }
+
+  get #snapshotToInstall(): SnapshotExchange['received'] {
+    const { received } = this.#snapshots
+    return received && received.configurationId > storedPromise(this.#deps.storage).configId
+      ? received
+      : undefined
+  }
+
+  /** Moves the store to the latest known configuration, and waits until the replica knows its members. */
+  async #enter(): Promise<void> {
+    const { storage, replica } = this.#deps
+    await storage.batch(() => {
+      if (isStopSignDecided(storage)) passStopSign(storage)
+      const snapshot = this.#snapshotToInstall
+      if (snapshot) skipToSnapshot(storage, snapshot)
+    })
+    this.#configurationId = storedPromise(storage).configId
+    replica.committed(storage.getDecidedIdx())
+    await replica.read(storage.getDecidedIdx(), () => undefined)
+    await this.#snapshots.prepare()
+    this.#hasEntered = true
+    this.#hasInput = true
+  }
+
+  #leave(): void {
+    this.#configuration = undefined
+    this.#hasEntered = false
+    this.#hasInput = true
+    this.#deps.replica.leaderChanged(false)
+  }
+
+  /** After a write without effect, the engine's cache is ahead of the store, so restart it as after a crash. */
+  #recover(error: unknown): void {
+    if (!(error instanceof WriteFailedError) || error.inDoubt) throw error
+    this.#held.length = 0
+    this.#resumeAtTick = this.#ticks + retryTicks
+    this.#leave()
+    this.#deps.onEvent({ kind: 'write-failed', error })
+  }
+}

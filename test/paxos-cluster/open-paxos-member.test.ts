@@ -1,0 +1,125 @@
+import { spawnSync } from 'node:child_process'
+import { cpSync, symlinkSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { Registry } from 'prom-client'
+import { expect, onTestFinished } from 'vitest'
+import { InvalidArgumentError, LogLockedError, LogNotFoundError } from '../../src/index.ts'
+import { createMetrics } from '../../src/metrics/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
+import {
+  IdentityMismatchError,
+  MemberClosedError,
+  openPaxosMember,
+  type PaxosMemberOptions,
+} from '../../src/paxos-cluster/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import { MemoryNetwork } from '../../src/simulation/index.ts'
+import { paxosTest as test } from '../engines/engine-test.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+
+function counters() {
+  const [root, network] = [temporaryDirectory(), new MemoryNetwork()]
+  const directory = (id: number) => join(root, `${id}`)
+  for (const id of [1, 2, 3]) PaxosStorage.open(directory(id), { create: true }).close()
+  const open = async (id: number, options: Partial<PaxosMemberOptions<number, number>> = {}) => {
+    let sum = 0
+    const member = await openPaxosMember<number, number>({
+      id,
+      directory: directory(id),
+      members: { 1: 'a:1', 2: 'b:1', 3: 'c:1' },
+      transport: network.transport(),
+      electionTimeoutMs: 200,
+      timeoutMs: 100_000,
+      machine: {
+        apply(amount) {
+          sum += amount
+          return sum
+        },
+        save: () => [Buffer.from(`${sum}`)],
+        async load(data) {
+          sum = Number(await text(data))
+        },
+      },
+      ...options,
+    })
+    onTestFinished(() => member.close())
+    return member
+  }
+  return { directory, open }
+}
+
+test('rejects the store of another member, cluster or configuration, and loses nothing', async () => {
+  const { directory, open } = counters()
+  const [one] = await Promise.all([open(1), open(2)])
+  await one.propose(5)
+  await one.close()
+  expect(one.status.state).toBe('stopped')
+  await expect(one.propose(1)).rejects.toThrow(MemberClosedError)
+  await expect(open(3, { directory: directory(1) })).rejects.toThrow(IdentityMismatchError)
+  await expect(open(1, { cluster: 'other' })).rejects.toThrow(IdentityMismatchError)
+  await expect(open(1, { members: { 1: 'a:1', 2: 'b:1' } })).rejects.toThrow(IdentityMismatchError)
+  expect(await (await open(1)).propose(2)).toBe(7)
+})
+
+test('rejects a missing, locked or foreign store, and leaves it unlocked', async () => {
+  const { directory, open } = counters()
+  await expect(open(1, { directory: directory(4) })).rejects.toThrow(LogNotFoundError)
+  const raft = RaftStorage.open(directory(1))
+  await expect(open(1)).rejects.toThrow(LogLockedError)
+  raft.saveSync({ hardState: { currentTerm: 1, votedFor: 'a' } })
+  raft.close()
+  await expect(open(1)).rejects.toThrow('belongs to a Raft node')
+  RaftStorage.open(directory(1)).close()
+  const paxos = PaxosStorage.open(directory(2))
+  paxos.appendEntry('foreign')
+  paxos.close()
+  await expect(open(2)).rejects.toThrow('another program')
+})
+
+test('rejects invalid options', async () => {
+  const { open } = counters()
+  for (const options of [
+    { id: 0 },
+    { id: 4 },
+    { members: { 1: 'a:1' } },
+    { electionTimeoutMs: 0 },
+    { id: 1, typo: 1 },
+  ])
+    await expect(open(1, options)).rejects.toThrow(InvalidArgumentError)
+})
+
+test('exports the member that blocks trimming as a metric', async () => {
+  const { open } = counters()
+  const registry = new Registry()
+  const options = { observer: createMetrics({ registry }), snapshotAfterBytes: 1 }
+  const [one] = await Promise.all([open(1, options), open(2, options)])
+  await one.propose(1)
+  const metrics = () => expect.poll(() => registry.metrics(), { timeout: 100_000 })
+  await metrics().toMatch(/^holdfast_trim_blocked{.*member="3".*} 1$/m)
+  await one.members.remove(3)
+  await metrics().not.toMatch(/^holdfast_trim_blocked/m)
+})
+
+test('without cargo, the build succeeds, the storage works, and the error names what to install', () => {
+  const cwd = temporaryDirectory()
+  const filter = (path: string) => !/\.(map|ts)$/.test(path)
+  for (const path of ['package.json', 'scripts/build-engines.mjs', 'engines', 'dist/src', 'dist/failpoints'])
+    cpSync(path, join(cwd, path), { recursive: true, filter })
+  symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
+  const node = (...args: string[]) =>
+    spawnSync(process.execPath, args, { cwd, env: { PATH: cwd }, encoding: 'utf8' })
+  expect(node('scripts/build-engines.mjs')).toMatchObject({
+    status: 0,
+    stderr: expect.stringContaining('cargo was not found'),
+  })
+  const script = `
+    import { PaxosStorage } from 'holdfast/paxos'
+    import { openPaxosMember } from 'holdfast/paxos-cluster'
+    PaxosStorage.open('node', { create: true }).close()
+    const machine = { apply() {}, save() {}, load() {} }
+    await openPaxosMember({ directory: 'node', id: 1, members: { 1: 'a:1', 2: 'b:1' }, machine })`
+  expect(node('--input-type=module', '-e', script).stderr).toMatch(
+    /FeatureDisabledError: .*Install Rust.*wasm32-unknown-unknown/,
+  )
+})

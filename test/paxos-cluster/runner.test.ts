@@ -1,0 +1,181 @@
+import { expect, onTestFinished } from 'vitest'
+import {
+  MalformedMessageError,
+  MemberClosedError,
+  MemberRemovedError,
+  NoQuorumError,
+} from '../../src/paxos-cluster/index.ts'
+import { decodePacket, encodePacket, type Packet } from '../../src/paxos-cluster/packet.ts'
+import { storedPromise } from '../../src/paxos-cluster/store.ts'
+import { paxosTest as test } from '../engines/engine-test.ts'
+import { SimulatedPaxosCluster } from './simulated-cluster.ts'
+
+/** Starts members 1 to 3, of which 3 leads, and applies the command `first` on all of them. */
+async function started() {
+  const cluster = new SimulatedPaxosCluster(1)
+  onTestFinished(() => cluster.close())
+  const [one, two, three] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)]
+  const propose = (id: number, command: string) => cluster.settle(cluster.get(id).runner.propose(command))
+  await propose(1, 'first')
+  await cluster.until(() => two.commands.length === 1 && cluster.leader === three)
+  return { cluster, one, two, three, propose }
+}
+
+const add = { id: 9, address: '9' }
+
+test('an isolated leader steps down, aborts its task and serves no read', async () => {
+  const { cluster, one, three, propose } = await started()
+  const signals: AbortSignal[] = []
+  three.runner.leaderTasks.add(({ signal }) => signals.push(signal))
+  await cluster.until(() => signals.length > 0)
+  const { term } = three.runner.status
+  cluster.network.isolate(3)
+  await expect(cluster.settle(three.runner.read(() => 0))).rejects.toThrow(NoQuorumError)
+  expect(signals.map(({ aborted }) => aborted)).toEqual([true])
+  expect(three.events).toEqual([
+    { kind: 'leader', leader: 3, term },
+    { kind: 'leader', leader: undefined, term },
+  ])
+  expect(await propose(1, 'second')).toBe(2)
+  expect(one.runner.status.term).toBeGreaterThan(term)
+})
+
+test('concurrent proposals and reads share one flush', async () => {
+  const { cluster, three } = await started()
+  let flushes = 0
+  three.disk.onCall = ({ syscall }) => {
+    if (syscall === 'fsync') flushes += 1
+    return undefined
+  }
+  await cluster.settle(
+    Promise.all(
+      [...'abcdef'].flatMap((command) => [three.runner.propose(command), three.runner.read(() => 0)]),
+    ),
+  )
+  expect(flushes).toBe(1)
+})
+
+test('a dead member blocks trimming until it is replaced', async () => {
+  const { cluster, two, three, propose } = await started()
+  cluster.crash(1)
+  await propose(2, 'large'.padEnd(100_000))
+  await cluster.until(() => three.runner.status.trimBlockedBy.length > 0)
+  expect(three.events.at(-1)).toEqual({ kind: 'trim-blocked', ids: [1] })
+  expect([two.storage.log.firstIndex, three.storage.log.firstIndex]).toEqual([0, 0])
+  await cluster.settle(two.runner.change({ remove: 1, add }))
+  await propose(2, 'before the new member starts'.padEnd(5000))
+  const nine = await cluster.start(9)
+  await cluster.until(() => two.storage.log.firstIndex > 0 && nine.runner.status.state === 'ready')
+  expect(three.events).toContainEqual({ kind: 'trim-blocked', ids: [] })
+  cluster.crash(3)
+  expect(await propose(9, 'last')).toBe(4)
+})
+
+test('a proposal behind a stop sign moves to the next configuration, unless its member was removed', async () => {
+  const { cluster, one, three, propose } = await started()
+  const changed = three.runner.change({ remove: 3, add })
+  await cluster.until(() => three.storage.getStopsign())
+  expect(await propose(1, 'second')).toBe(2)
+  await changed
+  expect(one.runner.status.configurationId).toBe(2)
+  await expect(propose(3, 'third')).rejects.toThrow(MemberRemovedError)
+  await cluster.settle(one.runner.change({ remove: 3, add }))
+  await expect(cluster.settle(one.runner.change({ add: { id: 3, address: '3' } }))).rejects.toThrow(
+    'has been used',
+  )
+  expect(one.runner.status.configurationId).toBe(2)
+})
+
+test('a member that joins late starts at the stop sign, because a lagging peer may need later entries', async () => {
+  const { cluster, two, three, propose } = await started()
+  await cluster.settle(two.runner.change({ add }))
+  await propose(1, 'second')
+  const { applied } = two.runner.status
+  for (const command of 'abc') await propose(1, command.padEnd(5000))
+  const nine = await cluster.start(9)
+  await cluster.until(() => nine.runner.status.configurationId === 2)
+  expect(nine.storage.log.firstIndex).toBeLessThanOrEqual(applied)
+  await cluster.until(() => three.storage.log.firstIndex > applied)
+})
+
+test('a member that was removed while it was down learns of its removal', async () => {
+  const { cluster, two, propose } = await started()
+  cluster.crash(1)
+  await cluster.settle(two.runner.change({ remove: 1 }))
+  const { applied } = two.runner.status
+  await propose(2, 'large'.padEnd(5000))
+  await cluster.until(() => two.storage.log.firstIndex > applied)
+  const { runner } = await cluster.start(1)
+  await cluster.until(() => runner.status.state === 'removed')
+})
+
+test('decides a stop sign that every member accepted before a power failure', async () => {
+  const { cluster, three, propose } = await started()
+  cluster.onSend = ({ id, storage }) =>
+    id !== 3 && storage.getStopsign() && cluster.running.has(3) && cluster.crash(3)
+  await expect(cluster.settle(three.runner.change({ remove: 3 }))).rejects.toThrow('unknown')
+  expect(await propose(1, 'second')).toBe(2)
+  expect([...cluster.get(1).runner.status.members.keys()]).toEqual([1, 2])
+})
+
+test('a candidate that crashed before announcing its ballot rejoins', async () => {
+  const { cluster, one, propose } = await started()
+  one.storage.setPromise({ ...storedPromise(one.storage), n: 5, pid: 1 })
+  cluster.crash(1)
+  await cluster.start(1)
+  expect(await propose(1, 'second')).toBe(2)
+})
+
+test.for<[string, (packet: Packet) => Uint8Array]>([
+  ['header', (packet) => encodePacket(packet).subarray(0, 20)],
+  ['OmniPaxos message', (packet) => encodePacket({ ...packet, kind: 'paxos' })],
+  ['proposal', (packet) => encodePacket({ ...packet, payload: packet.payload.subarray(0, -1) })],
+  ['other members', (packet) => encodePacket({ ...packet, fingerprint: 1 })],
+])('reports and survives a malformed message: %s', async ([detail, corrupt]) => {
+  const { one, three, propose } = await started()
+  const { send } = one.transport
+  one.transport.send = (to, bytes) => {
+    const packet = decodePacket(bytes)
+    if (packet?.kind !== 'proposal') return send(to, bytes)
+    one.transport.send = send
+    send(to, corrupt(packet))
+  }
+  expect(await propose(1, 'second')).toBe(2)
+  const [error] = three.events.flatMap((event) => (event.kind === 'message-rejected' ? [event.error] : []))
+  expect(error).toBeInstanceOf(MalformedMessageError)
+  expect(error).toMatchObject({ from: 1, message: expect.stringContaining(detail) })
+})
+
+test('a member that returns with an empty store does not count toward a quorum', async () => {
+  const { cluster, two } = await started()
+  cluster.crash(1)
+  cluster.crash(3)
+  cluster.disks.delete(1)
+  await cluster.start(1)
+  await expect(cluster.settle(two.runner.read(() => 0))).rejects.toThrow(NoQuorumError)
+  expect(two.events.find(({ kind }) => kind === 'message-rejected')).toMatchObject({
+    id: 1,
+    error: { code: 'HOLDFAST_MALFORMED_MESSAGE' },
+  })
+})
+
+test('restarts the engine after a write that had no effect', async () => {
+  const { three, propose } = await started()
+  three.failpoints.arm('paxos.append_entries', '1*return(ENOSPC)')
+  expect(await propose(3, 'second')).toBe(2)
+  expect(three.events.filter(({ kind }) => kind === 'write-failed')).toMatchObject([
+    { error: { code: 'HOLDFAST_WRITE_FAILED', reason: 'no_space' } },
+  ])
+})
+
+test('stops after a failed flush, without having sent the entry', async () => {
+  const { cluster, three, propose } = await started()
+  three.disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'error', code: 'EIO' } : undefined)
+  await expect(propose(3, 'lost')).rejects.toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', inDoubt: true })
+  await expect(propose(3, 'rejected')).rejects.toThrow(MemberClosedError)
+  await propose(1, 'second')
+  cluster.crash(3)
+  await cluster.start(3)
+  await propose(3, 'third')
+  expect(cluster.get(3).commands).toEqual(['first', 'second', 'third'])
+})

@@ -1,0 +1,152 @@
+/** Real members, engines and journals on simulated disks, with a manual network and clock. */
+import assert from 'node:assert/strict'
+import { json } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { bytesCodec } from '../../src/codec/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
+import type { PaxosMemberEvent } from '../../src/paxos-cluster/index.ts'
+import { startPaxosRunner } from '../../src/paxos-cluster/open-paxos-member.ts'
+import type { PaxosRunner } from '../../src/paxos-cluster/runner.ts'
+import type { Machine } from '../../src/replica/index.ts'
+import { MemoryNetwork } from '../../src/simulation/index.ts'
+import type { Transport } from '../../src/transport/index.ts'
+import { SeededRandom } from '../seeded-random.ts'
+
+/** One run of a member's process. */
+export interface PaxosProcess {
+  readonly id: number
+  readonly runner: PaxosRunner<string, number>
+  readonly storage: PaxosStorage<Uint8Array>
+  readonly disk: SimulatedDisk
+  readonly transport: Transport
+  readonly failpoints: FailpointRegistry
+  readonly events: PaxosMemberEvent[]
+  readonly commands: string[]
+}
+
+export class SimulatedPaxosCluster {
+  readonly network = new MemoryNetwork({ manual: true })
+  readonly running = new Map<number, PaxosProcess>()
+  readonly disks = new Map<number, SimulatedDisk>()
+  /** The command that was first applied at each revision, on any member. */
+  readonly history: string[] = []
+  readonly failures: unknown[] = []
+  readonly random: SeededRandom
+  readonly founders: readonly number[]
+  /** Called after a member has sent a message. */
+  onSend: (sender: PaxosProcess, message: Uint8Array) => void = () => undefined
+  readonly #closing: Promise<unknown>[] = []
+  #nowMs = 0
+
+  constructor(seed: number, founders: readonly number[] = [1, 2, 3]) {
+    this.random = new SeededRandom(seed)
+    this.founders = founders
+  }
+
+  get leader(): PaxosProcess | undefined {
+    return [...this.running.values()].find(({ runner }) => runner.status.role === 'leader')
+  }
+
+  get(id: number): PaxosProcess {
+    return this.running.get(id) ?? assert.fail(`member ${id} is down`)
+  }
+
+  async start(id: number): Promise<PaxosProcess> {
+    const random = () => this.random.integer(0, 2 ** 32 - 1)
+    const disk = this.disks.get(id) ?? new SimulatedDisk({ seed: random(), delayTicks: random() % 2 })
+    const failpoints = new FailpointRegistry()
+    const options = { fileSystem: disk, segmentBytes: 8192, failpoints, entryCodec: bytesCodec }
+    const storage = PaxosStorage.open('/node', { ...options, create: !this.disks.has(id) })
+    this.disks.set(id, disk)
+    const isAlive = () => this.disks.get(id) === disk
+    const [events, commands]: [PaxosMemberEvent[], string[]] = [[], []]
+    const transport = this.network.transport()
+    const send = transport.send.bind(transport)
+    transport.send = (to, message) => {
+      send(to, message)
+      if (isAlive()) this.onSend(this.get(id), message)
+    }
+    const runner = await startPaxosRunner({
+      id,
+      storage,
+      transport,
+      failpoints,
+      cluster: 'simulated',
+      address: `${id}`,
+      founders: { members: new Map(this.founders.map((founder) => [founder, `${founder}`])), removed: [] },
+      machine: this.#machine(commands),
+      snapshotAfterBytes: 1500,
+      runtime: { now: () => this.#nowMs, wallTime: () => this.#nowMs, random },
+      onEvent: (event) => events.push(event),
+      onFailed: (error) => isAlive() && this.failures.push(error),
+    })
+    this.running.set(id, { id, runner, storage, disk, transport, failpoints, events, commands })
+    return this.get(id)
+  }
+
+  /** Cuts the power. The process winds down on the abandoned disk, without a network. */
+  crash(id: number): void {
+    const { disk, runner } = this.get(id)
+    this.disks.set(id, disk.crash())
+    this.running.delete(id)
+    this.#closing.push(runner.close().catch(() => undefined))
+  }
+
+  /** Advances by one tick. Throws if a member has failed. */
+  async tick(): Promise<void> {
+    this.#nowMs += 100
+    for (const { runner } of this.running.values()) runner.tick()
+    for (let step = 0; step < 3; step++) {
+      this.network.step()
+      for (let turn = 0; turn < 3; turn++) await setImmediate()
+    }
+    if (this.failures.length > 0) throw this.failures.shift()
+  }
+
+  async until(condition: () => unknown): Promise<void> {
+    for (let ticks = 0; !condition(); ticks++) {
+      if (ticks === 500) {
+        const statuses = [...this.running.values()].map(({ runner }) => JSON.stringify(runner.status))
+        assert.fail(`No progress: ${condition}\n${statuses.join('\n')}`)
+      }
+      await this.tick()
+    }
+  }
+
+  async settle<T>(promise: Promise<T>): Promise<T> {
+    let isSettled = false
+    void Promise.allSettled([promise]).then(() => {
+      isSettled = true
+    })
+    await this.until(() => isSettled)
+    return await promise
+  }
+
+  async close(): Promise<void> {
+    for (const id of this.running.keys()) this.crash(id)
+    await Promise.all(this.#closing)
+  }
+
+  #machine(commands: string[]): Machine<string, number> {
+    const record = (command: string): number => {
+      if (commands.length === this.history.length) {
+        assert(!this.history.includes(command), 'a command was applied twice')
+        this.history.push(command)
+      }
+      assert.equal(command, this.history[commands.length], `disagreement at revision ${commands.length + 1}`)
+      return commands.push(command)
+    }
+    return {
+      // Commands may be padded with spaces, to make entries large without making snapshots large.
+      apply: (command) => record(command.trimEnd()),
+      save: () => [Buffer.from(JSON.stringify(commands))],
+      async load(data) {
+        const loaded = (await json(data)) as string[]
+        commands.length = 0
+        loaded.forEach(record)
+      },
+    }
+  }
+}

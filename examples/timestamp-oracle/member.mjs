@@ -1,0 +1,71 @@
+// One member of the timestamp oracle. start.mjs launches three. To run one by hand: node member.mjs 4
+import { createServer } from 'node:http'
+import { failpoints } from 'holdfast/failpoints'
+import { serveFailpoints } from 'holdfast/failpoints/http'
+import { createMetrics } from 'holdfast/metrics'
+import { openPaxosMember } from 'holdfast/paxos-cluster'
+import { Registry } from 'prom-client'
+import { Oracle } from './oracle.mjs'
+import { founders, settingsOf } from './settings.mjs'
+
+const id = Number(process.argv[2])
+const { directory, address, httpPort, failpointPort } = settingsOf(id)
+const registry = new Registry()
+const oracle = new Oracle()
+
+const member = await openPaxosMember({
+  directory,
+  id,
+  address,
+  cluster: 'oracle',
+  members: Object.fromEntries(founders.map((founder) => [founder, settingsOf(founder).address])),
+  machine: oracle.machine,
+  observer: createMetrics({ registry }),
+  // The state is one number, so frequent snapshots are cheap and keep the log short.
+  snapshotAfterBytes: 64 * 1024,
+  onEvent: (event) =>
+    process.stdout.write(`${JSON.stringify({ member: id, ...event, error: event.error?.message })}\n`),
+  onFailed(error) {
+    process.stderr.write(`${error.stack}\n`)
+    process.exit(1)
+  },
+})
+
+async function timestamp() {
+  const { leader } = member.status
+  if (leader === id) return [200, await oracle.next(member)]
+  if (leader === undefined) return [503, 'No leader is known. Try again']
+  return [
+    307,
+    `Member ${leader} is the leader`,
+    { location: `http://127.0.0.1:${settingsOf(leader).httpPort}/timestamp` },
+  ]
+}
+
+async function handle({ method, url }) {
+  if (url === '/timestamp') return await timestamp()
+  if (url === '/metrics') return [200, await registry.metrics(), { 'content-type': registry.contentType }]
+  if (url === '/status')
+    return [200, JSON.stringify({ ...member.status, members: [...member.status.members.keys()] })]
+  const [, oldId, newId] = /^\/replace\/([1-9])\/([1-9])$/.exec(url)?.map(Number) ?? []
+  if (method !== 'POST' || oldId === undefined)
+    return [404, 'Expected /timestamp, /status, /metrics or POST /replace/OLD/NEW']
+  await member.members.replace(oldId, newId, settingsOf(newId).address)
+  return [200, `Replaced member ${oldId} with member ${newId}`]
+}
+
+// Any local process can crash the member through this port. Omit it in production.
+await serveFailpoints({ registry: failpoints, port: failpointPort })
+
+createServer(async (request, response) => {
+  const [status, body, headers] = await handle(request).catch((error) => [
+    error.code === 'HOLDFAST_INVALID_ARGUMENT' ? 400 : 503,
+    error.message,
+  ])
+  response.writeHead(status, headers).end(`${body}\n`)
+}).listen(httpPort, '127.0.0.1')
+
+// `disconnect` means that start.mjs has exited.
+const stop = () => member.close().then(() => process.exit())
+for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(event, stop)
+if (process.connected === false) await stop()

@@ -1,0 +1,17 @@
+// Starts the three founding members. Usage: node start.mjs
+import { fork } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { PaxosStorage } from 'holdfast/paxos'
+import { dataDirectory, founders, settingsOf } from './settings.mjs'
+
+// Create stores only on the first start, because a member that lost its disk must not return with an empty one.
+if (!existsSync(dataDirectory))
+  for (const id of founders) PaxosStorage.open(settingsOf(id).directory, { create: true }).close()
+
+for (const id of founders) {
+  const { pid } = fork(join(import.meta.dirname, 'member.mjs'), [`${id}`])
+  process.stdout.write(
+    `Member ${id} (process ${pid}): http://127.0.0.1:${settingsOf(id).httpPort}/timestamp\n`,
+  )
+}

@@ -1,0 +1,158 @@
+/** Runs the timestamp oracle as real processes. HOLDFAST_RUNS sets the number of SIGKILLs. */
+import assert from 'node:assert/strict'
+import { type ChildProcess, execFileSync, fork } from 'node:child_process'
+import { randomInt } from 'node:crypto'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, onTestFinished, vi } from 'vitest'
+import { paxosTest as test } from '../engines/engine-test.ts'
+import { propertyParameters } from '../property-parameters.ts'
+import { SeededRandom } from '../seeded-random.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+
+const folder = 'examples/timestamp-oracle'
+const eventually = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 120_000, interval: 100 })
+
+/** Finds free ports below the ephemeral range, so that no client takes the port of a killed member. */
+async function freeBasePort(): Promise<number> {
+  const port = randomInt(100, 300) * 100
+  const servers = Array.from({ length: 30 }, (_, offset) => createServer().listen(port + offset, '127.0.0.1'))
+  const outcomes = await Promise.allSettled(servers.map((server) => once(server, 'listening')))
+  await Promise.all(servers.map((server) => once(server.close(), 'close')))
+  return outcomes.every(({ status }) => status === 'fulfilled') ? port : await freeBasePort()
+}
+
+async function deploy() {
+  const [port, data] = [await freeBasePort(), join(temporaryDirectory(), 'data')]
+  const crashes: string[] = []
+  const launch = (script: string, ...args: string[]): ChildProcess => {
+    const env = { ...process.env, PORT: `${port}`, DATA: data }
+    const child = fork(join(folder, script), args, {
+      env,
+      execArgv: [],
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    })
+    // The pipe stays open until the child's own children have exited too.
+    const stderr = text(child.stderr ?? assert.fail())
+    child.on('exit', async (code) => code && crashes.push(await stderr))
+    onTestFinished(async () => {
+      child.kill('SIGKILL')
+      await stderr
+    })
+    return child
+  }
+  const call = async (offset: number, path: string, init?: RequestInit): Promise<string> => {
+    const response = await fetch(`http://127.0.0.1:${port + offset}${path}`, init)
+    const body = await response.text()
+    assert(response.ok, body)
+    return body
+  }
+  const ready = (id: number): Promise<{ leader: number; configurationId: number }> =>
+    eventually(async () => {
+      expect(crashes).toEqual([])
+      const status = JSON.parse(await call(id, '/status'))
+      assert.equal(status.state, 'ready')
+      return status
+    })
+  return { data, crashes, launch, call, ready }
+}
+
+test('one command starts the oracle, and the failpoint in its README raises the failure counter', async () => {
+  const { launch, call, ready } = await deploy()
+  const readme = readFileSync(join(folder, 'README.md'), 'utf8')
+  const [, body = '', site = '', metric] = /PUT -d '(.+?)' \S+:8121(\S+).*grep '(.+?)'/s.exec(readme) ?? []
+  const counted = new RegExp(`${metric}{.*reason="no_space".*} 1$`, 'm')
+  launch('start.mjs')
+  await ready(1)
+  const first = Number(await eventually(() => call(1, '/timestamp')))
+  expect(await call(1, '/metrics')).not.toMatch(counted)
+  await call(21, site, { method: 'PUT', body })
+  await eventually(async () => {
+    await call(1, '/timestamp')
+    expect(await call(1, '/metrics')).toMatch(counted)
+  })
+  expect(Number(await eventually(() => call(1, '/timestamp')))).toBeGreaterThan(first)
+})
+
+const { seed = randomInt(2 ** 31), numRuns: kills } = propertyParameters(4)
+
+test(`no timestamp repeats or goes backwards under SIGKILL, SIGSTOP and a replacement (seed ${seed})`, async ({
+  annotate,
+}) => {
+  const { data, crashes, launch, call, ready } = await deploy()
+  const random = new SeededRandom(seed)
+  const children = new Map<number, ChildProcess>()
+  const child = (id: number) => children.get(id) ?? assert.fail(`member ${id} is down`)
+  const anyId = () => random.shuffled([...children.keys()])[0] as number
+  const start = (id: number) => children.set(id, launch('member.mjs', `${id}`))
+  const kill = async (id: number) => {
+    assert(child(id).kill('SIGKILL'), `member ${id} exited by itself: ${crashes}`)
+    await once(child(id), 'exit')
+    children.delete(id)
+  }
+  const seen = new Set<number>()
+  const violations: string[] = []
+  let highest = 0
+  const take = async (id: number) => {
+    const floor = highest
+    const timestamp = Number(await call(id, '/timestamp', { redirect: 'manual' }))
+    if (!(timestamp > floor) || seen.has(timestamp)) violations.push(`${timestamp} from ${id} after ${floor}`)
+    seen.add(timestamp)
+    highest = Math.max(highest, timestamp)
+    return id
+  }
+  /** Returns the ID of the member that served a new request. */
+  const served = (except?: number) =>
+    eventually(() => Promise.any([...children.keys()].filter((id) => id !== except).map(take)))
+  const pauseLeader = async () => {
+    const leader = await served()
+    child(leader).kill('SIGSTOP')
+    await served(leader)
+    // These requests reach the old leader while it still believes in its window.
+    const late = Promise.allSettled([take(leader), take(leader), take(leader)])
+    await served(leader)
+    child(leader).kill('SIGCONT')
+    await late
+  }
+  const replaceLeader = async () => {
+    const leader = await served()
+    await kill(leader)
+    const survivor = anyId()
+    start(4)
+    await eventually(() => call(survivor, `/replace/${leader}/4`, { method: 'POST' }))
+    expect((await ready(4)).configurationId).toBeGreaterThan(1)
+  }
+
+  for (const id of [1, 2, 3, 4])
+    execFileSync(process.execPath, ['dist/src/cli/main.js', 'init', join(data, `node-${id}`)])
+  for (const id of [1, 2, 3]) start(id)
+  let isRunning = true
+  onTestFinished(() => {
+    isRunning = false
+  })
+  const clients = [1, 2, 3, 4, 1, 2, 3, 4].map(async (id) => {
+    while (isRunning)
+      await take(id).then(
+        () => sleep(10),
+        () => sleep(200),
+      )
+  })
+  for (let round = 0; round < kills; round++) {
+    if (round % 10 === 0) await pauseLeader()
+    if (round === Math.floor(kills / 2)) await replaceLeader()
+    const leader = await served()
+    const victims = round % 20 === 3 ? [...children.keys()] : [random.chance(0.5) ? leader : anyId()]
+    await Promise.all(victims.map(kill))
+    victims.forEach(start)
+    await Promise.all(victims.map(ready))
+  }
+  await served()
+  isRunning = false
+  await Promise.all(clients)
+  expect({ violations, crashes }).toEqual({ violations: [], crashes: [] })
+  await annotate(`${seen.size} timestamps in ${kills} rounds`)
+})

@@ -29,7 +29,9 @@ export class MemoryTransport implements Transport {
   #members: ReadonlyMap<number, string> = new Map()
   /** The addresses to dial: those of the members and the guests. */
   readonly #addresses = new Map<number, string>()
-  #membershipIndex = 0
+  /** The functions that fail the incoming snapshot transfers. */
+ readonly #transfers = new Set<(error: Error) => void>()
+ #membershipIndex = 0
   #isClosed = false
   /** Both fields are assigned by {@link start}, which must be called first. */
   self!: TransportMember
@@ -70,6 +72,7 @@ export class MemoryTransport implements Transport {
   ): Promise<void> {
     const peer = this.#listenerOf(to)
     if (peer === undefined || !this.#handshake(peer)) throw new Error(`Member ${to} is unreachable`)
+    const transfer = async (): Promise<void> => {
     await this.#traverse(peer)
     const incoming = await peer.#receiver.snapshot(this.self.id, Buffer.from(message), bytes)
     for await (const chunk of read(incoming.offset)) {
@@ -79,10 +82,17 @@ export class MemoryTransport implements Transport {
     await incoming.finish()
     await peer.#traverse(this)
   }
+    // The receiver may never return, for example if it crashes while its disk hangs.
+    await new Promise<void>((resolve, reject) => {
+      peer.#transfers.add(reject)
+      void transfer().then(resolve, reject).finally(() => peer.#transfers.delete(reject))
+    })
+  }
 
   async close(): Promise<void> {
     this.#isClosed = true
     this.#wires.detach(this)
+ for (const reject of this.#transfers) reject(new Error(`Member ${this.self.id} is unreachable`))
     this.dropBrokenConnections()
   }
 

@@ -41,8 +41,14 @@ async function run(name, seed) {
   return report
 }
 
+function summary() {
+  const { user, system } = process.cpuUsage()
+  return { ...totals, cpuMsPerSeed: Math.round((user + system) / 1000 / totals.seeds) }
+}
+
 while (totals.seeds < Number(values.seeds) && !(values.bail && totals.failures > 0)) {
-  const seed = Number(values.seed) + totals.seeds++
+  if (totals.seeds > 0 && totals.seeds % 250 === 0) console.error(JSON.stringify(summary()))
+ const seed = Number(values.seed) + totals.seeds++
   const name = names[seed % names.length]
   try {
     for (const [key, count] of Object.entries(await run(name, seed))) totals[key] = (totals[key] ?? 0) + count
@@ -53,6 +59,5 @@ while (totals.seeds < Number(values.seeds) && !(values.bail && totals.failures >
   }
 }
 
-const { user, system } = process.cpuUsage()
-console.log({ ...totals, cpuMsPerSeed: Math.round((user + system) / 1000 / totals.seeds) })
+console.log(summary())
 process.exitCode = totals.seeds > 0 && totals.failures === 0 ? 0 : 1

@@ -94,7 +94,7 @@ export interface FaultSchedule {
   /** Whether the operator then tries to remove a healthy member instead of a broken one. */
   readonly removesHealthyMember: boolean
   /** The requests that test for progress after the fault phase. */
-  readonly probes: Readonly<Record<'settled' | 'degraded' | 'reduced' | 'healed', ClientRequest>>
+  readonly probes: Readonly<Record<'settled' | 'degraded' | 'repeated' | 'healed', ClientRequest>>
 }
 
 export function formatEvent(event: FaultEvent): string {

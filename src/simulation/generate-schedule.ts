@@ -14,7 +14,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
   const faults = options.faults ?? selectSwarm(dice)
   const request = requestSource(seed, options)
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
-  const durationSteps = dice.integer(150, 600)
+  const durationSteps = dice.integer(150, dice.pick([300, 300, 600]))
   const scenarios = [...workload, ...faults.map((fault) => faultScenarios[fault])]
   return {
     seed,
@@ -37,7 +37,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     ),
     lastingDelaySteps: faults.includes('slow links') ? 7 : 0,
     removesHealthyMember: faults.includes('wrong removal'),
-    probes: { settled: probe(), degraded: probe(), reduced: probe(), healed: probe() },
+    probes: { settled: probe(), degraded: probe(), repeated: probe(), healed: probe() },
   }
 }
 
@@ -77,7 +77,7 @@ function generateEvents(
   const ids = Array.from({ length: members }, (_, index) => index + 1)
   const events: FaultEvent[] = []
   // Most runs let the cluster form first, because little else can happen until it has.
-  for (let at = dice.pick([0, 60, 60]); at < durationSteps; at += dice.integer(0, 12)) {
+  for (let at = dice.pick([0, 60, 60]); at < durationSteps; at += dice.integer(0, 10)) {
     const member = dice.pick(ids)
     dice.pick(urn)({
       dice,

@@ -1,4 +1,5 @@
 /** Follows the events of one process, and checks its conduct as a leader. */
+import { SnapshotError } from '../base/index.ts'
 import type { MemberEvent } from '../cluster/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
 import { decodeEnvelope } from '../replica/internal.ts'
@@ -13,7 +14,8 @@ export class LeaderMonitor {
   /** The session and sequence numbers of the term's entries through `#checkedIndex`. */
   readonly #entries = new Set<string>()
   #checkedIndex = 0
-  readonly #connected = new Set<number>()
+  readonly #corruptSends = new Set<string>()
+ readonly #connected = new Set<number>()
   /** The followers that have received a snapshot in this term, and have been connected ever since. */
   readonly #snapshotIndexes = new Map<number, number>()
 
@@ -25,7 +27,8 @@ export class LeaderMonitor {
   record(event: MemberEvent, storage: RaftStorage): void {
     if (event.kind === 'leader') this.#recordLeader(event.leader, event.term)
     if (event.kind === 'snapshot-sent' && !event.error) this.#checkRetention(event.peer, event.index, storage)
-    if (event.kind !== 'connection') return
+    if (event.kind === 'snapshot-sent' && event.error instanceof SnapshotError && event.error.kind === 'corrupt') this.#recordCorruptSend(event.peer, event.error)
+ if (event.kind !== 'connection') return
     this.#snapshotIndexes.delete(event.peer)
     if (event.isConnected) this.#connected.add(event.peer)
     else this.#connected.delete(event.peer)
@@ -58,6 +61,13 @@ export class LeaderMonitor {
     this.#checkedIndex = 0
     this.#entries.clear()
     this.#snapshotIndexes.clear()
+  }
+
+  #recordCorruptSend(peer: number, { snapshot }: SnapshotError): void {
+    const key = `${snapshot}:${peer}:${this.term}`
+    if (this.#corruptSends.has(key))
+      this.#world.history.fail(`member ${this.#id} sent the same corrupt snapshot to member ${peer} twice`)
+    this.#corruptSends.add(key)
   }
 
   /** A follower that is slow to install a snapshot must not need another by the time that it has finished. */

@@ -139,6 +139,8 @@ export class Operator {
     host.isLeaving = true
     if (!(await this.#change(via, { kind: 'remove', id: host.id }))) return
     if (host.dice.chance(0.5)) host.retire()
+    // The change must survive even if no later write records that it was committed.
+    if (host.dice.chance(0.3) && !via.isLeaving) via.crash({ isPowerLost: true, durationSteps: 0 })
   }
 
   /** Makes the mistake only where it can be detected: every member has met the others, and one is spared. */

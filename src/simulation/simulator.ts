@@ -97,16 +97,22 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
     await converge(cluster, probes.settled)
   const quorum = breakMinority(cluster)
   await probeQuorum(cluster, quorum, probes.degraded)
-  if (quorum.length < hosts.size) report.livenessChecks += 1
-  // A member with a hung disk looks healthy until its first write is overdue.
-  if (removesHealthyMember && quorum.length < hosts.size && lastingFault !== 'stuck on a hung disk') {
-    const [via, { id }] = quorum as [Host, Host]
-    cluster.note({ at: 0, member: via.id, kind: 'remove', id })
-    report.operatorMistakes += 1
-    await cluster.finish('the removal did not end', cluster.operator.perform(via, { kind: 'remove', id }))
-    await probeQuorum(cluster, quorum, probes.reduced)
+  if (quorum.length < hosts.size) {
+    // A member with a hung disk looks healthy until a write is overdue.
+    if (removesHealthyMember && lastingFault !== 'stuck on a hung disk') await removeHealthyMember(cluster, quorum)
+    await probeQuorum(cluster, quorum, probes.repeated)
+    // Followers can commit without their leader's disk, but only until its queue of unwritten entries is full.
+    await cluster.until('a broken member still leads', () => quorum.includes(findLeader(cluster.world) as Host))
+    report.livenessChecks += 1
   }
   await converge(cluster, probes.healed)
+}
+
+async function removeHealthyMember(cluster: SimulatedCluster, quorum: readonly Host[]): Promise<void> {
+  const [via, { id }] = quorum as [Host, Host]
+  cluster.note({ at: 0, member: via.id, kind: 'remove', id })
+  cluster.world.report.operatorMistakes += 1
+  await cluster.finish('the removal did not end', cluster.operator.perform(via, { kind: 'remove', id }))
 }
 
 function heal({ network, hosts }: World): void {

@@ -29,6 +29,14 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /cannot start: .*no snapshot covers the gap/,
     search: { machine: 'disk', faults: ['crash'] },
   },
+  'R4: a snapshot is restored before the log has recorded it durably': {
+    edits: [
+      ['replica/apply-loop.ts', 'await log.flush(index)', ''],
+      ['cluster/ready-loop.ts', 'if (committed > 0) {', 'if (save.snapshot) process.nextTick(() => this.#context.replica.install(save.snapshot).catch(() => {})); if (committed > 0) {'],
+    ],
+    violation: /cannot start/,
+    search: { machine: 'disk', members: 3, faults: ['crash in install'] },
+  },
   'the log is acknowledged before an asynchronous write is durable': {
     edits: [['cluster/log-writer.ts', 'await writing', '']],
     violation: lostEntries,
@@ -54,6 +62,96 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     edits: [['replica/control-state.ts', 'record?.keys ?? ', '']],
     violation: /twice|diverged/,
     search: { faults: ['crash', 'partition'] },
+  },
+  'reads skip ReadIndex': {
+    edits: [['cluster/running-member.ts', 'this.#reads.add(read, options)', 'this.#context.replica.read(0, read)']],
+    violation: /stale read/,
+    search: { members: 3, faults: ['partition'] },
+  },
+
+  // Each of the following reverts the fix of a real bug.
+  'adding an existing id changes its address': {
+    edits: [['cluster/membership.ts', "kind === 'add' && members.has(id)", 'false'], ['cluster/membership.ts', "if (kind === 'add') learners", "if (kind === 'add' && !current.members.has(id)) learners"]],
+    violation: /added a second time/,
+    search: { members: 3, faults: ['wrong address'] },
+  },
+  'a member at a mistyped address votes at once': {
+    edits: [['cluster/ready-loop.ts', "'addLearner'", "'addVoter'"]],
+    violation: /did not recover/,
+    search: { members: 1, faults: ['wrong address'] },
+  },
+  'a change in a degraded cluster loses the quorum': {
+    edits: [['cluster/reconfiguration.ts', 'hasQuorum(next, counts)', 'true']],
+    violation: /healthy quorum/,
+    search: { members: 3, faults: ['wrong removal'] },
+  },
+  'a closing leader does not hand over': {
+    edits: [['cluster/running-member.ts', 'await this.#drain()', ';']],
+    violation: /without handing over/,
+    search: { members: 3, faults: [] },
+  },
+  'a corrupt snapshot is sent forever': {
+    edits: [['replica/compactor.ts', '!this.#settings.snapshots.isKnownCorrupt(id)', 'true']],
+    violation: /same corrupt snapshot/,
+    search: { members: 3, faults: ['corrupt snapshot', 'partition'] },
+  },
+  'clusters with different founders merge': {
+    edits: [['cluster/bootstrap.ts', 'storageIds.toSorted().join()', "''"]],
+    violation: /other founders/,
+    search: { members: 1, faults: ['wrong member list'] },
+  },
+  'a slow follower loops on snapshots': {
+    edits: [['cluster/running-member.ts', 'catchUp.limitPurge(index, logBytes)', 'index']],
+    violation: /needed after its snapshot/,
+    search: { members: 3, faults: ['slow machine', 'slow disk', 'crash in install'] },
+  },
+  'a leader with a hung disk stays in office': {
+    edits: [['cluster/handover.ts', "this.stepDown('stalled')", ';']],
+    violation: /still leads/,
+    search: { members: 3, faults: ['hung disk'] },
+  },
+  'a sole member reads stale data after a restart': {
+    edits: [['cluster/ready-loop.ts', 'replica.applied.term !== raft.term &&', 'false &&']],
+    violation: /stale read/,
+    search: { members: 1, faults: ['crash', 'blackout', 'slow disk'] },
+  },
+  'retries multiply the log': {
+    edits: [['replica/leadership.ts', 'this.#inFlight.has(key) ||', '']],
+    violation: /same proposals twice/,
+    search: { members: 1, faults: ['overload', 'slow machine'] },
+  },
+  'reads starve on slow links': {
+    edits: [['cluster/reads.ts', 'request > this.#sent', 'request !== this.#sent']],
+    violation: /healthy quorum/,
+    search: { members: 2, faults: ['slow links'] },
+  },
+  'a removal is forgotten in a restart': {
+    edits: [['replica/apply-loop.ts', 'await log.flush(through.index)', ';']],
+    violation: /did not recover/,
+    search: { members: 2, faults: ['membership'] },
+  },
+  'a removed member is never told': {
+    edits: [['cluster/peer-check.ts', "greeting.standing === 'removed'", 'false']],
+    violation: /change did not complete/,
+    search: { members: 3, faults: ['membership'] },
+  },
+  'an old change is applied on top of the membership in a snapshot': {
+    edits: [['cluster/ready-loop.ts', 'if (index <= this.#engineSnapshotIndex) return', '']],
+    violation: /its engine has/,
+    search: { members: 3, faults: ['membership', 'slow machine', 'partition'] },
+  },
+  'a rolled-back member is accepted': {
+    edits: [['cluster/peer-records.ts', 'const age =', 'return undefined; const age =']],
+    violation: /rolled-back store|stopped/,
+    search: { members: 3, faults: ['wrong volume'] },
+  },
+  'two emptied members found a second cluster': {
+    edits: [
+      ['cluster/bootstrap.ts', 'if (evidence) throw', 'if (false) throw'],
+      ['cluster/bootstrap.ts', 'if (others.includes(undefined)) return', 'if (this.#context.ticks > 5 && others.includes(undefined)) others.splice(others.indexOf(undefined), 1); if (others.includes(undefined)) return'],
+    ],
+    violation: /emptied or rolled-back/,
+    search: { members: 3, faults: ['wrong volume'] },
   },
   'recovery hits an undeclared failpoint': {
     edits: [['log/journal/open-log.ts', 'options.failpoints?.declare(logSites)', '']],

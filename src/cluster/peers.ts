@@ -128,8 +128,6 @@ export class Peers {
     const { clusterId, proposedId } = identity.current
     this.records.noteProgress()
     const greeting = encodeGreeting({
-      ...greetingVersions,
-      ...identity.run,
       clusterId,
       founders: clusterId === undefined ? this.bootstrap.founders : undefined,
       proposedId,
@@ -142,6 +140,9 @@ export class Peers {
       wantsReply,
       standing: this.#standingOf(to),
       record: this.records.get(to),
+      // Spread last, because V8 is very slow to add properties to an object that begins with a spread.
+      ...greetingVersions,
+      ...identity.run,
     })
     transport.send(to, this.frame('greeting', greeting))
   }

@@ -279,7 +279,9 @@ export class SimulatedDisk implements FileSystem {
 
 /** Drops the root, which on Windows is a drive letter. */
 function splitPath(path: string): string[] {
-  return resolve(path).split(sep).slice(1).filter(Boolean)
+  // Most paths are already resolved, and resolving them again dominates the cost of a call.
+  const isResolved = sep === '/' && path.startsWith('/') && !path.includes('/.')
+  return (isResolved ? path : resolve(path)).split(sep).slice(1).filter(Boolean)
 }
 
 function checkInteger(argument: string, value: number, limit = 2 ** 53): void {

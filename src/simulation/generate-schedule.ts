@@ -16,8 +16,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
   const durationSteps = dice.integer(150, dice.pick([300, 300, 600]))
   const scenarios = [...workload, ...faults.map((fault) => faultScenarios[fault])]
-  return {
-    seed,
+  const schedule = { seed,
     members,
     tuning: {
       timeoutMs: dice.pick([2000, 4000]),
@@ -39,6 +38,9 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     removesHealthyMember: faults.includes('wrong removal'),
     probes: { settled: probe(), degraded: probe(), repeated: probe(), healed: probe() },
   }
+  // Give the last armed crash time to fire.
+  const armed = schedule.events.findLast((event) => event.kind === 'crash' && event.site !== undefined)
+  return { ...schedule, durationSteps: Math.max(durationSteps, (armed?.at ?? 0) + 50) }
 }
 
 /**

@@ -15,6 +15,7 @@ export type Ailment =
   | 'pause'
   | 'slow disk'
   | 'hung disk'
+  | 'hung log'
   | 'full disk'
   | 'failing disk'
   | 'slow machine'

@@ -1,4 +1,5 @@
 /** One run of a member's process: the real member, journal and snapshot store on the host's simulated disk. */
+import { dirname } from 'node:path'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { messageOf, ReplicaMismatchError, replicaSites, SnapshotError } from '../base/index.ts'
 import {
@@ -94,7 +95,7 @@ export class MemberProcess {
     for (const { name, deadlineTick } of this.#calls)
       if (this.#ticks > deadlineTick)
         host.world.history.fail(`${name} on member ${host.id} ignored its timeout`)
-    if (!host.has('hung disk') && (!host.has('slow disk') || host.dice.chance(0.15))) disk.resume()
+    if (!host.has('hung disk') && !host.has('hung log') && (!host.has('slow disk') || host.dice.chance(0.15))) disk.resume()
     disk.advanceTime(stepMs)
     if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
     if (this.serving && this.storage && !this.hasSeenDiskError) this.monitor.checkRetries(this.storage)
@@ -235,11 +236,11 @@ export class MemberProcess {
     host.crash(crash)
   }
 
-  #onDiskCall({ syscall }: DiskCall): DiskFault | undefined {
+  #onDiskCall({ syscall, path }: DiskCall): DiskFault | undefined {
     const host = this.#host
     if (this.#isAlive && mutatingCalls.has(syscall)) this.#crashIfDue(1)
     if (!this.#isAlive) return { kind: 'hang' }
-    const isSlow = host.has('slow disk') || host.has('hung disk')
+    const isSlow = host.has('slow disk') || host.has('hung disk') || (host.has('hung log') && dirname(path) === storeDirectory)
     if (syscall === 'fsync' && (isSlow || !this.#hasFastDisk)) this.#nowMs += slowFlushMs
     const isFull = syscall === 'write' && host.has('full disk')
     if (isFull || (syscall === 'fsync' && host.has('failing disk') && host.dice.chance(0.3))) {

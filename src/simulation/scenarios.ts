@@ -27,6 +27,7 @@ export interface Stage {
 export type SimulatedFault =
   | 'crash'
   | 'crash in write'
+  | 'crash in checkpoint'
   | 'crash in install'
   | 'blackout'
   | 'restart'
@@ -64,6 +65,7 @@ export const workload: readonly WeightedScenario[] = [
 export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> = {
   crash: [2, ({ add, target, dice }) => add(target, crash(dice))],
   'crash in write': [4, crashInWrite],
+  'crash in checkpoint': [2, crashInCheckpoint],
   'crash in install': [2, crashInInstall],
   blackout: [1, blackout],
   restart: [2, restart],
@@ -118,12 +120,21 @@ function crashInWrite({ add, target, dice }: Stage): void {
   add(target, crash(dice, { site, diskCalls: dice.integer(site ? 0 : 1, dice.pick([4, 16])) }))
 }
 
+/** The log keeps writing while the machine is slow to sync, so that the log gets ahead of it. */
+function crashInCheckpoint({ add, target, dice }: Stage): void {
+  add(target, { kind: 'ailment', ailment: 'slow machine', durationSteps: 60 })
+  add(target, crash(dice, { site: 'replica.checkpoint.captured', diskCalls: dice.integer(1, 6) }))
+}
+
 /** A member falls behind the leader's log, and crashes while it installs the snapshot. */
 function crashInInstall({ add, member, other, dice, request }: Stage): void {
   const durationSteps = dice.integer(40, 100)
   add(member, { kind: 'isolate', durationSteps })
   for (let step = 0; step < durationSteps; step += 8) add(other, { kind: 'propose', ...request() }, step)
-  const site = dice.pick(['replica.install.committed', 'replica.install.after', undefined])
+  // Let the machine get ahead of the log, as it can if they are on different devices.
+  const isLogLate = dice.chance(0.5)
+  if (isLogLate) add(member, { kind: 'ailment', ailment: 'hung log', durationSteps: 50 }, durationSteps + 4)
+  const site = isLogLate ? 'replica.install.after' : dice.pick(['replica.install.committed', undefined])
   add(member, crash(dice, { site, diskCalls: dice.integer(0, site ? dice.pick([0, 8]) : 20) }), durationSteps)
 }
 

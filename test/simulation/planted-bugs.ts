@@ -22,7 +22,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'R2: a checkpoint is written before the machine is synced': {
     edits: [['replica/compactor.ts', syncMachine, `${writeCheckpoint}; ${syncMachine}`]],
     violation: /cannot start: .*older than the last checkpoint/,
-    search: { machine: 'disk', faults: ['blackout', 'slow machine', 'crash in write'] },
+    search: { machine: 'disk', members: 2, faults: ['crash in checkpoint'] },
   },
   "R3: the log is purged to the machine's durable index, without a checkpoint": {
     edits: [['replica/compactor.ts', writeCheckpoint, '']],
@@ -50,7 +50,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
         '{ hardState: this.#hardState && { ...this.#hardState, votedFor: undefined },',
       ],
     ],
-    violation: /both elected/,
+    violation: /both elected|diverged/,
     search: { members: 3, faults: ['disputed election'] },
   },
   'retransmitted entries are not deduplicated': {

@@ -105,6 +105,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'backup checksums ignored': [manifest, 'cli/manifest.ts', '!== sha256', "=== ''"],
   'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
   'salvage needs a header': [repair, 'journal/salvage.ts', 'if (recorded !== undefined) return recorded', ''],
+  'repair needs a term record': [repair, 'cli/stores/engines.ts', '[metadata.boundary, ...', '[...'],
   'decided index not lowered': [
     repair,
     'cli/stores/engines.ts',

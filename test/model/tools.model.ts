@@ -15,12 +15,7 @@ import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './t
 const seed = fc.noBias(fc.nat())
 const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 20, size: 'max' })
 /** The last steps before a corruption: they decide whether a state, a checkpoint or nothing covers it. */
-const endings: readonly (readonly Action[])[] = [
-  [],
-  ['apply', 'append'],
-  ['apply', 'append', 'apply'],
-  ['snapshot', 'purge', 'append'],
-]
+const endings: readonly (readonly Action[])[] = [[], ['apply', 'append'], ['apply', 'append', 'apply']]
 const pick = <T>(items: readonly T[], random: Source): T => items[random(items.length)] as T
 
 /** Reports a small disk, for which the tools choose small segments. */
@@ -176,7 +171,15 @@ test('restore rejects a backup with any missing, truncated or altered file', asy
 })
 
 test('salvage accounts for every entry of a corrupt log, and restore and truncate yield a node that starts', async () => {
-  const corruptions = fc.constantFrom('record', 'record', 'header', 'badSector', 'missingFile', 'missingTail')
+  const corruptions = fc.constantFrom(
+    'record',
+    'record',
+    'header',
+    'badSector',
+    'missingFile',
+    'missingTail',
+    'firstEntry',
+  )
   const property = fc.asyncProperty(
     seed,
     nodeShape,
@@ -189,7 +192,7 @@ test('salvage accounts for every entry of a corrupt log, and restore and truncat
       const node = await buildNode(disk, '/node', shape, [
         ...steps.filter((step) => step !== 'largeValue'),
         ...(corruption === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
-        ...pick(endings, random),
+        ...(corruption === 'firstEntry' ? (['snapshot', 'purge', 'append'] as const) : pick(endings, random)),
       ])
       const entries = [...node.log.entries()]
       await node.close()
@@ -206,6 +209,11 @@ test('salvage accounts for every entry of a corrupt log, and restore and truncat
       const victim = pick(used.slice(-2), random)
       if (corruption === 'record' || corruption === 'header')
         disk.flipBit(victim.absolute, random(corruption === 'header' ? 64 : 4096))
+      // After a complete purge, the commit of the first entry also holds the only record of its term.
+      for (const path of corruption === 'firstEntry' ? used : []) {
+        const offset = readFileSync(path).indexOf(entries[0]?.value as Uint8Array)
+        if (offset >= 0) disk.flipBit(path.absolute, offset)
+      }
       if (corruption === 'missingFile') victim.unlink()
       if (corruption === 'missingTail')
         for (const path of segments.slice(segments.indexOf(victim))) path.unlink()

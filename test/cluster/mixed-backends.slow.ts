@@ -137,12 +137,26 @@ async function startCluster(): Promise<KeyValueProcess[]> {
   return processes
 }
 
-/** Isolates `victim` until the other members have purged entries that it lacks. */
-async function leaveBehind(victim: KeyValueProcess, members: readonly KeyValueProcess[]): Promise<void> {
-  await victim.request('isolate', true)
-  const { nextIndex } = await victim.until<LogStats>('log')
-  for (const member of members)
-    if (member !== victim) await member.until<LogStats>('log', ({ firstIndex }) => firstIndex > nextIndex)
+/**
+ * Isolates `victim` until the other members have purged entries that it lacks. Repeats this until the site
+ * fires, because appends that were in flight sometimes close the gap without a snapshot.
+ */
+async function installUntilKilled(
+  victim: KeyValueProcess,
+  members: readonly KeyValueProcess[],
+  site: string,
+): Promise<void> {
+  for (;;) {
+    await victim.request('isolate', true)
+    const { result: log } = await victim.request<LogStats>('log')
+    if (log === undefined) return
+    for (const member of members)
+      if (member !== victim)
+        await member.until<LogStats>('log', ({ firstIndex }) => firstIndex > log.nextIndex)
+    await victim.request('arm', site)
+    await victim.request('isolate', false)
+    while ((await victim.request('keys')).code === 'HOLDFAST_NO_QUORUM');
+  }
 }
 
 engineTest(
@@ -156,10 +170,10 @@ engineTest(
       for (const { trigger, site } of stepsFor(victim)) {
         steps.push(`${victim.options.backend} ${trigger} ${site}`)
         await clients.run(async () => {
-          if (trigger === 'install') await leaveBehind(victim, members)
-          await victim.request('arm', site)
-          if (trigger === 'install') await victim.request('isolate', false)
-          else if (trigger !== 'load') while ((await victim.request(trigger)).code === undefined);
+          if (trigger === 'install') await installUntilKilled(victim, members, site)
+          else await victim.request('arm', site)
+          if (trigger === 'snapshot' || trigger === 'checkpoint')
+            while ((await victim.request(trigger)).code === undefined);
           expect(await victim.killedAt).toBe(site)
           victim.restart()
         })

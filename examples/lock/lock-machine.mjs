@@ -10,9 +10,13 @@ export class LockMachine {
 
   /**
    * Applies one of these commands, and returns the token on success or `undefined` on failure:
-   * `{ kind: 'acquire', name, ttlMs }`, `{ kind: 'renew', name, token, ttlMs }`, `{ kind: 'release', name, token }`.
+   * `{ kind: 'acquire', name, ttlMs }`, `{ kind: 'renew', name, token, ttlMs }` or
+   * `{ kind: 'release', name, token }`.
    */
-  apply({ kind, name, token, ttlMs }, { time, revision }) {
+  apply(command, { time, revision }) {
+    const { kind, name, token, ttlMs } = command ?? {}
+    // Do not throw, because that would stop every member. Other types of name might not survive `save`.
+    if (!['acquire', 'renew', 'release'].includes(kind) || typeof name !== 'string') return undefined
     // Use the replicated time, because `Date.now()` differs between members and during a replay.
     if (this.#locks.get(name)?.expiresAt <= time) this.#locks.delete(name)
     const held = this.#locks.get(name)

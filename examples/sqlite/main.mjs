@@ -68,6 +68,7 @@ for (const name of ['ada', 'grace'])
 print(`Paid invoice 1 with transfer ${(await transfer(first, 30, 'invoice 1')).value}`)
 print(`A retry on member 2 returns transfer ${(await transfer(second, 30, 'invoice 1')).value}`)
 print(`An overdraft is rolled back: ${(await transfer(second, 500, 'invoice 2')).error}`)
+print(`So is a malformed amount: ${(await transfer(second, true, 'typo')).error}`)
 await third.report('Member 3')
 
 await third.member.close()

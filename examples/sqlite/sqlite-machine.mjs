@@ -3,7 +3,11 @@
 import { createReadStream } from 'node:fs'
 import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { inspect } from 'node:util'
 import Database from 'better-sqlite3'
+
+/** Codes of errors that depend only on the command and the data. Errors thrown by JavaScript have none. */
+const deterministicCodes = /^$|^SQLITE_(CONSTRAINT|ERROR$|MISMATCH|RANGE|TOOBIG)/
 
 export class SqliteMachine {
   /** The connection. Query it only inside `member.read`, because a restore replaces it. */
@@ -16,6 +20,7 @@ export class SqliteMachine {
    * @param schema SQL that creates the tables of an empty database.
    * @param procedures Functions `(database, args, at)` by name. The command `{ procedure, args }` runs one
    *   atomically. They must be deterministic: use `at.time` instead of `datetime('now')`, and no `random()`.
+   *   A batch is one transaction, so do not use `ROLLBACK` clauses or deferred constraints.
    */
   constructor(path, { schema, procedures }) {
     this.#path = path
@@ -38,7 +43,7 @@ export class SqliteMachine {
   applyBatch(commands, { index, term, time }) {
     return this.database.transaction(() => {
       this.database.prepare('UPDATE applied SET "index" = ?, term = ?, time = ?').run(index, term, time)
-      return commands.map(({ command, ...at }) => this.#call(command, at))
+      return commands.map(({ command, ...at }) => this.#call(command ?? {}, at))
     })()
   }
 
@@ -81,13 +86,15 @@ export class SqliteMachine {
 
   #call({ procedure, args }, at) {
     const run = this.#procedures.get(procedure)
-    if (run === undefined) return { error: `Unknown procedure: ${procedure}` }
+    if (run === undefined) return { error: `Unknown procedure: ${inspect(procedure)}` }
     try {
       // A nested transaction is a savepoint, so a rejected command does not undo the rest of its batch.
       return { value: this.database.transaction(run)(this.database, args, at) }
     } catch (error) {
-      // A constraint fails on every member alike. Other errors, such as a full disk, must stop this member.
-      if (error.code?.startsWith('SQLITE_CONSTRAINT')) return { error: error.message }
+      // Throwing for a bad command would stop every member at every start. A local fault, such as a full disk,
+      // must stop this member, and so must an error that has rolled back the entire batch.
+      if (this.database.inTransaction && deterministicCodes.test(error.code ?? ''))
+        return { error: error.message }
       throw error
     }
   }

@@ -36,7 +36,8 @@ engineTest(
       'Paid invoice 1 with transfer 3',
       'A retry on member 2 returns transfer 3',
       'An overdraft is rolled back: CHECK constraint failed: balance >= 0',
-      'Member 3: ada 70, grace 130. Commands applied since its start: 4',
+      expect.stringMatching(/^So is a malformed amount: SQLite3 can only bind/),
+      'Member 3: ada 70, grace 130. Commands applied since its start: 5',
       'Member 3 after a restart: ada 65, grace 135. Commands applied since its start: 1',
       'Member 3 after losing its database: ada 65, grace 135. Commands applied since its start: 0',
     ])

@@ -25,6 +25,7 @@ import {
 } from '../kv/index.ts'
 import { maxCommandBytes, type ProposeOptions } from '../replica/index.ts'
 import { type Member, type MemberOptions, openMember } from './open-member.ts'
+import type { CallOptions } from './waits.ts'
 
 /** A key or value. Strings are stored as UTF-8. */
 export type KeyValueData = string | Uint8Array
@@ -46,7 +47,7 @@ export interface ConditionOptions extends ProposeOptions {
   readonly expected?: KeyValueData | undefined
 }
 
-export interface KeyValueScanOptions {
+export interface KeyValueScanOptions extends CallOptions {
   readonly prefix?: KeyValueData | undefined
   /** Inclusive lower bound. */
   readonly gte?: KeyValueData | undefined
@@ -91,7 +92,7 @@ export interface KeyValue extends AsyncDisposable {
   /** Makes a key expire `ttlMs` from now. `ok` is false if it is missing or lacks the expected value. */
   touch(key: KeyValueData, ttlMs: number, options?: ConditionOptions): Promise<ApplyResult>
   /** Resolves with `undefined` if the key is missing or has expired. */
-  get(key: KeyValueData): Promise<KeyValueEntry | undefined>
+  get(key: KeyValueData, options?: CallOptions): Promise<KeyValueEntry | undefined>
   /** Reads one page of entries in byte order. */
   scan(options?: KeyValueScanOptions): Promise<KeyValuePage>
   /**
@@ -168,29 +169,29 @@ class ReplicatedKeyValue implements KeyValue {
     return await this.#propose({ kind: 'touch', ttlMs, ...conditionFields(key, options) }, options)
   }
 
-  async get(key: KeyValueData) {
+  async get(key: KeyValueData, options?: CallOptions) {
     const bytes = toBytes('key', key)
-    const found = await this.member.read(() => this.store.get(bytes))
+    const found = await this.member.read(() => this.store.get(bytes), options)
     return found && toKeyValueEntry(bytes, found)
   }
 
   async scan(options: KeyValueScanOptions = {}) {
-    checkOptions(options, ['prefix', 'gte', 'lt', 'limit', 'reverse'])
-    const { prefix = '', gte = '', lt, limit = 1000, reverse = false } = options
+    checkOptions(options, ['prefix', 'gte', 'lt', 'limit', 'reverse', 'signal', 'timeoutMs'])
+    const { prefix = '', gte = '', lt, limit = 1000, reverse = false, signal, timeoutMs } = options
     const range = {
       prefix: toBytes('prefix', prefix),
       gte: toBytes('gte', gte),
       ...(lt !== undefined && { lt: toBytes('lt', lt) }),
     }
-    const { items, at, next } = await this.member.read(() => this.store.scan({ ...range, limit, reverse }))
+    const scan = () => this.store.scan({ ...range, limit, reverse })
+    const { items, at, next } = await this.member.read(scan, { signal, timeoutMs })
     return { entries: items.map((item) => toKeyValueEntry(...item)), revision: at.revision, next }
   }
 
   async *watch(prefix: KeyValueData = '', options: WatchOptions = {}) {
     const bytes = toBytes('prefix', prefix)
-    options?.signal?.throwIfAborted()
     try {
-      yield* await this.member.read(() => this.store.watch(bytes, options))
+      yield* await this.member.read(() => this.store.watch(bytes, options), { signal: options?.signal })
       // The store has closed, so this throws the reason for which the member stopped.
       await this.member.read(() => undefined)
     } catch (error) {
@@ -233,9 +234,10 @@ function conditionFields(key: KeyValueData, options: ConditionOptions) {
 
 /** Copies `data`, because the caller may reuse its buffer while a read waits for a quorum. */
 function toBytes(argument: string, data: KeyValueData): Buffer {
-  if (typeof data === 'string' || data instanceof Uint8Array) return Buffer.from(data)
+  // UTF-8 replaces every lone surrogate with U+FFFD, so different strings would become the same key.
+  if (typeof data === 'string' ? data.isWellFormed() : data instanceof Uint8Array) return Buffer.from(data)
   throw new InvalidArgumentError(
     argument,
-    `Invalid ${argument}: expected a string or a Uint8Array, got ${formatValue(data)}`,
+    `Invalid ${argument}: expected a well-formed string or a Uint8Array, got ${formatValue(data)}`,
   )
 }

@@ -110,6 +110,7 @@ test('rejects invalid requests without proposing them', async () => {
     () => kv.put('', 'v'),
     () => kv.put('k'.repeat(1025), 'v'),
     () => kv.put('k', 7 as never),
+    () => kv.put('\ud800', 'v'),
     () => kv.put('k', Buffer.alloc(4 * 2 ** 20)),
     () => kv.put('k', 'v', { ttlMs: 0 }),
     () => kv.put('k', 'v', { ttl: 5 } as never),
@@ -230,4 +231,17 @@ describe.each(['file', 'lmdb'] as const)('the state directory of the %s backend'
     cpSync(foreign.state, own.state, { recursive: true })
     await expect(own.open()).rejects.toMatchObject({ code: 'HOLDFAST_STATE_IDENTITY_MISMATCH' })
   })
+})
+
+test('aborts a watch, get or scan that is waiting for a quorum', async () => {
+  const kv = await createCluster([1, 2, 3], { timeoutMs: 2000 }).open()
+  const controller = new AbortController()
+  const { signal } = controller
+  const calls = Promise.allSettled([
+    kv.watch('', { signal }).next(),
+    kv.get('k', { signal }),
+    kv.scan({ signal }),
+  ])
+  controller.abort('enough')
+  expect(await calls).toEqual(Array(3).fill({ status: 'rejected', reason: 'enough' }))
 })

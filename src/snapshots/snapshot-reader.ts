@@ -36,10 +36,14 @@ export interface SnapshotReader extends Readable {
 export function createReader(deps: SnapshotReaderDeps): SnapshotReader {
   const { info, signal } = deps
   const options = { objectMode: false, highWaterMark: maxBufferedBytes, ...(signal && { signal }) }
-  const reader: Readable = Readable.from(
-    readVerified(deps, () => reader.destroyed),
-    options,
-  )
+  let hasStarted = false
+  async function* read(): AsyncGenerator<Uint8Array, void, undefined> {
+    hasStarted = true
+    yield* readVerified(deps, () => reader.destroyed)
+  }
+  const reader: Readable = Readable.from(read(), options)
+  // A generator that never started does not run its `finally`. A failed close of an unread file loses nothing.
+  reader.once('close', () => hasStarted || deps.data.close().catch(() => undefined))
   return Object.assign(reader, { info })
 }
 

@@ -34,7 +34,8 @@ export class Leadership {
     const floor = Math.max(control.position.time, clock === 'wall' ? runtime.wallTime() : 0)
     const now = runtime.now()
     this.#offsetMs = Math.max(this.#offsetMs, floor - now)
-    return Math.round(now + this.#offsetMs)
+    // Round down, because a stamp from the future would raise the offset as soon as it is applied.
+    return Math.floor(Math.max(floor, now + this.#offsetMs))
   }
 
   /** Returns a version above the one in force if every member supports it, and otherwise 0. */

@@ -5,7 +5,7 @@ import { notify, reasonOf, SnapshotError } from '../base/index.ts'
 import type { SnapshotInfo } from '../snapshots/index.ts'
 import { callMachine, isRecoverable } from './compactor.ts'
 import type { ControlState, EntryEffect } from './control-state.ts'
-import { MachineFailedError } from './errors.ts'
+import { checkBatchResults } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { assertVersionSupported, matchingSnapshots, restoreSnapshot } from './recovery.ts'
 import type { CommittedCommand, Position } from './state-machine.ts'
@@ -167,6 +167,7 @@ export class ApplyLoop {
   async #apply({ effects, through }: PreparedBatch): Promise<void> {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const startedAt = runtime.now()
+    const expected = through.revision - this.#applied.revision
     let results: readonly unknown[]
     try {
       // Without the commit index, a restart would resume with an outdated membership or version.
@@ -175,19 +176,15 @@ export class ApplyLoop {
       for (const { position } of effects) assertVersionSupported(this.#settings, position)
       hitFailpoint('replica.apply.before')
       this.#isMutating = true
-      results = await callMachine(through.index, () => machine.applyBatch(this.#decode(effects), through))
+      results = await callMachine(through.index, async () =>
+        checkBatchResults(await machine.applyBatch(this.#decode(effects), through), expected),
+      )
     } catch (error) {
       if (!isRecoverable(error)) throw error
       this.#stall = { error, retryAt: runtime.now() + stallRetryMs }
       this.#reportFailure(error, true)
       return this.#resumeReads()
     }
-    const expected = through.revision - this.#applied.revision
-    if (results?.length !== expected)
-      throw new MachineFailedError(
-        through.index,
-        new TypeError(`applyBatch must return an array of ${expected} results`),
-      )
     hitFailpoint('replica.apply.after')
     this.#prepared = undefined
     this.#applied = through

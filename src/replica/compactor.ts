@@ -21,6 +21,7 @@ export const replicaCompactionKey = 'replica.compaction'
 const retainedSnapshots = 2
 
 export interface CompactorDeps {
+  readonly appliedIndex: () => number
   /** Runs `task` between two batches. */
   readonly exclusive: <T>(task: (control: ControlState) => Promise<T>) => Promise<T>
   readonly limitPurge: (index: number, logBytes: number) => number
@@ -40,22 +41,22 @@ export class Compactor {
   #writing: Promise<unknown> = Promise.resolve()
   #isStopped = false
 
-  constructor(settings: ReplicaSettings, deps: CompactorDeps, appliedIndex: number) {
+  constructor(settings: ReplicaSettings, deps: CompactorDeps) {
     const { log, name, machine } = settings
     this.#settings = settings
     this.#deps = deps
     this.#snapshotBytes = this.newestSnapshot()?.bytes ?? 0
     const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
-    const index = checkpoint ? decodeControlRecord(checkpoint, name).position.index : 0
-    // A checkpoint ahead of the machine describes a state directory that was lost.
-    if (index <= appliedIndex) this.#checkpointIndex = index
+    if (checkpoint) this.#checkpointIndex = decodeControlRecord(checkpoint, name).position.index
     const compaction = log.metadata.getMeta(replicaCompactionKey)
     if (compaction) this.#lastCompaction = decodeCompaction(compaction)
   }
 
   /** The highest index that recovery does not need from the log (rule R3). */
   get coveredIndex(): number {
-    return Math.max(this.#checkpointIndex, this.newestSnapshot()?.index ?? 0)
+    // A received snapshot can be ahead of the machine, which then still needs the entries in between.
+    const snapshotIndex = Math.min(this.newestSnapshot()?.index ?? 0, this.#deps.appliedIndex())
+    return Math.max(this.#checkpointIndex, snapshotIndex)
   }
 
   get checkpointIndex(): number {

@@ -116,9 +116,9 @@ export class ControlState {
     }
     const envelope = decodeEnvelope(data, this.#settings.name, index)
     const status = classifyEntry(this.sessions, envelope)
-    const isFirstProposal = this.sessions.sessions.size === 0
     time = Math.max(time, envelope.time)
-    version = Math.max(isFirstProposal ? envelope.minVersion : version, envelope.agreedVersion)
+    // Until the first command there is no history to preserve, so the cluster can start at `minVersion`.
+    version = Math.max(version, envelope.agreedVersion, revision === 0 ? envelope.minVersion : 0)
     const revisions: number[] = []
     let membership: ReplicaMembership | undefined
     if (status === 'new') {

@@ -68,6 +68,16 @@ export async function recoverControlState(
   throw staleStateError(log.name, stored.index)
 }
 
+/**
+ * Deletes a checkpoint that is ahead of the machine, because it describes a state that was lost. Once replay
+ * had reached its index, it would vouch for a rebuilt state that was never synced (rule R2).
+ */
+export function discardLostCheckpoint({ log, name, machine }: ReplicaSettings, appliedIndex: number): void {
+  const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
+  if (checkpoint && decodeControlRecord(checkpoint, name).position.index > appliedIndex)
+    log.metadata.defer([{ kind: 'deleteMeta', key: replicaCheckpointKey }])
+}
+
 export function staleStateError(log: string, index: number): ReplicaMismatchError {
   const detail = `the state at index ${index} is older than the last checkpoint, and no snapshot covers the gap. Restore the current state directory, or rebuild this node`
   return new ReplicaMismatchError('gap', log, index + 1, detail)

@@ -28,9 +28,10 @@ import {
   type ReplicaMembership,
 } from './control-state.ts'
 import { digestKey } from './envelope.ts'
-import { NoQuorumError, ReplicaClosedError, toMachineFailure } from './errors.ts'
+import { NoQuorumError, ReplicaClosedError } from './errors.ts'
 import { ResultCache } from './idempotency.ts'
 import { type AppendEntry, Leadership } from './leadership.ts'
+import { readDeadline } from './machine-output.ts'
 import {
   type ReplicaListener,
   type ReplicaOptions,
@@ -38,7 +39,7 @@ import {
   resolveReplicaOptions,
 } from './options.ts'
 import { lostResult, Proposals } from './proposals.ts'
-import { loadStoreId, recoverControlState } from './recovery.ts'
+import { discardLostCheckpoint, loadStoreId, recoverControlState } from './recovery.ts'
 import { announcedVersion } from './sessions.ts'
 import type { Position } from './state-machine.ts'
 
@@ -107,6 +108,7 @@ export class Replica<C, R> {
           checkIndex(`machine.disk.open().${field}`, stored?.[field])
       const control = await recoverControlState(settings, stored)
       settings.hitFailpoint('replica.open.checked')
+      discardLostCheckpoint(settings, control.position.index)
       await log.flush(control.position.index)
       const replica = new Replica<C, R>(settings, control)
       opened = replica
@@ -121,18 +123,15 @@ export class Replica<C, R> {
   private constructor(settings: ReplicaSettings, control: ControlState) {
     const onFailed = (error: unknown): void => this.#fail(error)
     this.#settings = settings
-    this.#deadline = settings.machine.nextDeadline?.()
+    this.#deadline = readDeadline(settings.machine, control.position.index)
     this.#receiver = new SnapshotReceiver(settings.snapshots)
     this.#proposals = new Proposals(settings, () => this.#listener.onProposals?.())
-    this.#compactor = new Compactor(
-      settings,
-      {
-        exclusive: (task) => this.#loop.exclusive(task),
-        limitPurge: (index, logBytes) => this.#listener.limitPurge?.(index, logBytes) ?? index,
-        onFailed,
-      },
-      control.position.index,
-    )
+    this.#compactor = new Compactor(settings, {
+      appliedIndex: () => this.applied.index,
+      exclusive: (task) => this.#loop.exclusive(task),
+      limitPurge: (index, logBytes) => this.#listener.limitPurge?.(index, logBytes) ?? index,
+      onFailed,
+    })
     this.#loop = new ApplyLoop(
       settings,
       {
@@ -473,11 +472,8 @@ export class Replica<C, R> {
   }
 
   #onApplied(): void {
-    try {
-      this.#deadline = this.#settings.machine.nextDeadline?.()
-    } catch (error) {
-      throw toMachineFailure(this.applied.index, error)
-    }
+    this.#deadline = readDeadline(this.#settings.machine, this.applied.index)
+    this.#receiver.abort(this.applied.index)
     this.#compactor.runIfDue(this.#loop.control)
     this.#listener.onApplied?.(this.applied)
   }

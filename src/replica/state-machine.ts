@@ -93,7 +93,7 @@ export interface StateMachine<C, R> extends MachineTraits<C> {
   /** Absent for an in-memory machine, which is rebuilt from a snapshot and the log at each start. */
   readonly disk?: MachineDisk | undefined
   /** Returns the next replicated time at which the machine needs a batch, for example to expire a TTL. */
-  nextDeadline?(): number | undefined
+  nextDeadline?(): number | null | undefined
 }
 
 /** Shorthand for an in-memory {@link StateMachine} that applies one command at a time. */

@@ -18,7 +18,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly version: number | undefined
   readonly minVersion: number | undefined
   readonly disk: MachineDisk | undefined
-  readonly nextDeadline?: () => number | undefined
+  readonly nextDeadline?: () => number | null | undefined
   /** The position of the state, or `undefined` while it is changing or after a change has failed. */
   position: Position | undefined = emptyPosition
   readonly #host: Host

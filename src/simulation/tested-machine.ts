@@ -1,4 +1,5 @@
 /** One instance of the application's state machine, with its own wall clock. */
+import { isThenable } from '../base/index.ts'
 import { type Codec, createCborCodec } from '../codec/index.ts'
 import { type FileSystem, makeDirectoryDurable, Path } from '../files/index.ts'
 import {
@@ -73,8 +74,8 @@ export class TestedMachine {
         command: this.codec.decode(new Uint8Array(at.command.payload)),
       }))
       const results = await this.withClock(() => this.inner.applyBatch(decoded, through))
-      if (results?.length !== batch.length)
-        throw new TypeError(`applyBatch must return an array of ${batch.length} results`)
+      if (results?.length !== batch.length || results.some(isThenable))
+        throw new TypeError(`applyBatch must return an array of ${batch.length} results, without promises`)
       for (const [offset, { command }] of batch.entries()) onResult(command.number, results[offset])
     }
   }

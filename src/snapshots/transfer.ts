@@ -104,9 +104,10 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Discards the partial snapshot, if any. */
-  abort(): void {
-    this.#partial?.writer.destroy()
+  /** Discards the partial snapshot, unless its index exceeds `throughIndex`. */
+  abort(throughIndex: number = Number.POSITIVE_INFINITY): void {
+    if (this.#partial === undefined || this.#partial.info.index > throughIndex) return
+    this.#partial.writer.destroy()
     this.#partial = undefined
   }
 }

@@ -1,6 +1,7 @@
 import { buffer } from 'node:stream/consumers'
 import { expect, test, vi } from 'vitest'
 import { SimulatedDisk } from '../../src/disk/index.ts'
+import { Path } from '../../src/files/index.ts'
 import { FormatVersionError, MemoryLog } from '../../src/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import {
@@ -190,4 +191,51 @@ test('applies a Paxos log and never trims it', async () => {
   }
   replica.purge(3)
   expect([machine.commands, replica.coveredIndex, paxos.getSuffix(0).length]).toEqual([[...'abc'], 3, 3])
+})
+
+test('stops if applyBatch returns promises, which only the proposer would await', async () => {
+  const node = await openLeader()
+  node.machine.applyBatch = (commands) => commands.map(async () => 1) as never
+  await expect(node.run('a')).rejects.toThrow(/must await each result/)
+})
+
+test('does not credit a rebuilt state with the checkpoint of the lost one', async () => {
+  const { replica, logDisk } = await populated()
+  await replica.close()
+  const state = new SimulatedDisk()
+  const rebuilt = await openLeader({ logDisk: logDisk.kill(), machine: new ListMachine(state) })
+  // The rebuilt state reaches the old checkpoint, but has never been synced.
+  const node = await reopen(rebuilt.logDisk, state)
+  expect([node.replica.applied.index, node.replica.coveredIndex]).toEqual([3, 0])
+})
+
+test('a received snapshot does not allow purging entries that are still to be applied', async () => {
+  const [leader, follower] = [await populated(), await openTestReplica()]
+  await follower.receive(leader)
+  follower.storage.log.append(leader.appended)
+  expect(() => follower.replica.purge(2)).toThrow(PurgeRefusedError)
+  await follower.commit()
+  expect([follower.machine.commands, follower.replica.coveredIndex]).toEqual([[...'abc'], 3])
+})
+
+test('discards an interrupted transfer after catching up from the log', async () => {
+  const [leader, follower] = [await populated(), await openTestReplica()]
+  const directory = new Path('/node/snapshots', follower.logDisk)
+  await leader.replica.takeSnapshot()
+  const { offer } = leader.replica.sendSnapshot() as OutgoingSnapshot
+  await follower.replica.receiveSnapshot(offer).write(Buffer.from('['))
+  expect(directory.names()).toHaveLength(1)
+  await follower.follow(leader)
+  await follower.logDisk.idle()
+  expect(directory.names()).toEqual([])
+})
+
+test('closes the snapshot if restore throws before it reads', async () => {
+  const [leader, follower] = [await populated(), await openTestReplica()]
+  follower.machine.restore = () => Promise.reject(new Error('at once'))
+  await expect(follower.replica.install(await follower.receive(leader))).rejects.toThrow('at once')
+  await follower.replica.close()
+  follower.storage.close()
+  await follower.logDisk.idle()
+  expect(follower.logDisk.openFiles).toBe(0)
 })

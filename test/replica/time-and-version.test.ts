@@ -89,3 +89,36 @@ test('a new cluster starts at minVersion', async () => {
   await node.run('a')
   expect(node.machine.list).toMatchObject([{ version: 3 }])
 })
+
+test.for(['wall', 'uptime'] as const)(
+  'commits faster than 1 ms do not speed up the %s clock',
+  async (clock) => {
+    const node = await openLeader({ clock })
+    await node.run('first')
+    const start = node.replica.applied.time
+    for (let count = 0; count < 80; count++) {
+      node.time.now += 0.125
+      await node.run('a')
+    }
+    expect(node.replica.applied.time - start).toBe(10)
+  },
+)
+
+test('a null deadline, as SQL returns it, requests no entries', async () => {
+  const node = await openLeader({ machine: Object.assign(new ListMachine(), { nextDeadline: () => null }) })
+  node.advance(100)
+  expect(node.drain()).toEqual([])
+})
+
+test.for([Promise.resolve(1), Number.NaN, '1'])('rejects the deadline %s', async (deadline) => {
+  const machine = Object.assign(new ListMachine(), { nextDeadline: () => deadline })
+  await expect(openLeader({ machine })).rejects.toThrow(/nextDeadline must return a number/)
+})
+
+test('a cluster that has applied no command can skip to minVersion', async () => {
+  const old = await openLeader(release(1, 1))
+  await Promise.all([old.replica.barrier(), old.commit()])
+  const node = await openLeader({ ...release(1, 2, 2), logDisk: old.logDisk.crash() })
+  await node.run('a')
+  expect(node.machine.list).toMatchObject([{ version: 2 }])
+})

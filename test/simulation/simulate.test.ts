@@ -110,6 +110,14 @@ engineTest('detects a snapshot that reads the live state while batches continue'
   await expect(simulation).rejects.toThrow(/expected nothing, got true/)
 })
 
+engineTest('detects an applyBatch that does not await its results', async () => {
+  const machine = () =>
+    createBatchedWords((simple) => ({
+      applyBatch: (batch) => batch.map(async (at) => simple.apply(at.command, at)),
+    }))
+  await expect(simulate({ ...quick, machine })).rejects.toThrow(/without promises/)
+})
+
 engineTest('detects an on-disk machine whose files are not durable', async () => {
   const simulation = simulate({
     ...quick,

@@ -3,8 +3,8 @@
  *
  * Each founder derives the id from the random storage ids of all founders and stores it as its only proposal.
  * The cluster exists once all have proposed the same id. A founder that later loses its store derives another
- * id, which the others never propose, so one intact founder prevents a second cluster. Any other member adopts
- * the id of the cluster that lists it as a learner.
+ * id, which the others never propose, so one intact founder prevents a second cluster. Any other member
+ * adopts the id of the cluster that lists it as a learner.
  */
 import { createHash } from 'node:crypto'
 import type { Greeting } from './greeting.ts'

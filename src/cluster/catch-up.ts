@@ -55,7 +55,7 @@ export class CatchUp {
     return limit
   }
 
-  /** Returns the snapshot to send. If none is suitable, starts writing one. The engine repeats its request. */
+  /** Returns the snapshot to send. If none is suitable, starts writing one. The engine asks again. */
   snapshotToSend(): OutgoingSnapshot | undefined {
     const { replica, ticks } = this.#context
     if (ticks < this.#retryAt) return undefined

@@ -77,8 +77,8 @@ export interface Member<C, R> {
   /** The local view of the cluster. Never throws, so it suits a readiness probe. */
   readonly status: MemberStatus
   /**
-   * Calls `work` each time this member has become the leader and applied all earlier entries. A paused process
-   * learns late that it was deposed, so pass `term` to other systems as a fencing token.
+   * Calls `work` each time this member has become the leader and applied all earlier entries. A paused
+   * process learns late that it was deposed, so pass `term` to other systems as a fencing token.
    *
    * @returns A function that aborts the current run and prevents further ones.
    */
@@ -90,9 +90,9 @@ export interface Member<C, R> {
    */
   transferLeadership(to?: number, options?: CallOptions): Promise<void>
   /**
-   * Membership changes, which may be made on any member. Each is idempotent, and is durable on a quorum of the
-   * new voters when it resolves. It rejects with `QuorumLossError` if too few of them respond, and can also
-   * reject with the errors of {@link propose}.
+   * Membership changes, which may be made on any member. Each is idempotent, and is durable on a quorum of
+   * the new voters when it resolves. It rejects with `QuorumLossError` if too few of them respond, and can
+   * also reject with the errors of {@link propose}.
    */
   readonly members: {
     /**

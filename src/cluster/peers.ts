@@ -1,8 +1,8 @@
 /**
  * The handshake and failure detector between members, on top of any transport.
  *
- * Every message starts with its kind and the id of its sender's run. Apart from greetings, it is dropped unless
- * a greeting of that run has passed the identity check.
+ * Every message starts with its kind and the id of its sender's run. Apart from greetings, it is dropped
+ * unless a greeting of that run has passed the identity check.
  */
 import { Bootstrap } from './bootstrap.ts'
 import { decodeGreeting, encodeGreeting, type Greeting, greetingVersions } from './greeting.ts'
@@ -153,7 +153,7 @@ export class Peers {
     return removed.includes(id) && this.isMembershipSettled ? 'removed' : 'unknown'
   }
 
-  /** Tells removed members to stop, once voters that are unaware of the removal no longer need their votes. */
+  /** Tells removed members to stop, once the remaining voters no longer need their votes. */
   #dismissRemoved(): void {
     for (const id of this.#contacts.keys()) {
       if (this.#standingOf(id) !== 'removed') continue

@@ -88,8 +88,8 @@ export class ReadyLoop {
   }
 
   /**
-   * Learns from a peer that a membership change is committed. Otherwise, a member that missed the commit could
-   * wait forever for the vote of a removed member, or never find out that it may campaign.
+   * Learns from a peer that a membership change is committed. Otherwise, a member that missed the commit
+   * could wait forever for the vote of a removed member, or never find out that it may campaign.
    */
   learnCommit(from: number): void {
     const { raft, membership, engine } = this.#context

@@ -72,7 +72,7 @@ class Operator {
     await this.#serve(id)
   }
 
-  /** Restarts a member without draining it, because `close()` must finish the requests that it has accepted. */
+  /** Restarts a member without draining it, because `close()` must finish the accepted requests. */
   async restart(id: number, address?: string): Promise<void> {
     const member = this.#deployment.process(id)
     this.load.backends.delete(member)

@@ -9,6 +9,10 @@ import { MalformedMessageError, type Packet, type PacketInit } from './packet.ts
 import { changeRoster, type Roster, rosterChangeCodec, sortedIds } from './roster.ts'
 import { storedPromise } from './store.ts'
 
+/** Each such period without a leader adds the initial length to a heartbeat round. */
+const backoffTicks = 20
+const maxBackoffs = 5
+
 export interface ConfigurationDeps {
   readonly id: number
   readonly roster: Roster
@@ -43,6 +47,8 @@ export class Configuration {
   #trimmedIndex = 0
   #leader: number | undefined
   #term = 0
+  #leaderlessTicks = 0
+  #skippedTicks = 0
 
   constructor(deps: ConfigurationDeps) {
     const { id, storage } = deps
@@ -111,7 +117,7 @@ export class Configuration {
 
   tick(): void {
     for (const { link } of this.#peers.values()) link.tick()
-    this.#engine.tick()
+    this.#tickEngine()
     // A lagging peer can catch up only from entries, so keep every entry that any member may still need.
     const index = Math.min(this.coveredIndex, ...this.#followers.map(([, peer]) => peer.coveredIndex))
     // Repeat the trim for a peer that missed it, or whose log starts before that of a newly joined leader.
@@ -134,6 +140,19 @@ export class Configuration {
 
   get #followers(): [number, PeerState][] {
     return this.#leader === this.#deps.id ? [...this.#peers] : []
+  }
+
+  get #reachesQuorum(): boolean {
+    return 2 * this.unreachablePeers < this.#deps.roster.members.size
+  }
+
+  /** OmniPaxos ignores late heartbeat replies, so without a backoff, slow members never elect a leader. */
+  #tickEngine(): void {
+    const change = this.#leader === undefined && this.#reachesQuorum ? 1 : -0.1
+    this.#leaderlessTicks = Math.min(Math.max(this.#leaderlessTicks + change, 0), maxBackoffs * backoffTicks)
+    if (++this.#skippedTicks <= this.#leaderlessTicks / backoffTicks) return
+    this.#skippedTicks = 0
+    this.#engine.tick()
   }
 
   #createLink(peer: number): SessionLink {
@@ -161,13 +180,12 @@ export class Configuration {
   }
 
   #updateLeader(): void {
-    const { id, replica, storage, roster } = this.#deps
+    const { id, replica, storage } = this.#deps
     const { n, pid } = storedPromise(storage)
     const term = (this.#id - 1) * 1e10 + n * 100 + pid
-    const reachable = roster.members.size - this.unreachablePeers
     const elected = this.#engine.leader()
     // An OmniPaxos leader never steps down by itself when it loses its quorum.
-    const leader = elected === id && 2 * reachable <= roster.members.size ? undefined : elected
+    const leader = elected === id && !this.#reachesQuorum ? undefined : elected
     if (leader === this.#leader && term === this.#term) return
     this.#leader = leader
     this.#term = term

@@ -6,9 +6,8 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { expect, onTestFinished, vi } from 'vitest'
+import { expect, onTestFailed, onTestFinished, vi } from 'vitest'
 import { paxosTest as test } from '../engines/engine-test.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { SeededRandom } from '../seeded-random.ts'
@@ -29,24 +28,31 @@ async function freeBasePort(): Promise<number> {
 async function deploy() {
   const [port, data] = [await freeBasePort(), join(temporaryDirectory(), 'data')]
   const crashes: string[] = []
+  const output: string[] = []
+  onTestFailed(() => void process.stderr.write(output.slice(-60).join('')))
   const launch = (script: string, ...args: string[]): ChildProcess => {
     const env = { ...process.env, PORT: `${port}`, DATA: data }
     const child = fork(join(folder, script), args, {
       env,
       execArgv: [],
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
-    // The pipe stays open until the child's own children have exited too.
-    const stderr = text(child.stderr ?? assert.fail())
-    child.on('exit', async (code) => code && crashes.push(await stderr))
+    for (const pipe of [child.stdout, child.stderr])
+      pipe?.on('data', (chunk) => output.push(`${new Date().toISOString()} ${chunk}`))
+    // The pipes stay open until the child's own children have exited too.
+    const closed = once(child, 'close')
+    child.on('exit', (code) => code && crashes.push(`${script} ${args} exited with ${code}`))
     onTestFinished(async () => {
       child.kill('SIGKILL')
-      await stderr
+      await closed
     })
     return child
   }
   const call = async (offset: number, path: string, init?: RequestInit): Promise<string> => {
-    const response = await fetch(`http://127.0.0.1:${port + offset}${path}`, init)
+    const response = await fetch(`http://127.0.0.1:${port + offset}${path}`, {
+      ...init,
+      signal: AbortSignal.timeout(30_000),
+    })
     const body = await response.text()
     assert(response.ok, body)
     return body

@@ -37,6 +37,7 @@ class Scenario {
         await cluster.tick()
       }
       await this.#converge()
+      if (cluster.random.chance(0.3)) await this.#failOver()
     } finally {
       await cluster.close()
     }
@@ -123,6 +124,14 @@ class Scenario {
     const remove = random.pick([id, ...runner.status.members.keys()])
     this.#watch(runner.change({ remove, add: { id: added, address: `${added}` } }))
     await this.#start(added)
+  }
+
+  /** The remaining members must elect a leader, even over a slow network. */
+  async #failOver(): Promise<void> {
+    const cluster = this.#cluster
+    cluster.network.inject({ kind: 'delay', delaySteps: cluster.random.integer(0, 10) })
+    if (cluster.leader) this.#crash(cluster.leader.id)
+    await cluster.until(() => cluster.leader?.runner.status.state === 'ready')
   }
 
   /** Without faults, every member must serve a read of all commands, and all logs must be trimmed. */

@@ -40,6 +40,14 @@ test('an isolated leader steps down, aborts its task and serves no read', async 
   expect(one.runner.status.term).toBeGreaterThan(term)
 })
 
+test('elects a leader although a round trip takes longer than a heartbeat round', async () => {
+  const { cluster, propose } = await started()
+  cluster.network.inject({ kind: 'delay', delaySteps: 10 })
+  cluster.crash(3)
+  await cluster.until(() => cluster.leader)
+  expect(await propose(1, 'second')).toBe(2)
+})
+
 test('concurrent proposals and reads share one flush', async () => {
   const { cluster, three } = await started()
   let flushes = 0

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
-import { basename } from 'node:path'
+import { cpSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from './temporary-directory.ts'
@@ -33,4 +34,15 @@ test('a log loads only the native module for the owner lock', () => {
     const log = openLog('${temporaryDirectory()}', { create: true });
     log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])`
   expect(loadedBy(use).map((path) => basename(path))).toEqual(['fs-native-extensions.node'])
+})
+
+test('code that was separated from its dependencies, as in a bundle, names that cause', () => {
+  const cwd = temporaryDirectory()
+  cpSync('dist', cwd, { recursive: true, filter: (path) => !/\.(map|ts|wasm)$/.test(path) })
+  cpSync('node_modules/cbor-x', join(cwd, 'node_modules/cbor-x'), { recursive: true })
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
+  const program = "import('./src/index.js').then(({ openLog }) => openLog('log', { create: true }))"
+  const { stderr } = spawnSync(process.execPath, ['-e', program], { cwd, env: {}, encoding: 'utf8' })
+  expect(stderr).toContain('mark "holdfast" as external')
+  expect(stderr).not.toContain('allowUnlocked')
 })

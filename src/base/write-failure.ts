@@ -3,7 +3,9 @@
  * reached the disk. A failed fsync is the main example: the kernel may drop the dirty pages and report
  * success for the next fsync, so it must never be retried ("fsyncgate", Rebello et al., USENIX ATC 2020).
  */
+
 import { constants } from 'node:os'
+import { isNativeError } from 'node:util/types'
 import { FailpointError, type FailpointRegistry, type FailpointReturn } from '../../failpoints/index.ts'
 import { type FailureReason, HoldfastError, WriteFailedError } from './errors.ts'
 
@@ -86,7 +88,8 @@ export function classifyWriteFailure(error: unknown): WriteFailure | undefined {
 
 /** Returns the numeric errno or LMDB code of `error`. lmdb reports numbers, while Node.js reports names. */
 function systemCode(error: unknown): number | undefined {
-  if (!(error instanceof Error) || !('code' in error)) return undefined
+  // Under Jest, the errors of Node's own modules belong to another realm and fail `instanceof Error`.
+  if (!isNativeError(error) || !('code' in error)) return undefined
   const { code } = error
   if (typeof code === 'number') return code
   const byName: Readonly<Record<string, number>> = constants.errno

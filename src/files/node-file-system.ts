@@ -1,7 +1,5 @@
 import * as fs from 'node:fs'
-import { createRequire } from 'node:module'
 import { promisify } from 'node:util'
-import { FeatureDisabledError } from '../base/index.ts'
 import {
   type FileStats,
   type FileSystem,
@@ -10,6 +8,7 @@ import {
   type OpenFile,
   type OpenMode,
 } from './file-system.ts'
+import { loadLocks, locksUnavailable } from './native-locks.ts'
 
 const { O_CREAT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
 const isWindows = process.platform === 'win32'
@@ -146,33 +145,4 @@ function toFileStats(stats: fs.Stats): FileStats {
     permissions: mode & 0o777,
     userId: stats.uid,
   }
-}
-
-/** The part of `fs-native-extensions` in use. The package has no type declarations. */
-interface NativeLocks {
-  tryLock(descriptor: number, offset: number, length: number, options: { shared: boolean }): boolean
-}
-
-const require = createRequire(import.meta.url)
-
-/** Loads the native module lazily, so that Holdfast can be imported on hosts without a binary for it. */
-function loadLocks(): NativeLocks {
-  // These runtimes crash when they load the module.
-  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
-  if (runtime !== undefined)
-    throw locksUnavailable(`${runtime} cannot load "fs-native-extensions"`, undefined)
-  try {
-    return require('fs-native-extensions') as NativeLocks
-  } catch (cause) {
-    throw locksUnavailable(
-      '"fs-native-extensions" has no binary for this host (it has them for glibc, not for musl)',
-      cause,
-    )
-  }
-}
-
-function locksUnavailable(reason: string, cause: unknown): FeatureDisabledError {
-  const advice =
-    'Move the store, or pass `allowUnlocked: true` and ensure by other means that it has a single owner'
-  return new FeatureDisabledError('owner lock', `Cannot lock the directory: ${reason}. ${advice}`, { cause })
 }

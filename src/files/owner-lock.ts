@@ -5,13 +5,7 @@
  */
 import { readFileSync, readlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
-import {
-  FeatureDisabledError,
-  InvalidArgumentError,
-  type LockOwner,
-  LogLockedError,
-  WriteFailedError,
-} from '../base/index.ts'
+import { InvalidArgumentError, type LockOwner, LogLockedError, WriteFailedError } from '../base/index.ts'
 import { bestEffort, hasCode, type OpenFile } from './file-system.ts'
 import {
   type DurableEnd,
@@ -40,20 +34,18 @@ export class OwnerLock {
    * Locks the existing `directory` without waiting. The lock file is never deleted, because a process that
    * had it open could then lock a file that no other process sees.
    *
-   * @param options `allowUnlocked` proceeds where locks are not supported.
+   * @param options `allowUnlocked`, like `HOLDFAST_ALLOW_UNLOCKED=1`, proceeds where locks are not supported.
    * @throws {LogLockedError} If the directory has an owner.
    * @throws {InvalidArgumentError} If the directory is a backup.
    * @throws {WriteFailedError} If the lock file is not writable.
-   * @throws {FeatureDisabledError} If locks are not supported, or the runtime is not Node.js.
+   * @throws {FeatureDisabledError} If locks are not supported.
    */
   static acquire(directory: Path, options: { readonly allowUnlocked?: boolean | undefined } = {}): OwnerLock {
-    assertNode()
+    const allowUnlocked = options.allowUnlocked || process.env['HOLDFAST_ALLOW_UNLOCKED'] === '1'
     const path = directory.join(lockFileName)
     const file = openLockFile(path)
     try {
-      const isLocked = options.allowUnlocked
-        ? tryLockIfSupported(file, 'exclusive')
-        : file.tryLock('exclusive')
+      const isLocked = allowUnlocked ? tryLockIfSupported(file, 'exclusive') : file.tryLock('exclusive')
       const content = readLockContent(file)
       if (isLocked === false) throw new LogLockedError(directory.absolute, content.owner)
       if (content.backup !== undefined) throw backupError(directory, content.backup)
@@ -176,14 +168,6 @@ function isRunning(pid: number): boolean {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EPERM'
   }
-}
-
-/** Rejects Bun and Deno, which identify as Node.js but crash when they load the native lock module. */
-function assertNode(): void {
-  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
-  if (runtime === undefined) return
-  const message = `Cannot open a store with ${runtime}: this runtime does not support the owner lock. Use Node.js`
-  throw new FeatureDisabledError(runtime, message)
 }
 
 function openLockFile(path: Path): OpenFile {

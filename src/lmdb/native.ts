@@ -3,8 +3,7 @@
  * incomplete and do not compile in strict mode.
  */
 import { closeSync, openSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { FeatureDisabledError } from '../base/index.ts'
+import { FeatureDisabledError, requireInstalled } from '../base/index.ts'
 import { maxAddressSpace } from './process-limits.ts'
 
 /** A read transaction, which provides a point-in-time view. */
@@ -127,8 +126,9 @@ export function listDatabaseNames(root: NativeRoot): string[] {
 
 function load(): { open(options: object): NativeRoot } {
   try {
-    return createRequire(import.meta.url)('lmdb')
+    return requireInstalled('lmdb') as ReturnType<typeof load>
   } catch (cause) {
+    if (cause instanceof FeatureDisabledError) throw cause
     const message = 'Cannot load lmdb. Run "holdfast doctor" for the cause and a fix'
     throw new FeatureDisabledError('lmdb', message, { cause })
   }

@@ -76,11 +76,11 @@ function unprivileged<T>(action: () => T): T {
 }
 
 /** Stubs the native lock module for the current test. */
-function replaceNativeModule(stub: () => unknown): void {
+function replaceNativeModule(stub: () => unknown, pattern = /^fs-native-extensions/): void {
   const loader = Module as unknown as { _load: (request: string, ...rest: unknown[]) => unknown }
   const load = loader._load
   loader._load = function (request, ...rest) {
-    return request === 'fs-native-extensions' ? stub() : load.call(this, request, ...rest)
+    return pattern.test(request) ? stub() : load.call(this, request, ...rest)
   }
   onTestFinished(() => {
     loader._load = load
@@ -284,13 +284,22 @@ test('acquire() fails without the native module and suggests allowUnlocked', () 
   expect((error as Error).message).toContain('allowUnlocked: true')
 })
 
-test.each(['Bun', 'Deno'])('acquire() rejects %s before loading the native module', (name) => {
-  Object.defineProperty(process.versions, name.toLowerCase(), { value: '1.0.0', configurable: true })
-  onTestFinished(() => void Reflect.deleteProperty(process.versions, name.toLowerCase()))
-  expect(acquireError(temporaryDirectory(), { allowUnlocked: true })).toMatchObject({
-    code: 'HOLDFAST_FEATURE_DISABLED',
-    message: expect.stringContaining(`with ${name}:`),
-  })
+test('acquire() locks if the package does not find its own binary, as on Alpine Linux', () => {
+  replaceNativeModule(() => {
+    throw new Error('Cannot find addon')
+  }, /^fs-native-extensions$/)
+  const directory = temporaryDirectory()
+  const lock = acquire(directory)
+  expect(acquireError(directory)).toBeInstanceOf(LogLockedError)
+  lock.release()
+  expect(acquireError(directory)).toBeUndefined()
+})
+
+test('acquire() with HOLDFAST_ALLOW_UNLOCKED succeeds without the native module', () => {
+  withoutNativeModule()
+  vi.stubEnv('HOLDFAST_ALLOW_UNLOCKED', '1')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(acquireError(temporaryDirectory())).toBeUndefined()
 })
 
 test('acquire() with allowUnlocked succeeds without the native module', () => {

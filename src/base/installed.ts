@@ -1,0 +1,25 @@
+/** Locates the files that a bundler leaves behind: native addons and WebAssembly modules. */
+import { createRequire } from 'node:module'
+import { FeatureDisabledError } from './errors.ts'
+
+/**
+ * Returns the path of a module in Holdfast's installation.
+ * @throws {FeatureDisabledError} If it is missing.
+ */
+export function resolveInstalled(specifier: string): string {
+  try {
+    // In a CommonJS bundle, `import.meta.url` is undefined and createRequire throws.
+    return createRequire(import.meta.url).resolve(specifier)
+  } catch (cause) {
+    const advice =
+      'If this program is a bundle, mark "holdfast" as external and install it next to the bundle. ' +
+      'Otherwise, reinstall Holdfast'
+    throw new FeatureDisabledError(specifier, `Cannot find "${specifier}". ${advice}`, { cause })
+  }
+}
+
+/** Loads a CommonJS module. See {@link resolveInstalled}. */
+export function requireInstalled(specifier: string): unknown {
+  resolveInstalled(specifier)
+  return createRequire(import.meta.url)(specifier)
+}

@@ -1,0 +1,58 @@
+/** Loads the lock addon on first use, so that Holdfast can be imported on hosts without a binary for it. */
+import { FeatureDisabledError, requireInstalled } from '../base/index.ts'
+import { hasCode } from './file-system.ts'
+
+/** The part of `fs-native-extensions` in use. The package has no type declarations. */
+interface NativeLocks {
+  tryLock(descriptor: number, offset: number, length: number, options: { shared: boolean }): boolean
+}
+
+/** The addon behind {@link NativeLocks}. It throws `EAGAIN` if the lock is held. */
+interface LockAddon {
+  tryLock(descriptor: number, offset: number, length: number, isExclusive: boolean): void
+}
+
+const name = 'fs-native-extensions'
+
+/** @throws {FeatureDisabledError} If the package is missing or has no binary that this host can load. */
+export function loadLocks(): NativeLocks {
+  try {
+    return requireInstalled(name) as NativeLocks
+  } catch (cause) {
+    if (cause instanceof FeatureDisabledError) throw cause
+    return loadAddonDirectly()
+  }
+}
+
+/**
+ * On Alpine Linux, the package looks for a musl binary that it does not ship. Its glibc binary calls only
+ * functions that musl provides with the same ABI, and musl's loader accepts it.
+ */
+function loadAddonDirectly(): NativeLocks {
+  const host = `${process.platform}-${process.arch}`
+  let addon: LockAddon
+  try {
+    addon = requireInstalled(`${name}/prebuilds/${host}/${name}.node`) as LockAddon
+  } catch (error) {
+    const cause = error instanceof FeatureDisabledError ? error.cause : error
+    throw locksUnavailable(`"${name}" has no binary that loads on ${host}`, cause)
+  }
+  return {
+    tryLock(descriptor, offset, length, { shared }) {
+      try {
+        addon.tryLock(descriptor, offset, length, !shared)
+        return true
+      } catch (error) {
+        if (hasCode(error, 'EAGAIN')) return false
+        throw error
+      }
+    },
+  }
+}
+
+export function locksUnavailable(reason: string, cause: unknown): FeatureDisabledError {
+  const advice =
+    'Move the store, or ensure by other means that it has a single owner and pass `allowUnlocked: true` ' +
+    '(for the holdfast command, set HOLDFAST_ALLOW_UNLOCKED=1)'
+  return new FeatureDisabledError('owner lock', `Cannot lock the directory: ${reason}. ${advice}`, { cause })
+}

@@ -28,6 +28,7 @@ import {
   segmentName,
   segmentSeed,
 } from './segment-header.ts'
+import { defaultSegmentBytes } from './segment-size.ts'
 
 interface ClaimOptions {
   /** The store's name in errors. */
@@ -36,8 +37,7 @@ interface ClaimOptions {
   /** Whether to create the journal if it does not exist. */
   readonly create: boolean
   readonly allowUnlocked?: boolean | undefined
-  /** Returns the size of the first segment file, in bytes. */
-  readonly fileBytes: () => number
+  readonly segmentBytes: number | undefined
   /** Returns the body of the segment checkpoint for an empty store. */
   readonly segmentCheckpoint: () => Uint8Array
 }
@@ -102,17 +102,14 @@ export function assertJournalExists(
   throw new LogNotFoundError(log, `No log "${log}" found in ${directory}: ${advice}`)
 }
 
-function createFirstSegment(directory: Path, { kind, fileBytes, segmentCheckpoint }: ClaimOptions): void {
+function createFirstSegment(directory: Path, { kind, segmentBytes, segmentCheckpoint }: ClaimOptions): void {
   // The reserve comes first, so that no journal ever exists without one.
-  const reserve = new Reserve(directory, defaultReserveBytes(fileBytes()))
+  const reserve = new Reserve(directory, defaultReserveBytes(directory, segmentBytes))
   reserve.replenish()
+  const fileBytes = segmentBytes ?? defaultSegmentBytes(directory, 1)
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
   const body = encodeSegmentCheckpoint({ sealed: new Map(), body: segmentCheckpoint() })
-  createSegment(
-    directory,
-    { ...identity, kind, fileBytes: fileBytes(), reserveBytes: reserve.fileBytes },
-    body,
-  )
+  createSegment(directory, { ...identity, kind, fileBytes, reserveBytes: reserve.fileBytes }, body)
 }
 
 /**
@@ -121,11 +118,7 @@ function createFirstSegment(directory: Path, { kind, fileBytes, segmentCheckpoin
  */
 export function appendSegment(
   directory: Path,
-  {
-    kind,
-    fileBytes,
-    segmentCheckpoint,
-  }: { kind: JournalKind; fileBytes: number; segmentCheckpoint: SegmentCheckpoint },
+  { kind, segmentCheckpoint }: { kind: JournalKind; segmentCheckpoint: SegmentCheckpoint },
 ): void {
   const { journalId } = identifyJournal(directory) as SegmentHeader
   // Skip past the recorded durable end, whose segment may be lost, so that recovery accepts the new one.
@@ -133,7 +126,7 @@ export function appendSegment(
   const sequence = Math.max(durableSequence, ...listSegments(directory)) + 1
   createSegment(
     directory,
-    { journalId, sequence, kind, fileBytes },
+    { journalId, sequence, kind, fileBytes: defaultSegmentBytes(directory, sequence) },
     encodeSegmentCheckpoint(segmentCheckpoint),
   )
 }
@@ -148,22 +141,4 @@ function createSegment(directory: Path, header: SegmentHeader, body: Uint8Array)
   sealRecord(segment, { offset: segmentHeaderBytes, bodyBytes: body.length, durableBefore: 0, role: 'last' })
   allocateFileSync(directory.join(segmentName(header.sequence)), fileBytes, segment.bytes)
   flushDirectorySync(directory)
-}
-
-const maxFileBytes = 4 * 1024 * 1024
-const minFileBytes = 64 * 1024
-/** Target limit on the number of segments, which bounds the time to open a store. */
-const maxSegments = 1024
-
-/**
- * Returns the default segment size for a store of `usedBytes`: 4 MiB, scaled down on a small disk, and scaled
- * up for a large store to limit the number of segments.
- */
-export function defaultSegmentBytes(directory: Path, usedBytes: number): number {
-  const { totalBytes } = directory.space()
-  const baseBytes = Math.min(
-    maxFileBytes,
-    Math.max(minFileBytes, 2 ** Math.floor(Math.log2(totalBytes / 16))),
-  )
-  return Math.max(baseBytes, 2 ** Math.ceil(Math.log2(usedBytes / maxSegments + 1)))
 }

@@ -3,7 +3,6 @@ export {
   appendSegment,
   assertJournalExists,
   claimJournal,
-  defaultSegmentBytes,
 } from './claim-journal.ts'
 export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 export { commitsSince, type JournalPosition } from './commits-since.ts'

@@ -25,7 +25,7 @@ import {
   sealRecord,
   wrapSegment,
 } from './record.ts'
-import type { WritePriority } from './reserve.ts'
+import { defaultReserveBytes, type WritePriority } from './reserve.ts'
 import { SegmentAllocator } from './segment-allocator.ts'
 import { roundUpToPage, SegmentFile } from './segment-file.ts'
 import {
@@ -37,6 +37,7 @@ import {
   segmentName,
   segmentSeed,
 } from './segment-header.ts'
+import { defaultSegmentBytes } from './segment-size.ts'
 import { stabilizeTail } from './stabilize-tail.ts'
 
 /** Failpoints, which each kind of store exposes under its own prefix. */
@@ -51,8 +52,7 @@ interface JournalOptions {
   readonly lock: OwnerLock
   /** The segments that hold live records. Other sealed segments are deleted. */
   readonly needed: ReadonlySet<number>
-  /** Returns the size for new segments, given the bytes in use. */
-  readonly fileBytes: (usedBytes: number) => number
+  readonly segmentBytes: number | undefined
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentCheckpoint: () => Uint8Array
   readonly onSite: (site: JournalSite) => void
@@ -106,7 +106,7 @@ export class Journal {
    * @throws {CorruptionError} If a needed segment is missing.
    */
   constructor(found: FoundJournal, options: JournalOptions) {
-    const { directory, log, kind, lock, needed } = options
+    const { directory, log, kind, lock, needed, segmentBytes } = options
     const { segment: image, sequence, end, older, journalId } = found
     for (const [number, sealed] of found.segmentCheckpoint.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
@@ -126,10 +126,13 @@ export class Journal {
       this.#allocator = new SegmentAllocator({
         directory,
         sequence,
-        reserveBytes: found.reserveBytes,
+        reserveBytes: found.reserveBytes ?? defaultReserveBytes(directory, segmentBytes),
         // Grow with the checkpoint, or a large one would leave room for only one commit per segment.
         fileBytes: () =>
-          Math.max(options.fileBytes(this.usedBytes), roundUpToPage(3 * this.#checkpointBytes)),
+          Math.max(
+            segmentBytes ?? defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
+            roundUpToPage(3 * this.#checkpointBytes),
+          ),
         reclaim: () => this.#reclaim(),
         onFlushFailure: (cause) => this.fail(cause),
       })

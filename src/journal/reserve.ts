@@ -15,6 +15,7 @@ import {
   type Path,
 } from '../files/index.ts'
 import { allocateFileSync, roundUpToPage } from './segment-file.ts'
+import { fullSegmentBytes } from './segment-size.ts'
 
 /** A write's claim on the reserve. */
 export type WritePriority = 'normal' | 'replacement' | 'essential'
@@ -23,9 +24,9 @@ export type WritePriority = 'normal' | 'replacement' | 'essential'
 const filesToKeep: Readonly<Record<WritePriority, number>> = { normal: 3, replacement: 2, essential: 0 }
 const minFileBytes = 16 * 1024
 
-/** Follows `segmentBytes` if that is small, as it is on a small disk. */
-export function defaultReserveBytes(segmentBytes: number): number {
-  return Math.max(minFileBytes, Math.min(256 * 1024, segmentBytes))
+/** Follows the full segment size if that is small, as it is on a small disk. */
+export function defaultReserveBytes(directory: Path, segmentBytes: number | undefined): number {
+  return Math.max(minFileBytes, Math.min(256 * 1024, segmentBytes ?? fullSegmentBytes(directory)))
 }
 
 export class Reserve {

@@ -7,7 +7,7 @@ import {
   removeFile,
   tryLockIfSupported,
 } from '../files/index.ts'
-import { defaultReserveBytes, Reserve, type WritePriority } from './reserve.ts'
+import { Reserve, type WritePriority } from './reserve.ts'
 import { allocateFileSync, fillFile, SegmentFile, temporaryPath } from './segment-file.ts'
 import { segmentName } from './segment-header.ts'
 
@@ -15,8 +15,8 @@ interface AllocatorOptions {
   readonly directory: Path
   /** The number of the recovered tail segment. */
   readonly sequence: number
-  readonly reserveBytes: number | undefined
-  /** Returns the size for new segments. */
+  readonly reserveBytes: number
+  /** Returns the size for the next segment. */
   readonly fileBytes: () => number
   /** Disposes of all obsolete segments now, because their space is needed. */
   readonly reclaim: () => void
@@ -50,10 +50,7 @@ export class SegmentAllocator {
   constructor(options: AllocatorOptions) {
     this.#options = options
     this.#nextSequence = options.sequence + 1
-    this.reserve = new Reserve(
-      options.directory,
-      options.reserveBytes ?? defaultReserveBytes(options.fileBytes()),
-    )
+    this.reserve = new Reserve(options.directory, options.reserveBytes)
   }
 
   /** Total size of the next file and the reserve. */

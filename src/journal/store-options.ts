@@ -7,8 +7,8 @@ export interface StoreOptions extends FileSystemOptions {
   /** Whether to create the store if it is missing. Set it only on a node's first start. Default: false. */
   readonly create?: boolean | undefined
   /**
-   * Size of new segment files in bytes: a multiple of 8, at least 4,096. Default: 4 MiB, less on a disk below
-   * 64 MiB and more in a store above 4 GiB.
+   * Size of new segment files in bytes: a multiple of 8, at least 4,096. By default, sizes double from
+   * 64 KiB to 4 MiB. That limit is lower on a disk below 64 MiB, and higher in a store above 4 GiB.
    */
   readonly segmentBytes?: number | undefined
   /**

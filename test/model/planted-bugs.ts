@@ -31,6 +31,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'if (from !== sparseIndex.next) this.resetReadCursor()',
     '',
   ],
+  'binary search among replaced entries': [
+    reads,
+    'log/journal/entry-reader.ts',
+    "replacements !== 'none' ||",
+    '',
+  ],
   'shared descriptor': [
     log,
     'journal/segment-file.ts',

@@ -21,7 +21,6 @@ import { type OwnerLock, Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
-  defaultSegmentBytes,
   findJournal,
   type JournalPosition,
   listSegments,
@@ -128,7 +127,7 @@ export class FilesBackend implements StateBackend {
         kind: 'state machine',
         create,
         allowUnlocked,
-        fileBytes: () => this.#fileBytes(0),
+        segmentBytes: this.#options.segmentBytes,
         segmentCheckpoint: () =>
           encodeRecoveryPoint({ version: fileStateVersion, storeId, from: { sequence: 1, offset: 0 } }),
       })
@@ -243,9 +242,9 @@ export class FilesBackend implements StateBackend {
     const { failpoints } = this.#options
     const context = { directory, log, checkpoints: this.#checkpoints }
     const recovered = await recoverState(context, findJournal(directory, { log, kind: 'state machine' }))
-    const fileBytes = (usedBytes: number): number => this.#fileBytes(usedBytes)
+    const { segmentBytes } = this.#options
     try {
-      this.#journal = new StateJournal(recovered, { ...context, lock, fileBytes, failpoints })
+      this.#journal = new StateJournal(recovered, { ...context, lock, segmentBytes, failpoints })
     } catch (error) {
       recovered.state.release()
       throw error
@@ -259,10 +258,6 @@ export class FilesBackend implements StateBackend {
       discardedTail: recovered.journal.discardedTail,
       removed: this.#checkpoints.removeOrphans(recovered.recoveryPoint.checkpoint),
     }
-  }
-
-  #fileBytes(usedBytes: number): number {
-    return this.#options.segmentBytes ?? defaultSegmentBytes(this.directory, usedBytes)
   }
 
   get #checkpointBytes(): number {

@@ -19,7 +19,7 @@ interface StateJournalOptions {
   readonly log: string
   readonly lock: OwnerLock
   readonly checkpoints: CheckpointFiles
-  readonly fileBytes: (usedBytes: number) => number
+  readonly segmentBytes: number | undefined
   readonly failpoints: FailpointRegistry | undefined
 }
 

@@ -3,7 +3,6 @@ import { CorruptionError } from '../../base/index.ts'
 import { type Path, readLockFile } from '../../files/index.ts'
 import {
   appendSegment,
-  defaultSegmentBytes,
   type JournalRecord,
   readSegmentRange,
   recordBytes,
@@ -87,7 +86,6 @@ export function cutLog(directory: Path, { from, to, compactedIndex, meta }: LogC
   }
   appendSegment(directory, {
     kind: 'log',
-    fileBytes: defaultSegmentBytes(directory, 0),
     segmentCheckpoint: { sealed, body: content.encodeCheckpoint() },
   })
 }
@@ -156,7 +154,7 @@ function replaySalvaged(directory: Path) {
     ...range,
     sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
     // After the last checkpoint, `lastCertain` accounts for lost replacements.
-    hasReplaced: range.hasReplaced && range.sequence < checkpointSequence,
+    replacements: range.sequence < checkpointSequence ? range.replacements : ('salvaged' as const),
   }))
   const body = encodeLogCheckpoint(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
   return { content: new LogContent(log, source, body), segments, lostCommits, lastCertain }
@@ -194,7 +192,7 @@ function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Curso
   const all: EntryRange[] = []
   const fillUpTo = (to: number): void => {
     const from = Math.max(denseFrom, all.at(-1)?.to ?? 0)
-    if (from < to) all.push({ sequence: lostSequence, from, to, hasReplaced: false })
+    if (from < to) all.push({ sequence: lostSequence, from, to, replacements: 'none' })
   }
   for (const range of ranges) {
     fillUpTo(range.from)

@@ -3,13 +3,18 @@
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 
+/**
+ * Whether a segment also holds superseded entries, in which case the last record written for an index wins.
+ * A `salvaged` segment may, but its repair has accounted for the unreadable records. Stored by position.
+ */
+export const replacementStates = ['none', 'some', 'salvaged'] as const
+
 /** Consecutive entries `[from, to)` in one segment. */
 export interface EntryRange {
   readonly sequence: number
   readonly from: number
   to: number
-  /** Whether the segment also holds superseded entries. The last record written for an index wins. */
-  hasReplaced: boolean
+  replacements: (typeof replacementStates)[number]
 }
 
 /** In a view of a corrupt log, the segment number of entries whose records are lost. */
@@ -54,9 +59,9 @@ export class EntryIndex {
     const last = this.#ranges.at(-1)
     assert(last === undefined || (last.to <= from && last.sequence <= sequence), 'entries are added in order')
     if (last?.sequence === sequence && last.to === from) last.to += count
-    else if (count > 0) this.#ranges.push({ sequence, from, to: from + count, hasReplaced: false })
-    if (sequence !== this.#truncatedSequence || this.#ranges.at(-1)?.hasReplaced) return
-    for (const range of this.#ranges) if (range.sequence === sequence) range.hasReplaced = true
+    else if (count > 0) this.#ranges.push({ sequence, from, to: from + count, replacements: 'none' })
+    if (sequence !== this.#truncatedSequence || this.#ranges.at(-1)?.replacements === 'some') return
+    for (const range of this.#ranges) if (range.sequence === sequence) range.replacements = 'some'
   }
 
   /** Removes the entries outside of `[from, to)`. Returns the segments that have none left. */

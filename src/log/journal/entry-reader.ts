@@ -11,6 +11,7 @@ import {
   segmentHeaderBytes,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
+import { bisectSegment } from './bisect-segment.ts'
 import { type EntryRange, LostEntriesError, lostSequence } from './entry-index.ts'
 import { uncheckedPart } from './entry-records.ts'
 import { SparseIndex } from './sparse-index.ts'
@@ -42,10 +43,15 @@ interface ReadCursor {
   at: number
 }
 
+/** After this many lookups in a segment, one scan that builds its index is cheaper than further searches. */
+const maxBisections = 4
+
 export class EntryReader {
   readonly #log: string
   readonly #source: SegmentSource
   readonly #sparseIndexes = new Map<number, SparseIndex>()
+  /** The number of lookups in each segment before it was indexed. */
+  readonly #bisections = new Map<number, number>()
   /** The position after the last entry read, so that sequential reads need no search. */
   #cursor: ReadCursor | undefined
 
@@ -74,6 +80,7 @@ export class EntryReader {
 
   evictSegment(sequence: number): void {
     this.#sparseIndexes.delete(sequence)
+    this.#bisections.delete(sequence)
     this.#cursor = undefined
   }
 
@@ -104,6 +111,24 @@ export class EntryReader {
   #find(range: Readonly<EntryRange>, index: number): ReadCursor {
     const { sequence } = range
     if (sequence === lostSequence) throw new LostEntriesError(this.#log, { from: index, to: range.to })
+    return this.#bisect(range, index) ?? this.#lookUp(range, index)
+  }
+
+  /** Locates an entry in a segment without an index, so that an isolated read does not load all of it. */
+  #bisect({ sequence, replacements }: Readonly<EntryRange>, index: number): ReadCursor | undefined {
+    const count = this.#bisections.get(sequence) ?? 0
+    if (replacements !== 'none' || count === maxBisections || this.#sparseIndexes.has(sequence))
+      return undefined
+    this.#bisections.set(sequence, count + 1)
+    const read = (from: number, to: number): SegmentBytes => this.#source.read(sequence, from, to)
+    const record = bisectSegment(read, this.#source.endOf(sequence), index)
+    if (record === undefined) return undefined
+    const { offset, end, to } = record
+    return this.#search({ sequence, segment: read(offset, end), toOffset: end, toIndex: to }, offset, index)
+  }
+
+  #lookUp(range: Readonly<EntryRange>, index: number): ReadCursor {
+    const { sequence } = range
     const [before, after] = this.#loadSparseIndex(range).around(index)
     const from = before?.offset
     const cursor =
@@ -151,12 +176,13 @@ export class EntryReader {
   }
 
   /** Returns a segment's sparse index. For a sealed segment, the first call builds it with a full scan. */
-  #loadSparseIndex({ sequence, hasReplaced }: Readonly<EntryRange>): SparseIndex {
+  #loadSparseIndex({ sequence, replacements }: Readonly<EntryRange>): SparseIndex {
     const cached = this.#sparseIndexes.get(sequence)
     if (cached !== undefined) return cached
     const end = this.#source.endOf(sequence)
     const segment = this.#source.read(sequence, segmentHeaderBytes, end)
     const sparseIndex = new SparseIndex()
+    const hasReplaced = replacements === 'some'
     let at = segmentHeaderBytes
     for (
       let header = findRecordHeader(segment, at);

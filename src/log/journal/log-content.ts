@@ -15,7 +15,7 @@ import {
   type ValueFile,
 } from './change.ts'
 import { budgetOf } from './checkpoint-budget.ts'
-import { EntryIndex, type EntryRange } from './entry-index.ts'
+import { EntryIndex, type EntryRange, replacementStates } from './entry-index.ts'
 import { EntryReader, type SegmentSource } from './entry-reader.ts'
 import { readIndex, readPart, writeIndex } from './entry-records.ts'
 
@@ -49,7 +49,7 @@ export class LogContent {
         sequence: readIndex(bytes, at),
         from: readIndex(bytes, at + 8),
         to: readIndex(bytes, at + 16),
-        hasReplaced: readIndex(bytes, at + 24) !== 0,
+        replacements: replacementStates[readIndex(bytes, at + 24)] ?? 'some',
       })
     this.#cursor = cursor
     this.#meta = meta as Map<string, MetaValue>
@@ -168,7 +168,8 @@ export function encodeLogCheckpoint(
   const change = encodeChange({ cursor, truncateFrom: nothingTruncated, meta })
   const bytes = Buffer.alloc(change.length + ranges.length * rangeBytes)
   let at = change.copy(bytes)
-  for (const { sequence, from, to, hasReplaced } of ranges)
-    for (const number of [sequence, from, to, Number(hasReplaced)]) at = writeIndex(bytes, number, at)
+  for (const { sequence, from, to, replacements } of ranges)
+    for (const number of [sequence, from, to, replacementStates.indexOf(replacements)])
+      at = writeIndex(bytes, number, at)
   return bytes
 }

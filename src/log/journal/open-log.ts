@@ -12,7 +12,6 @@ import { Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
-  defaultSegmentBytes,
   findJournal,
   Journal,
   type StoreOptions,
@@ -71,7 +70,7 @@ function recover(path: Path, options: BackendOptions): JournalBackend {
     kind: 'log',
     create,
     allowUnlocked,
-    fileBytes: () => segmentBytes ?? defaultSegmentBytes(path, 0),
+    segmentBytes,
     segmentCheckpoint: () => emptyLogCheckpoint,
   })
   try {
@@ -88,7 +87,7 @@ function recover(path: Path, options: BackendOptions): JournalBackend {
       kind: 'log',
       lock,
       needed: content.entries.sequences,
-      fileBytes: (usedBytes) => segmentBytes ?? defaultSegmentBytes(path, usedBytes),
+      segmentBytes,
       segmentCheckpoint: () => content.encodeCheckpoint(),
       onSite: (site) => hitSite(failpoints, `log.${site}`),
     })

@@ -1,46 +1,61 @@
-// A member process started by cluster.mjs. The leader also runs the clients.
-import { json } from 'node:stream/consumers'
+// One Holdfast member and its clients. It speaks the same JSON lines as raft-peers/drive/drive.go.
+import { createInterface } from 'node:readline'
+import { buffer } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { deserialize, serialize } from 'node:v8'
 import { openMember } from '../../dist/src/cluster/index.js'
 import { quantileOf } from './statistics.mjs'
 
-const [id, directory, members] = process.argv.slice(2)
-const values = new Map()
+const [id, directory, addresses] = process.argv.slice(2)
+let state = { values: new Map(), applied: 0 }
 const member = await openMember({
   directory,
+  create: 'if-cluster-is-new',
   id: Number(id),
-  members: JSON.parse(members),
+  members: Object.fromEntries(addresses.split(',').map((address, at) => [at + 1, address])),
   machine: {
     apply({ key, value }) {
-      values.set(key, value)
+      // Copy the value out of the command, as the Go state machine does.
+      state.values.set(key, Buffer.from(value))
+      state.applied += 1
     },
-    save: () => [Buffer.from(JSON.stringify([...values]))],
+    save: () => [serialize(state)],
     async load(data) {
-      values.clear()
-      for (const [key, value] of await json(data)) values.set(key, value)
+      state = deserialize(await buffer(data))
     },
   },
 })
 
-/** Measures closed-loop clients: each waits for its put before sending the next. */
-async function measure({ clients, seconds, valueBytes }) {
+/** Runs closed-loop clients: each waits for its result before it sends the next request. */
+async function measure({ kind, clients, seconds, bytes, keys }) {
+  const value = Buffer.alloc(bytes, 'v')
   const times = []
-  let number = 0
+  let [number, failed] = [0, 0]
   const startedAt = performance.now()
-  const end = startedAt + seconds * 1000
-  const callUntilEnd = async () => {
-    for (let calledAt = performance.now(); calledAt < end; calledAt = performance.now()) {
-      await member.propose({ key: `key-${number++ % 100_000}`, value: String(number).padEnd(valueBytes) })
-      times.push(performance.now() - calledAt)
+  const client = async () => {
+    for (let at = performance.now(); at < startedAt + seconds * 1000; at = performance.now()) {
+      const key = `key-${number++ % keys}`
+      try {
+        await (kind === 'read' ? member.read(() => state.values.get(key)) : member.propose({ key, value }))
+        times.push(performance.now() - at)
+      } catch {
+        failed += 1
+        await sleep(10)
+      }
     }
   }
-  await Promise.all(Array.from({ length: clients }, callUntilEnd))
-  const perSecond = (times.length / (performance.now() - startedAt)) * 1000
-  return { perSecond, p50: quantileOf(times, 0.5), p99: quantileOf(times, 0.99) }
+  await Promise.all(Array.from({ length: clients }, client))
+  const result = { ops: times.length, seconds: (performance.now() - startedAt) / 1000, failed }
+  return times.length === 0 ? result : { ...result, p50: quantileOf(times, 0.5), p99: quantileOf(times, 0.99) }
 }
 
-process.on('message', async (request) => {
-  if (request === 'role') process.send(member.status.role)
-  else process.send(await measure(request))
-})
-process.on('disconnect', () => process.exit())
-process.send('open')
+function status() {
+  const { user, system } = process.cpuUsage()
+  return { leads: member.status.role === 'leader', applied: state.applied, cpu: user + system }
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const request = JSON.parse(line)
+  process.stdout.write(`${JSON.stringify(request.kind === 'status' ? status() : await measure(request))}\n`)
+}
+process.exit()

@@ -5,3 +5,8 @@ export function quantileOf(samples, quantile) {
   const rank = Math.ceil(sorted.length * quantile)
   return sorted[Math.min(sorted.length, Math.max(1, rank)) - 1]
 }
+
+/** Formats a measurement with three significant digits. */
+export function formatFigure(value) {
+  return value.toLocaleString('en-US', { maximumSignificantDigits: 3 })
+}

@@ -1,0 +1,96 @@
+// Runs three member processes of one Raft library, and measures a load on them.
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+
+const timeoutMs = 60_000
+const sum = (numbers) => numbers.reduce((a, b) => a + b, 0)
+
+export async function freePorts(count) {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
+  await Promise.all(servers.map((server) => once(server, 'listening')))
+  const ports = servers.map((server) => server.address().port)
+  await Promise.all(servers.map((server) => once(server.close(), 'close')))
+  return ports
+}
+
+/** Starts a member, which exits when its standard input closes. */
+function startMember([command, ...args]) {
+  const child = spawn(command, args)
+  const closed = once(child, 'close')
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
+  let stderr = ''
+  child.stderr.on('data', (text) => {
+    stderr = (stderr + text).slice(-3000)
+  })
+  // `ask` reports a member that has died.
+  child.stdin.on('error', () => undefined)
+  return {
+    pid: child.pid,
+    async ask(request) {
+      child.stdin.write(`${JSON.stringify(request)}\n`)
+      const timeout = sleep((request.seconds ?? 0) * 1000 + timeoutMs, {}, { ref: false })
+      const { value } = await Promise.race([lines.next(), timeout])
+      if (value === undefined) throw new Error(`No reply from ${command} ${args.join(' ')}:\n${stderr}`)
+      return JSON.parse(value)
+    },
+    async stop() {
+      child.stdin.end()
+      await Promise.race([closed, sleep(timeoutMs, undefined, { ref: false })])
+      child.kill('SIGKILL')
+    },
+  }
+}
+
+export class Cluster {
+  #directory
+  #members
+  #load
+
+  constructor(root, program, ports, load) {
+    this.#directory = mkdtempSync(join(root, 'cluster-'))
+    this.#load = load
+    const addresses = ports.map((port) => `127.0.0.1:${port}`).join()
+    this.#members = ports.map((_, at) => {
+      const directory = join(this.#directory, String(at + 1))
+      mkdirSync(directory)
+      return startMember([...program, at + 1, directory, addresses, load.bytes])
+    })
+  }
+
+  /** Waits for a leader and for all members to catch up, so that the work of a slow follower counts too. */
+  async settled() {
+    for (const end = Date.now() + timeoutMs; Date.now() < end; await sleep(25)) {
+      const all = await Promise.all(this.#members.map((member) => member.ask({ kind: 'status' })))
+      if (all.some(({ leads }) => leads) && all.every(({ applied }) => applied === all[0].applied)) return all
+    }
+    throw new Error('The members did not converge')
+  }
+
+  /** Returns the rate, latencies in ms, and the CPU in µs per operation and MiB of all three processes. */
+  async measure(seconds) {
+    const before = await this.settled()
+    const result = await this.#members[before.findIndex(({ leads }) => leads)].ask({ ...this.#load, seconds })
+    const after = await this.settled()
+    const applied = after[0].applied - before[0].applied
+    if (this.#load.kind === 'put' && result.failed === 0 && applied !== result.ops)
+      throw new Error(`${result.ops} puts were acknowledged, but ${applied} were applied`)
+    const cpu = sum(after.map((status, at) => status.cpu - before[at].cpu)) / result.ops
+    return { ...result, rate: result.ops / result.seconds, cpu, memory: this.#residentMebibytes() }
+  }
+
+  async stop() {
+    await Promise.all(this.#members.map((member) => member.stop()))
+    rmSync(this.#directory, { recursive: true })
+  }
+
+  #residentMebibytes() {
+    const pids = this.#members.map(({ pid }) => pid).join()
+    const output = execFileSync('ps', ['-o', 'rss=', '-p', pids], { encoding: 'utf8' })
+    return sum(output.split('\n').map(Number)) / 1024
+  }
+}

@@ -29,7 +29,7 @@ try {
     if (!name.startsWith('.') && !name.startsWith('holdfast'))
       symlinkSync(join(root, 'node_modules', name), join(modules, name))
   }
-  run('npm', ['pack', '--silent', '--pack-destination', project], root)
+  run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', project], root)
   const [packed] = readdirSync(project).filter((name) => name.endsWith('.tgz'))
   mkdirSync(join(modules, 'holdfast'))
   run('tar', ['xzf', packed, '-C', join(modules, 'holdfast'), '--strip-components', '1'])

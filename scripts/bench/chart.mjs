@@ -1,12 +1,12 @@
 import { formatFigure } from './statistics.mjs'
 
-const [panelWidth, labelWidth, barWidth, rowHeight, margin] = [400, 105, 215, 20, 16]
+const [panelWidth, labelWidth, barWidth, rowHeight, margin] = [400, 115, 205, 20, 16]
 
 function drawPanel({ title, bars }) {
   const max = Math.max(1, ...bars.map(({ value }) => value))
   const rows = bars.map(({ label, value }, at) => {
     const [y, width] = [(at + 1) * rowHeight, Math.round((value / max) * barWidth)]
-    const color = label === 'Holdfast' ? '#0b62d6' : '#9aa4b1'
+    const color = label.startsWith('Holdfast') ? '#0b62d6' : '#9aa4b1'
     return `<text y="${y}">${label}</text>
 <rect x="${labelWidth}" y="${y - 12}" width="${width}" height="15" fill="${color}"/>
 <text x="${labelWidth + width + 6}" y="${y}">${formatFigure(value)}</text>`
@@ -16,7 +16,7 @@ function drawPanel({ title, bars }) {
 
 /** Returns an SVG image with two columns of panels, each `{ title, bars: [{ label, value }] }`. */
 export function barChart(title, panels) {
-  const panelHeight = (panels[0].bars.length + 2) * rowHeight
+  const panelHeight = (Math.max(...panels.map(({ bars }) => bars.length)) + 2) * rowHeight
   const rows = Math.ceil(panels.length / 2)
   const [width, height] = [2 * panelWidth + margin, 2 * rowHeight + rows * panelHeight]
   const groups = panels.map((panel, at) => {

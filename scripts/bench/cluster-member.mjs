@@ -4,13 +4,15 @@ import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
 import { openMember } from '../../dist/src/cluster/index.js'
+import { openLog } from '../../dist/src/index.js'
+import { openPaxosMember } from '../../dist/src/paxos-cluster/index.js'
 import { quantileOf } from './statistics.mjs'
 
-const [id, directory, addresses] = process.argv.slice(2)
+const [engine, id, directory, addresses] = process.argv.slice(2)
+openLog(directory, { create: true }).close()
 let state = { values: new Map(), applied: 0 }
-const member = await openMember({
+const member = await (engine === 'paxos' ? openPaxosMember : openMember)({
   directory,
-  create: 'if-cluster-is-new',
   id: Number(id),
   members: Object.fromEntries(addresses.split(',').map((address, at) => [at + 1, address])),
   machine: {

@@ -1,4 +1,4 @@
-// Runs three member processes of one Raft library, and measures a load on them.
+// Runs three member processes of one library, and measures a load on them.
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'

@@ -16,15 +16,16 @@ export const loads = {
   'put-64k': { title: '64 KiB puts, 16 clients', kind: 'put', clients: 16, bytes: 2 ** 16, keys: 64 },
   'put-1m': { title: '1 MiB puts, 4 clients', kind: 'put', clients: 4, bytes: 2 ** 20, keys: 4 },
 }
-export const libraries = ['holdfast', 'hashicorp', 'dragonboat']
-const titles = { holdfast: 'Holdfast', hashicorp: 'hashicorp/raft', dragonboat: 'dragonboat' }
+export const libraries = { holdfast: 'Holdfast Raft', hashicorp: 'hashicorp/raft', dragonboat: 'dragonboat', paxos: 'Holdfast Paxos' }
+/** Paxos runs only these loads, which keeps a full run under four minutes. */
+const paxosLoads = ['put-1', 'put-64', 'put-1000', 'read-64']
 const warmRounds = 3
 const roundSeconds = 1
 
 /** Returns the command that starts a member, building it if necessary. */
 function programOf(library) {
   const here = import.meta.dirname
-  if (library === 'holdfast') return [process.execPath, join(here, 'cluster-member.mjs')]
+  if (library === 'holdfast' || library === 'paxos') return [process.execPath, join(here, 'cluster-member.mjs'), library]
   const program = join(here, '../../node_modules/.cache/raft-peers', library)
   const args = ['build', '-buildvcs=false', '-o', program, `./${library}`]
   try {
@@ -79,14 +80,16 @@ const columns = {
 
 /** Prints a Markdown table, and returns an SVG chart of the warm rates. */
 export async function benchCluster(root, { loadNames, libraryNames, warmUpSeconds, print }) {
-  const programs = libraryNames.map((library) => ({ name: titles[library], program: programOf(library) }))
+  const programs = libraryNames.map((library) => ({ name: libraries[library], program: programOf(library) }))
   const row = (cells) => print(`| ${cells.join(' | ')} |`)
   const headings = ['Load', 'Library', ...Object.keys(columns)]
   row(headings)
   row(headings.map(() => '---'))
   const panels = []
-  for (const load of loadNames.map((name) => loads[name])) {
-    const runs = await measureLoad(root, programs, load, warmUpSeconds)
+  for (const loadName of loadNames) {
+    const load = loads[loadName]
+    const selected = programs.filter(({ name }) => name !== libraries.paxos || paxosLoads.includes(loadName))
+    const runs = await measureLoad(root, selected, load, warmUpSeconds)
     for (const run of runs) row([load.title, run.name, ...Object.values(columns).map((cell) => cell(run))])
     const bars = runs.map((run) => ({ label: run.name, value: warmFigure(run, 'rate') }))
     panels.push({ title: load.title, bars })

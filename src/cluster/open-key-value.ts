@@ -115,7 +115,7 @@ export interface KeyValue extends AsyncDisposable {
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
   checkObject('options', options, '{ directory, id, members }')
   const { backend = 'file', isTtlEnabled, snapshotFormat, ...memberOptions } = options
-  const { directory, cluster = 'cluster', id, observer, failpoints } = memberOptions
+  const { directory, cluster = 'cluster', id, observer, failpoints, allowUnlocked } = memberOptions
   checkDirectory(directory)
   if (backend !== 'file' && backend !== 'lmdb')
     throw new InvalidArgumentError(
@@ -125,7 +125,7 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
   if ('machine' in options)
     throw new InvalidArgumentError('machine', 'Unknown option "machine". To run your own, use openMember')
   const Store = backend === 'file' ? FileStateMachine : LmdbStateMachine
-  const storeOptions = { name: `${cluster}-${id}`, isTtlEnabled, snapshotFormat, observer, failpoints }
+  const storeOptions = { name: `${cluster}-${id}`, isTtlEnabled, snapshotFormat, observer, failpoints, allowUnlocked }
   const machine = new Store(join(directory, 'state'), storeOptions)
   return new ReplicatedKeyValue(await openMember({ ...memberOptions, machine }), machine)
 }

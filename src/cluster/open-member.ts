@@ -44,6 +44,8 @@ export interface MemberOptions<C, R> extends MemberTuning {
   readonly cluster?: string | undefined
   /** Transport between members. Default: TCP without TLS, which is safe only on a trusted network. */
   readonly transport?: Transport | undefined
+  /** Opens the store even where locks are not supported. You must then ensure a single owner. Default: false. */
+  readonly allowUnlocked?: boolean | undefined
   /** Called when the member stops after a fatal error. Default: emits a process warning. */
   readonly onFailed?: ((error: unknown) => void) | undefined
 }
@@ -143,6 +145,7 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
     'address',
     'cluster',
     'transport',
+    'allowUnlocked',
     'onFailed',
   ])
   const { directory, id, address, cluster = 'cluster', onFailed = warn, onEvent = warnOfProblem } = options
@@ -178,11 +181,11 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
 }
 
 function openStorage<C, R>(
-  { directory, create, observer, failpoints }: MemberOptions<C, R>,
+  { directory, create, observer, failpoints, allowUnlocked }: MemberOptions<C, R>,
   name: string,
 ): RaftStorage {
   try {
-    return RaftStorage.open(directory, { name, observer, failpoints, create: create !== undefined })
+    return RaftStorage.open(directory, { name, observer, failpoints, allowUnlocked, create: create !== undefined })
   } catch (error) {
     if (!(error instanceof LogNotFoundError)) throw error
     // The store's advice names its own option, which members do not accept.

@@ -53,7 +53,7 @@ test('checks the nearest ancestor of a missing directory without creating it', a
   expect(existsSync(join(directory, '..'))).toBe(false)
 })
 
-test.runIf(process.getuid?.() === 0)('reports a file owned by another user', async () => {
+test.runIf(process.getuid?.() === 0)('reports a file owned by another user (needs root)', async () => {
   const directory = await stoppedNode()
   const [segment = ''] = readdirSync(directory).filter((name) => name.startsWith('segment-'))
   chownSync(join(directory, segment), 65_534, 65_534)

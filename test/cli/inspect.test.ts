@@ -90,7 +90,7 @@ test('verify accepts an LMDB state machine by its own directory or its generatio
 })
 
 testAsNobody(
-  'another user can inspect, verify and dump a running node without changing it (needs a world-readable clone)',
+  'another user can inspect, verify and dump a running node without changing it (needs a world-readable checkout)',
   async () => {
     const { directory, replica, machine, add, close } = await startNode({
       directory: join(worldReadableDirectory(), 'node-1'),
@@ -216,7 +216,7 @@ test('verify exits with 1 if data.mdb is not an LMDB database', async () => {
 })
 
 testAsNobody(
-  'verify exits with 2 for a wrong path and 3 without permission, and creates nothing (needs a world-readable clone)',
+  'verify exits with 2 for a wrong path and 3 without permission, and creates nothing (needs a world-readable checkout)',
   async () => {
     const directory = worldReadableDirectory()
     const hidden = join(directory, 'hidden')

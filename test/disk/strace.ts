@@ -2,13 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-const isInstalled = spawnSync('strace', ['-V']).error === undefined
-
-/**
- * Whether to skip the tests that need strace. With `HOLDFAST_REQUIRE_STRACE=1` they always run, so that a
- * missing strace fails them.
- */
-export const isStraceMissing: boolean = !isInstalled && process.env['HOLDFAST_REQUIRE_STRACE'] !== '1'
+export const isStraceMissing: boolean = spawnSync('strace', ['-V']).error !== undefined
 
 export interface SystemCall {
   readonly name: string

@@ -162,7 +162,7 @@ test('acquire() reports the pid of an owner in another process', async () => {
 const inContainer = ['--pid', '--fork', '--kill-child', '--mount-proc']
 
 test.runIf(spawnSync('unshare', [...inContainer, 'true']).status === 0)(
-  'acquire() reports the PID namespace of an owner in another container',
+  'acquire() reports the PID namespace of an owner in another container (needs permission to unshare)',
   async () => {
     const directory = temporaryDirectory()
     const holder = spawn('unshare', [...inContainer, process.execPath, child, directory])

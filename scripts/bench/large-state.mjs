@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { RaftStorage } from '../../dist/src/raft/index.js'
-import { freePorts } from './cluster.mjs'
+import { freePorts } from './cluster-processes.mjs'
 import { quantileOf } from './statistics.mjs'
 
 const rounds = 5

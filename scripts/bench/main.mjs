@@ -11,10 +11,11 @@ import { setTimeout as sleep, setImmediate as yieldToEventLoop } from 'node:time
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { openLog } from '../../dist/src/index.js'
-import { benchCluster } from './cluster.mjs'
+import { benchCluster, libraries, loads } from './cluster.mjs'
 import { benchLargeState } from './large-state.mjs'
 import { benchNode } from './node.mjs'
 import { installPeers, openPeers, peers, programPeer } from './peers.mjs'
+import { publish } from './publish.mjs'
 import { slowerDisk } from './slow-disk.mjs'
 
 const { values: options } = parseArgs({
@@ -31,6 +32,10 @@ const { values: options } = parseArgs({
       multiple: true,
       default: ['commits', 'group', 'server', 'length', 'node', 'state', 'cluster'],
     },
+    load: { type: 'string', multiple: true, default: Object.keys(loads) },
+    library: { type: 'string', multiple: true, default: Object.keys(libraries) },
+    'warm-up': { type: 'string', default: '2' },
+    write: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
 })
@@ -44,9 +49,17 @@ if (options.help) {
   --peer NAME=PROGRAM  compare with an external program: see programPeer in scripts/bench/peers.mjs
   --mebibytes N        size of the state that restarts and is transferred (default 1,024, which takes 8 GB on disk)
   --part NAME          commits, group, server, length, node, state or cluster; repeatable (default: all)
+  --load NAME          cluster: ${Object.keys(loads).join(', ')}; repeatable
+  --library NAME       cluster: ${Object.keys(libraries).join(', ')}; repeatable
+  --warm-up N          cluster: seconds of load between the cold and the warm rounds (default 2)
+  --write              put the commits and cluster results in docs/benchmarks.md and the README
 `)
   process.exit()
 }
+
+for (const [option, known] of Object.entries({ load: loads, library: libraries }))
+  for (const name of options[option])
+    if (!(name in known)) throw new Error(`Unknown --${option} "${name}": see --help`)
 
 const entryBytes = 256
 /** Consecutive commits per peer, so that most samples are taken with warm CPU caches. */
@@ -67,7 +80,13 @@ const randomValues = (count) =>
 const quantile = (samples, fraction) =>
   samples.toSorted((a, b) => a - b)[Math.floor(samples.length * fraction)]
 const ms = (value) => `${value.toFixed(value < 10 ? 2 : 1)} ms`
-const print = (line = '') => process.stdout.write(`${line}\n`)
+/** The output of the current part. */
+const printed = []
+
+function print(line = '') {
+  printed.push(line)
+  process.stdout.write(`${line}\n`)
+}
 
 async function commits() {
   installPeers()
@@ -178,7 +197,7 @@ async function measureRequests(appendsPerSecond, env) {
   return times.slice(200)
 }
 
-/** Measures timeOpen, reading and trimming a long log. None should depend on its length. */
+/** Measures opening, reading and trimming a long log. None should depend on its length. */
 async function length() {
   const fill = async (directory, count) => {
     const log = openLog(directory, { create: true })
@@ -240,18 +259,21 @@ async function length() {
 }
 
 const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
-print(
+const setup = (
   `holdfast ${version}, Node ${process.version}, ${availableParallelism()} cores (${cpus()[0]?.model}), file system 0x${statfsSync(root).type.toString(16)}` +
-    `${slowerBy > 0 ? `, ${slowerBy} µs added per flush` : ''}\n`,
+    `${slowerBy > 0 ? `, ${slowerBy} µs added per flush` : ''}`
 )
+print(`${setup}\n`)
 try {
   const node = () =>
     benchNode(root, { seconds: Number(options.seconds), rounds: Number(options.rounds) / 2, print })
   const state = () => benchLargeState(root, { mebibytes: Number(options.mebibytes), print })
-  const cluster = () => benchCluster(root, { print })
+  const cluster = () => benchCluster(root, { loadNames: options.load, libraryNames: options.library, warmUpSeconds: Number(options['warm-up']), print })
   const parts = { commits, group, server, length, node, state, cluster }
   for (const part of options.part) {
-    await parts[part]()
+    printed.length = 0
+    const chart = await parts[part]()
+    if (options.write) publish(part, `${printed.join('\n')}\nMeasured with ${setup}.`, chart)
     print()
   }
 } finally {

@@ -5,6 +5,11 @@ import { createServer, request as send } from 'node:http'
 import { join } from 'node:path'
 import { RaftStorage } from 'holdfast/raft'
 
+if (!existsSync(new URL('dist/engines/etcd-raft.wasm', import.meta.resolve('holdfast/package.json')))) {
+  process.stderr.write('This example needs the Raft engine. Install Go 1.21 or later and try again.\n')
+  process.exit(1)
+}
+
 const port = Number(process.env.PORT ?? 8080)
 const here = import.meta.dirname
 const ids = [1, 2, 3]

@@ -48,6 +48,7 @@ export interface ArmedFailpoint {
   readonly hits: number
   /** Disarms the site, unless it has since been rearmed. Idempotent. */
   disarm(): void
+  /** Disarms the failpoint at the end of a `using` block. */
   [Symbol.dispose](): void
 }
 
@@ -64,6 +65,7 @@ export interface FailpointEnvironment {
   readonly FAILPOINTS_SEED?: string | undefined
 }
 
+/** Options of {@link FailpointRegistry}. */
 export interface FailpointRegistryOptions {
   /** The seed for percentages, from 0 to 2^32 - 1. Default: the seed in `environment`, or a random one. */
   readonly seed?: number

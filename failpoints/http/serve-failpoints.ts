@@ -9,6 +9,7 @@ import { isLoopback } from './access.ts'
 import { FailpointServerError } from './errors.ts'
 import { createHandler } from './handler.ts'
 
+/** Options of {@link serveFailpoints}. */
 export interface FailpointServerOptions {
   readonly registry: FailpointRegistry
   /** The TCP port, from 0 to 65,535. Use 0 to pick a free port. */
@@ -30,6 +31,7 @@ export interface FailpointServer {
   readonly url: string
   /** Stops listening and closes all connections. Idempotent. */
   close(): Promise<void>
+  /** Releases the resource at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>
 }
 

@@ -21,6 +21,7 @@ export const failureReasons = [
   'other',
 ] as const
 
+/** The class of a failure, as reported in `error.reason` and in metrics. */
 export type FailureReason = (typeof failureReasons)[number]
 
 /** Base class of Holdfast's errors. `code` is stable across versions, and `reason` is the metric label. */

@@ -7,6 +7,7 @@ import type { MemberContext } from './member-context.ts'
 import { isVoter } from './membership.ts'
 import type { Peers } from './peers.ts'
 
+/** One member's view of itself and its cluster. It may be out of date. */
 export interface MemberStatus {
   readonly id: number
   /**

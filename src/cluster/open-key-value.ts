@@ -30,6 +30,7 @@ import type { CallOptions } from './waits.ts'
 /** A key or value. Strings are stored as UTF-8. */
 export type KeyValueData = string | Uint8Array
 
+/** Options of {@link openKeyValue}. */
 export interface KeyValueOptions
   extends Omit<MemberOptions<Command, ApplyResult>, 'machine'>,
     Pick<LmdbStateMachineOptions, 'isTtlEnabled' | 'snapshotFormat'> {
@@ -47,6 +48,7 @@ export interface ConditionOptions extends ProposeOptions {
   readonly expected?: KeyValueData | undefined
 }
 
+/** The range, order and page size of a scan. */
 export interface KeyValueScanOptions extends CallOptions {
   readonly prefix?: KeyValueData | undefined
   /** Inclusive lower bound. */
@@ -59,6 +61,7 @@ export interface KeyValueScanOptions extends CallOptions {
   readonly reverse?: boolean | undefined
 }
 
+/** One page of a scan, read at a single revision. */
 export interface KeyValuePage {
   readonly entries: readonly KeyValueEntry[]
   /** Revision at which the page was read. */

@@ -26,6 +26,7 @@ import type { RunningMember } from './running-member.ts'
 import { startMember } from './start-member.ts'
 import type { CallOptions } from './waits.ts'
 
+/** Options of {@link openMember}. */
 export interface MemberOptions<C, R> extends MemberTuning {
   /** Directory of this member's store, created by `holdfast init` or the `create` option. */
   readonly directory: string
@@ -122,6 +123,7 @@ export interface Member<C, R> {
    * rejects those that remain and closes the store. Idempotent.
    */
   close(): Promise<void>
+  /** Releases the resource at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>
 }
 

@@ -12,6 +12,7 @@ import { findCborError, type TextItem } from './cbor-well-formed.ts'
  * corruption.
  */
 export interface Codec<T> {
+  /** Returns the bytes that represent `value`. Throws if it cannot be encoded. */
   encode(value: T): Uint8Array
   /** Decodes one value. The codec takes ownership of `bytes` and may retain it. */
   decode(bytes: Uint8Array): T

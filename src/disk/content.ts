@@ -39,6 +39,7 @@ export class Content {
     return cut.write(size, zeros.subarray(0, count * blockBytes - size))
   }
 
+  /** Returns a copy of `length` bytes at `offset`, or fewer at the end of the file. */
   read(offset: number, length: number): Buffer {
     const buffer = Buffer.allocUnsafe(length)
     return buffer.subarray(0, this.readInto(buffer, offset))
@@ -55,6 +56,7 @@ export class Content {
     return length
   }
 
+  /** Returns a digest of the size and the bytes. */
   hash(): Buffer {
     const hash = createHash('sha1').update(`${this.size}`)
     for (const [offset, block] of this.blocks()) hash.update(` ${offset} `).update(hashBlock(block))

@@ -10,6 +10,7 @@ import { Content } from './content.ts'
 /** Identifies a file or directory independently of its names. */
 export type Inode = number
 
+/** The inode of the root directory in every {@link DiskState}. */
 export const rootInode: Inode = 0
 
 /** The unit that a disk writes atomically. */
@@ -83,6 +84,7 @@ export class DiskState {
     return changes.sort((a, b) => a.number - b.number)
   }
 
+  /** Returns the disk with its durable changes and the pending ones in `survivors`. */
   afterPowerLoss(survivors: Survivors): DiskState {
     const nodes = new Map(this.#nodes)
     for (const [number, { durable, changes }] of this.#nodes) {
@@ -137,21 +139,25 @@ export class DiskState {
     return hash.digest('base64')
   }
 
+  /** Adds a file or directory whose name is not durable yet. `text` describes the change in reports. */
   create(directory: Inode, name: string, state: State, text: string): DiskState {
     const node = this.changeCount + 1
     return this.#with(node, durableNode(state)).setName(directory, name, node, text)
   }
 
+  /** Links `name` to `target`, or unlinks it if `target` is `undefined`. */
   setName(directory: Inode, name: string, target: Inode | undefined, text: string): DiskState {
     return this.#change(directory, { kind: 'name', name, target }, text)
   }
 
+  /** Adds the new name and removes the old one. Neither change is durable yet. */
   rename(from: Link, to: Link, text: string): DiskState {
     const linked = this.setName(to.directory, to.name, this.namesIn(from.directory).get(from.name), text)
     const removal = { kind: 'name', name: from.name, target: undefined } as const
     return linked.#change(from.directory, removal, text, this.changeCount)
   }
 
+  /** Sets a file's size in bytes. The change is not durable yet. */
   resize(file: Inode, size: number, text: string): DiskState {
     return size === this.contentOf(file)?.size ? this : this.#change(file, { kind: 'size', size }, text)
   }

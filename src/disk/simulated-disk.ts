@@ -16,6 +16,7 @@ import { Scheduler } from './scheduler.ts'
 import { type DiskCall, type DiskFault, type Kernel, SimulatedFile, systemError } from './simulated-file.ts'
 import { randomSurvivors } from './survivors.ts'
 
+/** Options of {@link SimulatedDisk}. */
 export interface SimulatedDiskOptions {
   /**
    * Determines every random choice. A non-negative integer, of which the low 32 bits are used. Default: 0.

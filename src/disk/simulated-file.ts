@@ -26,6 +26,7 @@ export interface DiskCall {
   readonly range?: { readonly from: number; readonly to: number } | undefined
 }
 
+/** A fault that `onCall` injects into one system call. */
 export type DiskFault =
   /** Fails the call with a POSIX error code, such as `EIO`. */
   | { readonly kind: 'error'; readonly code: string }

@@ -6,6 +6,7 @@
  */
 export interface FileSystem {
   readonly clock: Clock
+  /** Opens a file or directory. The caller must close it. */
   openSync(path: string, mode: OpenMode): OpenFile
   /** Follows symbolic links. Returns `undefined` if the path does not exist. */
   statSync(path: string): FileStats | undefined
@@ -13,10 +14,13 @@ export interface FileSystem {
   readdirSync(path: string): DirectoryEntry[]
   /** Creates one directory. `permissions` defaults to 0o777 and is subject to the umask. */
   mkdirSync(path: string, permissions?: number): void
+  /** Removes an empty directory. The removal is durable once its parent is flushed. */
   rmdirSync(path: string): void
+  /** Removes a file's name. The removal is durable once its directory is flushed. */
   unlinkSync(path: string): void
   /** Atomically replaces `to`. Like every directory change, it is durable once the directory is flushed. */
   renameSync(from: string, to: string): void
+  /** Returns the size and free space of the file system that holds `path`. */
   statfsSync(path: string): DiskSpace
 }
 
@@ -34,17 +38,23 @@ export type OpenMode = 'read' | 'write' | 'write-durable' | 'create' | 'create-n
 export interface OpenFile {
   /** Returns the number of bytes read, which may be short, and is 0 at the end of the file. */
   read(buffer: Uint8Array, position: number): Promise<number>
+  /** Blocking form of {@link read}. */
   readSync(buffer: Uint8Array, position: number): number
   /** Returns the number of bytes written, which may be short. The chunks must not change meanwhile. */
   write(chunks: readonly Uint8Array[], position: number): Promise<number>
+  /** Blocking form of {@link write}. */
   writeSync(bytes: Uint8Array, position: number): number
   /**
    * Makes the content and size durable (fsync). Never retry a failure: the retry succeeds without writing.
    */
   flush(): Promise<void>
+  /** Blocking form of {@link flush}. */
   flushSync(): void
+  /** Sets the size in bytes. The change is durable after a flush. */
   truncate(size: number): Promise<void>
+  /** Blocking form of {@link truncate}. */
   truncateSync(size: number): void
+  /** Returns the file's current attributes, even if it was deleted. */
   statSync(): FileStats
   /**
    * Takes an advisory lock that lasts until the file is closed. Returns false if another open file holds a
@@ -52,17 +62,22 @@ export interface OpenFile {
    * @throws {FeatureDisabledError} If the host or the file system does not support locks.
    */
   tryLock(mode: LockMode): boolean
+  /** Closes the file and releases its lock, without flushing. */
   close(): Promise<void>
+  /** Blocking form of {@link close}. */
   closeSync(): void
 }
 
+/** A file can have any number of shared locks, or one exclusive lock. */
 export type LockMode = 'shared' | 'exclusive'
 
+/** One name in a directory listing. */
 export interface DirectoryEntry {
   readonly name: string
   readonly kind: 'file' | 'directory' | 'other'
 }
 
+/** The fields of `stat` that stores use. */
 export interface FileStats {
   readonly kind: DirectoryEntry['kind']
   /** Length in bytes. */
@@ -90,6 +105,7 @@ export interface Clock {
   setTimer(delayMs: number, callback: () => void): () => void
 }
 
+/** The option with which a store runs on another file system. */
 export interface FileSystemOptions {
   /** The file system that holds the store, such as a `SimulatedDisk`. Default: `nodeFileSystem`. */
   readonly fileSystem?: FileSystem | undefined

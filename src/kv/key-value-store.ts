@@ -138,6 +138,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     this.#backend.simulateCrash()
   }
 
+  /** Returns the position of the last applied command, which may not be durable yet. */
   applied(): AppliedState {
     this.#lifecycle.assertOpen('read the applied index')
     return this.#backend.applied

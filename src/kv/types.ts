@@ -23,6 +23,7 @@ export interface ReadValue {
   readonly expireAt?: number
 }
 
+/** The range, order and size limit of a local scan. */
 export interface ScanOptions {
   /** Inclusive lower bound. Default: unbounded. */
   readonly gte?: Uint8Array
@@ -36,6 +37,7 @@ export interface ScanOptions {
   readonly reverse?: boolean
 }
 
+/** The entries that a local scan found. */
 export interface ScanResult {
   readonly items: readonly (readonly [key: Uint8Array, value: ReadValue])[]
   readonly at: AppliedState
@@ -43,6 +45,7 @@ export interface ScanResult {
   readonly next?: Uint8Array
 }
 
+/** Several values, read from the same state. */
 export interface GetMultiResult {
   /** Values in the order of the requested keys, with `undefined` for missing keys. */
   readonly values: readonly (ReadValue | undefined)[]
@@ -58,6 +61,7 @@ export interface StateView {
   scan(options: ScanOptions): ScanResult
   /** Releases the view. Idempotent. */
   release(): void
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void
 }
 
@@ -93,11 +97,13 @@ export interface StateSnapshot extends MachineSnapshot {
   release(): void
 }
 
+/** Selects how much of the state a digest reads. */
 export interface DigestOptions {
   /** Whether to read the entire state and compute the SHA-256 of its live rows. Default: false. */
   readonly deep?: boolean
 }
 
+/** Checksums that are equal on all replicas at the same applied index. */
 export interface StateDigest {
   readonly at: AppliedState
   readonly rollingChecksum: number

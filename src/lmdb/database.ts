@@ -51,6 +51,7 @@ export class LmdbDatabase {
     return value && new Uint8Array(value)
   }
 
+  /** Sets `key` in the current write transaction. */
   put(key: Uint8Array, value: Uint8Array): void {
     this.#beforeWrite(bytesToWrite(value))
     if (!this.#database.putSync(key, value)) throw putFailedError()

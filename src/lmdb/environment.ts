@@ -33,6 +33,7 @@ import { Preallocator } from './preallocator.ts'
 import { checkDatabaseName, dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
+/** Options of {@link LmdbEnvironment.open}. */
 export interface LmdbEnvironmentOptions {
   /** Whether to create a missing directory and data file. Set it only on the first start. Default: false. */
   readonly create?: boolean | undefined
@@ -43,6 +44,7 @@ export interface LmdbEnvironmentOptions {
   readonly allowUnlocked?: boolean | undefined
 }
 
+/** Describes a write transaction, for error reports and space accounting. */
 export interface Transaction {
   /** Name of the log or store, used in errors. */
   readonly log: string
@@ -55,6 +57,7 @@ export interface Transaction {
   readonly sites?: TransactionSites
 }
 
+/** The failpoints that are hit before, inside and after a transaction. */
 export interface TransactionSites {
   readonly failpoints: FailpointRegistry | undefined
   readonly before: string
@@ -78,6 +81,7 @@ export interface LmdbPin {
   release(): void
 }
 
+/** A locked LMDB data file with named databases. Every commit is durable when it completes. */
 export class LmdbEnvironment {
   /** Absolute path of the environment. */
   readonly directory: string
@@ -351,6 +355,7 @@ export class LmdbEnvironment {
     if (this.#pins === 0) this.#releaseResources()
   }
 
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
   }

@@ -5,6 +5,7 @@ import { knownFreeBytes, Path } from '../files/index.ts'
 import { listDatabaseNames, type NativeRoot, type NativeTree, openNamed } from './native.ts'
 import { dataFilePath } from './prepare-files.ts'
 
+/** The resource usage of an LMDB environment. */
 export interface EnvironmentStats {
   readonly sizeBytes: number
   readonly usedBytes: number

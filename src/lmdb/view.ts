@@ -31,6 +31,7 @@ import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 /** Number of attempts to obtain a consistent copy while the owner is writing. */
 const maxCopyAttempts = 20
 
+/** A read-only copy of an environment in the temporary directory. It never blocks the owner. */
 export class LmdbView {
   readonly directory: string
   readonly isPoisoned = false
@@ -76,6 +77,7 @@ export class LmdbView {
     return opened && new LmdbDatabase(opened)
   }
 
+  /** Throws `LogClosedError` if the view is closed. */
   assertUsable(log: string, operation: string): void {
     if (this.#isClosed) throw new LogClosedError(log, operation)
   }
@@ -86,6 +88,7 @@ export class LmdbView {
     throw new WriteFailedError({ log, operation, cause, reason: 'read_only', inDoubt: false })
   }
 
+  /** Returns the resource usage of the copied environment. */
   stats(): EnvironmentStats {
     return readEnvironmentStats(this.directory, this.#root, 0)
   }

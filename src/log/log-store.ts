@@ -51,16 +51,19 @@ export interface SetMetaOp {
   readonly value: Uint8Array
 }
 
+/** Removes the metadata under `key`, if any. */
 export interface DeleteMetaOp {
   readonly kind: 'deleteMeta'
   readonly key: string
 }
 
+/** An entry together with its index. */
 export interface LogEntry {
   readonly index: number
   readonly value: Uint8Array
 }
 
+/** Bounds the memory that one read uses. */
 export interface ReadLimit {
   /** Maximum total size of the entries. The first is returned even if it is larger. Default: unlimited. */
   readonly maxBytes?: number | undefined
@@ -164,5 +167,6 @@ export interface LogStore {
   /** Closes the log as SIGKILL would: drops deferred operations and releases the lock without flushing. */
   simulateCrash(): void
 
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void
 }

@@ -3,6 +3,7 @@ import { SimulatedDisk } from '../disk/index.ts'
 import { openJournalBackend } from './journal/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
 
+/** Options of {@link MemoryLog}. */
 export interface MemoryLogOptions extends StoredLogOptions {
   /** The log's name in errors and metrics. Default: `log`. */
   readonly name?: string | undefined

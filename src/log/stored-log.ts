@@ -38,6 +38,7 @@ import type { PlanCounts } from './plan.ts'
 import { VisibleEntries } from './visible-entries.ts'
 import { LogWriteBuffer } from './write-buffer.ts'
 
+/** Options that every log backend accepts. */
 export interface StoredLogOptions {
   /** The registry for fault injection. Default: the process-wide registry. */
   readonly failpoints?: FailpointRegistry | undefined
@@ -239,6 +240,7 @@ export class StoredLog implements LogStore {
     this.#end('simulateCrash')
   }
 
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
   }

@@ -11,7 +11,9 @@ import { threadPoolProbe } from './thread-pool.ts'
 
 /** A prom-client `Registry`, version 14 or later. */
 export interface MetricsRegistry {
+  /** Adds a metric to every later scrape. */
   registerMetric(metric: never): void
+  /** Returns the metric called `name`, if it is registered. */
   getSingleMetric(name: string): unknown
 }
 

@@ -24,6 +24,7 @@ export type PaxosDeferredOp<S> =
   | { readonly kind: 'trim'; readonly upTo: number }
   | { readonly kind: 'setSnapshot'; readonly snapshot: S | undefined }
 
+/** The `kind` of a {@link PaxosOp}. */
 export type PaxosOpKind = PaxosOp<unknown, unknown>['kind']
 
 const deferredKinds: readonly unknown[] = ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot']

@@ -28,6 +28,7 @@ import { checkOperations, type StoredPaxos } from './check-operations.ts'
 import { isDeferred, type PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
+/** The codecs and instrumentation of {@link PaxosStorage}. */
 export interface PaxosStorageOptions<T, S> {
   /** Codec for entries. Default: CBOR. */
   readonly entryCodec?: Codec<T> | undefined
@@ -229,6 +230,7 @@ export class PaxosStorage<T, S = unknown> {
     this.#writeOne({ kind: 'setSnapshot', snapshot })
   }
 
+  /** Returns the stored snapshot, if any. */
   getSnapshot(): S | undefined {
     return this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
   }
@@ -241,6 +243,7 @@ export class PaxosStorage<T, S = unknown> {
     this.#writeOne({ kind: 'setStopsign', stopsign })
   }
 
+  /** Returns the stored stop sign, if any. */
   getStopsign(): StopSign | undefined {
     return this.#readMeta(paxosMetaKeys.stopsign, decodeStopSign)
   }
@@ -300,6 +303,7 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
   }

@@ -2,6 +2,7 @@
 import { formatValue, InvalidArgumentError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 
+/** Quorum sizes for the two phases of Paxos. Their sum must exceed the number of nodes. */
 export interface FlexibleQuorum {
   readonly readQuorumSize: number
   readonly writeQuorumSize: number
@@ -14,6 +15,7 @@ export interface ClusterConfig {
   readonly flexibleQuorum?: FlexibleQuorum
 }
 
+/** The final entry of a configuration, which names the next one. */
 export interface StopSign {
   readonly nextConfig: ClusterConfig
   /** Opaque application data. */

@@ -20,6 +20,7 @@ export interface DEngineStorage<T> {
   getEntries(from: number, through: number): RaftEntry<T>[]
   /** Removes entries up to and including `upTo`. Durable after the next durable write or flush. */
   purge(upTo: LogId): void
+  /** Removes the entries at and above index `from`. */
   truncate(from: number): void
   /** Atomically replaces all entries at or above `from` with `entries`. */
   replaceRange(from: number, entries: readonly RaftEntry<T>[]): void
@@ -27,14 +28,18 @@ export interface DEngineStorage<T> {
   loadPurgeBoundary(): LogId | undefined
   /** Returns the last index: 0 for a new log, or the purge boundary if every entry was purged. */
   lastIndex(): number
+  /** Makes all earlier changes durable. */
   flush(): void
   /**
    * Removes all entries but keeps the hard state. Throws if any entry is committed; install a snapshot from
    * the leader instead.
    */
   reset(): void
+  /** Always true, because appended entries are durable when the call returns. */
   isWriteDurable(): boolean
+  /** Durably stores the term and vote. */
   saveHardState(state: HardState): void
+  /** Returns the stored term and vote, if any. */
   loadHardState(): HardState | undefined
 }
 

@@ -14,11 +14,13 @@ export interface EtcdHardState {
   readonly commit: number
 }
 
+/** The hard state and membership from which the engine starts. */
 export interface EtcdInitialState<C> {
   readonly hardState: EtcdHardState
   readonly confState: C
 }
 
+/** A snapshot in the shape that etcd's raft library expects. */
 export interface EtcdSnapshot<C> {
   readonly metadata: { readonly index: number; readonly term: number; readonly confState: C }
   /** Opens the snapshot data. `undefined` if no snapshot exists. */
@@ -42,7 +44,9 @@ export interface EtcdRaftStorage<T, C> {
   entries(low: number, high: number, maxSize?: number): RaftEntry<T>[]
   /** Returns the term at `index`, which must be in `[firstIndex() - 1, lastIndex()]`. */
   term(index: number): number
+  /** Returns the first index that has not been purged. */
   firstIndex(): number
+  /** Returns the index of the last entry, or `firstIndex() - 1` if there is none. */
   lastIndex(): number
   /**
    * Returns the newest snapshot, or an empty snapshot with index 0 if none exists.
@@ -53,6 +57,7 @@ export interface EtcdRaftStorage<T, C> {
   snapshot(): EtcdSnapshot<C>
 }
 
+/** Options of {@link asEtcdRaftStorage}. */
 export interface EtcdRaftStorageOptions<C> {
   /**
    * Decodes a stored membership. Receives `undefined` if none is stored. Default: returns the raw bytes, or

@@ -34,6 +34,7 @@ import {
   raftMetaKeys,
 } from './records.ts'
 
+/** Options shared by `RaftLog` and `RaftStorage`. */
 export interface RaftLogOptions<T> {
   /** Codec for entry data. Default: the data is a `Uint8Array` and is stored unchanged. */
   readonly codec?: Codec<T> | undefined

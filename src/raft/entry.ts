@@ -2,6 +2,7 @@
 import type { LogId } from '../base/index.ts'
 import { readU32, writeU64 } from '../codec/index.ts'
 
+/** All kinds of Raft entry. */
 export const entryKinds = ['command', 'noop', 'config'] as const
 
 /** Entry type: a state machine command, a new leader's no-op, or a membership change. */

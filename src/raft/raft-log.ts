@@ -264,6 +264,7 @@ export class RaftLog<T = Uint8Array> {
     this.logStore.close()
   }
 
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
   }

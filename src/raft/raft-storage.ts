@@ -32,11 +32,13 @@ import { type HardState, noLogId } from './records.ts'
 import { assertConsistent, assertRaftStateIntact, classifySnapshot, isInstallPending } from './recovery.ts'
 import { checkSave, planSave, type RaftSave } from './save.ts'
 
+/** Options of {@link RaftStorage.open}. */
 export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
   /** Log name used in errors and metrics. Default: `log`. */
   readonly name?: string | undefined
 }
 
+/** The open stores from which a {@link RaftStorage} is assembled. */
 export interface RaftStorageDeps {
   readonly log: LogStore
   readonly snapshots: SnapshotStore
@@ -71,6 +73,7 @@ export interface RaftRecovery {
   readonly discardedTail: DiscardedTail | undefined
 }
 
+/** The log, hard state and snapshots of one Raft node, in one locked directory. */
 export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
   readonly hardState: HardStateStore<T>
@@ -246,6 +249,7 @@ export class RaftStorage<T = Uint8Array> {
     }
   }
 
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
   }

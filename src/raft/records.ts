@@ -47,6 +47,7 @@ export interface Vote {
   readonly votedFor: ServerId | undefined
 }
 
+/** The term and vote, which must be durable before a node replies (Ongaro 2014, section 3.8). */
 export interface HardState extends Vote {
   /** Highest index known to be committed, if the engine persists it. A safe integer >= 0. */
   readonly commit?: number | undefined

@@ -19,6 +19,7 @@ import { runSchedule, type Violation } from './simulator.ts'
 import type { Application, MachineContext } from './tested-machine.ts'
 import { addReport, emptyReport, type SimulationReport } from './world.ts'
 
+/** Options of {@link simulate}. */
 export interface SimulateOptions<C, M extends Machine<C, unknown>> {
   /** Creates a state machine. Called every time a member starts, and for the reference machine of each run. */
   readonly machine: (context: MachineContext) => M

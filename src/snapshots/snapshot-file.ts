@@ -61,6 +61,7 @@ export class SnapshotFile {
     await this.#data.close()
   }
 
+  /** Releases the resource at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }

@@ -7,6 +7,7 @@ import {
   type SnapshotError,
 } from '../base/index.ts'
 
+/** Maximum size of the membership in a snapshot's metadata: 1 MiB. */
 export const maxMembershipBytes: number = 1024 * 1024
 export const maxControlBytes: number = 16 * 1024 * 1024
 

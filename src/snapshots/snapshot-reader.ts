@@ -24,7 +24,7 @@ interface SnapshotReaderDeps {
  * A readable stream of snapshot data.
  *
  * The final chunk is withheld until the SHA-256 of all the data has been verified, so do not trust any data
- * before the stream ends. A corrupt snapshot fails the stream with a {@link SnapshotError}.
+ * before the stream ends. A corrupt snapshot fails the stream with a `SnapshotError`.
  *
  * The stream buffers only a few chunks, and stays readable if the snapshot is removed.
  */

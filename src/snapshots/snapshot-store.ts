@@ -30,6 +30,7 @@ import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot 
 import { createReader, type SnapshotReader } from './snapshot-reader.ts'
 import { SnapshotWriter } from './snapshot-writer.ts'
 
+/** Options of {@link SnapshotStore}. */
 export interface SnapshotStoreOptions extends FileSystemOptions {
   /** Name of the associated log, used in errors, events and metrics. Default: `log`. */
   readonly name?: string | undefined
@@ -37,6 +38,7 @@ export interface SnapshotStoreOptions extends FileSystemOptions {
   readonly failpoints?: FailpointRegistry | undefined
 }
 
+/** Options for writing a snapshot. */
 export interface CreateSnapshotOptions {
   /** Operation reported to the observer: `create` (default) for local state, `install` for a leader's. */
   readonly operation?: Extract<SnapshotOperation, 'create' | 'install'> | undefined
@@ -46,6 +48,7 @@ export interface CreateSnapshotOptions {
   readonly sha256?: string | undefined
 }
 
+/** Options for reading a snapshot. */
 export interface ReadSnapshotOptions {
   /** Signal that cancels the read with an `AbortError`. Default: none. */
   readonly signal?: AbortSignal | undefined
@@ -308,6 +311,7 @@ export class SnapshotStore {
     }
   }
 
+  /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
   }

@@ -26,7 +26,7 @@ interface SnapshotWriterDeps {
  * the snapshot. A crash never leaves a partial snapshot visible.
  *
  * Do not modify a chunk until its `write` callback has run. If a disk write fails, the stream fails with a
- * {@link WriteFailedError} and the snapshot is discarded; the store remains usable. An `error` listener is
+ * `WriteFailedError` and the snapshot is discarded; the store remains usable. An `error` listener is
  * optional, because `finish` rejects with the same error.
  */
 export class SnapshotWriter extends Writable {
@@ -89,10 +89,12 @@ export class SnapshotWriter extends Writable {
     return this.abort()
   }
 
+  /** @hidden */
   override _write(chunk: Uint8Array, _encoding: string, done: (error?: Error) => void): void {
     void this.#append([chunk], done)
   }
 
+  /** @hidden */
   override _writev(chunks: readonly { readonly chunk: Uint8Array }[], done: (error?: Error) => void): void {
     void this.#append(
       chunks.map(({ chunk }) => chunk),
@@ -100,6 +102,7 @@ export class SnapshotWriter extends Writable {
     )
   }
 
+  /** @hidden */
   override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
     this.#cause = error
     const problem = this.#discard()

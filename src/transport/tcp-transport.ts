@@ -23,6 +23,7 @@ import { checkTlsIdentity, type TlsIdentity } from './tls-identity.ts'
 import type { Transport, TransportMember, TransportReceiver } from './transport.ts'
 import { Warnings } from './warnings.ts'
 
+/** Options of {@link tcpTransport}. */
 export interface TcpTransportOptions {
   /** Credentials for mutual TLS. Without them, anyone with access to the port can impersonate a member. */
   readonly tls?: TlsIdentity

@@ -39,6 +39,7 @@ export interface Transport {
   close(): Promise<void>
 }
 
+/** The identity and addresses of the member that owns a transport. */
 export interface TransportMember {
   /** Cluster name. Connections from other clusters are rejected. */
   readonly cluster: string
@@ -55,6 +56,7 @@ export interface TransportReceiver {
   connected?(id: number): void
   /** Called when the link from peer `id` breaks, and after each failed attempt to restore it. */
   disconnected?(id: number, error: unknown): void
+  /** Delivers a message from member `from`. */
   message(from: number, message: Uint8Array): void
   /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>

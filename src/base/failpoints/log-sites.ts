@@ -19,6 +19,7 @@ interface LogFailpointSite extends FailpointSite {
 
 const failsCleanly = 'the write fails with no effect; return(EIO) or return(ENOSPC) simulates that disk error'
 
+/** The failpoints of a log store, by name. */
 export const logSites: readonly LogFailpointSite[] = [
   {
     name: 'log.open',

@@ -24,4 +24,5 @@ export const paxosEngineSites: EngineSites = createEngineSites({
   readDescription: 'Before any read from the log.',
 })
 
+/** The failpoints of Paxos storage, by name. */
 export const paxosSites: readonly FailpointSite[] = paxosEngineSites.all

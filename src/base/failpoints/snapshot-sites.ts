@@ -1,6 +1,7 @@
 /** Failpoint sites of the snapshot store. */
 import type { FailpointSite } from '../../../failpoints/index.ts'
 
+/** The name of a failpoint in {@link snapshotSites}. */
 export type SnapshotSite =
   | 'snapshot.create'
   | 'snapshot.write'
@@ -20,6 +21,7 @@ const snapshotFails =
   'return(EIO) or return(ENOSPC) simulates that disk error'
 const reportedAsCorrupt = 'the snapshot is reported as corrupt'
 
+/** The failpoints of a snapshot store, by name. */
 export const snapshotSites: readonly SnapshotFailpointSite[] = [
   {
     name: 'snapshot.create',

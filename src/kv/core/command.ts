@@ -2,6 +2,7 @@
 import { checkIndex, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import { type Codec, readU32, readU64, writeU32, writeU64 } from '../../codec/index.ts'
 
+/** An operation on the key-value store, as carried by the log. */
 export type Command =
   /** Modifies no key, but takes a revision. */
   | { readonly kind: 'noop' }

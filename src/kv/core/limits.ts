@@ -6,6 +6,7 @@
 
 /** Maximum key length. The minimum is one byte. */
 export const maxKeyBytes = 1024
+/** Maximum size of a stored value: 8 MiB. */
 export const maxValueBytes: number = 8 * 1024 * 1024
 /** Maximum TTL, about 285 years. */
 export const maxTtlMs = 9_000_000_000_000

@@ -13,4 +13,5 @@ export const resultCodes = [
   'MALFORMED',
 ] as const
 
+/** The outcome of a command. It is the same on every replica. */
 export type ResultCode = (typeof resultCodes)[number]

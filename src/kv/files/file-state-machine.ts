@@ -4,6 +4,7 @@ import { KeyValueStore } from '../key-value-store.ts'
 import { type StateMachineOptions, stateMachineOptionNames } from '../stored/options.ts'
 import { FilesBackend } from './files-backend.ts'
 
+/** Options of {@link FileStateMachine}. */
 export interface FileStateMachineOptions
   extends StateMachineOptions,
     Pick<StoreOptions, 'fileSystem' | 'segmentBytes'> {}

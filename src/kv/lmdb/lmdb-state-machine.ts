@@ -4,6 +4,7 @@ import { KeyValueStore } from '../key-value-store.ts'
 import { type StateMachineOptions, stateMachineOptionNames } from '../stored/options.ts'
 import { LmdbStateDisk } from './lmdb-state-disk.ts'
 
+/** Options of {@link LmdbStateMachine}. */
 export interface LmdbStateMachineOptions extends StateMachineOptions {
   /**
    * Encoding of this store's snapshots. Both backends restore both. `native` copies the data file, which takes

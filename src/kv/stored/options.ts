@@ -8,6 +8,7 @@ import {
   silentObserver,
 } from '../../base/index.ts'
 
+/** Options that both key-value backends accept. */
 export interface StateMachineOptions {
   /** Name used in errors, events and metrics. Default: `state`. */
   readonly name?: string | undefined

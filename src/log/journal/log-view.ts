@@ -22,6 +22,7 @@ export interface LogView extends LogStore {
   metaKeys(): string[]
 }
 
+/** Options of {@link openLogView}. */
 export interface LogViewOptions extends FileSystemOptions {
   /** The log's name in errors. Default: `log`. */
   readonly name?: string | undefined

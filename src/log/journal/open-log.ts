@@ -22,6 +22,7 @@ import { JournalBackend } from './journal-backend.ts'
 import { emptyLogCheckpoint, recoverLogContent } from './log-content.ts'
 import { ValueFiles } from './value-files.ts'
 
+/** Options of {@link openLog}. */
 export interface OpenLogOptions extends StoredLogOptions, StoreOptions {
   /** The log's name in errors and metrics. It is not stored. Default: `log`. */
   readonly name?: string | undefined

@@ -6,6 +6,7 @@ import { cursorKey, entryKeyRange, indexOfKey } from '../records.ts'
 import { StoredLog } from '../stored-log.ts'
 import { LmdbBackend } from './lmdb-backend.ts'
 
+/** Options of {@link openLmdbLogView}. */
 export interface LmdbLogViewOptions {
   /** Name of the log within its environment. Default: `log`. */
   readonly name?: string | undefined

@@ -10,11 +10,13 @@ import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { LmdbBackend } from './lmdb-backend.ts'
 
+/** Options of {@link openLmdbLogIn}. */
 export interface LmdbLogInOptions extends StoredLogOptions {
   /** Whether to create a missing log. Default: false, so that a mistyped name does not open an empty log. */
   readonly create?: boolean | undefined
 }
 
+/** Options of {@link openLmdbLog}. */
 export interface LmdbLogOptions extends StoredLogOptions, LmdbEnvironmentOptions {
   /** Name of the log in errors and metrics. It does not affect the stored data. Default: `log`. */
   readonly name?: string | undefined

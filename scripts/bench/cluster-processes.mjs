@@ -50,6 +50,7 @@ export class Cluster {
   #directory
   #members
   #load
+  #puts = { ops: 0, failed: 0 }
 
   constructor(root, program, ports, load) {
     this.#directory = mkdtempSync(join(root, 'cluster-'))
@@ -76,9 +77,7 @@ export class Cluster {
     const before = await this.settled()
     const result = await this.#members[before.findIndex(({ leads }) => leads)].ask({ ...this.#load, seconds })
     const after = await this.settled()
-    const applied = after[0].applied - before[0].applied
-    if (this.#load.kind === 'put' && result.failed === 0 && applied !== result.ops)
-      throw new Error(`${result.ops} puts were acknowledged, but ${applied} were applied`)
+    if (this.#load.kind === 'put') this.#checkApplied(result, after[0].applied)
     const cpu = sum(after.map((status, at) => status.cpu - before[at].cpu)) / result.ops
     return { ...result, rate: result.ops / result.seconds, cpu, memory: this.#residentMebibytes() }
   }
@@ -86,6 +85,14 @@ export class Cluster {
   async stop() {
     await Promise.all(this.#members.map((member) => member.stop()))
     rmSync(this.#directory, { recursive: true })
+  }
+
+  /** Compares totals, because a put that timed out may still be applied in a later round. */
+  #checkApplied(result, applied) {
+    const [ops, failed] = [this.#puts.ops + result.ops, this.#puts.failed + result.failed]
+    this.#puts = { ops, failed }
+    if (applied < ops || applied > ops + failed)
+      throw new Error(`${ops} puts were acknowledged and ${failed} failed, but ${applied} were applied`)
   }
 
   #residentMebibytes() {

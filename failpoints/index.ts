@@ -1,4 +1,7 @@
-/** Failpoints: named locations in the code where tests can inject faults. See `docs/failpoints.md`. */
+/**
+ * Failpoints: named locations in the code where tests can inject faults. See `docs/failpoints.md`.
+ * @module holdfast/failpoints
+ */
 
 export type { FailpointCallback, FailpointReturn } from './actions.ts'
 export {

@@ -1,4 +1,8 @@
-/** The `holdfast` entry point: the log store, its errors and events, codecs and the file system interface. */
+/**
+ * The `holdfast` entry point: the log store, its errors and events, codecs and the file system interface.
+ * @module holdfast
+ */
+
 export type {
   ApplyEvent,
   ApplyFailureEvent,

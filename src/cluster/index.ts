@@ -1,4 +1,7 @@
-/** State machine replication built on etcd's raft library. See `docs/cluster.md`. */
+/**
+ * State machine replication built on etcd's raft library. See `docs/cluster.md`.
+ * @module holdfast/cluster
+ */
 
 export { IdentityMismatchError, MemberClosedError, MemberRemovedError } from '../base/index.ts'
 export type { ApplyResult, KeyValueEntry, StateDigest, WatchEvent, WatchOptions } from '../kv/index.ts'

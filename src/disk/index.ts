@@ -1,4 +1,8 @@
-/** A simulated disk for crash tests, and the model of durability behind it. See `docs/simulated-disk.md`. */
+/**
+ * A simulated disk for crash tests, and the model of durability behind it. See `docs/simulated-disk.md`.
+ * @module holdfast/disk
+ */
+
 export { Content } from './content.ts'
 export {
   type DiskChange,

@@ -1,4 +1,8 @@
-/** Key-value state machines with TTLs, on files or LMDB. See `docs/state-machine.md`. */
+/**
+ * Key-value state machines with TTLs, on files or LMDB. See `docs/state-machine.md`.
+ * @module holdfast/kv
+ */
+
 export { fileStateSites, lmdbStateSites, stateSites } from '../base/index.ts'
 export { findLimitViolation } from './core/apply.ts'
 export type { BatchCommand } from './core/check-batch.ts'

@@ -1,2 +1,6 @@
-/** Prometheus metrics through prom-client, which the application installs. See `docs/metrics.md`. */
+/**
+ * Prometheus metrics through prom-client, which the application installs. See `docs/metrics.md`.
+ * @module holdfast/metrics
+ */
+
 export { createMetrics, type MetricsOptions, type MetricsRegistry } from './create-metrics.ts'

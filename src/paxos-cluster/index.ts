@@ -1,4 +1,8 @@
-/** State machine replication built on OmniPaxos. See `docs/paxos.md`. */
+/**
+ * State machine replication built on OmniPaxos. See `docs/paxos.md`.
+ * @module holdfast/paxos-cluster
+ */
+
 export { IdentityMismatchError, MemberClosedError, MemberRemovedError } from '../base/index.ts'
 export {
   type Machine,

@@ -1,3 +1,8 @@
+/**
+ * The OmniPaxos storage contract. See `docs/paxos.md`.
+ * @module holdfast/paxos
+ */
+
 export { paxosSites } from '../base/index.ts'
 export type { Ballot } from './ballot.ts'
 export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp, PaxosOpKind } from './operations.ts'

@@ -1,4 +1,7 @@
-/** Raft storage: log entries, hard state and snapshots. See `docs/raft.md`. */
+/**
+ * Raft storage: log entries, hard state and snapshots. See `docs/raft.md`.
+ * @module holdfast/raft
+ */
 
 export { type LogId, type RaftOperation, raftOperations, raftSites } from '../base/index.ts'
 export {

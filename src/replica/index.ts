@@ -1,4 +1,8 @@
-/** Runs a state machine on any Raft or Paxos engine. See `docs/replica.md`. */
+/**
+ * Runs a state machine on any Raft or Paxos engine. See `docs/replica.md`.
+ * @module holdfast/replica
+ */
+
 export { PurgeRefusedError, type ReplicaMismatch, ReplicaMismatchError, replicaSites } from '../base/index.ts'
 export {
   type IncomingSnapshot,

@@ -1,4 +1,8 @@
-/** `holdfast/lmdb`: logs that share an LMDB environment with the application's own data. */
+/**
+ * `holdfast/lmdb`: logs that share an LMDB environment with the application's own data.
+ * @module holdfast/lmdb
+ */
+
 export * from '../../lmdb/index.ts'
 export { type LmdbLogInOptions, type LmdbLogOptions, openLmdbLog, openLmdbLogIn } from './lmdb-log.ts'
 export {

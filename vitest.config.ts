@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { plantBug } from './test/model/planted-bugs.ts'
+import { skipReporter } from './test/skip-reporter.ts'
 
 /** Path of the JSON report from which `.ci/run` counts the tests. */
 const report = process.env['HOLDFAST_TEST_REPORT']
@@ -28,7 +29,7 @@ export default defineConfig({
   test: {
     // Most tests wait for I/O. By default, two cores would run only one file at a time.
     maxWorkers: 3,
-    reporters: report === undefined ? ['default'] : ['default', ['json', { outputFile: report }]],
+    reporters: report === undefined ? ['default', skipReporter] : ['default', ['json', { outputFile: report }]],
     projects: [
       { test: { name: 'unit', include: ['test/**/*.test.ts'], testTimeout: hangsAfterMs } },
       {

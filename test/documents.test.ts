@@ -54,7 +54,7 @@ function run(code: string, directory: string) {
   return spawnSync(process.execPath, ['snippet.mjs'], { cwd: directory, encoding: 'utf8' })
 }
 
-const documents = ['README.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)]
+const documents = ['README.md', 'SECURITY.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)].filter((name) => name.endsWith('.md'))
 const runnable = documents.flatMap((name) =>
   snippets(name).map((code, at) => [`${name} ${at + 1}`, code] as const),
 )
@@ -65,6 +65,7 @@ test('finds runnable examples in the documentation', () => {
 
 /** The expected output of examples that document it. */
 const printed: Readonly<Record<string, string>> = {
+  'README.md 2': 'fast\n',
   'docs/embed.md 1': 'starting in term 0 after entry 0\nsending ack for entry 1\n',
   'docs/key-value.md 1': 'fast\nreset\nput\nexpire\n',
   'docs/log.md 1': "[ 'a', 'b', 'c' ]\n",
@@ -74,6 +75,7 @@ const printed: Readonly<Record<string, string>> = {
 
 test.for(runnable)('runs example %s', ([name, code], { skip }) => {
   skip(code.includes('openPaxosMember') && !existsSync('dist/engines/omnipaxos.wasm'), 'requires Rust')
+  skip(/\b(openMember|openKeyValue|simulate)\b/.test(code) && !existsSync('dist/engines/etcd-raft.wasm'), 'requires Go')
   const { status, stdout, stderr } = run(code, userProject())
   expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed[name] ?? stdout, stderr: '' })
 })

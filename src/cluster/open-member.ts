@@ -45,7 +45,7 @@ export interface MemberOptions<C, R> extends MemberTuning {
   readonly cluster?: string | undefined
   /** Transport between members. Default: TCP without TLS, which is safe only on a trusted network. */
   readonly transport?: Transport | undefined
-  /** Opens the store even where locks are not supported. You must then ensure a single owner. Default: false. */
+  /** Opens the store even where locks are unsupported. You must ensure a single owner. Default: false. */
   readonly allowUnlocked?: boolean | undefined
   /** Called when the member stops after a fatal error. Default: emits a process warning. */
   readonly onFailed?: ((error: unknown) => void) | undefined

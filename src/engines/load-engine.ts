@@ -1,8 +1,7 @@
 /** Loads the WebAssembly modules that `scripts/build-engines.mjs` produces. */
 import { readFile } from 'node:fs/promises'
-import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { FeatureDisabledError } from '../base/index.ts'
+import { FeatureDisabledError, resolveInstalled } from '../base/index.ts'
 
 /** Subset of the WebAssembly API, which Node's type definitions do not include. */
 interface WebAssemblyApi {
@@ -29,10 +28,10 @@ export async function loadEngine(name: string, toolchain: string): Promise<Creat
 }
 
 async function compile(name: string, toolchain: string): Promise<object> {
-  const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
+  const root = dirname(resolveInstalled('holdfast/package.json'))
   const file = join(root, `dist/engines/${name}.wasm`)
   const bytes = await readFile(file).catch((cause) => {
-    const message = `Cannot start the ${name} engine: failed to read ${file}. Install ${toolchain} and run \`npm run build\``
+    const message = `Cannot start the ${name} engine: failed to read ${file}. Install ${toolchain} and rebuild or reinstall Holdfast`
     throw new FeatureDisabledError(name, message, { cause })
   })
   return await WebAssembly.compile(bytes)

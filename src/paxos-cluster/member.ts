@@ -28,6 +28,8 @@ export interface PaxosMemberOptions<C, R> extends ReplicaTuning {
   readonly electionTimeoutMs?: number | undefined
   /** Receives structured events. Default: emits a process warning for errors, at most every 10 seconds. */
   readonly onEvent?: ((event: PaxosMemberEvent) => void) | undefined
+  /** Opens the store even where locks are unsupported. You must ensure a single owner. Default: false. */
+  readonly allowUnlocked?: boolean | undefined
   /** Called when the member stops after a fatal error. Default: emits a process warning. */
   readonly onFailed?: ((error: unknown) => void) | undefined
 }

@@ -41,6 +41,7 @@ const optionNames = [
   'electionTimeoutMs',
   'onEvent',
   'onFailed',
+  'allowUnlocked',
 ]
 
 /**
@@ -60,7 +61,7 @@ export async function openPaxosMember<C, R>(options: PaxosMemberOptions<C, R>): 
   const machine = toStateMachine(options.machine)
   const { observer, failpoints } = resolveReplicaTuning(options)
   const name = `${cluster}-${options.id}`
-  const storage = PaxosStorage.open(options.directory, { name, observer, failpoints, entryCodec: bytesCodec })
+  const storage = PaxosStorage.open(options.directory, { name, observer, failpoints, allowUnlocked: options.allowUnlocked, entryCodec: bytesCodec })
   let timer: NodeJS.Timeout | undefined
   const runner = await startPaxosRunner({
     ...options,

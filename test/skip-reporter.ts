@@ -1,0 +1,17 @@
+import { existsSync } from 'node:fs'
+import type { Reporter } from 'vitest/node'
+import { isStraceMissing } from './disk/strace.ts'
+
+/** Ends a run that skipped tests with the missing tools, which the default reporter does not name. */
+export const skipReporter: Reporter = {
+  onTestRunEnd(modules) {
+    if (modules.every(({ children }) => children.allTests('skipped').next().done)) return
+    const notes = [
+      !existsSync('dist/engines/etcd-raft.wasm') && 'Skipped the tests of the Raft engine, which need Go.',
+      !existsSync('dist/engines/omnipaxos.wasm') && 'Skipped the tests of the Paxos engine, which need Rust.',
+      isStraceMissing && 'Skipped the tests of system calls, which need strace.',
+      process.getuid?.() !== 0 && 'Skipped the tests that need root privileges.',
+    ]
+    for (const note of notes) if (note) process.stdout.write(`${note}\n`)
+  },
+}

@@ -8,15 +8,11 @@ import { Bootstrap } from './bootstrap.ts'
 import { decodeGreeting, encodeGreeting, type Greeting, greetingVersions } from './greeting.ts'
 import type { MemberContext } from './member-context.ts'
 import { hasQuorum } from './membership.ts'
+import { decodeMessage, encodeMessage, type MessageKind, type ReceivedMessage } from './message.ts'
 import { checkPeer } from './peer-check.ts'
 import { PeerRecords } from './peer-records.ts'
 
-const messageKinds = ['raft', 'proposal', 'greeting', 'transfer', 'snapshot'] as const
-const runIdBytes = 6
-const headerBytes = 1 + runIdBytes
 const maxGreetingIntervalTicks = 5
-
-type MessageKind = (typeof messageKinds)[number]
 
 /** An admitted run of a peer. */
 interface Contact {
@@ -83,20 +79,16 @@ export class Peers {
   }
 
   frame(kind: MessageKind, body: Uint8Array): Uint8Array {
-    const message = Buffer.allocUnsafe(headerBytes + body.length)
-    message[0] = messageKinds.indexOf(kind)
-    message.writeUIntBE(this.#context.identity.runId, 1, runIdBytes)
-    message.set(body, headerBytes)
-    return message
+    return encodeMessage({ kind, runId: this.#context.identity.runId, body })
   }
 
   /** Returns the parts of a message if its sender is admitted. Throws like {@link checkPeer}. */
-  receive(from: number, bytes: Uint8Array): { kind: MessageKind | undefined; body: Buffer } | undefined {
-    if (bytes.length < headerBytes) return undefined
-    const message = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-    const [kind, body] = [messageKinds[message.readUInt8(0)], message.subarray(headerBytes)]
+  receive(from: number, bytes: Uint8Array): ReceivedMessage | undefined {
+    const message = decodeMessage(bytes)
+    if (message === undefined) return undefined
+    const { kind, runId, body } = message
     if (kind === 'greeting') this.#onGreeting(from, decodeGreeting(body))
-    if (this.report(from)?.runIds[0] === message.readUIntBE(1, runIdBytes)) return { kind, body }
+    if (this.report(from)?.runIds[0] === runId) return message
     if (!this.#answered.has(from)) this.greet(from, true)
     this.#answered.add(from)
     return undefined

@@ -1,0 +1,33 @@
+/** The format of messages between Raft members: a kind, the id of the sender's run, and a body. */
+
+const messageKinds = ['raft', 'proposal', 'greeting', 'transfer', 'snapshot'] as const
+const runIdBytes = 6
+const headerBytes = 1 + runIdBytes
+
+export type MessageKind = (typeof messageKinds)[number]
+
+export interface ReceivedMessage {
+  /** `undefined` for a kind that only a later release knows. */
+  readonly kind: MessageKind | undefined
+  readonly runId: number
+  readonly body: Buffer
+}
+
+export function encodeMessage({ kind, runId, body }: { kind: MessageKind; runId: number; body: Uint8Array }): Uint8Array {
+  const message = Buffer.allocUnsafe(headerBytes + body.length)
+  message[0] = messageKinds.indexOf(kind)
+  message.writeUIntBE(runId, 1, runIdBytes)
+  message.set(body, headerBytes)
+  return message
+}
+
+/** Returns `undefined` if the header is incomplete. The body is a view of `bytes`. */
+export function decodeMessage(bytes: Uint8Array): ReceivedMessage | undefined {
+  if (bytes.length < headerBytes) return undefined
+  const message = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  return {
+    kind: messageKinds[message.readUInt8(0)],
+    runId: message.readUIntBE(1, runIdBytes),
+    body: message.subarray(headerBytes),
+  }
+}

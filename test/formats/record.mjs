@@ -1,0 +1,119 @@
+/**
+ * Records the stored and wire formats of the current build in test/formats/fixtures/NAME.json.gz.
+ * Usage: npm run build && node test/formats/record.mjs NAME
+ */
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { encodeGreeting, greetingVersions } from '../../dist/src/cluster/greeting.js'
+import { openKeyValue } from '../../dist/src/cluster/index.js'
+import { encodeMessage } from '../../dist/src/cluster/message.js'
+import { openLog } from '../../dist/src/index.js'
+import { openLmdbLog } from '../../dist/src/log/lmdb/index.js'
+import { openPaxosMember } from '../../dist/src/paxos-cluster/index.js'
+import { encodePacket } from '../../dist/src/paxos-cluster/packet.js'
+import { encodeEnvelope, stampEnvelope } from '../../dist/src/replica/envelope.js'
+import { MemoryNetwork } from '../../dist/src/simulation/index.js'
+import { encodeHandshake } from '../../dist/src/transport/handshake.js'
+
+function recordLog(log) {
+  for (let index = 0; index < 100; index++) {
+    log.commit([{ kind: 'append', entries: [Buffer.alloc(100, index === 50 ? 'stale' : index)] }])
+    if (index === 50) log.commit([{ kind: 'replaceSuffix', from: 50, entries: [Buffer.alloc(100, 50)] }])
+  }
+  log.commit([
+    { kind: 'trim', upTo: 10 },
+    { kind: 'setMeta', key: 'small', value: Buffer.from('vote') },
+    { kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, 'large') },
+  ])
+  log.close()
+}
+
+async function recordKeyValue(backend) {
+  const transport = new MemoryNetwork().transport()
+  const member = { directory: `raft-${backend}`, id: 1, members: { 1: 'a:1' }, create: 'if-cluster-is-new' }
+  const kv = await openKeyValue({ ...member, backend, transport, clock: 'uptime' })
+  await kv.put('in-snapshot', 'a', { idempotencyKey: 'first' })
+  await kv.put('deleted', 'b')
+  await kv.put('expiring', 'c', { ttlMs: 3_600_000 })
+  await kv.member.snapshot()
+  await kv.store.checkpoint()
+  await kv.delete('deleted')
+  await kv.compareAndSwap('in-log', null, 'd')
+  await kv.touch('expiring', 7_200_000)
+  await kv.close()
+}
+
+async function recordPaxos() {
+  const network = new MemoryNetwork()
+  const open = (id) => {
+    const [directory, commands] = [`paxos-${id}`, []]
+    openLog(directory, { create: true }).close()
+    const machine = {
+      apply: (command) => commands.push(command),
+      save: () => [Buffer.from(JSON.stringify(commands))],
+      load: () => Promise.reject(new Error('a new member has no snapshot')),
+    }
+    return openPaxosMember({ directory, id, members: { 1: 'a:1', 2: 'b:1' }, machine, transport: network.transport() })
+  }
+  const members = await Promise.all([1, 2].map(open))
+  await members[0].propose('in-snapshot')
+  await members[0].snapshot()
+  await members[0].propose({ in: ['log', 1.5] })
+  await Promise.all(members.map((member) => member.close()))
+}
+
+/** Gives each field a different value, so that a change of their order is noticed. */
+const numbered = (names) => Object.fromEntries(names.split(' ').map((name, at) => [name, at + 1]))
+
+function recordWire() {
+  const payload = Buffer.from('payload')
+  const samples = []
+  const add = (format, value, encode) => samples.push({ format, value, hex: Buffer.from(encode(value)).toString('hex') })
+  const hello = { cluster: 'c', address: 'a:1', processId: 'p', ...numbered('from to membershipIndex snapshotBytes') }
+  add('hello', hello, encodeHandshake)
+  add('reply', { processId: 'p', received: 7 }, encodeHandshake)
+  const greeting = {
+    ...numbered('storageId starts startTerm startIndex membershipIndex applied appliedTerm ping pong'),
+    ...{ ...greetingVersions, runIds: [9], clusterId: 'c', isAvailable: true, wantsReply: false, standing: 'voter' },
+    record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
+  }
+  add('greeting', greeting, encodeGreeting)
+  for (const kind of ['raft', 'proposal', 'greeting', 'transfer', 'snapshot'])
+    add('message', { kind, runId: 2 ** 40 + 1, body: payload }, encodeMessage)
+  const packet = numbered(
+    'storageId configurationId fingerprint decidedIndex coveredIndex trimmedIndex senderEpoch receiverEpoch sequence acknowledged',
+  )
+  for (const kind of ['status', 'heartbeat', 'snapshotRequest', 'fragment', 'paxos', 'proposal'])
+    add('packet', { kind, ...packet, payload }, encodePacket)
+  const header = numbered('time minVersion agreedVersion maxVersion member session ackedBelow sequence baseIndex')
+  const proposals = [{ payload }, { payload, key: '0123456789abcdef' }]
+  add('envelope', { ...header, isConfig: false, proposals }, (envelope) => {
+    const bytes = encodeEnvelope(envelope)
+    stampEnvelope(bytes, envelope)
+    return bytes
+  })
+  writeFileSync('wire.json', JSON.stringify(samples))
+}
+
+const [name] = process.argv.slice(2)
+if (name === undefined) throw new Error('Usage: node test/formats/record.mjs NAME')
+const root = mkdtempSync(join(tmpdir(), 'holdfast-formats-'))
+process.chdir(root)
+try {
+  recordLog(openLog('log', { create: true, segmentBytes: 4096 }))
+  recordLog(openLmdbLog('lmdb-log', { create: true }))
+  await recordKeyValue('file')
+  await recordKeyValue('lmdb')
+  await recordPaxos()
+  recordWire()
+  execFileSync(process.execPath, [join(import.meta.dirname, '../../dist/src/cli/main.js'), 'backup', 'raft-file', 'backup'])
+  const paths = readdirSync('.', { recursive: true }).filter((path) => !path.endsWith('lock.mdb'))
+  const files = paths.sort().map((path) => [path, statSync(path).isFile() ? readFileSync(path, 'base64') : null])
+  // Never overwrite a fixture: it stands for the data that users of that version have.
+  writeFileSync(join(import.meta.dirname, `fixtures/${name}.json.gz`), gzipSync(JSON.stringify(files)), { flag: 'wx' })
+} finally {
+  rmSync(root, { recursive: true })
+}

@@ -29,7 +29,8 @@ export default defineConfig({
   test: {
     // Most tests wait for I/O. By default, two cores would run only one file at a time.
     maxWorkers: 3,
-    reporters: report === undefined ? ['default', skipReporter] : ['default', ['json', { outputFile: report }]],
+    reporters:
+      report === undefined ? ['default', skipReporter] : ['default', ['json', { outputFile: report }]],
     projects: [
       { test: { name: 'unit', include: ['test/**/*.test.ts'], testTimeout: hangsAfterMs } },
       {

@@ -54,7 +54,11 @@ function run(code: string, directory: string) {
   return spawnSync(process.execPath, ['snippet.mjs'], { cwd: directory, encoding: 'utf8' })
 }
 
-const documents = ['README.md', 'SECURITY.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)].filter((name) => name.endsWith('.md'))
+const documents = [
+  'README.md',
+  'SECURITY.md',
+  ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`),
+].filter((name) => name.endsWith('.md'))
 const runnable = documents.flatMap((name) =>
   snippets(name).map((code, at) => [`${name} ${at + 1}`, code] as const),
 )
@@ -75,7 +79,10 @@ const printed: Readonly<Record<string, string>> = {
 
 test.for(runnable)('runs example %s', ([name, code], { skip }) => {
   skip(code.includes('openPaxosMember') && !existsSync('dist/engines/omnipaxos.wasm'), 'requires Rust')
-  skip(/\b(openMember|openKeyValue|simulate)\b/.test(code) && !existsSync('dist/engines/etcd-raft.wasm'), 'requires Go')
+  skip(
+    /\b(openMember|openKeyValue|simulate)\b/.test(code) && !existsSync('dist/engines/etcd-raft.wasm'),
+    'requires Go',
+  )
   const { status, stdout, stderr } = run(code, userProject())
   expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed[name] ?? stdout, stderr: '' })
 })

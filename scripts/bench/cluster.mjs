@@ -16,7 +16,12 @@ export const loads = {
   'put-64k': { title: '64 KiB puts, 16 clients', kind: 'put', clients: 16, bytes: 2 ** 16, keys: 64 },
   'put-1m': { title: '1 MiB puts, 4 clients', kind: 'put', clients: 4, bytes: 2 ** 20, keys: 4 },
 }
-export const libraries = { holdfast: 'Holdfast Raft', hashicorp: 'hashicorp/raft', dragonboat: 'dragonboat', paxos: 'Holdfast Paxos' }
+export const libraries = {
+  holdfast: 'Holdfast Raft',
+  hashicorp: 'hashicorp/raft',
+  dragonboat: 'dragonboat',
+  paxos: 'Holdfast Paxos',
+}
 /** Paxos runs only these loads, which keeps a full run under four minutes. */
 const paxosLoads = ['put-1', 'put-64', 'put-1000', 'read-64']
 const warmRounds = 3
@@ -25,7 +30,8 @@ const roundSeconds = 1
 /** Returns the command that starts a member, building it if necessary. */
 function programOf(library) {
   const here = import.meta.dirname
-  if (library === 'holdfast' || library === 'paxos') return [process.execPath, join(here, 'cluster-member.mjs'), library]
+  if (library === 'holdfast' || library === 'paxos')
+    return [process.execPath, join(here, 'cluster-member.mjs'), library]
   const program = join(here, '../../node_modules/.cache/raft-peers', library)
   const args = ['build', '-buildvcs=false', '-o', program, `./${library}`]
   try {
@@ -94,6 +100,8 @@ export async function benchCluster(root, { loadNames, libraryNames, warmUpSecond
     const bars = runs.map((run) => ({ label: run.name, value: warmFigure(run, 'rate') }))
     panels.push({ title: load.title, bars })
   }
-  print(`\nWarm figures are medians of ${warmRounds} rounds of ${roundSeconds} s, after a warm-up of ${warmUpSeconds} s.`)
+  print(
+    `\nWarm figures are medians of ${warmRounds} rounds of ${roundSeconds} s, after a warm-up of ${warmUpSeconds} s.`,
+  )
   return barChart('Operations per second on three members, warm. Each load has its own scale.', panels)
 }

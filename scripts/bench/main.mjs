@@ -259,16 +259,21 @@ async function length() {
 }
 
 const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
-const setup = (
+const setup =
   `holdfast ${version}, Node ${process.version}, ${availableParallelism()} cores (${cpus()[0]?.model}), file system 0x${statfsSync(root).type.toString(16)}` +
-    `${slowerBy > 0 ? `, ${slowerBy} µs added per flush` : ''}`
-)
+  `${slowerBy > 0 ? `, ${slowerBy} µs added per flush` : ''}`
 print(`${setup}\n`)
 try {
   const node = () =>
     benchNode(root, { seconds: Number(options.seconds), rounds: Number(options.rounds) / 2, print })
   const state = () => benchLargeState(root, { mebibytes: Number(options.mebibytes), print })
-  const cluster = () => benchCluster(root, { loadNames: options.load, libraryNames: options.library, warmUpSeconds: Number(options['warm-up']), print })
+  const cluster = () =>
+    benchCluster(root, {
+      loadNames: options.load,
+      libraryNames: options.library,
+      warmUpSeconds: Number(options['warm-up']),
+      print,
+    })
   const parts = { commits, group, server, length, node, state, cluster }
   for (const part of options.part) {
     printed.length = 0

@@ -7,7 +7,10 @@ const root = join(import.meta.dirname, '../..')
 function replaceSection(page, name, text) {
   const section = new RegExp(`(?<=<!-- bench:${name} -->\n).*?(?=<!-- /bench -->)`, 's')
   const path = join(root, page)
-  writeFileSync(path, readFileSync(path, 'utf8').replace(section, () => `\n${text}\n\n`))
+  writeFileSync(
+    path,
+    readFileSync(path, 'utf8').replace(section, () => `\n${text}\n\n`),
+  )
 }
 
 /** Writes the output of one part of the benchmark, and its chart if it has one, into the documentation. */

@@ -13,7 +13,15 @@ export interface ReceivedMessage {
   readonly body: Buffer
 }
 
-export function encodeMessage({ kind, runId, body }: { kind: MessageKind; runId: number; body: Uint8Array }): Uint8Array {
+export function encodeMessage({
+  kind,
+  runId,
+  body,
+}: {
+  kind: MessageKind
+  runId: number
+  body: Uint8Array
+}): Uint8Array {
   const message = Buffer.allocUnsafe(headerBytes + body.length)
   message[0] = messageKinds.indexOf(kind)
   message.writeUIntBE(runId, 1, runIdBytes)

@@ -128,7 +128,14 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
   if ('machine' in options)
     throw new InvalidArgumentError('machine', 'Unknown option "machine". To run your own, use openMember')
   const Store = backend === 'file' ? FileStateMachine : LmdbStateMachine
-  const storeOptions = { name: `${cluster}-${id}`, isTtlEnabled, snapshotFormat, observer, failpoints, allowUnlocked }
+  const storeOptions = {
+    name: `${cluster}-${id}`,
+    isTtlEnabled,
+    snapshotFormat,
+    observer,
+    failpoints,
+    allowUnlocked,
+  }
   const machine = new Store(join(directory, 'state'), storeOptions)
   return new ReplicatedKeyValue(await openMember({ ...memberOptions, machine }), machine)
 }

@@ -187,7 +187,13 @@ function openStorage<C, R>(
   name: string,
 ): RaftStorage {
   try {
-    return RaftStorage.open(directory, { name, observer, failpoints, allowUnlocked, create: create !== undefined })
+    return RaftStorage.open(directory, {
+      name,
+      observer,
+      failpoints,
+      allowUnlocked,
+      create: create !== undefined,
+    })
   } catch (error) {
     if (!(error instanceof LogNotFoundError)) throw error
     // The store's advice names its own option, which members do not accept.

@@ -61,7 +61,13 @@ export async function openPaxosMember<C, R>(options: PaxosMemberOptions<C, R>): 
   const machine = toStateMachine(options.machine)
   const { observer, failpoints } = resolveReplicaTuning(options)
   const name = `${cluster}-${options.id}`
-  const storage = PaxosStorage.open(options.directory, { name, observer, failpoints, allowUnlocked: options.allowUnlocked, entryCodec: bytesCodec })
+  const storage = PaxosStorage.open(options.directory, {
+    name,
+    observer,
+    failpoints,
+    allowUnlocked: options.allowUnlocked,
+    entryCodec: bytesCodec,
+  })
   let timer: NodeJS.Timeout | undefined
   const runner = await startPaxosRunner({
     ...options,

@@ -26,7 +26,9 @@ const timeoutMs = 100_000
 /** Extracts one file or directory of a fixture, and returns its path. */
 function extract(fixture: string, name: string): string {
   const root = temporaryDirectory()
-  const files: [string, string | null][] = JSON.parse(String(gunzipSync(readFileSync(join(fixtures, fixture)))))
+  const files: [string, string | null][] = JSON.parse(
+    String(gunzipSync(readFileSync(join(fixtures, fixture)))),
+  )
   for (const [path, content] of files) {
     if (path.split('/')[0] !== name) continue
     if (content === null) mkdirSync(join(root, path))
@@ -55,7 +57,12 @@ async function expectRecordedKeys(directory: string, backend: 'file' | 'lmdb'): 
   })
   await kv.put('new', 'e')
   const { entries } = await kv.scan({})
-  expect(entries.map(({ key, value }) => `${key}=${value}`)).toEqual(['expiring=c', 'in-log=d', 'in-snapshot=a', 'new=e'])
+  expect(entries.map(({ key, value }) => `${key}=${value}`)).toEqual([
+    'expiring=c',
+    'in-log=d',
+    'in-snapshot=a',
+    'new=e',
+  ])
   expect(entries[0]?.expireAt).toBeGreaterThanOrEqual(7_200_000)
 }
 
@@ -89,7 +96,13 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
 
   engineTest('restores the backup', async () => {
     const directory = join(temporaryDirectory(), 'restored')
-    execFileSync(process.execPath, ['dist/src/cli/main.js', 'restore', extract(fixture, 'backup'), directory, '--new-cluster'])
+    execFileSync(process.execPath, [
+      'dist/src/cli/main.js',
+      'restore',
+      extract(fixture, 'backup'),
+      directory,
+      '--new-cluster',
+    ])
     await expectRecordedKeys(directory, 'file')
   })
 

@@ -56,7 +56,13 @@ async function recordPaxos() {
       save: () => [Buffer.from(JSON.stringify(commands))],
       load: () => Promise.reject(new Error('a new member has no snapshot')),
     }
-    return openPaxosMember({ directory, id, members: { 1: 'a:1', 2: 'b:1' }, machine, transport: network.transport() })
+    return openPaxosMember({
+      directory,
+      id,
+      members: { 1: 'a:1', 2: 'b:1' },
+      machine,
+      transport: network.transport(),
+    })
   }
   const members = await Promise.all([1, 2].map(open))
   await members[0].propose('in-snapshot')
@@ -71,13 +77,26 @@ const numbered = (names) => Object.fromEntries(names.split(' ').map((name, at) =
 function recordWire() {
   const payload = Buffer.from('payload')
   const samples = []
-  const add = (format, value, encode) => samples.push({ format, value, hex: Buffer.from(encode(value)).toString('hex') })
-  const hello = { cluster: 'c', address: 'a:1', processId: 'p', ...numbered('from to membershipIndex snapshotBytes') }
+  const add = (format, value, encode) =>
+    samples.push({ format, value, hex: Buffer.from(encode(value)).toString('hex') })
+  const hello = {
+    cluster: 'c',
+    address: 'a:1',
+    processId: 'p',
+    ...numbered('from to membershipIndex snapshotBytes'),
+  }
   add('hello', hello, encodeHandshake)
   add('reply', { processId: 'p', received: 7 }, encodeHandshake)
   const greeting = {
     ...numbered('storageId starts startTerm startIndex membershipIndex applied appliedTerm ping pong'),
-    ...{ ...greetingVersions, runIds: [9], clusterId: 'c', isAvailable: true, wantsReply: false, standing: 'voter' },
+    ...{
+      ...greetingVersions,
+      runIds: [9],
+      clusterId: 'c',
+      isAvailable: true,
+      wantsReply: false,
+      standing: 'voter',
+    },
     record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
   }
   add('greeting', greeting, encodeGreeting)
@@ -88,7 +107,9 @@ function recordWire() {
   )
   for (const kind of ['status', 'heartbeat', 'snapshotRequest', 'fragment', 'paxos', 'proposal'])
     add('packet', { kind, ...packet, payload }, encodePacket)
-  const header = numbered('time minVersion agreedVersion maxVersion member session ackedBelow sequence baseIndex')
+  const header = numbered(
+    'time minVersion agreedVersion maxVersion member session ackedBelow sequence baseIndex',
+  )
   const proposals = [{ payload }, { payload, key: '0123456789abcdef' }]
   add('envelope', { ...header, isConfig: false, proposals }, (envelope) => {
     const bytes = encodeEnvelope(envelope)
@@ -109,11 +130,20 @@ try {
   await recordKeyValue('lmdb')
   await recordPaxos()
   recordWire()
-  execFileSync(process.execPath, [join(import.meta.dirname, '../../dist/src/cli/main.js'), 'backup', 'raft-file', 'backup'])
+  execFileSync(process.execPath, [
+    join(import.meta.dirname, '../../dist/src/cli/main.js'),
+    'backup',
+    'raft-file',
+    'backup',
+  ])
   const paths = readdirSync('.', { recursive: true }).filter((path) => !path.endsWith('lock.mdb'))
-  const files = paths.sort().map((path) => [path, statSync(path).isFile() ? readFileSync(path, 'base64') : null])
+  const files = paths
+    .sort()
+    .map((path) => [path, statSync(path).isFile() ? readFileSync(path, 'base64') : null])
   // Never overwrite a fixture: it stands for the data that users of that version have.
-  writeFileSync(join(import.meta.dirname, `fixtures/${name}.json.gz`), gzipSync(JSON.stringify(files)), { flag: 'wx' })
+  writeFileSync(join(import.meta.dirname, `fixtures/${name}.json.gz`), gzipSync(JSON.stringify(files)), {
+    flag: 'wx',
+  })
 } finally {
   rmSync(root, { recursive: true })
 }

@@ -47,9 +47,9 @@ const decoders: Record<string, (bytes: Buffer) => unknown> = {
   envelope: (bytes) => decodeEnvelope(bytes, 'log'),
 }
 
-async function expectRecordedKeys(directory: string, backend: 'file' | 'lmdb'): Promise<void> {
+async function expectRecordedKeys(directory: string, backend: 'file' | 'lmdb', cluster?: string): Promise<void> {
   const member = { directory, id: 1, members: { 1: 'a:1' }, transport: new MemoryNetwork().transport() }
-  const kv = await openKeyValue({ ...member, backend, clock: 'uptime', timeoutMs })
+  const kv = await openKeyValue({ ...member, backend, cluster, clock: 'uptime', timeoutMs })
   onTestFinished(() => kv.close())
   // The stored idempotency key must suppress this write.
   await kv.put('in-snapshot', 'again', { idempotencyKey: 'first' }).catch((error) => {
@@ -103,7 +103,7 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
       directory,
       '--new-cluster',
     ])
-    await expectRecordedKeys(directory, 'file')
+    await expectRecordedKeys(directory, 'file', 'restored')
   })
 
   paxosTest('restarts a Paxos cluster', async () => {

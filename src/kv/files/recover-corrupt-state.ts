@@ -2,7 +2,7 @@ import { CorruptionError } from '../../base/index.ts'
 import { salvageJournal } from '../../journal/index.ts'
 import { replayBatch } from './batch-record.ts'
 import { MemoryState } from './memory-state.ts'
-import { type StateRecoveryContext } from './recover-state.ts'
+import type { StateRecoveryContext } from './recover-state.ts'
 import { decodeRecoveryPoint, type RecoveryPoint } from './recovery-point.ts'
 
 /**

@@ -16,7 +16,7 @@ import {
 import { flushDirectorySync, makeDirectoryDurable, OwnerLock, Path } from '../../files/index.ts'
 import { listSegments } from '../../journal/index.ts'
 import type { BackendRecovery, FlushBatch, PinnedState, RecoverOptions, StateDisk } from '../backend.ts'
-import { type AppliedState, type ExpiryEntry, type Row, type StoredCounts } from '../core/values.ts'
+import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
 import { StateIdentityMismatchError } from '../errors.ts'
 import { discardPreparedCurrent, generationName, listGenerations, readCurrent } from './current-file.ts'
 import { type GenerationContext, LmdbGeneration } from './generation.ts'

@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
 import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../src/index.ts'
-import { encodeCommand, FileStateMachine } from '../../src/kv/index.ts'
+import { type Command, decodeCommand, encodeCommand, FileStateMachine } from '../../src/kv/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
 import { paxosLog, Replica, type ReplicaLog, raftLog, type StateMachine } from '../../src/replica/index.ts'
@@ -32,13 +32,13 @@ function entryAt(index: number, label = 'value'): Uint8Array {
   return replicaEntry(index, puts)
 }
 
-type CountingMachine = StateMachine<unknown, unknown> & { size(): { readonly keys: number } }
+type CountingMachine = StateMachine<Command, unknown> & { size(): { readonly keys: number } }
 
 /** Counts commands. As a database it always opens empty, like that of a node restored without it. */
 function countingMachine(isDatabase: boolean): CountingMachine {
   let keys = 0
   return {
-    codec: bytesCodec,
+    codec: { encode: encodeCommand, decode: decodeCommand },
     disk: isDatabase ? { open: () => ({ index: 0, term: 0, time: 0 }), sync() {}, close() {} } : undefined,
     applyBatch: (commands) => commands.map(() => ++keys),
     snapshot: () => ({ data: [Buffer.from(`${keys}`)] }),
@@ -55,7 +55,7 @@ export class TestedNode {
   readonly #replicaLog: ReplicaLog
   readonly #snapshots: SnapshotStore
   readonly #machine: CountingMachine | undefined
-  #replica: Replica<unknown, unknown> | undefined
+  #replica: Replica<Command, unknown> | undefined
   #term = 0
   #snapshotIndex = 0
 

@@ -48,7 +48,7 @@ function summary() {
 
 while (totals.seeds < Number(values.seeds) && !(values.bail && totals.failures > 0)) {
   if (totals.seeds > 0 && totals.seeds % 250 === 0) console.error(JSON.stringify(summary()))
- const seed = Number(values.seed) + totals.seeds++
+  const seed = Number(values.seed) + totals.seeds++
   const name = names[seed % names.length]
   try {
     for (const [key, count] of Object.entries(await run(name, seed))) totals[key] = (totals[key] ?? 0) + count

@@ -16,7 +16,8 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
   const durationSteps = dice.integer(150, dice.pick([300, 300, 600]))
   const scenarios = [...workload, ...faults.map((fault) => faultScenarios[fault])]
-  const schedule = { seed,
+  const schedule = {
+    seed,
     members,
     tuning: {
       timeoutMs: dice.pick([2000, 4000]),

@@ -15,7 +15,7 @@ export class LeaderMonitor {
   readonly #entries = new Set<string>()
   #checkedIndex = 0
   readonly #corruptSends = new Set<string>()
- readonly #connected = new Set<number>()
+  readonly #connected = new Set<number>()
   /** The followers that have received a snapshot in this term, and have been connected ever since. */
   readonly #snapshotIndexes = new Map<number, number>()
 
@@ -27,8 +27,13 @@ export class LeaderMonitor {
   record(event: MemberEvent, storage: RaftStorage): void {
     if (event.kind === 'leader') this.#recordLeader(event.leader, event.term)
     if (event.kind === 'snapshot-sent' && !event.error) this.#checkRetention(event.peer, event.index, storage)
-    if (event.kind === 'snapshot-sent' && event.error instanceof SnapshotError && event.error.kind === 'corrupt') this.#recordCorruptSend(event.peer, event.error)
- if (event.kind !== 'connection') return
+    if (
+      event.kind === 'snapshot-sent' &&
+      event.error instanceof SnapshotError &&
+      event.error.kind === 'corrupt'
+    )
+      this.#recordCorruptSend(event.peer, event.error)
+    if (event.kind !== 'connection') return
     this.#snapshotIndexes.delete(event.peer)
     if (event.isConnected) this.#connected.add(event.peer)
     else this.#connected.delete(event.peer)

@@ -1,5 +1,5 @@
 /** One run of a member's process: the real member, journal and snapshot store on the host's simulated disk. */
-import { dirname } from 'node:path'
+import { resolve } from 'node:path'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { messageOf, ReplicaMismatchError, replicaSites, SnapshotError } from '../base/index.ts'
 import {
@@ -39,6 +39,7 @@ const tickMs = stepMs * stepsPerTick
 /** Long enough for the member to move its writes off the event loop, where they can be delayed and hung. */
 const slowFlushMs = 3
 const restartSteps = 20
+const logPrefix = resolve(storeDirectory, 'segment-')
 const mutatingCalls = new Set(['write', 'fsync', 'ftruncate', 'mkdir', 'rmdir', 'unlink', 'rename'])
 
 export class MemberProcess {
@@ -95,7 +96,8 @@ export class MemberProcess {
     for (const { name, deadlineTick } of this.#calls)
       if (this.#ticks > deadlineTick)
         host.world.history.fail(`${name} on member ${host.id} ignored its timeout`)
-    if (!host.has('hung disk') && !host.has('hung log') && (!host.has('slow disk') || host.dice.chance(0.15))) disk.resume()
+    if (!host.has('hung disk') && !host.has('hung log') && (!host.has('slow disk') || host.dice.chance(0.15)))
+      disk.resume()
     disk.advanceTime(stepMs)
     if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
     if (this.serving && this.storage && !this.hasSeenDiskError) this.monitor.checkRetries(this.storage)
@@ -240,7 +242,8 @@ export class MemberProcess {
     const host = this.#host
     if (this.#isAlive && mutatingCalls.has(syscall)) this.#crashIfDue(1)
     if (!this.#isAlive) return { kind: 'hang' }
-    const isSlow = host.has('slow disk') || host.has('hung disk') || (host.has('hung log') && dirname(path) === storeDirectory)
+    const isSlow =
+      host.has('slow disk') || host.has('hung disk') || (host.has('hung log') && path.startsWith(logPrefix))
     if (syscall === 'fsync' && (isSlow || !this.#hasFastDisk)) this.#nowMs += slowFlushMs
     const isFull = syscall === 'write' && host.has('full disk')
     if (isFull || (syscall === 'fsync' && host.has('failing disk') && host.dice.chance(0.3))) {

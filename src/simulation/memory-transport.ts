@@ -30,8 +30,8 @@ export class MemoryTransport implements Transport {
   /** The addresses to dial: those of the members and the guests. */
   readonly #addresses = new Map<number, string>()
   /** The functions that fail the incoming snapshot transfers. */
- readonly #transfers = new Set<(error: Error) => void>()
- #membershipIndex = 0
+  readonly #transfers = new Set<(error: Error) => void>()
+  #membershipIndex = 0
   #isClosed = false
   /** Both fields are assigned by {@link start}, which must be called first. */
   self!: TransportMember
@@ -73,26 +73,28 @@ export class MemoryTransport implements Transport {
     const peer = this.#listenerOf(to)
     if (peer === undefined || !this.#handshake(peer)) throw new Error(`Member ${to} is unreachable`)
     const transfer = async (): Promise<void> => {
-    await this.#traverse(peer)
-    const incoming = await peer.#receiver.snapshot(this.self.id, Buffer.from(message), bytes)
-    for await (const chunk of read(incoming.offset)) {
       await this.#traverse(peer)
-      await incoming.write(Buffer.from(chunk))
+      const incoming = await peer.#receiver.snapshot(this.self.id, Buffer.from(message), bytes)
+      for await (const chunk of read(incoming.offset)) {
+        await this.#traverse(peer)
+        await incoming.write(Buffer.from(chunk))
+      }
+      await incoming.finish()
+      await peer.#traverse(this)
     }
-    await incoming.finish()
-    await peer.#traverse(this)
-  }
     // The receiver may never return, for example if it crashes while its disk hangs.
     await new Promise<void>((resolve, reject) => {
       peer.#transfers.add(reject)
-      void transfer().then(resolve, reject).finally(() => peer.#transfers.delete(reject))
+      void transfer()
+        .then(resolve, reject)
+        .finally(() => peer.#transfers.delete(reject))
     })
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
     this.#wires.detach(this)
- for (const reject of this.#transfers) reject(new Error(`Member ${this.self.id} is unreachable`))
+    for (const reject of this.#transfers) reject(new Error(`Member ${this.self.id} is unreachable`))
     this.dropBrokenConnections()
   }
 

@@ -96,7 +96,8 @@ export class Operator {
       if (members.has(host.id) || status === undefined) continue
       // A removed member must stop by itself, provided that it can still find the cluster.
       const isInTouch =
-        status.members.get(host.id) === host.address &&
+        status.applied > 0 &&
+        (status.members.get(host.id) ?? host.address) === host.address &&
         [...status.members].some(([id, address]) => members.get(id) === address)
       if (!isInTouch) host.retire()
     }

@@ -38,6 +38,7 @@ export type SimulatedFault =
   | 'slow disk'
   | 'hung disk'
   | 'slow machine'
+  | 'slow install'
   | 'snapshot'
   | 'corrupt snapshot'
   | 'bad link'
@@ -76,8 +77,9 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   'slow disk': [3, ailment('slow disk', 200)],
   'hung disk': [1, ailment('hung disk', 300)],
   'slow machine': [3, ailment('slow machine', 300)],
+  'slow install': [1, slowInstall],
   snapshot: [2, ({ add, target }) => add(target, { kind: 'snapshot' })],
-  'corrupt snapshot': [4, ({ add, target }) => add(target, { kind: 'corrupt snapshot' })],
+  'corrupt snapshot': [3, corruptSnapshot],
   'bad link': [5, badLink],
   'slow links': [1, slowLinks],
   partition: [
@@ -126,11 +128,30 @@ function crashInCheckpoint({ add, target, dice }: Stage): void {
   add(target, crash(dice, { site: 'replica.checkpoint.captured', diskCalls: dice.integer(1, 6) }))
 }
 
-/** A member falls behind the leader's log, and crashes while it installs the snapshot. */
-function crashInInstall({ add, member, other, dice, request }: Stage): void {
+/** Isolates the member while the others compact their logs. Returns the number of steps that this takes. */
+function fallBehind({ add, member, other, dice, request }: Stage): number {
   const durationSteps = dice.integer(40, 100)
   add(member, { kind: 'isolate', durationSteps })
   for (let step = 0; step < durationSteps; step += 8) add(other, { kind: 'propose', ...request() }, step)
+  return durationSteps
+}
+
+/** The leader keeps compacting its log while a follower is busy with a snapshot. */
+function slowInstall(stage: Stage): void {
+  const { add, member, other, request } = stage
+  const healedAfter = fallBehind(stage)
+  add(member, { kind: 'ailment', ailment: 'slow machine', durationSteps: 100 }, healedAfter)
+  for (let step = 20; step < 100; step += 5) add(other, { kind: 'propose', ...request() }, healedAfter + step)
+}
+
+function corruptSnapshot(stage: Stage): void {
+  if (stage.dice.chance(0.5)) stage.add(stage.target, { kind: 'corrupt snapshot' })
+  else stage.add('leader', { kind: 'corrupt snapshot' }, fallBehind(stage))
+}
+
+function crashInInstall(stage: Stage): void {
+  const { add, member, dice } = stage
+  const durationSteps = fallBehind(stage)
   // Let the machine get ahead of the log, as it can if they are on different devices.
   const isLogLate = dice.chance(0.5)
   if (isLogLate) add(member, { kind: 'ailment', ailment: 'hung log', durationSteps: 50 }, durationSteps + 4)
@@ -138,8 +159,13 @@ function crashInInstall({ add, member, other, dice, request }: Stage): void {
   add(member, crash(dice, { site, diskCalls: dice.integer(0, site ? dice.pick([0, 8]) : 20) }), durationSteps)
 }
 
-function blackout({ add, ids, dice }: Stage): void {
-  for (const id of ids) add(id, crash(dice, { isPowerLost: true, durationSteps: dice.integer(0, 30) }))
+function blackout({ add, ids, member, dice }: Stage): void {
+  for (const id of ids) {
+    const durationSteps = dice.integer(0, 30)
+    add(id, crash(dice, { isPowerLost: true, durationSteps }))
+    // A read is most likely to be stale just after a recovery.
+    if (id === member) for (let step = 1; step <= 8; step++) add(id, { kind: 'read' }, durationSteps + step)
+  }
 }
 
 function restart({ add, target, dice }: Stage): void {

@@ -99,10 +99,13 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
   await probeQuorum(cluster, quorum, probes.degraded)
   if (quorum.length < hosts.size) {
     // A member with a hung disk looks healthy until a write is overdue.
-    if (removesHealthyMember && lastingFault !== 'stuck on a hung disk') await removeHealthyMember(cluster, quorum)
+    if (removesHealthyMember && lastingFault !== 'stuck on a hung disk')
+      await removeHealthyMember(cluster, quorum)
     await probeQuorum(cluster, quorum, probes.repeated)
     // Followers can commit without their leader's disk, but only until its queue of unwritten entries is full.
-    await cluster.until('a broken member still leads', () => quorum.includes(findLeader(cluster.world) as Host))
+    await cluster.until('a broken member still leads', () =>
+      quorum.includes(findLeader(cluster.world) as Host),
+    )
     report.livenessChecks += 1
   }
   await converge(cluster, probes.healed)

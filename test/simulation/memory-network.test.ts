@@ -1,6 +1,9 @@
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { NoQuorumError, openMember } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import type { Transport } from '../../src/transport/index.ts'
+import { engineTest } from '../engines/engine-test.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
 
 const ids = [1, 2, 3]
 
@@ -15,7 +18,10 @@ async function connect(manual = true) {
         message: (from, message) => received.push(`${from}>${id}${message}`),
         snapshot: async () => ({
           offset: 1,
-          write: async (chunk) => void received.push(`${chunk}`),
+          write: async (chunk) => {
+            received.push(`${chunk}`)
+            if (`${chunk}` === 'hang') await new Promise(() => undefined)
+          },
           finish: async () => void received.push('finished'),
         }),
       },
@@ -34,7 +40,7 @@ async function connect(manual = true) {
     return step()
   }
   step()
-  return { network, sender: transports[0], received, start, step, workingLinks }
+  return { network, sender: transports[0], receiver: transports[1], received, start, step, workingLinks }
 }
 
 test('isolates, partitions and heals', async () => {
@@ -73,6 +79,38 @@ test('delivers unaided, resumes a snapshot at the offset, and fails it on a cut 
   await transfer()
   await expect(transfer(() => network.isolate(2))).rejects.toThrow('unreachable')
   expect(received).toEqual(['1>2a', '1', 'z', 'finished', '1'])
+})
+
+test('fails a snapshot transfer if its receiver closes during a write that never returns', async () => {
+  const { sender, receiver, received } = await connect(false)
+  const transfer = sender.sendSnapshot(2, Buffer.of(), 5, async function* () {
+    yield Buffer.from('hang')
+  })
+  await vi.waitUntil(() => received.length > 0, { timeout: 60_000 })
+  await Promise.all([expect(transfer).rejects.toThrow('unreachable'), receiver.close()])
+})
+
+engineTest('partitions real members', async () => {
+  const network = new MemoryNetwork()
+  const open = async (id: number) => {
+    const member = await openMember({
+      id,
+      directory: temporaryDirectory(),
+      create: 'if-cluster-is-new',
+      members: { 1: 'a:1', 2: 'b:1' },
+      machine: { apply: (command: string) => command, save: () => [], load: () => undefined },
+      transport: network.transport(),
+      timeoutMs: 100_000,
+    })
+    onTestFinished(() => member.close())
+    return member
+  }
+  const [first, second] = [await open(1), await open(2)]
+  expect(await first.propose('a')).toBe('a')
+  network.isolate(2)
+  await expect(second.read(() => 0, { timeoutMs: 300 })).rejects.toThrow(NoQuorumError)
+  network.heal()
+  expect(await second.propose('b')).toBe('b')
 })
 
 test('rejects an address until its listener has closed', async () => {

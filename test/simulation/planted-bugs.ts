@@ -106,17 +106,17 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'a corrupt snapshot is sent forever': {
     edits: [['replica/compactor.ts', '!this.#settings.snapshots.isKnownCorrupt(id)', 'true']],
     violation: /same corrupt snapshot/,
-    search: { members: 3, faults: ['corrupt snapshot'] },
+    search: { members: 3, faults: ['corrupt snapshot'], seed: 170 },
   },
   'clusters with different founders merge': {
     edits: [['cluster/bootstrap.ts', 'storageIds.toSorted().join()', "''"]],
     violation: /other founders/,
-    search: { members: 1, faults: ['wrong member list', 'restart'] },
+    search: { members: 1, faults: ['wrong member list', 'restart'], seed: 32 },
   },
   'a slow follower loops on snapshots': {
     edits: [['cluster/running-member.ts', 'catchUp.limitPurge(index, logBytes)', 'index']],
     violation: /needed after its snapshot/,
-    search: { members: 3, faults: ['slow install'] },
+    search: { members: 3, faults: ['slow install'], seed: 153 },
   },
   'a leader with a hung disk stays in office': {
     edits: [['cluster/handover.ts', "this.stepDown('stalled')", ';']],

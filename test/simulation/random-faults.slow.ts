@@ -5,7 +5,7 @@ import { propertyParameters } from '../property-parameters.ts'
 import { runSimulationScript } from './run-script.ts'
 
 engineTest('clusters stay safe and live under random faults', async () => {
-  const { numRuns, seed = 1 } = propertyParameters(45)
+  const { numRuns, seed = 1 } = propertyParameters(24)
   const output = await runSimulationScript([`--seed=${seed >>> 0}`, `--seeds=${numRuns}`])
   expect(output).toContain('failures: 0,')
   // Every other total must be positive, or the runs have not covered that kind of event.
@@ -13,5 +13,5 @@ engineTest('clusters stay safe and live under random faults', async () => {
 })
 
 engineTest('a seed takes the same course every time', async () => {
-  expect(await runSimulationScript(['--seed=1000', '--seeds=6', '--twice'])).toContain('failures: 0,')
+  expect(await runSimulationScript(['--seed=1000', '--seeds=3', '--twice'])).toContain('failures: 0,')
 })

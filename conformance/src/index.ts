@@ -7,4 +7,3 @@
 export { AdapterError, type Definition, defineAdapter } from './adapters/index.ts'
 export type { Adapter } from './core/adapter.ts'
 export { type CrashTest, type CrashTestOptions, crashTests } from './run/crash-tests.ts'
-export { logAdapter, stateMachineAdapter } from './subjects/index.ts'

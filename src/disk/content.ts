@@ -65,8 +65,11 @@ export class Content {
 
   /** Yields the blocks that are not all zeros. The last one may extend beyond `size`. */
   *blocks(): Generator<readonly [offset: number, block: Buffer]> {
-    for (const [number, block] of this.#blocks.entries())
-      if (block !== undefined && number * blockBytes < this.size) yield [number * blockBytes, block]
+    // Unlike an array iterator, this skips the holes of a sparse file.
+    for (const [number, block] of Object.entries(this.#blocks)) {
+      const offset = Number(number) * blockBytes
+      if (block !== undefined && offset < this.size) yield [offset, block]
+    }
   }
 }
 

@@ -40,8 +40,11 @@ export interface Link {
   readonly name: string
 }
 
-/** The surviving part of a change: all of it, or some sectors, numbered from its first. */
-export type Survival = 'whole' | ReadonlySet<number>
+/**
+ * The surviving part of a change: all of it, some sectors of a write (numbered from its first), or the size
+ * in bytes that a growing file had reached.
+ */
+export type Survival = 'whole' | ReadonlySet<number> | number
 
 /** Keyed by change number. Absent changes are lost. */
 export type Survivors = ReadonlyMap<number, Survival>
@@ -145,15 +148,24 @@ export class DiskState {
     return this.#with(node, durableNode(state)).setName(directory, name, node, text)
   }
 
+  /** Creates an empty file without a name, as `O_TMPFILE` does. */
+  createUnlinked(): readonly [DiskState, Inode] {
+    const node = this.changeCount + 1
+    return [this.#with(node, durableNode(new Content()), node), node]
+  }
+
   /** Links `name` to `target`, or unlinks it if `target` is `undefined`. */
   setName(directory: Inode, name: string, target: Inode | undefined, text: string): DiskState {
     return this.#change(directory, { kind: 'name', name, target }, text)
   }
 
-  /** Adds the new name and removes the old one. Neither change is durable yet. */
-  rename(from: Link, to: Link, text: string): DiskState {
+  /**
+   * Adds the new name and removes the old one. Neither change is durable yet.
+   * @param replacement The inode that takes the old name, as with `RENAME_EXCHANGE`. Default: none.
+   */
+  rename(from: Link, to: Link, text: string, replacement?: Inode): DiskState {
     const linked = this.setName(to.directory, to.name, this.namesIn(from.directory).get(from.name), text)
-    const removal = { kind: 'name', name: from.name, target: undefined } as const
+    const removal = { kind: 'name', name: from.name, target: replacement } as const
     return linked.#change(from.directory, removal, text, this.changeCount)
   }
 
@@ -257,13 +269,19 @@ function apply(state: State, change: DiskChange, survival: Survival = 'whole'): 
     return names
   }
   const content = state as Content
+  if (typeof survival === 'number') return content.resize(Math.max(content.size, survival))
   if (change.kind === 'size') return content.resize(change.size)
   const { offset, bytes } = change
   if (survival === 'whole') return content.write(offset, bytes)
   const first = Math.floor(offset / sectorBytes)
-  return [...survival].reduce((before, sector) => {
-    const from = (first + sector) * sectorBytes
-    const part = bytes.subarray(Math.max(0, from - offset), Math.max(0, from + sectorBytes - offset))
-    return before.write(Math.max(from, offset), part)
-  }, content)
+  let torn = content
+  for (const start of survival) {
+    // Write each run of sectors at once, because every write copies the block table.
+    if (survival.has(start - 1)) continue
+    let end = start + 1
+    while (survival.has(end)) end += 1
+    const from = Math.max(offset, (first + start) * sectorBytes)
+    torn = torn.write(from, bytes.subarray(from - offset, (first + end) * sectorBytes - offset))
+  }
+  return torn
 }

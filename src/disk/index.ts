@@ -15,4 +15,4 @@ export {
 } from './disk-state.ts'
 export { SimulatedDisk, type SimulatedDiskOptions } from './simulated-disk.ts'
 export type { DiskCall, DiskFault } from './simulated-file.ts'
-export { chooseSurvivors } from './survivors.ts'
+export { partialSurvivors } from './survivors.ts'

@@ -4,9 +4,6 @@ import { type DiskChange, type Survival, type Survivors, sectorBytes } from './d
 /** Returns a random integer in `[0, count)`. */
 export type RandomBelow = (count: number) => number
 
-/** Up to this number of pending changes, every subset is tried. */
-const maxExhaustiveChanges = 4
-
 /** The typical page size (4 KiB), in sectors. */
 const pageSectors = 8
 
@@ -23,23 +20,13 @@ export function randomSurvivors(pending: readonly DiskChange[], draw: RandomBelo
   return survivors
 }
 
-/** Returns up to about `maxOutcomes` outcomes, starting with "all lost" and "all survived". */
-export function chooseSurvivors(
-  pending: readonly DiskChange[],
-  maxOutcomes: number,
-  draw: RandomBelow,
-): Survivors[] {
-  const chosen = [keep([]), keep(pending)]
-  if (pending.length <= maxExhaustiveChanges)
-    for (let bits = 1; bits < 2 ** pending.length - 1; bits++)
-      chosen.push(keep(pending.filter((_, at) => (bits >> at) & 1)))
-  const torn = pending.filter((change) => countSectors(change) > 1)
-  while (pending.length > 0 && chosen.length < maxOutcomes) {
-    const isTorn = torn.length > 0 && draw(2) === 0
-    if (!isTorn && pending.length <= maxExhaustiveChanges) break
-    chosen.push(isTorn ? tear(pending, pickRecent(torn, draw), draw) : randomSubset(pending, draw))
-  }
-  return chosen
+/** Draws an outcome that keeps a subset of `pending` or tears one write, at any of its sectors. */
+export function partialSurvivors(pending: readonly DiskChange[], draw: RandomBelow): Survivors {
+  if (pending.length === 0) return keep([])
+  const large = pending.filter((change) => countSectors(change) > 1)
+  return large.length > 0 && draw(3) > 0
+    ? tear(pending, pickRecent(large, draw), draw)
+    : randomSubset(pending, draw)
 }
 
 function keep(changes: readonly DiskChange[]): Survivors {
@@ -64,10 +51,20 @@ function pickRecent(changes: readonly DiskChange[], draw: RandomBelow): DiskChan
   return changes.at(-1 - back) as DiskChange
 }
 
-/** Tears one change. Of the other changes, keeps all, only the earlier ones, or none. */
+/** Cuts the file short within a write, drops one of its sectors, or drops many. */
 function tear(pending: readonly DiskChange[], torn: DiskChange, draw: RandomBelow): Survivors {
-  const others = [pending, pending.filter(({ number }) => number < torn.number), []][draw(3)] ?? []
-  return new Map([...keep(others), [torn.number, randomSectors(countSectors(torn), draw)]])
+  const count = countSectors(torn)
+  const earlier = pending.filter(({ number }) => number < torn.number)
+  const growth = pending.find(({ number, node }) => number === torn.number + 1 && node === torn.node)
+  const shape = draw(4)
+  if (shape === 0 && torn.kind === 'data' && growth?.kind === 'size') {
+    const size = (Math.floor(torn.offset / sectorBytes) + 1 + draw(count - 1)) * sectorBytes
+    return new Map(keep([...earlier, torn])).set(growth.number, size)
+  }
+  const hole = draw(count)
+  const sectors =
+    shape === 1 ? new Set([...Array(count).keys()].filter((at) => at !== hole)) : randomSectors(count, draw)
+  return new Map(keep([pending, pending, pending, earlier][draw(5)] ?? [])).set(torn.number, sectors)
 }
 
 /** Picks a prefix, a suffix or a random subset, in units of sectors or pages. */

@@ -18,14 +18,12 @@ test.each([
   ['raft', '32-bit-terms', 'in-process'],
   ['paxos', 'deferred-promise', 'in-process'],
 ])('detects the %s bug %s in mode %s', async (kind, bug, mode) => {
-  const { failing, skipReason } = await find(mode, kind, adapterUrl(`kind=${kind}&bug=${bug}`), 60)
-  expect(skipReason).toBeUndefined()
-  expect(failing?.violation).toBeDefined()
+  expect(await find(mode, kind, adapterUrl(`kind=${kind}&bug=${bug}`))).toBeDefined()
 })
 
 test.each(Object.keys(storageKinds))('passes a correct %s store', async (kind) => {
   for (const mode of ['in-process', 'kill', 'power-loss'])
-    expect((await find(mode, kind, adapterUrl(`kind=${kind}`), 1)).failing?.violation?.text).toBeUndefined()
+    expect(await find(mode, kind, adapterUrl(`kind=${kind}`), 0.05)).toBeUndefined()
 })
 
 test.each([
@@ -34,5 +32,5 @@ test.each([
 ])('passes the %s line protocol example', async (kind, program, file, mode) => {
   const path = new URL(`../../conformance/examples/${file}`, import.meta.url).pathname
   const url = await commandUrl(`${program} '${path}'`)
-  expect((await find(mode, kind, url, 1)).failing?.violation?.text).toBeUndefined()
+  expect(await find(mode, kind, url, 0.05)).toBeUndefined()
 })

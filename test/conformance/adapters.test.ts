@@ -1,6 +1,12 @@
 /** Checks the error messages for invalid adapters. */
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { commandUrl, defineAdapter } from '../../conformance/src/adapters/index.ts'
+import { seeded } from '../../conformance/src/core/draw.ts'
+import { Oracle } from '../../conformance/src/core/oracle.ts'
+import { attempt, replayScript } from '../../conformance/src/core/run.ts'
+import type { AnySubject } from '../../conformance/src/core/subject.ts'
+import { drawHistory } from '../../conformance/src/faults/draw-steps.ts'
+import { runInProcess } from '../../conformance/src/faults/in-process.ts'
 
 const valid = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read: () => ({ entries: [] }) }
 
@@ -14,7 +20,61 @@ test.each([
 
 test.each([
   ['echo hello', 'Invalid reply to hello: expected a JSON object, got hello'],
-  ['sh -c "echo no such file >&2"', 'exited before replying to hello: no such file'],
+  ['sh -c "echo no such file >&2"', 'Before replying to hello, the command exited with code 0: no such file'],
 ])('rejects a command that does not implement the line protocol: %s', async (command, message) => {
   await expect(commandUrl(command)).rejects.toThrow(message)
+})
+
+const subjectOf = (overrides: object) =>
+  defineAdapter({ ...valid, ...overrides } as never).subjects.log as AnySubject
+
+test('a method has 30 seconds, and its timeout names it', async () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const result = attempt(() => subjectOf({ open: () => new Promise(() => undefined) }).open('.', {} as never))
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(await result).toEqual({ threw: 'Error: open() timed out after 30 s' })
+})
+
+test('the histories of a default run reach the limits of a store', async () => {
+  const reached = new Set<string>()
+  let log = { firstIndex: 0, entries: [] as string[] }
+  const subject = subjectOf({
+    ...{ anyFirstIndex: true, binaryValues: true, read: () => log },
+    append(_: unknown, added: typeof log) {
+      log = { ...log, ...added, entries: [...log.entries, ...added.entries] }
+      if (log.firstIndex + log.entries.length > 2 ** 32) reached.add('high')
+      if (log.entries.length >= 2000) reached.add('many')
+      for (const bytes of added.entries.map((text) => Buffer.from(text, 'base64'))) {
+        if (bytes.length === 0 || bytes.length > 2 ** 22) reached.add(bytes.length ? 'huge' : 'empty')
+        if (bytes.includes(0) && bytes.includes(0xff)) reached.add('binary')
+      }
+    },
+    readRange(_: unknown, { from, to }: { from: number; to: number }) {
+      reached.add('partial')
+      return { entries: log.entries.slice(from - log.firstIndex, to - log.firstIndex) }
+    },
+  })
+  for (let at = 0; at < 6; at++) {
+    log = { firstIndex: 0, entries: [] }
+    const script = replayScript(subject, drawHistory(subject, seeded(at), at).steps)
+    expect((await runInProcess(subject, script, true)).violation).toBeUndefined()
+  }
+  expect([...reached].sort()).toEqual(['binary', 'empty', 'high', 'huge', 'many', 'partial'])
+})
+
+test.each([
+  [{ 'key a': 'failed', 'key b': 'acknowledged' }, undefined],
+  [{ 'key a': 'failed' }, 'lost'],
+])('a failed write may surface after a restart, but must not undo a later one: %o', (observed, rule) => {
+  const definition = { name: 'mine', open: () => 0, set: () => 0, read: () => ({ values: {} }) }
+  const { subjects } = defineAdapter({ ...definition, kind: 'key-value' })
+  const oracle = new Oracle(subjects['key-value'] as AnySubject)
+  const set = (values: object) => ({ kind: 'call', call: { kind: 'set', values }, choices: [] }) as const
+  oracle.record({ kind: 'started', at: 0, action: set({ a: 'failed' }) })
+  oracle.record({ kind: 'ended', result: { threw: 'EIO' }, isFaulted: true, observed: {} })
+  oracle.record({ kind: 'started', at: 1, action: set({ b: 'acknowledged' }) })
+  oracle.record({ kind: 'ended', result: { returned: null }, isFaulted: true, isUnobserved: true })
+  oracle.record({ kind: 'opened', observed })
+  expect(oracle.violation?.rule).toBe(rule)
 })

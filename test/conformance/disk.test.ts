@@ -1,6 +1,8 @@
 /** Checks the disk model's state after a power failure. */
+
 import { expect, test } from 'vitest'
-import { Content, DiskState, rootInode } from '../../src/disk/index.ts'
+import { seeded } from '../../conformance/src/core/draw.ts'
+import { Content, DiskState, partialSurvivors, rootInode } from '../../src/disk/index.ts'
 
 test('a failed fsync does not lose previously synced data', () => {
   const empty = DiskState.empty()
@@ -16,4 +18,23 @@ test('a failed fsync does not lose previously synced data', () => {
     .flush(all)
     .afterPowerLoss(new Map())
   expect(recovered.contentOf(file)?.read(3, 3).toString()).toBe('new')
+})
+
+test('a large write can tear, or cut its file short, in any quarter', () => {
+  const quarter = 2 ** 15
+  const empty = DiskState.empty()
+    .create(rootInode, 'file', new Content(), '')
+    .flush(() => true)
+  const file = empty.namesIn(rootInode).get('file') as number
+  const disk = empty.write(file, 0, Buffer.alloc(4 * quarter, 1), '')
+  const [holes, ends, draw] = [new Set<number>(), new Set<number>(), seeded(1)]
+  for (let run = 0; run < 200; run++) {
+    const content = disk.afterPowerLoss(partialSurvivors(disk.pending(), draw)).contentOf(file) as Content
+    holes.add(Math.floor(content.read(0, content.size).indexOf(0) / quarter))
+    ends.add(Math.floor(content.size / quarter))
+  }
+  expect([[...holes].sort(), [...ends].sort()]).toEqual([
+    [-1, 0, 1, 2, 3],
+    [0, 1, 2, 3, 4],
+  ])
 })

@@ -1,14 +1,10 @@
-/** Searches for a violation with one fault mode, using a fixed seed and no shrinking. */
+/** Runs one fault mode with a fixed seed and no shrinking. */
 import type { Kind } from '../../conformance/dist/core/adapter.js'
-import { faultModes } from '../../conformance/dist/faults/index.js'
-import { searchForViolation } from '../../conformance/dist/run/search.js'
+import { findFaultMode } from '../../conformance/dist/run/run.js'
 
-export async function find(mode: string, kind: string, adapterUrl: string, seconds: number) {
-  const found = faultModes.find(({ name }) => name === mode)
-  if (found === undefined) throw new Error(`Unknown fault mode ${mode}`)
-  return await searchForViolation(
-    found,
-    { kind: kind as Kind, adapterUrl },
-    { seed: 1, seconds, shrinkSeconds: 0 },
-  )
+/** Returns the first violation, or `undefined` if the mode finishes its work without one. */
+export async function find(mode: string, kind: string, adapterUrl: string, effort = 1) {
+  for await (const { violation } of findFaultMode(mode).trials({ kind: kind as Kind, adapterUrl }, 1, effort))
+    if (violation !== undefined) return violation
+  return undefined
 }

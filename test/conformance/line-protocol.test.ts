@@ -40,7 +40,7 @@ npx holdfast-conformance --command 'python3 log.py'
 \`\`\`
 > {"call":"hello"}
 < {"name":"my log","kind":"log","calls":["truncate"]}
-> {"call":"open","directory":"/tmp/x/store"}
+> {"call":"open","directory":"/tmp/x/store","segmentBytes":8192}
 < {}
 > {"call":"append","entries":["v1.0:16;v1.0:16;","v1.1:16;v1.1:16;"]}
 < {}
@@ -55,15 +55,48 @@ failure, then restart it on the surviving files and check that no acknowledged w
 
 - \`hello\` is the handshake. Reply with the store's \`name\`, its \`kind\` (\`${Object.keys(storageKinds).join('`, `')}\`),
   and \`calls\`, a list of the optional calls it supports (marked * below). The reply may also set the
-  [adapter options](crash-tests.md#adapter-options) \`isAtomic\`, \`syncsOnOpen\`, \`detectsCorruption\`,
-  \`needsJournal\` and \`volatileFiles\`.
-- \`open\` passes an existing \`directory\`. If it is empty, create a new store in it.
+  [adapter options](crash-tests.md#adapter-options), such as \`isAtomic\` and \`binaryValues\`.
+- \`open\` passes an existing \`directory\`. If it is empty, create a new store in it. If the store rotates files,
+  make it do so every \`segmentBytes\`.
 - \`close\` closes the store. Another \`open\` may follow, for the same directory or a different one.
 - When standard input closes, exit immediately without writing anything more.
-- To report a failed call, reply with an \`error\` string.
-- Values are ASCII strings of up to 150,000 bytes.
+- To report a failed call, reply with an \`error\` string. After an I/O error, the program may also exit.
+- In a reply, \`null\` is the same as an absent field, which counts as empty or 0.
+- Values are ASCII strings from 0 bytes to over 4 MiB, so do not limit the length of a line. With
+  \`binaryValues\`, they are arbitrary bytes in base64. Indexes and terms need 64 bits.
 - Flush standard output after each reply. Use standard error for logging: its tail is shown if the program
   exits unexpectedly.
+
+## Go
+
+The module in [conformance/go](../conformance/go) is part of the npm package. Its \`raftstore\` package tests any
+\`LogStore\` and \`StableStore\` of hashicorp/raft. This is the entire adapter for raft-wal:
+
+\`\`\`go
+${example('../../scripts/third-party/go/raft-wal/main.go')}
+\`\`\`
+
+\`\`\`sh
+go mod edit -replace holdfast/conformance=./node_modules/holdfast-conformance/go
+go mod tidy
+go build -o adapter ./crashtest
+npx holdfast-conformance --command ./adapter
+\`\`\`
+
+For other interfaces, use the \`protocol\` package, as the adapters for
+[etcd](../scripts/third-party/go/etcd-wal/main.go) and
+[tidwall/wal](../scripts/third-party/go/tidwall-wal/main.go) do. Without it, call \`runtime.LockOSThread()\`,
+because faults are aimed by counting the system calls of a thread.
+
+## Rust
+
+Copy the [example](../conformance/examples/rust/src/main.rs) and replace its \`Store\`. Pass the built program
+rather than \`cargo run\`, because it is started hundreds of times.
+
+\`\`\`sh
+cargo build --release
+npx holdfast-conformance --command target/release/holdfast-example
+\`\`\`
 
 ## Calls
 
@@ -76,7 +109,8 @@ ${Object.entries(storageKinds)
 | Type | JSON value |
 | --- | --- |
 | \`index\` | A non-negative integer. Defaults to 0 if optional. |
-| \`text\` | A string |
+| \`key\` | A short ASCII string |
+| \`text\` | A string that holds one value |
 | \`texts\` | An array of strings |
 | \`values\` | An object that maps keys to strings |
 | \`server\` | A numeric server ID, or \`null\` |

@@ -17,7 +17,7 @@ async function find(store: string, kind: Kind, { caughtBy, ...bug }: PlantedBug,
   const mode = faultModes.find(({ name }) => name === modeName)
   let remaining = trials ?? maxTrials[modeName]
   const target = { kind, adapterUrl: adapterUrl.href }
-  for await (const { violation } of mode?.trials(target, 1, new AbortController().signal) ?? [])
+  for await (const { violation } of mode?.trials(target, 1, Number.POSITIVE_INFINITY) ?? [])
     if (violation !== undefined || --remaining === 0) return violation
   return undefined
 }

@@ -10,6 +10,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -47,7 +48,8 @@ function write(path, text) {
 function read(path) {
   const text = readFileSync(path, 'utf8')
   const body = text.slice(text.indexOf(' ') + 1)
-  if (bug !== 'no-checksum' && text !== `${crc32(body)} ${body}`) throw new Error(`${path} is corrupt`)
+  if (bug !== 'no-checksum' && text !== `${crc32(body)} ${body}`)
+    throw new (bug === 'type-error' ? TypeError : Error)(`${path} is corrupt`)
   return JSON.parse(body)
 }
 
@@ -55,6 +57,7 @@ class Store {
   constructor(directory) {
     this.directory = directory
     this.path = join(directory, 'state')
+    if (bug === 'link-outside' && !existsSync(`${directory}/link`)) symlinkSync('/', `${directory}/link`)
     if (bug === 'recover-in-place') this.#recover()
     // The previous process may have been killed before syncing its rename.
     if (bug !== 'expose-unsynced') sync(directory)

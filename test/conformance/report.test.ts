@@ -2,12 +2,11 @@
 import { DOMParser } from '@xmldom/xmldom'
 import { expect, test } from 'vitest'
 import {
+  formatProblems,
   formatResultLine,
-  formatTestFailure,
   type TestResult,
   writers,
 } from '../../conformance/src/report/index.ts'
-import { applyKnownFailures } from '../../conformance/src/run/known-failures.ts'
 import { formatToken, parseToken } from '../../conformance/src/run/token.ts'
 
 const passed: TestResult = {
@@ -16,24 +15,33 @@ const passed: TestResult = {
   outcome: 'passed',
   counts: { kills: 1200 },
   seconds: 1.24,
+  findings: [],
+  warnings: [],
 }
 const failed: TestResult = {
   ...passed,
   outcome: 'failed',
-  failure: {
-    violation: { rule: 'lost', text: 'entry 1 is missing, expected v2.0:5000' },
-    trace: [
-      'append(v1.0:16) returned',
-      'append(v2.0:5000) returned',
-      'power failure',
-      'lost: write <store>/log',
-    ],
-    replay: 'npx holdfast-conformance ./mine.mjs --replay kill:log:0.1',
-  },
+  findings: [
+    {
+      ...{ id: '1a2b3c4d', cause: 'append leaves its write unsynced', occurrences: 1 },
+      timeline: [
+        { kind: 'write', path: '<log>', text: 'write <log>', phase: 'append', firstChange: 0, fate: 'torn' },
+      ],
+      violation: { rule: 'lost', text: 'entry 1 is missing, expected v2.0:5000' },
+      trace: [
+        'append(v1.0:16) returned',
+        'append(v2.0:5000) returned',
+        'power failure',
+        'lost: write <store>/log',
+      ],
+      replay: 'npx holdfast-conformance ./mine.mjs --replay kill:log:0.1',
+    },
+  ],
 }
 
 test('formats a failure with its calls, crash point, violation and replay command', () => {
-  expect(formatTestFailure(failed)).toBe(`mine: acknowledged data was lost (kill log)
+  expect(formatProblems(failed)).toBe(`mine: acknowledged data was lost (kill log)
+  Finding 1a2b3c4d: append leaves its write unsynced
   1. append(A) returned
   2. append(B) returned
   3. power failure
@@ -45,7 +53,7 @@ test('formats a failure with its calls, crash point, violation and replay comman
 })
 
 test('formats a result as one line', () => {
-  expect(formatResultLine(passed)).toBe('passed     mine  kill log  1,200 kills in 1.2 s')
+  expect(formatResultLine(passed)).toBe('passed      mine  kill log  1,200 kills in 1.2 s')
 })
 
 test('writes JUnit XML with test, failure and skip counts', () => {
@@ -55,18 +63,21 @@ test('writes JUnit XML with test, failure and skip counts', () => {
   const suite = new DOMParser().parseFromString(xml, 'text/xml').documentElement
   const counts = ['tests', 'failures', 'skipped'].map((name) => suite?.getAttribute(name))
   expect(counts).toEqual(['3', '1', '1'])
-  expect(suite?.getElementsByTagName('failure')[0]?.textContent).toBe(formatTestFailure(failed))
+  expect(suite?.getElementsByTagName('failure')[0]?.textContent).toBe(formatProblems(failed))
 })
 
 test('escapes markup in the HTML report', () => {
   expect(writers.html([failed], { seed: '1' })).toContain('lost: write &lt;store&gt;/log')
 })
 
-test('marks a listed test as known if it fails and as fixed if it passes', () => {
-  const known = { 'kill log': 'missing fsync' }
-  expect(applyKnownFailures(failed, known).outcome).toBe('known')
-  expect(applyKnownFailures(passed, known).outcome).toBe('fixed')
-  expect(applyKnownFailures({ ...passed, id: 'kill raft' }, known).outcome).toBe('passed')
+test('marks torn writes in the timeline', () => {
+  expect(writers.html([failed], {})).toMatch(/class="mark torn".*<title>torn: write &lt;log&gt;/)
+})
+
+test('counts an incomplete test as a JUnit failure', () => {
+  expect(writers.junit([{ ...passed, outcome: 'incomplete', reason: 'no strace' }], {})).toContain(
+    '<failure message="no strace">',
+  )
 })
 
 test('round-trips steps and fault parameters through a replay token', () => {

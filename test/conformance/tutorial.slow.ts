@@ -43,14 +43,14 @@ function project(): { write: (name: string, version?: number) => void; run: (...
 }
 
 const command = join(root, 'conformance/dist/run/main.js')
-const crash = [command, './my-adapter.mjs', '--fault', 'power-loss', '--seed', '1', '--seconds']
+const crash = [command, './my-adapter.mjs', '--fault', 'power-loss', '--seed', '1', '--effort']
 
 test('the naive store fails as documented, and its token reproduces the failure', () => {
   const { write, run } = project()
   write('my-store.mjs')
   write('my-adapter.mjs')
-  const output = run(...crash, '60')
-  const [, report = 'none'] = /^After a few seconds it reports:\n\n```\n([\s\S]*?)^```$/m.exec(page) ?? []
+  const output = run(...crash, '0.2')
+  const [, report = 'none'] = /^Its findings include:\n\n```\n([\s\S]*?)^```$/m.exec(page) ?? []
   expect(output).toContain(report)
   expect(output).toMatch(/exit code 1$/)
   const [, token = ''] = /--replay (\S+)/.exec(report) ?? []
@@ -61,7 +61,7 @@ test('the fixed store passes', () => {
   const { write, run } = project()
   write('my-store.mjs', 1)
   write('my-adapter.mjs')
-  expect(run(...crash, '2')).toMatch(/exit code 0$/)
+  expect(run(...crash, '0.1')).toMatch(/exit code 0$/)
 })
 
 test.each([

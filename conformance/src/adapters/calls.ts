@@ -5,11 +5,12 @@
 import type { Awaitable } from '../core/subject.ts'
 
 /** The TypeScript type for each field type name used in call tables. */
-interface Fields {
+export interface Fields {
   /** A non-negative integer. */
   index: number
   /** An optional non-negative integer. Default: 0. */
   'index?': number
+  key: string
   text: string
   texts: readonly string[]
   values: Readonly<Record<string, string>>

@@ -5,6 +5,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
+import { describeExit, runningCommands } from '../core/processes.ts'
+import { callTimeoutSeconds, handshakeSeconds, withTimeout } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
 import { type Definition, defineAdapter, storageKinds } from './define-adapter.ts'
 
@@ -16,25 +18,20 @@ interface Hello extends Guarantees, Pick<Definition<unknown>, 'name' | 'kind' | 
 
 type Reply = Readonly<Record<string, unknown>>
 
-const maxStderrLength = 500
-
 class StorageCommand {
-  readonly #command: string
   readonly #child: ChildProcess
   readonly #replies: AsyncIterator<string>
-  readonly #exited: Promise<unknown>
-  #stderrTail = ''
+  readonly #exited: Promise<string>
 
   constructor(command: string) {
-    this.#command = command
-    // `exec` replaces the shell, so that signals reach the store's process.
-    this.#child = spawn('/bin/sh', ['-c', `exec ${command}`], { stdio: 'pipe' })
-    this.#exited = new Promise((resolve) => this.#child.once('close', resolve))
+    // `exec` replaces the shell, so that signals reach the store's process. Ignoring SIGXFSZ turns a
+    // file size limit into an ordinary write error.
+    this.#child = spawn('/bin/sh', ['-c', `trap '' XFSZ; exec /usr/bin/env ${command}`], { stdio: 'pipe' })
+    this.#exited = describeExit(this.#child)
+    runningCommands.add(this.#child)
+    this.#child.once('exit', () => runningCommands.delete(this.#child))
     // Ignore write errors from a dead child. `request` reports the missing reply.
     this.#child.stdin?.on('error', () => undefined)
-    this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.#stderrTail = (this.#stderrTail + text).slice(-maxStderrLength)
-    })
     if (this.#child.stdout === null) throw new AdapterError(`${command} has no standard output`)
     this.#replies = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
   }
@@ -42,15 +39,20 @@ class StorageCommand {
   async request(call: string, args: Reply = {}): Promise<Reply> {
     this.#child.stdin?.write(`${JSON.stringify({ call, ...args })}\n`)
     const { value } = await this.#replies.next()
-    if (value === undefined) {
-      await this.#exited
-      throw new AdapterError(
-        `Command "${this.#command}" exited before replying to ${call}: ${this.#stderrTail.trim()}`,
-      )
-    }
+    if (value === undefined) throw new Error(`Before replying to ${call}, the command ${await this.#exited}`)
     const { error, ...reply } = parse(value, call)
-    if (error !== undefined) throw new Error(String(error))
+    if (error) throw new Error(typeof error === 'string' ? error : JSON.stringify(error))
     return reply
+  }
+
+  /** Like `request`, but kills the process on failure, because it may still hold the store's lock. */
+  async requestOrKill(call: string, args?: Reply): Promise<void> {
+    try {
+      await this.request(call, args)
+    } catch (error) {
+      await this.kill()
+      throw error
+    }
   }
 
   async kill(): Promise<void> {
@@ -62,7 +64,9 @@ class StorageCommand {
 function parse(line: string, call: string): Reply {
   try {
     const reply: unknown = JSON.parse(line)
-    if (typeof reply === 'object' && reply !== null) return reply as Reply
+    if (typeof reply === 'object' && reply !== null && !Array.isArray(reply))
+      // Go and serde encode an absent field as null.
+      return Object.fromEntries(Object.entries(reply).filter(([, value]) => value !== null))
   } catch {
     // Reported below, together with the offending line.
   }
@@ -75,7 +79,14 @@ function parse(line: string, call: string): Reply {
  */
 export async function commandUrl(command: string): Promise<string> {
   const storage = new StorageCommand(command)
-  const hello = await storage.request('hello').finally(() => storage.kill())
+  const seconds = callTimeoutSeconds(handshakeSeconds)
+  const advice = 'Flush standard output after each reply. If the command starts slowly, raise --timeout'
+  const timeout = () => new Error(`No reply to hello within ${seconds} s. ${advice}`)
+  const hello = await withTimeout(seconds, timeout, () => storage.request('hello'))
+    .catch((cause: Error) => {
+      throw new AdapterError(`Cannot use "${command}": ${cause.message}`, { cause })
+    })
+    .finally(() => void storage.kill())
   const url = new URL('./command-adapter.js', import.meta.url)
   url.search = String(new URLSearchParams({ command, hello: JSON.stringify(hello) }))
   return url.href
@@ -85,6 +96,10 @@ export function commandAdapter(search: URLSearchParams): Adapter {
   const command = search.get('command') ?? ''
   const { calls = [], ...hello } = JSON.parse(search.get('hello') ?? '{}') as Hello
   const table = storageKinds[hello.kind]?.calls ?? {}
+  if (hello.kind in storageKinds && !(Array.isArray(calls) && calls.every((name) => name in table)))
+    throw new AdapterError(
+      `Invalid reply to hello: "calls" must list some of ${Object.keys(table).join(', ')}`,
+    )
   const supported = Object.keys(table).filter(
     (name) => table[name]?.isOptional === undefined || calls.includes(name),
   )
@@ -97,13 +112,13 @@ export function commandAdapter(search: URLSearchParams): Adapter {
   return defineAdapter({
     ...hello,
     ...Object.fromEntries(functions),
-    async open(directory: string) {
+    async open(directory: string, options: Reply) {
       const storage = idleProcesses.pop() ?? new StorageCommand(command)
-      await storage.request('open', { directory })
+      await storage.requestOrKill('open', { directory, ...options })
       return storage
     },
     async close(storage: StorageCommand) {
-      await storage.request('close')
+      await storage.requestOrKill('close')
       idleProcesses.push(storage)
     },
     simulateCrash: (storage: StorageCommand) => storage.kill(),

@@ -1,10 +1,9 @@
 /** Builds adapters for third-party stores. */
-import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { existsSync, mkdirSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
-import type { AnySubject, Awaitable } from '../core/subject.ts'
-import { startWatchdog } from '../core/watchdog.ts'
+import type { AnySubject, Awaitable, StoreDriver } from '../core/subject.ts'
+import { callTimeoutSeconds, isHang, withTimeout } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
 import type { CallTable, Methods } from './calls.ts'
 import { type keyValueCalls, keyValueKind } from './key-value.ts'
@@ -12,6 +11,7 @@ import type { StorageKind } from './kind.ts'
 import { type logCalls, logKind } from './log.ts'
 import { type paxosCalls, paxosKind } from './paxos.ts'
 import { type raftCalls, raftKind } from './raft.ts'
+import { decodeReply, drawValue, encodeParams, type ValueOptions } from './values.ts'
 
 interface Tables {
   log: typeof logCalls
@@ -28,11 +28,14 @@ export const storageKinds: Readonly<Record<keyof Tables, StorageKind<any, any>>>
   paxos: paxosKind,
 }
 
-interface BaseDefinition<H> extends Guarantees {
+interface BaseDefinition<H> extends Guarantees, ValueOptions {
   /** The store's name in reports. */
   readonly name: string
-  /** Opens the store in `directory`, which exists and may be empty. Called again after each crash. */
-  open(directory: string): Awaitable<H>
+  /**
+   * Opens the store in `directory`, which exists and may be empty. Called again after each crash. A store
+   * that rotates files should do so every `segmentBytes`, or as close to that as it can.
+   */
+  open(directory: string, options: { readonly segmentBytes: number }): Awaitable<H>
   close?(storage: H): Awaitable<unknown>
   /**
    * Releases the store's locks without writing anything more, as SIGKILL would. If omitted, in-process
@@ -44,6 +47,10 @@ interface BaseDefinition<H> extends Guarantees {
    * only some of its log entries.
    */
   readonly isAtomic?: boolean
+  /** Whether an empty `log` or `raft` store can start at any index, up to 2^41. Default: `false`. */
+  readonly anyFirstIndex?: boolean
+  /** Whether a truncation may remove every entry of a `log` or `raft` store. Default: `true`. */
+  readonly canBeEmptied?: boolean
 }
 
 /** A store's kind, guarantees and methods. `H` is the handle returned by `open`. */
@@ -51,20 +58,16 @@ export type Definition<H> = {
   readonly [K in keyof Tables]: { readonly kind: K } & BaseDefinition<H> & Methods<Tables[K], H>
 }[keyof Tables]
 
-const ownKeys = [
-  'name',
-  'kind',
-  'open',
-  'close',
-  'simulateCrash',
-  'isAtomic',
-  'syncsOnOpen',
-  'detectsCorruption',
-  'needsJournal',
-  'volatileFiles',
-]
+const optionTypes: Readonly<Record<string, string>> = {
+  ...{ name: 'string', kind: 'string', open: 'function', close: 'function', simulateCrash: 'function' },
+  ...{ isAtomic: 'boolean', anyFirstIndex: 'boolean', canBeEmptied: 'boolean', syncsOnOpen: 'boolean' },
+  ...{ detectsCorruption: 'boolean', needsJournal: 'boolean', volatileFiles: 'array' },
+  ignoresReadErrors: 'boolean',
+  ...{ binaryValues: 'boolean', minValueBytes: 'number', maxValueBytes: 'number' },
+}
 
-const callTimeoutSeconds = 30
+/** Small enough that a history fills dozens of segments. */
+const segmentBytes = 8192
 
 /**
  * Creates an adapter for a store. Make it the default export of a module, so that child processes can load
@@ -77,50 +80,69 @@ const callTimeoutSeconds = 30
  * @throws {AdapterError} If the kind or a property is unknown, or a required method is missing.
  */
 export function defineAdapter<H>(definition: Definition<H>): Adapter {
-  const { name, kind, isAtomic = false } = definition
-  const { syncsOnOpen, detectsCorruption, needsJournal, volatileFiles } = definition
-  const { calls, model, toInvocations, toState } = findKind(kind)
-  const functions = definition as unknown as Readonly<Record<string, (storage: H, args?: unknown) => unknown>>
-  checkNames(functions, calls)
-  const call = (storage: H, method: string, args: unknown = {}) =>
-    withTimeout(method, () => functions[method]?.(storage, args))
-  const storeModel = model({ has: (method) => functions[method] !== undefined, isAtomic })
+  const { name, kind, isAtomic = false, anyFirstIndex = false, canBeEmptied = true } = definition
+  const { syncsOnOpen, detectsCorruption, needsJournal, ignoresReadErrors, volatileFiles } = definition
+  checkNames(methodsOf(definition), findKind(kind).calls)
+  const model = findKind(kind).model({
+    ...{ isAtomic, anyFirstIndex, canBeEmptied },
+    has: (method) => methodsOf(definition)[method] !== undefined,
+    drawValue: (draw, stepId, at = 0) => drawValue(draw, `v${stepId}.${at}`, definition),
+  })
   const subject: AnySubject = {
-    ...storeModel,
+    ...model,
+    // Unlike appends and truncations, these calls do not move the entries that were written after them.
+    mayApplyLate: (call) => /^(set\w*|delete|save|trim|purge)$/.test(call.kind),
     async open(directory) {
-      makeDirectory(directory)
-      const storage = await withTimeout('open', () => definition.open(directory))
-      return {
-        async perform(modelCall: unknown) {
-          const results: Promise<unknown>[] = []
-          for (const [method, args, ticks = 0] of toInvocations(modelCall)) {
-            for (let tick = 0; tick < ticks; tick++) await setImmediate()
-            const result = call(storage, method, args)
-            // Avoid an unhandled rejection while later invocations start. `Promise.all` reports the error.
-            result.catch(() => undefined)
-            results.push(result)
-          }
-          await Promise.all(results)
-        },
-        observe: async () => storeModel.observe(toState((await call(storage, 'read')) as never)),
-        close: () => call(storage, 'close'),
-        simulateCrash: () =>
-          call(storage, definition.simulateCrash === undefined ? 'close' : 'simulateCrash'),
-      }
+      if (!existsSync(directory)) mkdirSync(directory)
+      const storage = await invoke('open', () => definition.open(directory, { segmentBytes }))
+      return createDriver(definition, storage, model.observe)
     },
   }
   return {
-    ...{ name, subjects: { [kind]: subject } },
-    ...{ syncsOnOpen, detectsCorruption, needsJournal, volatileFiles },
+    ...{ name, subjects: { [kind]: subject }, needsDirectory: true },
+    ...{ syncsOnOpen, detectsCorruption, needsJournal, ignoresReadErrors, volatileFiles },
   }
 }
 
-/** Creates the directory durably. Always syncs the parent, because a killed process may not have done so. */
-function makeDirectory(directory: string): void {
-  mkdirSync(directory, { recursive: true })
-  const parent = openSync(dirname(directory), 'r')
-  fsyncSync(parent)
-  closeSync(parent)
+const methodsOf = <H>(definition: Definition<H>) =>
+  definition as unknown as Readonly<Record<string, (storage: H, args: unknown) => unknown>>
+
+function createDriver<H>(
+  definition: Definition<H>,
+  storage: H,
+  observe: AnySubject['observe'],
+): StoreDriver<unknown> {
+  const { calls, toInvocations, toState } = findKind(definition.kind)
+  let hang: Error | undefined
+  const call = async (method: string, args = {}): Promise<unknown> => {
+    // Do not wait again for a store that has hung.
+    if (hang !== undefined && method !== 'simulateCrash') throw hang
+    const { params = {}, returns } = calls[method] ?? {}
+    return await invoke(method, async () => {
+      const reply = await methodsOf(definition)[method]?.(storage, encodeParams(params, args, definition))
+      return returns && decodeReply(method, returns, reply, definition)
+    }).catch((error: Error) => {
+      if (isHang(error.message)) hang = error
+      throw error
+    })
+  }
+  return {
+    async perform(modelCall) {
+      const results: Promise<unknown>[] = []
+      for (const [method, args, ticks = 0] of toInvocations(modelCall)) {
+        for (let tick = 0; tick < ticks; tick++) await setImmediate()
+        const result = call(method, args)
+        // Avoid an unhandled rejection while later invocations start. `Promise.all` reports the error.
+        result.catch(() => undefined)
+        results.push(result)
+      }
+      await Promise.allSettled(results)
+      return (await Promise.all(results))[0]
+    },
+    observe: async () => observe(toState((await call('read')) as never)),
+    close: () => call('close'),
+    simulateCrash: () => call(definition.simulateCrash === undefined ? 'close' : 'simulateCrash'),
+  }
 }
 
 function findKind(kind: string): StorageKind<unknown, unknown> {
@@ -136,7 +158,12 @@ function checkNames(definition: Readonly<Record<string, unknown>>, calls: CallTa
   const missing = required.filter((method) => typeof definition[method] !== 'function')
   if (missing.length > 0)
     throw new AdapterError(`Adapter "${name}" of kind ${kind} is missing required methods: ${list(missing)}`)
-  const known = [...ownKeys, ...Object.keys(calls)]
+  for (const [key, expected] of Object.entries(optionTypes)) {
+    const actual = Array.isArray(definition[key]) ? 'array' : typeof definition[key]
+    if (actual !== expected && (actual !== 'undefined' || key === 'name'))
+      throw new AdapterError(`Invalid adapter property "${key}": expected ${expected}, got ${actual}`)
+  }
+  const known = [...Object.keys(optionTypes), ...Object.keys(calls)]
   const unknownKey = Object.keys(definition).find((key) => !known.includes(key))
   if (unknownKey !== undefined)
     throw new AdapterError(
@@ -147,18 +174,12 @@ function checkNames(definition: Readonly<Record<string, unknown>>, calls: CallTa
 const list = (names: readonly string[]): string => names.join(', ')
 
 /** Runs `body` with a timeout. Appends an error's message to its name, because reports show only the name. */
-async function withTimeout<T>(method: string, body: () => Awaitable<T>): Promise<T> {
-  let stop: (() => void) | undefined
-  const timeout = new Promise<never>((_, reject) => {
-    const error = new AdapterError(`${method}() timed out after ${callTimeoutSeconds} s`)
-    stop = startWatchdog(callTimeoutSeconds, () => reject(error))
-  })
+async function invoke<T>(method: string, body: () => Awaitable<T>): Promise<T> {
+  const seconds = callTimeoutSeconds()
   try {
-    return await Promise.race([body(), timeout])
+    return await withTimeout(seconds, () => new Error(`${method}() timed out after ${seconds} s`), body)
   } catch (error) {
     const { name, message } = error instanceof Error ? error : new Error(String(error))
     throw Object.assign(new Error(message, { cause: error }), { name: `${name}: ${message}` })
-  } finally {
-    stop?.()
   }
 }

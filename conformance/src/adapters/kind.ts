@@ -1,7 +1,6 @@
 /** Interface for the storage kinds that third-party adapters implement, and code shared by their models. */
 import type { Draw } from '../core/draw.ts'
 import type { Model, Transition } from '../core/subject.ts'
-import { identifyValue, valueName, valueToBytes } from '../subjects/values.ts'
 import type { CallTable, Invocations } from './calls.ts'
 
 interface Capabilities {
@@ -9,6 +8,10 @@ interface Capabilities {
   has(name: string): boolean
   /** Whether each call is crash-atomic. */
   readonly isAtomic: boolean
+  readonly anyFirstIndex: boolean
+  readonly canBeEmptied: boolean
+  /** Draws the name of value number `at` of a step. */
+  drawValue(draw: Draw, stepId: number, at?: number): string
 }
 
 export interface StorageKind<S, C> {
@@ -19,13 +22,27 @@ export interface StorageKind<S, C> {
   toState(read: never): S
 }
 
-/** Expands a value name to the string passed to the store. */
-export const valueToText = (name: string): string => Buffer.from(valueToBytes(name)).toString('latin1')
-export const identifyText = (text: string): string => identifyValue(Buffer.from(text, 'latin1'))
+/** The size of a batch that overflows typical caches and index blocks. */
+export const manyEntries = 2_000
 
-/** Draws a non-empty value. Many stores treat empty values as absent, which is not a crash safety bug. */
-export const drawNonEmptyValue = (draw: Draw, stepId: number, at = 0): string =>
-  valueName(draw, stepId, at) || `v${stepId}.${at}:16`
+/** Draws the first index of an empty log. High ones lie just below a power of two, so appends cross it. */
+export const drawFirstIndex = (draw: Draw, lowest: number): number =>
+  draw.reaches('high index') ? 2 ** 32 - 2 : draw.pick([lowest, lowest, 99_998, 2 ** 31 - 2, 2 ** 40 - 2])
+
+/** Draws a read of up to four entries within the non-empty range `[first, end)`. */
+export function drawRangeRead(draw: Draw, first: number, end: number) {
+  const from = draw.backFrom(end - 1, end - 1 - first)
+  return { kind: 'readRange', from, to: Math.min(end, from + 1 + draw.below(4)) } as const
+}
+
+export type RangeRead = ReturnType<typeof drawRangeRead>
+
+/** Returns the transition for a call that changes nothing. */
+export const readOnly = <S>(state: S, returned: unknown): Transition<S> => ({
+  state,
+  result: { returned },
+  isDurable: false,
+})
 
 /** Returns the transition for a write that must be durable when it completes. */
 export const durableWrite = <S>(state: S): Transition<S> => ({

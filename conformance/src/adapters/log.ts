@@ -1,20 +1,24 @@
 /** Call table and model for logs that support appending, and optionally truncation and trimming. */
+import type { ObservedState } from '../core/subject.ts'
 import { expandNames, valueRange } from '../subjects/values.ts'
 import type { CallTable, FieldValues } from './calls.ts'
 import {
-  drawNonEmptyValue,
+  drawFirstIndex,
+  drawRangeRead,
   durableWrite,
-  identifyText,
+  manyEntries,
   partialTruncations,
   properPrefixes,
+  type RangeRead,
+  readOnly,
   type StorageKind,
-  valueToText,
 } from './kind.ts'
 
 export const logCalls = {
   append: {
-    description: 'Appends `entries` in order. Calls may overlap and must take effect in call order.',
-    params: { entries: 'texts' },
+    description:
+      'Appends `entries` in order. Calls may overlap and must take effect in call order. With `anyFirstIndex`, an empty log starts at `firstIndex`.',
+    params: { entries: 'texts', firstIndex: 'index?' },
   },
   truncate: {
     description: 'Removes all entries at or after index `from`.',
@@ -25,6 +29,12 @@ export const logCalls = {
     description:
       'Removes all entries before index `upTo`. At least one entry remains, and indexes do not change.',
     params: { upTo: 'index' },
+    isOptional: true,
+  },
+  readRange: {
+    description: 'Returns the entries from index `from` up to but excluding `to`, all of which exist.',
+    params: { from: 'index', to: 'index' },
+    returns: { entries: 'texts' },
     isOptional: true,
   },
   read: {
@@ -39,12 +49,14 @@ interface State {
 }
 
 type Call =
+  | RangeRead
   | {
       readonly kind: 'append'
       readonly entries: readonly string[]
       /** Entries for a second, overlapping append that starts `ticks` event loop ticks later. */
       readonly concurrent?: readonly string[]
       readonly ticks?: number
+      readonly firstIndex?: number
     }
   | { readonly kind: 'truncate'; readonly from: number }
   | { readonly kind: 'trim'; readonly upTo: number }
@@ -53,33 +65,47 @@ type Call =
 const appendBatches = ({ entries, concurrent = [] }: Extract<Call, { kind: 'append' }>): string[][] =>
   [entries, concurrent].map(expandNames).filter(({ length }) => length > 0)
 
-const summarize = ({ first, entries }: State) => ({ firstIndex: first, nextIndex: first + entries.length })
+/** A log that can start anywhere need not remember its position while it is empty. */
+const bounds = ({ first, entries }: State, anyFirstIndex: boolean): ObservedState =>
+  anyFirstIndex && entries.length === 0 ? {} : { firstIndex: first, nextIndex: first + entries.length }
 
 export const logKind: StorageKind<State, Call> = {
   calls: logCalls,
-  model: ({ has, isAtomic }) => ({
+  model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, drawValue }) => ({
     initial: { first: 0, entries: [] },
     next({ first, entries }, draw, stepId) {
-      const kind = draw.weighted({ append: 6, truncate: has('truncate') ? 2 : 0, trim: has('trim') ? 2 : 0 })
+      const kind = draw.weighted({
+        append: 6,
+        truncate: has('truncate') ? 2 : 0,
+        trim: has('trim') ? 2 : 0,
+        readRange: has('readRange') ? 2 : 0,
+      })
       if (kind === 'append' || entries.length === 0) {
-        // Occasionally write enough entries to overflow a cache.
-        if (entries.length === 0 && draw.below(40) === 39)
-          return { kind: 'append', entries: [valueRange(stepId, 2_000, 100)] }
-        const more = draw.list(3, (at) => drawNonEmptyValue(draw, stepId, at + 1))
-        const added = [drawNonEmptyValue(draw, stepId), ...more]
-        if (draw.below(4) < 3) return { kind: 'append', entries: added }
-        const concurrent = [drawNonEmptyValue(draw, stepId, 4)]
+        const start = anyFirstIndex && entries.length === 0 && { firstIndex: drawFirstIndex(draw, 0) }
+        if (draw.reaches('many entries'))
+          return { kind: 'append', entries: [valueRange(stepId, manyEntries, 100)], ...start }
+        const more = draw.list(3, (at) => drawValue(draw, stepId, at + 1))
+        const added = [drawValue(draw, stepId), ...more]
+        if (start || draw.below(4) < 3) return { kind: 'append', entries: added, ...start }
+        const concurrent = [drawValue(draw, stepId, 4)]
         const ticks = draw.below(4)
         return { kind: 'append', entries: added, concurrent, ...(ticks > 0 && { ticks }) }
       }
       const end = first + entries.length
+      if (kind === 'readRange') return drawRangeRead(draw, first, end)
       return kind === 'truncate'
-        ? { kind, from: draw.backFrom(end, entries.length) }
+        ? { kind, from: draw.backFrom(end, entries.length - (canBeEmptied ? 0 : 1)) }
         : { kind, upTo: draw.between(first, end - 1) }
     },
-    apply({ first, entries }, call) {
+    apply(state, call) {
+      const { first, entries } = state
+      if (call.kind === 'readRange')
+        return readOnly(state, { entries: entries.slice(call.from - first, call.to - first) })
       if (call.kind === 'append')
-        return durableWrite({ first, entries: [...entries, ...appendBatches(call).flat()] })
+        return durableWrite({
+          first: call.firstIndex ?? first,
+          entries: [...entries, ...appendBatches(call).flat()],
+        })
       if (call.kind === 'truncate')
         return durableWrite({ first, entries: entries.slice(0, call.from - first) })
       return durableWrite({ first: call.upTo, entries: entries.slice(call.upTo - first) })
@@ -87,11 +113,11 @@ export const logKind: StorageKind<State, Call> = {
     observe: (state) => ({
       // List entries first: only the first mismatch is reported, and a wrong entry is the most informative.
       ...Object.fromEntries(state.entries.map((name, at) => [`entry ${state.first + at}`, name])),
-      ...summarize(state),
+      ...bounds(state, anyFirstIndex),
     }),
-    summarize,
+    summarize: (state) => bounds(state, anyFirstIndex),
     partialStates({ first, entries }, call) {
-      if (call.kind !== 'append' && isAtomic) return []
+      if (call.kind === 'readRange' || (call.kind !== 'append' && isAtomic)) return []
       if (call.kind === 'truncate')
         return partialTruncations(entries, call.from - first).map((partial) => ({ first, entries: partial }))
       if (call.kind === 'trim')
@@ -102,20 +128,21 @@ export const logKind: StorageKind<State, Call> = {
       // Either of two overlapping appends may succeed without the other.
       const parts = secondBatch.length > 0 ? [secondBatch, firstBatch] : []
       const partial = isAtomic ? parts : [...parts, ...properPrefixes([...firstBatch, ...secondBatch])]
-      return partial.map((added) => ({ first, entries: [...entries, ...added] }))
+      return partial.map((added) => ({ first: call.firstIndex ?? first, entries: [...entries, ...added] }))
     },
   }),
   toInvocations(call) {
+    if (call.kind === 'readRange') return [[call.kind, { from: call.from, to: call.to }]]
     if (call.kind === 'truncate') return [[call.kind, { from: call.from }]]
     if (call.kind === 'trim') return [[call.kind, { upTo: call.upTo }]]
     return appendBatches(call).map((names, at) => [
       'append',
-      { entries: names.map(valueToText) },
+      { entries: names, firstIndex: call.firstIndex },
       at * (call.ticks ?? 0),
     ])
   },
   toState: ({ entries, firstIndex = 0 }: FieldValues<typeof logCalls.read.returns>) => ({
     first: firstIndex,
-    entries: entries.map(identifyText),
+    entries,
   }),
 }

@@ -1,14 +1,7 @@
 /** Call table and model for the persistent state of a Multi-Paxos node. Names follow OmniPaxos. */
+import { expandNames, valueRange } from '../subjects/values.ts'
 import type { CallTable, FieldValues } from './calls.ts'
-import {
-  drawNonEmptyValue,
-  durableWrite,
-  identifyText,
-  partialTruncations,
-  properPrefixes,
-  type StorageKind,
-  valueToText,
-} from './kind.ts'
+import { durableWrite, manyEntries, partialTruncations, properPrefixes, type StorageKind } from './kind.ts'
 
 export const paxosCalls = {
   appendEntries: { description: 'Appends `entries` in order.', params: { entries: 'texts' } },
@@ -67,7 +60,7 @@ const withSuffix = (state: State, from: number, added: readonly string[]): State
 
 export const paxosKind: StorageKind<State, Call> = {
   calls: paxosCalls,
-  model: ({ has, isAtomic }) => ({
+  model: ({ has, isAtomic, drawValue }) => ({
     initial: { promise: null, acceptedRound: null, decidedIdx: 0, first: 0, entries: [] },
     next(state, draw, stepId) {
       const { first, entries, decidedIdx } = state
@@ -80,8 +73,10 @@ export const paxosKind: StorageKind<State, Call> = {
       const rounds = [state.promise, state.acceptedRound].flatMap((ballot) => ballot?.n ?? [])
       const lastRound = rounds.length > 0 ? Math.max(...rounds) : draw.below(8) === 7 ? 2 ** 32 : 0
       const ballot = { configId: 1, n: lastRound + 1, priority: 0, pid: draw.between(1, 3) }
-      const more = draw.list(2, (at) => drawNonEmptyValue(draw, stepId, at + 1))
-      const added = [drawNonEmptyValue(draw, stepId), ...more]
+      const more = draw.list(2, (at) => drawValue(draw, stepId, at + 1))
+      const added = [drawValue(draw, stepId), ...more]
+      if (draw.reaches('many entries'))
+        return { kind: 'appendEntries', entries: expandNames([valueRange(stepId, manyEntries, 100)]) }
       if (kind === 'appendEntries') return { kind, entries: added }
       if (kind === 'setDecidedIdx')
         return { kind, index: draw.between(decidedIdx, Math.max(decidedIdx, end)) }
@@ -114,8 +109,9 @@ export const paxosKind: StorageKind<State, Call> = {
     observe: (state) => ({
       ...{ promise: formatBallot(state.promise), 'accepted round': formatBallot(state.acceptedRound) },
       ...Object.fromEntries(state.entries.map((name, at) => [`entry ${state.first + at}`, name])),
-      ...{ 'decided index': state.decidedIdx, firstIndex: state.first },
+      ...{ 'decided index': state.decidedIdx, firstIndex: state.first, nextIndex: endIndex(state) },
     }),
+    summarize: (state) => ({ nextIndex: endIndex(state) }),
     partialStates(state, call) {
       if (isAtomic || !('entries' in call)) return []
       const from = call.kind === 'appendOnPrefix' ? call.from : endIndex(state)
@@ -125,11 +121,9 @@ export const paxosKind: StorageKind<State, Call> = {
       ]
     },
   }),
-  toInvocations: ({ kind, ...args }) => [
-    [kind, 'entries' in args ? { ...args, entries: args.entries.map(valueToText) } : args],
-  ],
+  toInvocations: ({ kind, ...args }) => [[kind, args]],
   toState({ entries, firstIndex = 0, ...others }: FieldValues<typeof paxosCalls.read.returns>) {
-    return { ...others, first: firstIndex, entries: entries.map(identifyText) }
+    return { ...others, first: firstIndex, entries }
   },
 }
 

@@ -1,13 +1,16 @@
 /** Call table and model for the persistent state of a Raft node: its log, term and vote. */
+import { expandNames, valueRange } from '../subjects/values.ts'
 import type { AdapterRaftEntry, CallTable, FieldValues } from './calls.ts'
 import {
-  drawNonEmptyValue,
+  drawFirstIndex,
+  drawRangeRead,
   durableWrite,
-  identifyText,
+  manyEntries,
   partialTruncations,
   properPrefixes,
+  type RangeRead,
+  readOnly,
   type StorageKind,
-  valueToText,
 } from './kind.ts'
 
 export const raftCalls = {
@@ -16,7 +19,11 @@ export const raftCalls = {
       'Writes consecutive `entries`, replacing any existing entries at or after the index of the first.',
     params: { entries: 'entries' },
   },
-  save: { description: 'Stores the term and vote.', params: { currentTerm: 'index', votedFor: 'server' } },
+  save: {
+    description:
+      'Stores the term and vote. Unless `isAtomic` is set, a crash may leave the new term without a vote.',
+    params: { currentTerm: 'index', votedFor: 'server' },
+  },
   saveWith: {
     description: 'Performs `save` and `append` atomically.',
     params: { currentTerm: 'index', votedFor: 'server', entries: 'entries' },
@@ -33,8 +40,21 @@ export const raftCalls = {
     params: { index: 'index', term: 'index' },
     isOptional: true,
   },
+  trim: {
+    description:
+      'Removes all entries before index `upTo`, for stores that keep no record of a purge. At least one entry remains.',
+    params: { upTo: 'index' },
+    isOptional: true,
+  },
+  readRange: {
+    description: 'Returns the entries from index `from` up to but excluding `to`, all of which exist.',
+    params: { from: 'index', to: 'index' },
+    returns: { entries: 'entries' },
+    isOptional: true,
+  },
   read: {
-    description: 'Returns all entries, the term, the vote, and the index and term of the last purged entry.',
+    description:
+      'Returns all entries, the term and the vote. With `purge`, also the index and term of the last purged entry.',
     returns: {
       ...{ entries: 'entries', currentTerm: 'index', votedFor: 'server' },
       ...{ purgedIndex: 'index?', purgedTerm: 'index?' },
@@ -55,6 +75,8 @@ type EntryId = Pick<AdapterRaftEntry, 'index' | 'term'>
 type Vote = Pick<State, 'currentTerm' | 'votedFor'>
 
 type Call =
+  | RangeRead
+  | { readonly kind: 'trim'; readonly upTo: number }
   | { readonly kind: 'append'; readonly entries: readonly AdapterRaftEntry[] }
   | ({ readonly kind: 'save' } & Vote)
   | ({ readonly kind: 'saveWith'; readonly entries: readonly AdapterRaftEntry[] } & Vote)
@@ -72,7 +94,7 @@ function withSuffix(state: State, added: readonly AdapterRaftEntry[]): State {
 
 export const raftKind: StorageKind<State, Call> = {
   calls: raftCalls,
-  model: ({ has, isAtomic }) => ({
+  model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, drawValue }) => ({
     initial: { currentTerm: 0, votedFor: null, purged: { index: 0, term: 0 }, entries: [] },
     next(state, draw, stepId) {
       const { currentTerm, votedFor, entries } = state
@@ -80,17 +102,27 @@ export const raftKind: StorageKind<State, Call> = {
       const kind = draw.weighted({
         ...{ append: 6, save: 4, saveWith: has('saveWith') ? 3 : 0 },
         ...{ truncate: has('truncate') ? 1 : 0, purge: has('purge') ? 2 : 0 },
+        ...{ trim: has('trim') ? 2 : 0, readRange: has('readRange') ? 2 : 0 },
       })
+      // After a trim, only the first entry records where the log starts.
+      const knowsStart = anyFirstIndex || entries[0]?.index === state.purged.index + 1
+      const removable = entries.slice(canBeEmptied && knowsStart ? 0 : 1)
       const newEntries = (term: number) => {
         // Append at the end, or overwrite entries from an earlier term.
-        const from = draw.backFrom(last + 1, entries.filter((entry) => entry.term < term).length)
+        const from = draw.backFrom(last + 1, removable.filter((entry) => entry.term < term).length)
         const overwrites = entries.some((entry) => entry.index === from && entry.term < term)
-        const first = overwrites ? from : last + 1
+        const first = overwrites ? from : last === 0 && anyFirstIndex ? drawFirstIndex(draw, 1) : last + 1
+        if (draw.reaches('many entries'))
+          return expandNames([valueRange(stepId, manyEntries, 100)]).map((data, at) => ({
+            index: first + at,
+            term,
+            data,
+          }))
         const more = draw.list(2, (at) => at + 1)
         return [0, ...more].map((at) => ({
           index: first + at,
           term,
-          data: drawNonEmptyValue(draw, stepId, at),
+          data: drawValue(draw, stepId, at),
         }))
       }
       if (kind === 'saveWith')
@@ -105,13 +137,20 @@ export const raftKind: StorageKind<State, Call> = {
         return { kind, currentTerm: currentTerm + (isNewTerm ? 1 : 0), votedFor: draw.between(1, 3) }
       }
       const [oldest, ...others] = entries
-      if (kind === 'append' || oldest === undefined)
+      if (kind === 'append' || oldest === undefined || removable.length === 0)
         return { kind: 'append', entries: newEntries(currentTerm) }
-      if (kind === 'truncate') return { kind, from: draw.backFrom(last, entries.length - 1) }
+      if (kind === 'truncate') return { kind, from: draw.backFrom(last, removable.length - 1) }
+      if (kind === 'readRange') return drawRangeRead(draw, oldest.index, last + 1)
       const { index, term } = draw.pick([oldest, ...others])
-      return { kind, index, term }
+      return kind === 'trim' ? { kind, upTo: index } : { kind, index, term }
     },
     apply(state, call) {
+      if (call.kind === 'readRange')
+        return readOnly(state, {
+          entries: state.entries.filter(({ index }) => index >= call.from && index < call.to),
+        })
+      if (call.kind === 'trim')
+        return durableWrite({ ...state, entries: state.entries.filter(({ index }) => index >= call.upTo) })
       if (call.kind === 'append') return durableWrite(withSuffix(state, call.entries))
       if (call.kind === 'truncate')
         return durableWrite({ ...state, entries: state.entries.filter(({ index }) => index < call.from) })
@@ -128,14 +167,23 @@ export const raftKind: StorageKind<State, Call> = {
       })
     },
     observe: ({ currentTerm, votedFor, purged, entries }) => ({
-      vote: `${votedFor ?? 'none'} in term ${currentTerm}`,
+      ...(votedFor !== null && { vote: `${votedFor} in term ${currentTerm}` }),
+      term: currentTerm,
       purged: `${purged.index} of term ${purged.term}`,
       ...Object.fromEntries(
         entries.map(({ index, term, data }) => [`entry ${index}`, `${data} of term ${term}`]),
       ),
+      'entry count': entries.length,
     }),
+    summarize: ({ entries }) => ({ 'entry count': entries.length }),
     partialStates(state, call) {
-      if (isAtomic || (call.kind !== 'append' && call.kind !== 'truncate')) return []
+      if (isAtomic) return []
+      if (call.kind === 'save') return [{ ...state, currentTerm: call.currentTerm, votedFor: null }]
+      if (call.kind === 'trim')
+        return state.entries
+          .filter(({ index }) => index < call.upTo)
+          .map((_, at) => ({ ...state, entries: state.entries.slice(at) }))
+      if (call.kind !== 'append' && call.kind !== 'truncate') return []
       const from = call.kind === 'truncate' ? call.from : (call.entries[0]?.index ?? 0)
       const kept = state.entries.filter(({ index }) => index < from)
       const truncated = partialTruncations(state.entries, kept.length).map((entries) => ({
@@ -150,14 +198,7 @@ export const raftKind: StorageKind<State, Call> = {
       ]
     },
   }),
-  toInvocations: ({ kind, ...args }) => [
-    [
-      kind,
-      'entries' in args
-        ? { ...args, entries: args.entries.map((entry) => ({ ...entry, data: valueToText(entry.data) })) }
-        : args,
-    ],
-  ],
+  toInvocations: ({ kind, ...args }) => [[kind, args]],
   toState: ({
     entries,
     currentTerm,
@@ -166,6 +207,6 @@ export const raftKind: StorageKind<State, Call> = {
     purgedTerm = 0,
   }: FieldValues<typeof raftCalls.read.returns>) => ({
     ...{ currentTerm, votedFor, purged: { index: purgedIndex, term: purgedTerm } },
-    entries: entries.map(({ index, term, data }) => ({ index, term, data: identifyText(data) })),
+    entries,
   }),
 }

@@ -4,7 +4,7 @@
  */
 import type { AnySubject } from './subject.ts'
 
-const kinds = ['log', 'key-value', 'paxos', 'raft', 'state-machine'] as const
+const kinds = ['log', 'key-value', 'paxos', 'raft', 'state-machine', 'program'] as const
 
 export type Kind = (typeof kinds)[number]
 
@@ -26,6 +26,8 @@ export interface Guarantees {
    * Btrfs. Default: `false`, so the store must fsync the parent directory after creating or renaming a file.
    */
   readonly needsJournal?: boolean | undefined
+  /** Whether the store skips data that it fails to read. Default: `false`. `true` injects no read errors. */
+  readonly ignoresReadErrors?: boolean | undefined
   /** Names of files that need not survive a power failure, such as lock files. Default: none. */
   readonly volatileFiles?: readonly string[] | undefined
 }
@@ -44,6 +46,8 @@ export interface Adapter extends Guarantees {
    * Whether the store performs all its I/O through the `fileSystem` that it is opened with. Default: false.
    */
   readonly acceptsFileSystem?: boolean | undefined
+  /** Whether the store relies on its directory having been created durably. Default: `false`. */
+  readonly needsDirectory?: boolean | undefined
 }
 
 /** Imports the module at `adapterUrl` and returns its default export. */

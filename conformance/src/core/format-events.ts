@@ -4,6 +4,7 @@ import type { Event } from './oracle.ts'
 /** Formats a call, for example `append(v1.0:16, v1.1:16)`. A sole argument is printed without its name. */
 export function formatModelCall(call: unknown): string {
   if (Array.isArray(call)) return call.map(formatModelCall).join(', ')
+  if (call === '') return '""'
   if (typeof call !== 'object' || call === null) return String(call)
   const { kind, ...fields } = call as Readonly<Record<string, unknown>>
   const entries = Object.entries(fields).filter(([, value]) => value !== undefined)
@@ -36,12 +37,16 @@ export function formatEvents(events: readonly Event[]): string[] {
       lines.push(kind === 'call' ? formatModelCall(call) : kind === 'reopen' ? 'close and reopen' : 'crash')
       isInFlight = kind === 'call'
     } else if (event.kind === 'faulted') {
-      lines.push(`${lines.pop() ?? ''} (${event.text})`)
+      lines.push(`${lines.pop() ?? 'open'} (${event.text})`)
     } else if (event.kind === 'settled') {
       const outcome = 'threw' in event.result ? `threw ${event.result.threw}` : 'was acknowledged as durable'
       ;(isInFlight ? queued : lines).push(`${calls.get(event.at)} ${outcome}`)
     } else if (event.kind === 'ended') {
       end('threw' in event.result ? ` threw ${event.result.threw}` : ' returned')
+    } else if (event.kind === 'crashed') {
+      end(' was in flight')
+      if (lines.at(-1) === 'crash' && events[events.indexOf(event) - 1]?.kind === 'started') lines.pop()
+      lines.push(...(lines.length === 0 ? ['open a new store'] : []), event.text, 'restart')
     } else if (event.kind === 'opened') {
       end(' was interrupted by a crash')
     }

@@ -39,6 +39,7 @@ export type Event =
       readonly isFaulted: boolean
       /** The store was deliberately not read, so that its caches stay as the call left them. */
       readonly isUnobserved?: boolean
+      readonly readError?: string
     } & Partial<Observation>)
   /** The asynchronous write of step `at` settled. On success, it and all earlier writes are durable. */
   | {
@@ -51,7 +52,9 @@ export type Event =
   /** The store was opened and read. */
   | ({ readonly kind: 'opened' } & Observation)
   | { readonly kind: 'unusable'; readonly text: string }
-  /** A failpoint injected a fault, for example `log.commit.before fails`. */
+  /** The store was stopped from outside, for example by a `power failure`. */
+  | { readonly kind: 'crashed'; readonly text: string }
+  /** A failpoint or the tracer injected a fault, for example `log.commit.before fails`. */
   | { readonly kind: 'faulted'; readonly text: string }
 
 export interface Observation {
@@ -67,6 +70,7 @@ interface Candidate {
 }
 
 interface InFlight {
+  readonly call: unknown
   readonly at: number
   readonly transition: Transition<unknown>
   /**
@@ -90,11 +94,15 @@ export class Oracle {
   #mayRollBack = false
   /** The states from which {@link state} was chosen at the last observation. */
   #candidates: readonly Candidate[] = []
+  /** The first failed call that may still take effect at a restart. */
+  #lateCall: unknown
   events: readonly Event[] = []
   /** The model state that the store is currently in. */
   state: unknown
   /** The first violation detected. */
   violation: Violation | undefined
+  /** The number of writes that the store has acknowledged as durable. */
+  acknowledged = 0
 
   /** @param start The initial model state, assumed to be durable. */
   constructor(subject: AnySubject, start: unknown = subject.initial) {
@@ -111,18 +119,31 @@ export class Oracle {
     copy.#inFlight = this.#inFlight
     copy.#transitions = this.#transitions
     copy.#mayRollBack = this.#mayRollBack
+    copy.#lateCall = this.#lateCall
     copy.events = this.events
     copy.state = this.state
+    copy.acknowledged = this.acknowledged
     copy.violation = this.violation
     return copy
   }
 
   /** Whether the observation just made also fits another state, which may answer later calls differently. */
   isAmbiguous(): boolean {
-    const { observe } = this.#subject
+    if (this.#candidates.length < 2) return false
+    const observed = this.#subject.observe(this.state)
     return this.#candidates.some(
-      ({ state }) => !isDeepStrictEqual(state, this.state) && isSame(observe(state), observe(this.state)),
+      ({ state }) => !isDeepStrictEqual(state, this.state) && this.#fits(state, observed),
     )
+  }
+
+  /** Whether the observation just made includes a write that was never acknowledged as durable. */
+  showsUnacknowledged(): boolean {
+    return !isDeepStrictEqual(this.#candidates[0]?.state, this.state)
+  }
+
+  #fits(state: unknown, observed: ObservedState): boolean {
+    const { summarize, observe } = this.#subject
+    return isSubset(summarize?.(state) ?? {}, observed) && isSame(observe(state), observed)
   }
 
   record(event: Event): void {
@@ -141,18 +162,28 @@ export class Oracle {
         this.#recoverable = [{ state: this.state, at: -1 }]
         break
       case 'opened':
-        this.#matchObservation([...this.#recoverable, ...(this.#inFlight?.outcomes() ?? [])], event)
+        this.#matchObservation(this.#afterRestart(), event)
         this.#inFlight = undefined
+        this.#lateCall = undefined
         this.#recoverable = [{ state: this.state, at: -1 }]
         break
       case 'unusable':
         this.#report('unusable', event.text)
         break
+      case 'crashed':
       case 'faulted':
         break
       default:
         event satisfies never
     }
+  }
+
+  #afterRestart(): Candidate[] {
+    const [{ apply, partialStates }, call] = [this.#subject, this.#lateCall]
+    const usual = [...this.#recoverable, ...(this.#inFlight?.outcomes() ?? [])]
+    if (call === undefined) return usual
+    const late = (state: unknown) => [...(partialStates?.(state, call) ?? []), apply(state, call).state]
+    return [...usual.flatMap(({ state, at }) => late(state).map((after) => ({ state: after, at }))), ...usual]
   }
 
   #begin({ at, action }: Extract<Event, { kind: 'started' }>): void {
@@ -164,14 +195,20 @@ export class Oracle {
     const partialStates = () => (isCall ? (this.#subject.partialStates?.(current, action.call) ?? []) : [])
     let outcomes: readonly Candidate[] | undefined
     this.#inFlight = {
-      ...{ at, transition },
+      ...{ at, transition, call: action.call },
       outcomes: () => (outcomes ??= [...partialStates(), transition.state].map((state) => ({ state, at }))),
     }
     this.#transitions = new Map([...this.#transitions, [at, transition]])
     this.#seen = [...this.#seen, transition.state]
   }
 
-  #end({ result, isFaulted, isUnobserved, ...observation }: Extract<Event, { kind: 'ended' }>): void {
+  #end({
+    result,
+    isFaulted,
+    isUnobserved,
+    readError,
+    ...observation
+  }: Extract<Event, { kind: 'ended' }>): void {
     if (this.#inFlight === undefined) throw new Error('Received an "ended" event with no call in flight')
     const call = this.#inFlight
     const { at, transition } = call
@@ -184,16 +221,19 @@ export class Oracle {
     const isInDoubt =
       !isExpected &&
       (!('inDoubt' in result) || result.inDoubt !== false || observation.observed === undefined)
+    if (isInDoubt && this.#subject.mayApplyLate?.(call.call)) this.#lateCall ??= call.call
     const outcomes = isInDoubt ? call.outcomes() : []
     this.#recoverable = [...this.#recoverable, ...outcomes]
     const visible = [...(this.#mayRollBack ? this.#recoverable : []), { state: this.state, at }, ...outcomes]
     this.#mayRollBack = false
     if (observation.observed !== undefined) this.#matchObservation(visible, observation as Observation)
-    else if (!isFaulted && !isUnobserved) this.#report('unusable', 'the store is no longer readable')
+    else if (!isFaulted && !isUnobserved)
+      this.#report('unusable', `read failed: ${readError ?? 'unknown error'}`)
   }
 
   #advance({ at, transition, outcomes }: InFlight, isPending: boolean): void {
     const { state, isDurable } = transition
+    if (isDurable && !isPending) this.acknowledged += 1
     if (isDurable && !isPending) this.#recoverable = [{ state, at }]
     else if (state !== this.state) this.#recoverable = [...this.#recoverable, ...outcomes()]
     this.state = state
@@ -207,6 +247,7 @@ export class Oracle {
         this.#reportWrongResult(`the write of step ${at + 1}`, result, transition.result)
       this.#mayRollBack = true
     } else if (transition.isDurable) {
+      this.acknowledged += 1
       // This write is durable, so earlier states are no longer valid after recovery.
       const last = this.#recoverable.findLastIndex((candidate) => candidate.at <= at)
       this.#recoverable =
@@ -218,12 +259,7 @@ export class Oracle {
 
   /** Moves to the newest candidate that matches the observation, or reports a violation if none does. */
   #matchObservation(candidates: readonly Candidate[], { observed, durable }: Observation): void {
-    const { summarize } = this.#subject
-    const found = candidates.findLast(
-      ({ state }) =>
-        (summarize === undefined || isSubset(summarize(state), observed)) &&
-        isSame(this.#subject.observe(state), observed),
-    )
+    const found = candidates.findLast(({ state }) => this.#fits(state, observed))
     if (found === undefined) {
       this.#reportMismatch(candidates, observed)
       return
@@ -238,23 +274,28 @@ export class Oracle {
   }
 
   #reportMismatch(candidates: readonly Candidate[], found: ObservedState): void {
-    const expected = candidates.map(({ state }) => this.#subject.observe(state))
+    // A large batch has thousands of partial states. Those at both ends suffice to describe a mismatch.
+    const expected = candidates
+      .toSpliced(20, Math.max(0, candidates.length - 40))
+      .map(({ state }) => this.#subject.observe(state))
     const seen = this.#seen.map((state) => this.#subject.observe(state))
     for (const name of new Set([...expected, found].flatMap(Object.keys))) {
       const values = new Set(expected.map((observed) => observed[name]))
       const actual = found[name]
       if (values.has(actual)) continue
       const existedBefore = seen.some((observed) => observed[name] === actual)
-      const expectedText = [...values].map((value) => value ?? 'missing').join(' or ')
+      const expectedText = [...values].map(formatObserved).join(' or ')
       this.#report(
         actual === undefined ? 'lost' : existedBefore ? 'resurrected' : 'phantom-write',
-        `${name} is ${actual ?? 'missing'}, expected ${expectedText}`,
+        `${name} is ${formatObserved(actual)}, expected ${expectedText}`,
       )
     }
     this.#report('partial', 'each value is valid on its own, but they never existed together')
   }
 
   #reportWrongResult(label: string, result: CallResult, expected: CallResult): void {
+    if ('threw' in result && 'returned' in expected)
+      this.#report('wrong-result', `${label} threw ${result.threw}`)
     const [actualText, expectedText] = excerptDifference(
       formatCallResult(result, 'threw'),
       formatCallResult(expected, 'thrown'),
@@ -266,6 +307,8 @@ export class Oracle {
     this.violation ??= { rule, text }
   }
 }
+
+const formatObserved = (value: string | number | undefined): string => `${value ?? 'missing'}` || 'empty'
 
 const isSubset = (part: ObservedState, superset: ObservedState): boolean =>
   Object.keys(part).every((name) => part[name] === superset[name])

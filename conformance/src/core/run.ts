@@ -8,7 +8,7 @@ import { Draw, recorded, type Source, type StepChoices } from './draw.ts'
 import { formatEvents } from './format-events.ts'
 import { type Action, type Event, type Observation, Oracle, type Violation } from './oracle.ts'
 import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from './subject.ts'
-import { startWatchdog } from './watchdog.ts'
+import { callTimeoutSeconds, startWatchdog } from './watchdog.ts'
 
 /**
  * The first choice of a step selects its fault. 0 injects none, 1 to 3 inject these faults at the step's
@@ -55,6 +55,7 @@ export interface RunResult {
   readonly trace: readonly string[]
   /** The number of failpoint hits in each step. */
   readonly hits: readonly number[]
+  readonly acknowledged: number
 }
 
 export interface RunOptions {
@@ -67,9 +68,11 @@ export interface RunOptions {
   readonly kill?: (() => never) | undefined
   /** Whether transient system call errors are injected from outside the process, bypassing the failpoints. */
   readonly hasExternalFaults?: boolean | undefined
+  /** Whether to read the entire store only after opening and after errors. Default: after every call. */
+  readonly readsRarely?: boolean | undefined
+  /** Whether each step waits for its pending writes, so that it also observes their failures. */
+  readonly awaitsWrites?: boolean | undefined
 }
-
-const callTimeoutSeconds = 20
 
 class HangError extends Error {
   override readonly name = 'HangError'
@@ -94,6 +97,8 @@ export class Run {
   #readError = ''
   /** Whether a failpoint simulated a crash. Later results from that store instance are ignored. */
   #hasCrashed = false
+  /** Whether a pending write has failed since the last observation, and may have been rolled back. */
+  #hasFailedWrite = false
 
   constructor(subject: AnySubject, directory: string, options: RunOptions = {}) {
     this.#subject = subject
@@ -119,7 +124,8 @@ export class Run {
     this.#hits = undefined
     await this.#release('close')
     await waitForThreadPool()
-    return { violation: this.#oracle.violation, steps, trace: formatEvents(this.#oracle.events), hits }
+    const { violation, events, acknowledged } = this.#oracle
+    return { violation, steps, trace: formatEvents(events), hits, acknowledged }
   }
 
   async #perform(at: number, { kind, call }: Action): Promise<void> {
@@ -143,6 +149,7 @@ export class Run {
     const storage = this.#storage
     const settled = attempt(() => durable).then((result) => {
       this.#pending.delete(settled)
+      this.#hasFailedWrite ||= 'threw' in result
       // Ignore writes that settle after their store has crashed or been replaced.
       if (storage === this.#storage && !this.#hasCrashed)
         this.#emit({ kind: 'settled', at, result, isFaulted: this.#isFaulted })
@@ -152,11 +159,19 @@ export class Run {
 
   async #end(result: CallResult): Promise<void> {
     // Writes queued after a fault fail too. Await them so that their failures are attributed to this step.
-    if (this.#fault > 0) await Promise.all(this.#pending)
+    if (this.#fault > 0 || this.#options.awaitsWrites) await Promise.all(this.#pending)
+    if (this.#options.readsRarely && !('threw' in result) && !this.#hasFailedWrite)
+      return this.#emit({ kind: 'ended', result, isFaulted: this.#isFaulted, isUnobserved: true })
     const observation = this.#hasCrashed ? undefined : await this.#observe()
-    if (!this.#hasCrashed) this.#emit({ kind: 'ended', result, isFaulted: this.#isFaulted, ...observation })
+    if (!this.#hasCrashed)
+      this.#emit({
+        kind: 'ended',
+        result,
+        isFaulted: this.#isFaulted,
+        ...(observation ?? { readError: this.#readError }),
+      })
     this.#hasLatentFault = this.#isFaulted && 'returned' in result && observation !== undefined
-    if (observation === undefined) await this.#crash()
+    if (observation === undefined && this.#oracle.violation === undefined) await this.#crash()
   }
 
   async #reopen(): Promise<void> {
@@ -169,6 +184,7 @@ export class Run {
           ? { kind: 'closed' }
           : { kind: 'unusable', text: `close failed: ${result.threw}` },
       )
+    if ('threw' in result) await this.#release('simulateCrash')
     await this.#open()
   }
 
@@ -223,6 +239,7 @@ export class Run {
 
   /** Reads the entire store with fault injection suspended. Returns `undefined` if the read fails. */
   async #observe(): Promise<Observation | undefined> {
+    this.#hasFailedWrite = false
     const hits = this.#hits
     this.#hits = undefined
     try {
@@ -259,7 +276,8 @@ async function waitForThreadPool(): Promise<void> {
 export async function attempt(body: () => unknown): Promise<Exclude<CallResult, { isPending: true }>> {
   let stop: (() => void) | undefined
   const timeout = new Promise<never>((_, reject) => {
-    stop = startWatchdog(callTimeoutSeconds, () => reject(new HangError()))
+    // Wait longer than an adapter does, because its error names the method.
+    stop = startWatchdog(callTimeoutSeconds() + 2, () => reject(new HangError()))
   })
   try {
     return { returned: await Promise.race([body(), timeout]) }

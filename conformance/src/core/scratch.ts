@@ -1,5 +1,5 @@
 /** Temporary directories for stores under test. Uses tmpfs if it has enough space, to avoid disk latency. */
-import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
+import { existsSync, mkdtempSync, realpathSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -8,11 +8,11 @@ const minFreeBytes = 2 ** 29
 
 /** Runs `body` with an empty temporary directory, then removes the directory. */
 export async function withScratchDirectory<T>(body: (directory: string) => Promise<T>): Promise<T> {
-  const directory = mkdtempSync(join(hasTmpfsSpace() ? tmpfsPath : tmpdir(), 'holdfast-'))
+  const directory = realpathSync(mkdtempSync(join(hasTmpfsSpace() ? tmpfsPath : tmpdir(), 'holdfast-')))
   try {
     return await body(directory)
   } finally {
-    rmSync(directory, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
   }
 }
 

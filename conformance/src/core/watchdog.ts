@@ -12,3 +12,30 @@ export function startWatchdog(seconds: number, onTimeout: () => void): () => voi
   }, 1000)
   return () => clearInterval(timer)
 }
+
+/** The time limit for one call. It is kept in the environment, so that child processes inherit it. */
+export const callTimeoutSeconds = (fallback = 30): number =>
+  Number(process.env['HOLDFAST_TIMEOUT_SECONDS'] ?? fallback)
+
+/** The default limit for first contact with an adapter, where a hang is probably a mistake in it. */
+export const handshakeSeconds = 10
+
+/** Returns the result of `body`, or throws `createError()` if it has not settled after `seconds`. */
+export async function withTimeout<T>(
+  seconds: number,
+  createError: () => Error,
+  body: () => T | PromiseLike<T>,
+): Promise<T> {
+  let stop: (() => void) | undefined
+  const timeout = new Promise<never>((_, reject) => {
+    stop = startWatchdog(seconds, () => reject(createError()))
+  })
+  try {
+    return await Promise.race([body(), timeout])
+  } finally {
+    stop?.()
+  }
+}
+
+/** Checks whether the text of a violation or an error reports a timeout. */
+export const isHang = (text = ''): boolean => /HangError|timed out after \d+ s/.test(text)

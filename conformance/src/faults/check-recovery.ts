@@ -1,69 +1,69 @@
 /** Recovers a store from a disk state, checks it against the oracle, and optionally tests further calls. */
-
 import { join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
-import type { Event, Oracle } from '../core/oracle.ts'
+import { loadSubject } from '../core/adapter.ts'
+import { formatEvents } from '../core/format-events.ts'
+import type { Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
-import type { AnySubject } from '../core/subject.ts'
-import { saveDisk } from '../trace/disk-image.ts'
-import { drawSteps } from './draw-steps.ts'
-import type { Target } from './fault-mode.ts'
+import { saveDisk, storeName } from '../trace/disk-image.ts'
+import { drawContinuation } from './draw-steps.ts'
+import type { Target, Verdict } from './fault-mode.ts'
 import { type ErrorSummary, StorageProcess } from './storage-process.ts'
 
-/** The name of the store's directory under the disk root. */
-export const storeName = 'store'
-
-/** The position of the first step after recovery. It is large so that new values get distinct names. */
-export const firstStepAfterRecovery = 1_000_000
-
-interface RecoveryCheck {
-  readonly target: Target
-  readonly subject: AnySubject
-  readonly disk: DiskState
-  /** An oracle that has recorded the preceding events. The check leaves any violation in it. */
-  readonly oracle: Oracle
-  /** The seed for calls made after recovery. Default: only read the store. */
-  readonly seed?: number | undefined
-}
-
-interface RecoveryResult {
-  /** The first event: `opened` with the recovered state, or `unusable`. */
-  readonly firstEvent: Event
+interface Recovery extends Verdict {
+  /** The model state after opening, or `undefined` if the observation does not determine it. */
+  readonly recovered: unknown
   /** The error that caused the violation, if the store threw one. */
   readonly error: ErrorSummary | undefined
 }
 
-export async function checkRecovery({
-  target,
-  subject,
-  disk,
-  oracle,
-  seed,
-}: RecoveryCheck): Promise<RecoveryResult> {
+/** Returns a step position beyond all earlier ones, so that new values get distinct names. */
+export const firstStepAfter = ({ events }: Oracle): number =>
+  1000 + (events.findLast((event) => event.kind === 'started')?.at ?? 0)
+
+/**
+ * @param before An oracle that has recorded the preceding events. It is not modified.
+ * @param seed The seed for calls made after recovery. Default: only read the store.
+ */
+export async function checkRecovery(
+  target: Target,
+  disk: DiskState,
+  before: Oracle,
+  seed?: number,
+): Promise<Recovery> {
+  const first = await recover(target, disk, before, before.state, seed)
+  const isDone =
+    seed === undefined || first.violation !== undefined || (first.recovered ?? before.state) === before.state
+  // The calls depend on the recovered state. Use a new copy, because closing the store may have repaired it.
+  return isDone ? first : await recover(target, disk, before, first.recovered, seed)
+}
+
+async function recover(
+  target: Target,
+  disk: DiskState,
+  before: Oracle,
+  start: unknown,
+  seed?: number,
+): Promise<Recovery> {
+  const subject = await loadSubject(target.kind, target.adapterUrl)
+  const [oracle, from] = [before.copy(), firstStepAfter(before)]
+  const steps = seed === undefined ? [] : drawContinuation(subject, seed, start, from)
   const process = StorageProcess.acquire(target)
-  const events: Event[] = []
-  let cause: ErrorSummary | undefined
-  const onEvent = (event: Event, error?: ErrorSummary): void => {
-    if (oracle.violation !== undefined) return
-    events.push(event)
-    oracle.record(event)
-    if (oracle.violation !== undefined) cause = error
-  }
-  const hits = await withScratchDirectory(async (root) => {
+  let recovered: unknown
+  let error: ErrorSummary | undefined
+  await withScratchDirectory(async (root) => {
     saveDisk(disk, root)
-    const request = { directory: join(root, storeName), from: firstStepAfterRecovery }
-    if (seed === undefined) return await process.run({ ...request, steps: [] }, onEvent)
-    // The child stops after opening if it recovers a valid state other than `start`. Retry from that state.
-    while (events.length < 2 && oracle.violation === undefined) {
-      const start = oracle.state
-      const steps = drawSteps(subject, { seed, length: 2, start, from: firstStepAfterRecovery })
-      if ((await process.run({ ...request, start, steps }, onEvent)) === undefined) return undefined
-    }
-    return oracle.violation === undefined
-      ? await process.run({ ...request, start: oracle.state, steps: [] }, onEvent)
-      : []
+    const request = { directory: join(root, storeName), from, start, steps, readsRarely: true }
+    const hits = await process.run(request, (event, thrown) => {
+      const isFirst = oracle.events === before.events
+      if (oracle.violation !== undefined || (!isFirst && recovered !== start)) return
+      oracle.record(event)
+      error = oracle.violation && (thrown ?? error)
+      if (isFirst && !oracle.isAmbiguous()) recovered = oracle.state
+    })
+    if (hits !== undefined) process.release()
+    else oracle.record({ kind: 'unusable', text: `the process ${(await process.exited).description}` })
   })
-  if (hits !== undefined) process.release()
-  else onEvent({ kind: 'unusable', text: `the process ${(await process.exited).description}` })
-  return { firstEvent: events[0] as Event, error: cause }
+  const { violation, events } = oracle
+  return { violation, trace: violation ? formatEvents(events) : [], recovered, error }
 }

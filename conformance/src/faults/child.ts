@@ -2,19 +2,25 @@
  * Entry point of the child process that hosts a store. Reads one run request per line from stdin and writes
  * events to file descriptor 3. The writes are synchronous, so no event is lost when the process is killed.
  */
+import { spawnSync } from 'node:child_process'
 import { writevSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { type Kind, loadSubject } from '../core/adapter.ts'
 import { recorded, type StepChoices } from '../core/draw.ts'
 import type { Event } from '../core/oracle.ts'
+import { runningCommands } from '../core/processes.ts'
 import { drawScript, Run, type RunOptions } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 
-export interface RunRequest extends Pick<RunOptions, 'start' | 'from' | 'hasExternalFaults'> {
+export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill'> {
   readonly directory: string
   readonly steps: readonly StepChoices[]
   /** Whether crashes in the history kill the process. Default: simulate them and reopen the store. */
   readonly killsOnCrash?: boolean
+  /** Crashes instead of starting this step, unless a call has thrown. */
+  readonly crashAt?: number | undefined
+  /** Limits the size of all files during one step, which cuts a write short. */
+  readonly sizeLimit?: { readonly at: number; readonly bytes: number } | undefined
 }
 
 /** A message to the parent. `finished` ends a run and carries the failpoint hit count of each step. */
@@ -23,6 +29,10 @@ export type ChildMessage =
   | { readonly kind: 'finished'; readonly hits: readonly number[] }
   /** The store threw while opening, executing a call or being read. */
   | { readonly kind: 'threw'; readonly name: string; readonly message: string }
+
+const realPid = process.pid
+let request: RunRequest
+let hasThrown = false
 
 // A store may write its PID to a lock file, and a copy of its files may be recovered while this process is
 // still running. Use a PID above the kernel's maximum so that recovery considers the lock stale.
@@ -34,13 +44,32 @@ const subject = await loadSubject(kind as Kind, adapterUrl)
 function send(message: ChildMessage): void {
   // Encode an `undefined` return value as `null`, because JSON would drop the key.
   const text = JSON.stringify(message, (key, value) => (key === 'returned' ? (value ?? null) : value))
-  // Two buffers force a `writev` system call, into which `io-errors` never injects faults.
-  writevSync(3, [Buffer.from(text), Buffer.from('\n')])
+  // Two buffers force a `writev` system call, which few stores use.
+  const write = () => writevSync(3, [Buffer.from(text), Buffer.from('\n')])
+  try {
+    write()
+  } catch {
+    // An error that was meant for the store is injected only once.
+    write()
+  }
 }
 
-/** Kills the process group, which includes any processes that the store has spawned. */
+function onEvent(event: Event): void {
+  const { sizeLimit } = request
+  if (event.kind === 'started' && event.at === sizeLimit?.at) limitFileSize(sizeLimit.bytes)
+  if (event.kind === 'started' && event.at - 1 === sizeLimit?.at) limitFileSize('unlimited')
+  send(event)
+}
+
+function limitFileSize(bytes: number | 'unlimited'): void {
+  const pids = runningCommands.size > 0 ? Array.from(runningCommands, ({ pid }) => pid) : [realPid]
+  for (const pid of pids) spawnSync('prlimit', [`--fsize=${bytes}:`, `--pid=${pid}`], { stdio: 'ignore' })
+}
+
+/** Kills the store. Under strace it spares the process group, so that the end of the trace is written. */
 function kill(): never {
-  process.kill(0, 'SIGKILL')
+  for (const command of runningCommands) command.kill('SIGKILL')
+  process.kill(request.hasExternalFaults ? realPid : 0, 'SIGKILL')
   throw new Error('The process survived SIGKILL')
 }
 
@@ -50,6 +79,9 @@ async function reportErrors<T>(body: () => T | PromiseLike<T>): Promise<T> {
     return await body()
   } catch (error) {
     const { name, message } = error as Error
+    // A line protocol program that strace has killed takes its host along, as a JavaScript store does.
+    if (request.hasExternalFaults && /exited with SIGKILL/.test(message)) kill()
+    hasThrown = true
     send({ kind: 'threw', name, message })
     throw error
   }
@@ -64,18 +96,27 @@ const reportingSubject: AnySubject = {
         perform: (call) => reportErrors(() => storage.perform(call)),
         observe: () => reportErrors(() => storage.observe()),
         ...(storage.durable && { durable: () => storage.durable?.() ?? 0 }),
-        close: () => storage.close(),
+        close: () => reportErrors(() => storage.close()),
         simulateCrash: () => storage.simulateCrash(),
       }
     }),
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { directory, steps, from = 0, killsOnCrash = false, ...options } = JSON.parse(line) as RunRequest
-  const onCrash = killsOnCrash ? kill : undefined
-  const run = new Run(reportingSubject, directory, { ...options, from, onEvent: send, kill: onCrash })
-  const stepAt = (at: number): StepChoices | undefined => steps[at - from]
-  const { hits } = await run.execute(drawScript(subject, (at) => stepAt(at) && recorded(stepAt(at) ?? [])))
+  request = JSON.parse(line) as RunRequest
+  hasThrown = false
+  const { directory, steps, from = 0, killsOnCrash, crashAt } = request
+  const run = new Run(reportingSubject, directory, {
+    ...request,
+    onEvent,
+    kill: killsOnCrash ? kill : undefined,
+  })
+  const script = drawScript(subject, (at) => {
+    if (at === crashAt && !hasThrown) kill()
+    const step = steps[at - from]
+    return step && recorded(step)
+  })
+  const { hits } = await run.execute(script)
   send({ kind: 'finished', hits })
 }
 // Exit explicitly, because the store may have leaked timers or handles.

@@ -11,20 +11,20 @@ import { formatEvents } from '../core/format-events.ts'
 import { Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
-import { loadDisk } from '../trace/disk-image.ts'
-import { checkRecovery, storeName } from './check-recovery.ts'
+import { isHang } from '../core/watchdog.ts'
+import { loadDisk, storeName } from '../trace/disk-image.ts'
+import { checkRecovery } from './check-recovery.ts'
+import { describeSymptom } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
 import { childProcessSkipReason, StorageProcess } from './storage-process.ts'
 
-const corruptionsPerHistory = 100
+const corruptionsPerHistory = 50
 const pageBytes = 4096
 
-/**
- * Built-in errors indicate missing validation rather than detected corruption. Errors from `defineAdapter`
- * stores never match, because their names include the message.
- */
-const programmingErrors: readonly string[] = ['TypeError', 'RangeError', 'ReferenceError', 'SyntaxError']
+/** These indicate missing validation rather than detected corruption. An adapter appends the message. */
+const programmingError =
+  /^(TypeError|RangeError|ReferenceError|SyntaxError|AdapterError)\b|exited with (SIG|.*panic)/
 
 interface ClosedStore {
   readonly target: Target
@@ -43,7 +43,7 @@ async function runAndClose(target: Target, steps: readonly StepChoices[]): Promi
     const request = { directory: join(root, storeName), steps }
     const hits = await process.run(request, (event) => oracle.record(event))
     if (hits !== undefined) process.release()
-    return loadDisk(root, new Set(volatileFiles))
+    return loadDisk(root, volatileFiles)
   })
   return { target, subject, steps, oracle, disk }
 }
@@ -92,39 +92,34 @@ async function checkCorruption(
     counts: { corruptions: 1 },
   }
   if (corrupted.hash() === disk.hash()) return { ...trial, counts: {} }
-  const recoveryOracle = new Oracle(subject, oracle.state)
-  const { error } = await checkRecovery({
-    target,
-    subject,
-    disk: corrupted,
-    oracle: recoveryOracle,
-    seed: draw.below(1_000),
-  })
-  const isDetected = error !== undefined && !programmingErrors.includes(error.name)
-  if (recoveryOracle.violation === undefined || isDetected) return trial
-  const errorLines = error === undefined ? [] : [`the store threw ${error.name}: ${error.message}`]
+  const before = new Oracle(subject, oracle.state)
+  const { violation, trace, error } = await checkRecovery(target, corrupted, before, draw.below(1_000))
+  const isDetected = error !== undefined && !programmingError.test(error.name) && !isHang(error.name)
+  if (violation === undefined || isDetected) return trial
   return {
-    ...trial,
-    violation: recoveryOracle.violation,
-    trace: [...formatEvents(oracle.events), 'close', text, ...errorLines],
+    ...{ ...trial, violation, disk: corrupted },
+    cause: `${describeSymptom(violation)} after corruption (${text.split(' ')[0]})`,
+    trace: [...formatEvents(oracle.events), 'close', text, 'restart', ...trace],
   }
 }
 
 export const corruptionMode: FaultMode = {
   name: 'corruption',
+  requiredCounts: ['corruptions'],
+  shrinkAttempts: 10,
+  effortIfSimulated: 0.25,
   async skipReason(target) {
     const { detectsCorruption } = await loadAdapter(target.adapterUrl)
     return detectsCorruption
       ? await childProcessSkipReason(target)
       : 'the adapter does not set detectsCorruption'
   },
-  async *trials(target, seed, signal) {
+  async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
     const source = seeded(seed)
-    for (let at = 0; !signal.aborted; at++) {
+    for (let at = 0; at < 4 * effort; at++) {
       const closed = await runAndClose(target, drawSteps(subject, { seed: seed + at, length: 30 }))
-      for (let count = 0; count < corruptionsPerHistory && !signal.aborted; count++)
-        yield await checkCorruption(closed, source)
+      for (let count = 0; count < corruptionsPerHistory; count++) yield await checkCorruption(closed, source)
     }
   },
   async replay(target, steps, faultParams) {

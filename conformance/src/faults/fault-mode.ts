@@ -1,7 +1,9 @@
 /** Interface for fault modes. Each mode runs histories against a store while injecting one class of fault. */
+import type { DiskState } from 'holdfast/disk'
 import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import type { Violation } from '../core/oracle.ts'
+import type { TimelineMark } from '../trace/recorder.ts'
 
 /** The store under test, identified by its adapter's module URL so that child processes can load it. */
 export interface Target {
@@ -9,39 +11,58 @@ export interface Target {
   readonly adapterUrl: string
 }
 
-/** The result of running one history. */
-export interface Trial {
-  /** The violation, or `undefined` if the trial passed. */
+/** The outcome of a check, and the evidence for a violation. */
+export interface Verdict {
+  /** The violation, or `undefined` if the check passed. */
   readonly violation: Violation | undefined
+  /** One line per step, followed by a description of the fault. */
+  readonly trace: readonly string[]
+  /** Shared by all violations that are reported as one finding. Default: derived from the violation. */
+  readonly cause?: string | undefined
+  /** Whether the violation needs directory changes to be lost that ext4, XFS and Btrfs would persist. */
+  readonly isStrictPosix?: boolean | undefined
+  readonly timeline?: readonly TimelineMark[] | undefined
+  /** The files on which the store failed. */
+  readonly disk?: DiskState | undefined
+}
+
+/** One unit of work, such as a history or a crash state. */
+export interface Trial extends Verdict {
   readonly steps: readonly StepChoices[]
   /** Mode-specific parameters that identify the injected fault, for {@link FaultMode.replay}. */
   readonly faultParams: readonly number[]
-  /** One line per step, followed by a description of the fault. */
-  readonly trace: readonly string[]
+  /** A gap in coverage that the user can close. */
+  readonly warning?: string
   /** Counters for the report, such as `{ kills: 3 }`. */
   readonly counts: Readonly<Record<string, number>>
 }
 
-/**
- * Thrown when a fault mode discovers mid-run that it cannot test the store. The message is the skip reason.
- */
-export class SkipError extends Error {
-  override readonly name = 'CannotTryError'
+/** A trial without a check, to which a mode adds counters or a warning. */
+export const emptyTrial: Trial = { violation: undefined, trace: [], steps: [], faultParams: [], counts: {} }
+
+/** A fault mode applies to the store, but cannot test it. The message says why. */
+export class IncompleteError extends Error {
+  override readonly name = 'IncompleteError'
 }
 
 export interface FaultMode {
   /** The unique name used in `--fault`, reports and replay tokens. */
   readonly name: string
-  /** Its share of a run's time, relative to the others. Default: 1. */
-  readonly weight?: number
-  /** Returns why the mode cannot run, such as "strace is not installed", or `undefined` if it can. */
+  /** The counters that must be positive for a test to pass. */
+  readonly requiredCounts: readonly string[]
+  /** The number of replays that a test may spend on shrinking. */
+  readonly shrinkAttempts: number
+  readonly needsStrace?: boolean
+  /** Scales the effort for stores that the much faster simulated disk covers too. Default: 1. */
+  readonly effortIfSimulated?: number
+  /** Returns why the mode does not apply, such as "the store is in-memory", or `undefined` if it does. */
   skipReason(target: Target): Promise<string | undefined>
   /**
-   * Yields trials until `signal` aborts, most promising first. The same seed generates the same histories.
+   * Yields an amount of work that is proportional to `effort` and independent of the machine's speed.
    *
-   * @throws {SkipError} If the store turns out to be unsupported.
+   * @throws {IncompleteError} If the store turns out to be unsupported.
    */
-  trials(target: Target, seed: number, signal: AbortSignal): AsyncIterable<Trial>
+  trials(target: Target, seed: number, effort: number): AsyncIterable<Trial>
   /**
    * Reruns one history. `steps` may have been shrunk, so `faultParams` is only a starting point: the mode may
    * return a trial that fails under a different fault.

@@ -5,14 +5,31 @@
 import { join } from 'node:path'
 import { loadSubject } from '../core/adapter.ts'
 import { type StepChoices, seeded, withoutFault } from '../core/draw.ts'
-import { drawScript, listFaultChoices, Run, type RunResult, replayScript, type Script } from '../core/run.ts'
+import {
+  choicesForAction,
+  drawScript,
+  listFaultChoices,
+  Run,
+  type RunResult,
+  replayScript,
+  type Script,
+} from '../core/run.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
-import type { FaultMode, Trial } from './fault-mode.ts'
+import { loadDisk } from '../trace/disk-image.ts'
+import { drawHistory } from './draw-steps.ts'
+import type { FaultMode, Trial, Verdict } from './fault-mode.ts'
 
 /** Runs a script against a new store in a temporary directory. */
-export const runInProcess = (subject: AnySubject, script: Script): Promise<RunResult> =>
-  withScratchDirectory((directory) => new Run(subject, join(directory, 'store')).execute(script))
+export const runInProcess = (
+  subject: AnySubject,
+  script: Script,
+  readsRarely = false,
+): Promise<RunResult & Verdict> =>
+  withScratchDirectory(async (root) => {
+    const result = await new Run(subject, join(root, 'store'), { readsRarely }).execute(script)
+    return { ...result, disk: result.violation && loadDisk(root) }
+  })
 
 function runRandomHistory(subject: AnySubject, seed: number, length: number): Promise<RunResult> {
   const source = seeded(seed)
@@ -45,23 +62,35 @@ function withFault(steps: readonly StepChoices[], at: number, fault: number): St
   return steps.with(at, [fault, ...(steps[at] ?? []).slice(1)])
 }
 
-const toTrial = ({ violation, steps, trace }: RunResult): Trial => ({
-  ...{ violation, steps, trace, faultParams: [] },
-  counts: { steps: steps.length },
+const toTrial = (result: RunResult, faultParams: readonly number[] = []): Trial => ({
+  ...{ ...result, faultParams },
+  counts: { histories: 1, 'acknowledged writes': result.acknowledged },
 })
 
-const shared: Pick<FaultMode, 'skipReason' | 'replay'> = {
-  skipReason: async () => undefined,
-  replay: async ({ kind, adapterUrl }, steps) =>
-    toTrial(await replayHistory(await loadSubject(kind, adapterUrl), steps)),
+/** A fault parameter of 1 omits the full reads between calls, which would reset the store's caches. */
+const replay: FaultMode['replay'] = async ({ kind, adapterUrl }, steps, faultParams) => {
+  const subject = await loadSubject(kind, adapterUrl)
+  return toTrial(await runInProcess(subject, replayScript(subject, steps), faultParams[0] === 1), faultParams)
+}
+
+const shared = {
+  requiredCounts: ['acknowledged writes'],
+  shrinkAttempts: 150,
+  effortIfSimulated: 0.35,
+  replay,
 }
 
 export const inProcessMode: FaultMode = {
   ...shared,
   name: 'in-process',
-  async *trials({ kind, adapterUrl }, seed, signal) {
-    const subject = await loadSubject(kind, adapterUrl)
-    for (let at = 0; !signal.aborted; at++) yield toTrial(await runRandomHistory(subject, seed + at, 30))
+  skipReason: async () => undefined,
+  async *trials(target, seed, effort) {
+    const subject = await loadSubject(target.kind, target.adapterUrl)
+    const draw = seeded(seed)
+    for (let at = 0; at < 11 * effort; at++) {
+      yield toTrial(await runRandomHistory(subject, seed + at, 30))
+      yield await replay(target, [...drawHistory(subject, draw, at).steps, choicesForAction('reopen')], [1])
+    }
   },
 }
 
@@ -72,11 +101,12 @@ export const failpointsMode: FaultMode = {
     const { hits } = await runRandomHistory(await loadSubject(kind, adapterUrl), 1, 8)
     return hits.some((count) => count > 0) ? undefined : 'the store has no failpoints'
   },
-  async *trials({ kind, adapterUrl }, seed, signal) {
+  async *trials({ kind, adapterUrl }, seed, effort) {
     const subject = await loadSubject(kind, adapterUrl)
-    for (let at = 0; !signal.aborted; at++)
+    let remaining = 80 * effort
+    for (let at = 0; ; at++)
       for await (const result of sweepFailpoints(subject, seed + at, 16)) {
-        if (signal.aborted) return
+        if (remaining-- <= 0) return
         yield toTrial(result)
       }
   },

@@ -3,10 +3,10 @@
 import { corruptionMode } from './corruption.ts'
 import type { FaultMode } from './fault-mode.ts'
 import { failpointsMode, inProcessMode } from './in-process.ts'
-import { ioErrorsMode } from './io-errors.ts'
 import { killMode } from './kill.ts'
 import { powerLossMode } from './power-loss.ts'
 import { simulatedDiskMode } from './simulated-disk.ts'
+import { ioErrorsMode, syscallKillsMode } from './syscall-faults.ts'
 
 export type { FaultMode, Target, Trial } from './fault-mode.ts'
 
@@ -14,9 +14,10 @@ export type { FaultMode, Target, Trial } from './fault-mode.ts'
 export const faultModes: readonly FaultMode[] = [
   simulatedDiskMode,
   powerLossMode,
+  ioErrorsMode,
   inProcessMode,
   failpointsMode,
   killMode,
-  ioErrorsMode,
+  syscallKillsMode,
   corruptionMode,
 ]

@@ -6,8 +6,9 @@ import { formatEvents } from '../core/format-events.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
-import { storeName } from './check-recovery.ts'
+import { loadDisk, storeName } from '../trace/disk-image.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
+import { describeSymptom } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
 import { childProcessSkipReason, StorageProcess } from './storage-process.ts'
@@ -25,16 +26,18 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
   const oracle = new Oracle(await loadSubject(target.kind, target.adapterUrl))
   let nextStep = 0
   let kills = 0
-  await withScratchDirectory(async (root) => {
+  const disk = await withScratchDirectory(async (root) => {
     for (let isFinished = false; !isFinished && oracle.violation === undefined; ) {
       const process = StorageProcess.acquire(target)
       // Start the replacement process in advance.
       StorageProcess.acquire(target).release()
+      let isKilled = false
       const onEvent = (event: Event): void => {
-        oracle.record(event)
+        if (oracle.violation === undefined) oracle.record(event)
         if (event.kind !== 'started') return
         nextStep = event.at + 1
-        if (event.at === killAt) process.kill()
+        isKilled ||= event.at === killAt
+        if (isKilled) process.kill()
       }
       const request = {
         start: oracle.state,
@@ -42,7 +45,10 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
         steps: steps.slice(nextStep),
         killsOnCrash: true,
       }
-      if ((await process.run({ ...request, directory: join(root, storeName) }, onEvent)) !== undefined) {
+      if (
+        (await process.run({ ...request, directory: join(root, storeName) }, onEvent)) !== undefined &&
+        !isKilled
+      ) {
         process.release()
         // Continue with another run if any steps remain.
         isFinished = nextStep === steps.length
@@ -52,13 +58,16 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
       if (cause !== 'kill') oracle.record({ kind: 'unusable', text: `the process ${description}` })
       kills += 1
     }
+    return oracle.violation && loadDisk(root)
   })
   return {
     violation: oracle.violation,
     steps,
     faultParams: killAt === undefined ? [] : [killAt],
     trace: formatEvents(oracle.events),
-    counts: { kills },
+    disk,
+    cause: oracle.violation && `${describeSymptom(oracle.violation)} after a kill`,
+    counts: { kills, 'acknowledged writes': oracle.acknowledged },
   }
 }
 
@@ -103,12 +112,15 @@ function callSignature(call: string): string {
 
 export const killMode: FaultMode = {
   name: 'kill',
+  requiredCounts: ['kills', 'acknowledged writes'],
+  shrinkAttempts: 12,
+  effortIfSimulated: 0.25,
   skipReason: childProcessSkipReason,
-  async *trials(target, seed, signal) {
+  async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
     const sampler = new CoverageSampler()
     const draw = seeded(seed)
-    for (let at = 0; !signal.aborted; at++) {
+    for (let at = 0; at < 4 * effort; at++) {
       const steps = drawSteps(subject, { seed: seed + at, length: maxSteps })
       if (at % 4 === 3) yield await runWithKills(target, steps, draw(steps.length))
       else yield await runWithKills(target, await addKills(target, steps, sampler))

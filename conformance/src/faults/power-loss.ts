@@ -2,122 +2,198 @@
  * Simulates power failures. The possible crash states are derived by replaying the store's system calls into
  * the disk model from `holdfast/disk`.
  */
-
-import { DiskState } from 'holdfast/disk'
+import type { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
-import { type StepChoices, seeded } from '../core/draw.ts'
-import type { Event } from '../core/oracle.ts'
-import { withScratchDirectory } from '../core/scratch.ts'
-import { firstStepAfterRecovery } from './check-recovery.ts'
+import { type Source, type StepChoices, seeded } from '../core/draw.ts'
+import { formatEvents } from '../core/format-events.ts'
+import type { Oracle } from '../core/oracle.ts'
+import { pathPattern } from '../trace/recorder.ts'
+import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import { drawSteps } from './draw-steps.ts'
-import type { FaultMode, Target, Trial } from './fault-mode.ts'
-import { type CrashState, classifyCrashState, formatPowerLossTrace, PowerLossRun } from './power-loss-run.ts'
-import { straceSkipReason } from './recorder.ts'
+import {
+  decodeSamples,
+  encodeSample,
+  groupBy,
+  type Sample,
+  sampleCrashes,
+  seedFor,
+  survivorsOf,
+  variantOf,
+  withJournal,
+} from './crash-states.ts'
+import { describeSymptom, diagnose } from './diagnose.ts'
+import { drawHistory, drawSteps } from './draw-steps.ts'
+import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
+import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
+import { childProcessSkipReason } from './storage-process.ts'
 
-/** The number of crash states per history from which a second run is started. */
-const maxRestarts = 8
+const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 8 }
 
-/** The fault parameter that marks a trial as a second run. */
-const restarted = 1
+/** Falls back to a kill where the store has promised nothing about a power failure. */
+const permitted = ({ point, seed }: Sample<StorePoint>): Sample<StorePoint> => ({
+  point,
+  seed: point.promises.coversPowerLoss ? seed : seedFor('kill', seeded(seed)),
+})
 
-interface Sampling {
-  /** Samplers shared across histories, so that untested kinds of crash state take priority. */
-  readonly crashSampler: CoverageSampler
-  readonly restartSampler: CoverageSampler
-  readonly signal?: AbortSignal
+function oracleAfter(point: StorePoint, crash: string): Oracle {
+  const oracle = point.promises.oracle.copy()
+  const last = point.marks().at(-1)
+  oracle.record({
+    kind: 'crashed',
+    text: last?.path && last.kind !== 'fault' ? `${crash} after ${last.text}` : crash,
+  })
+  return oracle
+}
+
+/** Recovers from a crash state, makes more calls, and restarts again. */
+export function checkCrash(target: Target, sample: Sample<StorePoint>, fault?: string): Promise<Verdict> {
+  const check = (disk: DiskState, crash: string) =>
+    checkRecovery(target, disk, oracleAfter(sample.point, crash), sample.seed)
+  const chosen = survivorsOf(permitted(sample))
+  // Stores ignore a failure to open or sync a directory on purpose, because some file systems refuse it.
+  const survivors = fault === undefined ? chosen : withJournal(sample.point, chosen)
+  return diagnose(sample.point, survivors, check, fault)
+}
+
+/** Returns the parts of a replay token for a fault that needs the steps up to `lastStep`. */
+export function locateFault(
+  { origin, steps }: Scenario,
+  lastStep: number,
+  faultParams: readonly number[],
+): Pick<Trial, 'steps' | 'faultParams'> {
+  return {
+    steps: origin?.steps ?? steps.slice(0, lastStep + 1),
+    faultParams: [...(origin?.faultParams ?? []), ...faultParams],
+  }
+}
+
+const locateCrash = ({ scenario, points }: Recording, sample: Sample<StorePoint>) =>
+  locateFault(scenario, sample.point.promises.at, encodeSample(points, sample))
+
+async function runCrash(recording: Recording, sample: Sample<StorePoint>): Promise<Trial> {
+  const verdict = await checkCrash(recording.scenario.target, sample)
+  return { ...verdict, ...locateCrash(recording, sample), counts: { 'crash states': 1 } }
+}
+
+/** Reports on a recorded run itself. */
+export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
+  const { violation, events } = oracle
+  const cause =
+    violation && scenario.origin && `${describeSymptom(violation)} after a ${scenario.origin.crash}`
+  // No site matches these parameters, so a replay only records the history.
+  const location = locateFault(scenario, scenario.steps.length, [0, 0, 0])
+  return { ...location, violation, cause, disk: files, trace: formatEvents(events), counts: {} }
 }
 
 /**
- * Simulates a power failure at each crash point of a history. Then restarts the store from a sample of the
- * crash states and does the same again, to test crashes during and after recovery. Yields one trial per run.
- *
- * With `syncsOnOpen`, it also restarts after a kill: unsynced data that recovery exposes must then be
- * durable.
+ * Returns a history that continues from a crash, unless the store fails to recover. After a kill, unsynced
+ * changes stay unsynced, so that a power failure during recovery can still lose them.
  */
-async function* runWithPowerFailures(
+async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Promise<Scenario | undefined> {
+  const { target } = recording.scenario
+  const { point, seed } = permitted(sample)
+  const isKill = variantOf(seed) === 'kill'
+  const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivorsOf(sample))
+  const crash = isKill ? 'kill' : 'power failure'
+  const oracle = oracleAfter(point, crash)
+  const { violation, recovered: start } = await checkRecovery(target, disk, oracle, sample.seed)
+  if (violation !== undefined || start === undefined) return undefined
+  const from = firstStepAfter(oracle)
+  const subject = await loadSubject(target.kind, target.adapterUrl)
+  const steps = drawSteps(subject, { seed, length: 4, start, from, without: ['crash', 'reopen'] })
+  return {
+    target,
+    steps,
+    start,
+    from,
+    disk,
+    oracle,
+    origin: { point, crash, ...locateCrash(recording, sample) },
+  }
+}
+
+/** Yields up to `count` restarts from crashes in the middle of a call. */
+export async function* sampleRestarts(
+  recording: Recording,
+  count: number,
+  sampler: CoverageSampler,
+  draw: Source,
+): AsyncGenerator<Scenario> {
+  const points = recording.points.filter(({ isAcknowledgement }) => !isAcknowledgement)
+  let remaining = Math.round(count)
+  for (const sample of sampleCrashes(points, 4 * remaining, sampler, draw)) {
+    const scenario = await restartFrom(recording, sample)
+    if (scenario === undefined) continue
+    yield scenario
+    if (--remaining === 0) return
+  }
+}
+
+/** Rebuilds the scenario of a token. With more than three parameters, the first three select a restart. */
+export async function replayScenario(
   target: Target,
   steps: readonly StepChoices[],
-  sampling: Sampling,
+  faultParams: readonly number[],
+): Promise<Scenario> {
+  const scenario = await newScenario(target, steps)
+  if (faultParams.length <= 3) return scenario
+  const recording = await Recording.of(scenario)
+  const [sample] = decodeSamples(recording.points, faultParams)
+  return (sample && (await restartFrom(recording, sample))) ?? scenario
+}
+
+async function* checkRecording(
+  recording: Recording,
+  count: number,
+  sampler: CoverageSampler,
+  draw: Source,
 ): AsyncGenerator<Trial> {
-  const { volatileFiles = [], syncsOnOpen = false, needsJournal } = await loadAdapter(target.adapterUrl)
-  const subject = await loadSubject(target.kind, target.adapterUrl)
-  const recoveries = new Map<string, Promise<Event>>()
-  const options = {
-    ...{
-      target,
-      subject,
-      recoveries,
-      sampler: sampling.crashSampler,
-      signal: sampling.signal,
-      volatileFiles: new Set(volatileFiles),
-    },
-    ...{ draw: seeded(steps.length), statesPerCrashPoint: 12 },
-  }
-  let counted = 0
-  const toTrial = ({ failure }: PowerLossRun, phase: readonly number[]): Trial => {
-    const counts = { 'crash states': recoveries.size - counted }
-    counted = recoveries.size
-    return {
-      violation: failure?.violation,
-      steps,
-      faultParams: phase,
-      trace: formatPowerLossTrace(failure),
-      counts,
-    }
-  }
-  const run = new PowerLossRun(options)
-  await withScratchDirectory((root) => run.execute(root, { steps }, DiskState.empty(needsJournal)))
-  yield toTrial(run, [])
-  const crashStates = byKind(run.crashStates.filter((crash) => syncsOnOpen || !isKill(crash)))
-  for (const crash of sampling.restartSampler.choose(crashStates, maxRestarts)) {
-    const oracle = crash.oracle.copy()
-    oracle.record((await recoveries.get(crash.hash)) as Event)
-    const request = { seed: 1, length: 3, start: oracle.state, from: firstStepAfterRecovery }
-    const next = new PowerLossRun({ ...options, statesPerCrashPoint: 6 }, crash.oracle.copy())
-    const history = { ...request, steps: drawSteps(subject, request) }
-    await withScratchDirectory((root) =>
-      next.execute(root, history, isKill(crash) ? crash.disk : crash.diskAfter),
-    )
-    yield toTrial(next, [restarted])
-  }
-}
-
-/** Checks whether every unsynced change survived, as it does when only the process is killed. */
-function isKill({ disk, survivors }: CrashState): boolean {
-  return disk.pending().every(({ number }) => survivors.get(number) === 'whole')
-}
-
-/** Picks one crash state for each combination of lost and persisted system calls. */
-function byKind(crashStates: readonly CrashState[]): Map<string, CrashState> {
-  const kinds = new Map(crashStates.map((crash) => [classifyCrashState(crash), crash]))
-  // Skip states with no unsynced changes.
-  kinds.delete('')
-  return kinds
+  const { scenario, points } = recording
+  const checked =
+    points.findLast(({ promises }) => promises.coversPowerLoss)?.promises.oracle ?? scenario.oracle
+  const counts = scenario.origin
+    ? { 'recoveries interrupted': 1 }
+    : { histories: 1, 'acknowledged writes': checked.acknowledged }
+  yield { ...recordedTrial(recording), counts }
+  for (const sample of sampleCrashes(points, count, sampler, draw)) yield await runCrash(recording, sample)
 }
 
 export const powerLossMode: FaultMode = {
   name: 'power-loss',
-  skipReason: straceSkipReason,
-  async *trials(target, seed, signal) {
+  requiredCounts: ['crash states', 'acknowledged writes'],
+  shrinkAttempts: 40,
+  needsStrace: true,
+  effortIfSimulated: 0.08,
+  skipReason: childProcessSkipReason,
+  async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
-    const sampling = { crashSampler: new CoverageSampler(), restartSampler: new CoverageSampler(), signal }
-    for (let at = 0; !signal.aborted; at++)
-      yield* runWithPowerFailures(
-        target,
-        drawSteps(subject, { seed: seed + at, length: 6 + 3 * at }),
-        sampling,
-      )
-  },
-  async replay(target, steps, [phase]) {
-    let last: Trial | undefined
-    for await (const trial of runWithPowerFailures(target, steps, {
-      crashSampler: new CoverageSampler(),
-      restartSampler: new CoverageSampler(),
-    })) {
-      last = trial
-      if (trial.violation !== undefined || phase !== restarted) break
+    const [crashes, restarts, seeds] = [new CoverageSampler(), new CoverageSampler(), seeded(seed)]
+    const histories = Math.max(2, Math.ceil(work.histories * effort))
+    const paths = new Set<string>()
+    for (let at = 0; at < histories; at++) {
+      // Each history has its own source, because the timing of a store's threads affects the sampling.
+      const draw = seeded(seeds(2 ** 32))
+      const { steps, share } = drawHistory(subject, draw, at)
+      const scale = (share * work.histories * effort) / histories
+      const recording = await Recording.of(await newScenario(target, steps))
+      for (const { path, middle } of recording.syscalls) if (middle !== undefined) paths.add(path)
+      yield* checkRecording(recording, work.statesPerHistory * scale, crashes, draw)
+      for await (const scenario of sampleRestarts(recording, work.restartsPerHistory * scale, restarts, draw))
+        yield* checkRecording(await Recording.of(scenario), work.statesPerRestart, crashes, draw)
     }
-    return last as Trial
+    const hasRotated = groupBy([...paths], pathPattern).size < paths.size
+    if (!hasRotated && (await loadAdapter(target.adapterUrl)).needsDirectory)
+      yield {
+        ...emptyTrial,
+        warning: 'the store never rotated a file. If it can, pass it the segmentBytes of open',
+      }
+  },
+  async replay(target, steps, faultParams) {
+    const recording = await Recording.of(await replayScenario(target, steps, faultParams))
+    for (const sample of decodeSamples(recording.points, faultParams.slice(-3))) {
+      const trial = await runCrash(recording, sample)
+      if (trial.violation !== undefined) return trial
+    }
+    return recordedTrial(recording)
   },
 }

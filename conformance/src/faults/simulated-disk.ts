@@ -9,22 +9,23 @@ import type { FaultMode, Trial } from './fault-mode.ts'
 const stepsPerHistory = 50
 
 function toTrial({ violation, steps, trace, coverage }: SimulationResult, seed: number): Trial {
-  const counts = { 'crash states': coverage.crashStates, 'I/O errors': coverage.ioErrors }
+  const counts = { histories: 1, 'crash states': coverage.crashStates, 'I/O errors': coverage.ioErrors }
   return { violation, steps, trace, faultParams: [seed], counts }
 }
 
 export const simulatedDiskMode: FaultMode = {
   name: 'simulated-disk',
-  weight: 5,
+  requiredCounts: ['crash states'],
+  shrinkAttempts: 300,
   async skipReason({ adapterUrl }) {
     return (await loadAdapter(adapterUrl)).acceptsFileSystem
       ? undefined
       : "the store does not use Holdfast's FileSystem"
   },
-  async *trials({ kind, adapterUrl }, seed, signal) {
+  async *trials({ kind, adapterUrl }, seed, effort) {
     const subject = await loadSubject(kind, adapterUrl)
     const seeds = seeded(seed)
-    while (!signal.aborted) {
+    for (let at = 0; at < 20 * effort; at++) {
       const runSeed = seeds(2 ** 32)
       const sources = Array.from({ length: stepsPerHistory }, () => seeded(seeds(2 ** 32)))
       yield toTrial(await runOnSimulatedDisk(subject, runSeed, sources), runSeed)

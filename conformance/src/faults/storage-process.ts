@@ -6,13 +6,13 @@ import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { loadAdapter } from '../core/adapter.ts'
 import type { Event } from '../core/oracle.ts'
-import { startWatchdog } from '../core/watchdog.ts'
+import { describeExit, killGroup, waitForGroup } from '../core/processes.ts'
+import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import type { Target } from './fault-mode.ts'
 
-/** A process with no output for this long is considered hung. Under load, startup can take half of it. */
-const hangTimeoutSeconds = 60
-const maxStderrLength = 300
+/** A traced child writes its messages here. Unlike /dev/null, nothing else does. */
+export const messageSink = '/dev/zero'
 
 /** Implements {@link FaultMode.skipReason} for modes that need the data to outlive a process. */
 export async function childProcessSkipReason({ adapterUrl }: Target): Promise<string | undefined> {
@@ -37,7 +37,8 @@ export class StorageProcess {
   readonly #child: ChildProcess
   readonly #lines: AsyncGenerator<string>
   readonly exited: Promise<ProcessExit>
-  #stderrTail = ''
+  /** A process with no output for this long is considered hung. Calls time out first, if they can. */
+  timeoutSeconds: number = 2 * callTimeoutSeconds() + 5
   #hasTimedOut = false
 
   /**
@@ -57,31 +58,23 @@ export class StorageProcess {
 
   private constructor([command = '', ...args]: readonly string[], isWrapped: boolean) {
     this.#command = [command, ...args].join(' ')
-    const devNull = openSync('/dev/null', 'w')
+    const sink = isWrapped ? openSync(messageSink, 'w') : undefined
     this.#child = spawn(command, args, {
-      stdio: ['pipe', 'ignore', 'pipe', isWrapped ? devNull : 'pipe', isWrapped ? 'pipe' : 'ignore'],
+      stdio: ['pipe', 'ignore', 'pipe', sink ?? 'pipe', isWrapped ? 'pipe' : 'ignore'],
       // Create a process group, so that one signal also kills the child's descendants.
       detached: true,
-      // Disable io_uring in libuv, because strace cannot see its writes.
-      env: { ...process.env, FAILPOINTS: '', UV_USE_IO_URING: '0' },
+      // Disable io_uring in libuv, because strace cannot see its writes. Loading extra certificates would
+      // double the startup time.
+      env: { ...process.env, FAILPOINTS: '', UV_USE_IO_URING: '0', NODE_EXTRA_CA_CERTS: undefined },
     })
-    closeSync(devNull)
+    if (sink !== undefined) closeSync(sink)
     // Ignore write errors from a dead child. `exited` reports the cause.
     this.#child.stdin?.on('error', () => undefined)
-    this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.#stderrTail = (this.#stderrTail + text).slice(-maxStderrLength)
-    })
-    this.exited = new Promise((resolve) => {
-      this.#child.once('error', ({ message }) =>
-        resolve({ cause: 'exit', description: `could not start: ${message}` }),
-      )
-      this.#child.once('close', (code, signal) => {
-        const stderr = this.#stderrTail.trim()
-        const description = `exited with ${signal ?? `code ${code}`}${stderr && `; stderr: ${stderr}`}`
-        if (this.#hasTimedOut)
-          resolve({ cause: 'timeout', description: `produced no output for ${hangTimeoutSeconds} s` })
-        else resolve({ cause: signal === 'SIGKILL' ? 'kill' : 'exit', description })
-      })
+    this.exited = describeExit(this.#child).then(async (description) => {
+      await waitForGroup(this.#child)
+      if (this.#hasTimedOut)
+        return { cause: 'timeout', description: `timed out after ${this.timeoutSeconds} s` }
+      return { cause: this.#child.signalCode === 'SIGKILL' ? 'kill' : 'exit', description }
     })
     this.#lines = readLines(this.#child.stdio[isWrapped ? 4 : 3] as Readable)
   }
@@ -92,7 +85,7 @@ export class StorageProcess {
 
   /** Reads the next line from the child or its wrapper. Returns `undefined` once the process has exited. */
   async readLine(): Promise<string | undefined> {
-    const stop = startWatchdog(hangTimeoutSeconds, () => {
+    const stop = startWatchdog(this.timeoutSeconds, () => {
       this.#hasTimedOut = true
       this.kill()
     })
@@ -132,22 +125,16 @@ export class StorageProcess {
 
   /** Kills the child's process group. Idempotent. */
   kill(): void {
-    const { pid, exitCode, signalCode } = this.#child
-    if (pid === undefined || exitCode !== null || signalCode !== null) return
-    try {
-      process.kill(-pid, 'SIGKILL')
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
-    }
+    killGroup(this.#child)
   }
 }
 
 /**
  * Yields newline-terminated lines. Chunks are joined only at a newline, because a line can be megabytes long.
  */
-async function* readLines(stream: Readable): AsyncGenerator<string> {
+export async function* readLines(stream: Readable): AsyncGenerator<string> {
   let chunks: string[] = []
-  for await (const chunk of stream.setEncoding('latin1') as AsyncIterable<string>) {
+  for await (const chunk of stream.setEncoding('utf8') as AsyncIterable<string>) {
     chunks.push(chunk)
     if (!chunk.includes('\n')) continue
     const lines = chunks.join('').split('\n')

@@ -2,42 +2,73 @@
  * Formats a failure as a self-contained bug report: the calls, the crash point, the violation and a replay
  * command. It should make sense to a reader unfamiliar with this tool.
  */
-import type { TestFailure, TestResult } from './test-result.ts'
+import { isHang } from '../core/watchdog.ts'
+import type { Finding, TestResult } from './test-result.ts'
 
-const headlines: Readonly<Record<TestFailure['violation']['rule'], string>> = {
+const headlines: Readonly<Record<Finding['violation']['rule'], string>> = {
   lost: 'acknowledged data was lost',
-  resurrected: 'deleted or overwritten data was resurrected',
-  'phantom-write': 'phantom write: found data that was never written',
+  resurrected: 'an acknowledged change was undone',
+  'phantom-write': 'the store returned data that was never written',
   partial: 'an atomic change was partially applied',
   'wrong-result': 'a call returned the wrong result',
   unusable: 'the store is unusable',
 }
 
+/** More specific headlines, selected by the start of the violation's text. */
+const errorHeadlines = [
+  [/^open failed/, 'the store does not open'],
+  [/^read failed/, 'the store cannot be read'],
+  [/^the call threw/, 'a valid call failed'],
+  [/^the checker/, 'the checker rejected a crash state'],
+] as const
+
+export const headlineOf = ({ violation: { rule, text } }: Finding): string =>
+  isHang(text)
+    ? 'the store hangs'
+    : (errorHeadlines.find(([pattern]) => pattern.test(text))?.[1] ?? headlines[rule])
+
+/** Formats everything that keeps a test from passing. */
+export function formatProblems(result: TestResult): string {
+  const reports = result.findings
+    .filter(({ known }) => known === undefined)
+    .map((finding) => formatFinding(result, finding))
+  return [
+    ...reports,
+    ...(result.reason ? [`${result.id} could not do its work: ${result.reason}`] : []),
+  ].join('\n\n')
+}
+
 /** The number of final steps shown first. Earlier steps move to the end of the report. */
-const maxLines = 8
+const maxLines = 14
 const maxLineLength = 400
 
-export function formatTestFailure({ id, storage, failure, reason }: TestResult): string {
-  if (failure === undefined)
-    return `${id} passed but is listed as a known failure (${reason}). Remove it from the list`
-  const { violation, trace, replay, rule } = failure
+export function formatFinding({ id, storage }: TestResult, finding: Finding): string {
+  const { violation, replay, directory } = finding
+  const trace = finding.trace.map((line) =>
+    line.length > maxLineLength ? `${line.slice(0, 200)} ... ${line.slice(-190)}` : line,
+  )
   const { abbreviate, sizes } = abbreviateValues([...trace, violation.text])
   // Detail lines give the outcome of each unsynced system call.
   const isDetail = (line: string): boolean => /^(lost|persisted|torn): /.test(line)
-  const truncate = (line: string): string =>
-    line.length > maxLineLength ? `${line.slice(0, maxLineLength)} ...` : line
-  const steps = trace
-    .filter((line) => !isDetail(line))
-    .map((line, at) => `  ${at + 1}. ${truncate(abbreviate(line))}`)
+  const steps = trace.filter((line) => !isDetail(line)).map((line, at) => `  ${at + 1}. ${abbreviate(line)}`)
   const earlier = Math.max(0, steps.length - maxLines)
-  const details = trace.filter(isDetail).map((line) => `     ${line}`)
+  const unsynced = trace.filter(isDetail)
+  const shown = unsynced
+    .filter((line) => unsynced.length <= maxLines || !line.startsWith('persisted'))
+    .slice(0, maxLines)
+  const omitted = unsynced.length - shown.length
+  const details = [...shown, ...(omitted > 0 ? [`and ${omitted} more`] : [])].map((line) => `     ${line}`)
   return [
-    `${storage}: ${headlines[violation.rule]} (${id})`,
-    ...(rule === undefined ? [] : [`  Rule: ${rule}`]),
+    `${storage}: ${headlineOf(finding)} (${id})`,
+    `  Finding ${finding.id}: ${finding.cause}`,
+    ...(finding.isStrictPosix
+      ? ['  Strict POSIX only: a file system that journals directory changes in order prevents this.']
+      : []),
     ...(earlier > 0 ? [`  (${earlier} earlier steps are below)`] : []),
     ...steps.slice(earlier),
     `  Violation: ${abbreviate(violation.text)}`,
     `  Replay: ${replay}`,
+    ...(directory === undefined ? [] : [`  Files: ${directory}`]),
     ...(sizes === '' ? [] : [`  ${sizes}`]),
     ...(details.length > 0 ? ['  Unsynced at the power failure:', ...details] : []),
     ...(earlier > 0 ? ['  Earlier:', ...steps.slice(0, earlier)] : []),

@@ -1,25 +1,38 @@
 /** A self-contained HTML report with no scripts or external resources. */
 import { escapeMarkup } from './escape-markup.ts'
-import { formatTestFailure } from './failure.ts'
-import type { ReportWriter } from './test-result.ts'
-import { formatTotals } from './text.ts'
+import { formatFinding, headlineOf } from './failure.ts'
+import { distinctFindings, type ReportWriter } from './test-result.ts'
+import { formatCounts, formatTotals } from './text.ts'
+import { drawTimeline } from './timeline.ts'
 
 const style = `
 :root { color-scheme: light dark }
 body { font: 16px/1.5 system-ui, sans-serif; max-width: 60rem; margin: 2rem auto; padding: 0 1rem }
 table { border-collapse: collapse; width: 100% }
 th, td { text-align: left; padding: .25rem .75rem .25rem 0; border-bottom: 1px solid #8884; vertical-align: top }
-.failed, .fixed { font-weight: bold; color: #c22 }
-pre { background: #8882; padding: 1rem; white-space: pre-wrap }`
+.failed, .incomplete, .lost, .torn, .fault { font-weight: bold; color: #d33 }
+.write { color: #38c } .sync, .acknowledgement { color: #295 } .directory { color: #b70 }
+figure { margin: 0; overflow-x: auto; font-size: 14px }
+text { fill: currentColor; font: 12px monospace; dominant-baseline: central }
+.mark { font: 16px sans-serif; text-anchor: middle; cursor: default }
+path { stroke: #8885 } .crash { stroke: #d33; stroke-width: 2; stroke-dasharray: 4 }
+pre { background: #8882; padding: 1rem; white-space: pre-wrap; overflow-wrap: anywhere }`
 
 export const writeHtml: ReportWriter = (results, host) => {
   const cells = (values: readonly string[]): string =>
     values.map((value) => `<td>${escapeMarkup(value)}</td>`).join('')
-  const lines = results.map(({ storage, id, outcome, reason, counts, seconds }) => {
-    const counters = Object.entries(counts).map(([name, count]) => `${count} ${name}`)
-    return `<tr><td class="${outcome}">${outcome}</td>${cells([storage, id, reason ?? counters.join(', '), `${seconds.toFixed(1)} s`])}</tr>`
+  const lines = results.map(({ storage, id, outcome, reason, counts, warnings, seconds }) => {
+    const details = [reason ?? formatCounts(counts), ...warnings].join('. Warning: ')
+    return `<tr><td class="${outcome}">${outcome}</td>${cells([storage, id, details, `${seconds.toFixed(1)} s`])}</tr>`
   })
-  const failures = results.filter(({ failure }) => failure !== undefined)
+  const findings = distinctFindings(results).map(
+    ({
+      result,
+      finding,
+    }) => `<h2>${finding.known === undefined ? 'Finding' : 'Known finding'} ${finding.id}: ${headlineOf(finding)}</h2>
+${finding.timeline === undefined ? '' : drawTimeline(finding.timeline)}
+<pre>${escapeMarkup(formatFinding(result, finding))}</pre>`,
+  )
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -28,11 +41,11 @@ export const writeHtml: ReportWriter = (results, host) => {
 <style>${style}</style>
 <h1>Crash tests</h1>
 <p>${escapeMarkup(formatTotals(results, host))}</p>
-${failures.map((result) => `<pre>${escapeMarkup(formatTestFailure(result))}</pre>`).join('\n')}
 <table>
 <tr><th>Outcome</th><th>Store</th><th>Test</th><th>Details</th><th>Time</th></tr>
 ${lines.join('\n')}
 </table>
+${findings.join('\n')}
 <p>${escapeMarkup(
     Object.entries(host)
       .map(([name, value]) => `${name} ${value}`)

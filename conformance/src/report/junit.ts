@@ -1,16 +1,18 @@
 /** A JUnit XML report with one test case per result. */
 
 import { escapeMarkup } from './escape-markup.ts'
-import { formatTestFailure } from './failure.ts'
-import { failsRun, type ReportWriter } from './test-result.ts'
+import { formatProblems } from './failure.ts'
+import type { ReportWriter, TestResult } from './test-result.ts'
+
+const failsRun = ({ outcome }: TestResult): boolean => outcome === 'failed' || outcome === 'incomplete'
 
 export const writeJunit: ReportWriter = (results, host) => {
   const cases = results.map((result) => {
     const skipped = result.outcome === 'skipped' || result.outcome === 'known'
     const body = failsRun(result)
-      ? `<failure message="${escapeMarkup(result.failure?.violation.text ?? result.reason ?? '')}">${escapeMarkup(formatTestFailure(result))}</failure>`
+      ? `<failure message="${escapeMarkup(result.findings.find(({ known }) => known === undefined)?.cause ?? result.reason ?? '')}">${escapeMarkup(formatProblems(result))}</failure>`
       : skipped
-        ? `<skipped message="${escapeMarkup(result.reason ?? '')}"/>`
+        ? `<skipped message="${escapeMarkup(result.reason ?? result.findings.map(({ known }) => known).join('; '))}"/>`
         : ''
     return `  <testcase classname="${escapeMarkup(result.storage)}" name="${escapeMarkup(result.id)}" time="${result.seconds.toFixed(3)}">${body}</testcase>`
   })

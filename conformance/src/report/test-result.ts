@@ -2,36 +2,48 @@
 import type { Trial } from '../faults/fault-mode.ts'
 
 export interface TestResult {
-  /** A fault mode and kind (`kill log`), or a case ID. Used as the key in known-failure files. */
+  /** A fault mode and kind (`kill log`), or a case ID. */
   readonly id: string
   /** The adapter's name. */
   readonly storage: string
   readonly outcome:
     | 'passed'
     | 'failed'
-    /** Failed, and listed as a known failure. */
+    /** All of its findings are listed as known. */
     | 'known'
-    /** Passed, but still listed as a known failure. */
-    | 'fixed'
-    /** Unsupported by this host or store. */
+    /** The fault mode applies to the store, but could not do all of its work. */
+    | 'incomplete'
+    /** The fault mode does not apply to the store. */
     | 'skipped'
-  /** The skip reason, or the note from the known-failure file. */
+  /** Why the test was skipped or is incomplete. */
   readonly reason?: string | undefined
-  readonly failure?: TestFailure | undefined
+  readonly findings: readonly Finding[]
+  readonly warnings: readonly string[]
   /** Counters of the work done, such as `{ histories: 12, kills: 30 }`. */
   readonly counts: Readonly<Record<string, number>>
   readonly seconds: number
 }
 
-export interface TestFailure extends Pick<Trial, 'trace'> {
+/** The violations that share a cause, represented by the shortest one. */
+export interface Finding extends Pick<Trial, 'trace' | 'timeline' | 'isStrictPosix'> {
+  /** A hash of the storage kind and the cause, independent of the seed and the fault mode. */
+  readonly id: string
+  readonly cause: string
   readonly violation: NonNullable<Trial['violation']>
-  /** The rule that was violated. Only set for named cases. */
-  readonly rule?: string | undefined
-  /** The command that reproduces the failure. */
+  readonly occurrences: number
+  /** The command that reproduces it. */
   readonly replay: string
+  /** The note with which the user has muted it. */
+  readonly known?: string | undefined
+  /** Where its files were kept. */
+  readonly directory?: string | undefined
 }
 
-export const failsRun = ({ outcome }: TestResult): boolean => outcome === 'failed' || outcome === 'fixed'
+/** Lists each finding once, with the first test that made it. */
+export function distinctFindings(results: readonly TestResult[]): { result: TestResult; finding: Finding }[] {
+  const all = results.flatMap((result) => result.findings.map((finding) => ({ result, finding })))
+  return all.filter(({ finding }, at) => all.findIndex((other) => other.finding.id === finding.id) === at)
+}
 
 /** Properties of the test environment, such as the seed, Node version and operating system. */
 export type HostInfo = Readonly<Record<string, string>>

@@ -1,17 +1,17 @@
 /** Formats results for a terminal. */
-import type { HostInfo, TestResult } from './test-result.ts'
+import { distinctFindings, type HostInfo, type TestResult } from './test-result.ts'
 
 const labels: Readonly<Record<TestResult['outcome'], string>> = {
   passed: 'passed',
   failed: 'FAILED',
   known: 'known',
-  fixed: 'FIXED',
+  incomplete: 'INCOMPLETE',
   skipped: 'skipped',
 }
 
 export function formatResultLine({ id, storage, outcome, reason, counts, seconds }: TestResult): string {
-  const rest = reason ?? `${formatCounts(Object.entries(counts))} in ${seconds.toFixed(1)} s`
-  return `${labels[outcome].padEnd(9)}  ${storage}  ${id}  ${rest}`
+  const rest = reason ?? `${formatCounts(counts)} in ${seconds.toFixed(1)} s`
+  return `${labels[outcome].padEnd(10)}  ${storage}  ${id}  ${rest}`
 }
 
 export function formatTotals(results: readonly TestResult[], host: HostInfo): string {
@@ -21,18 +21,29 @@ export function formatTotals(results: readonly TestResult[], host: HostInfo): st
   return `${all.map((outcome) => `${count(outcome)} ${outcome}`).join(', ')} (seed ${host['seed']})`
 }
 
-/** Totals the work done in each fault mode, or gives the reason why it did not run. */
-export function summarizeModes(results: readonly TestResult[], modes: readonly string[]): string[] {
-  return modes.map((mode) => {
-    const own = results.filter(({ id }) => id.startsWith(`${mode} `))
-    const totals = new Map<string, number>()
-    for (const [name, count] of own.flatMap(({ counts }) => Object.entries(counts)))
-      totals.set(name, (totals.get(name) ?? 0) + count)
-    const hasRun = own.some(({ outcome }) => outcome !== 'skipped')
-    return `${mode.padEnd(14)}  ${hasRun ? formatCounts([...totals]) : `did not run: ${own[0]?.reason}`}`
-  })
+/** Lists the findings and the total work. */
+export function formatSummary(results: readonly TestResult[], host: HostInfo): string {
+  const findings = distinctFindings(results).map(
+    ({ finding: { id, cause, known, isStrictPosix } }) =>
+      `${known === undefined ? 'finding' : 'known  '} ${id}  ${cause}${isStrictPosix ? ' (strict POSIX only)' : ''}`,
+  )
+  const totals: Record<string, number> = {}
+  for (const [name, count] of results.flatMap(({ counts }) => Object.entries(counts)))
+    totals[name] = (totals[name] ?? 0) + count
+  const gaps = results
+    .filter(({ outcome }) => outcome === 'incomplete')
+    .map(({ id }) => `--skip ${id.split(' ')[0]}`)
+  const advice =
+    gaps.length > 0 &&
+    results.length > 1 &&
+    `To accept a run without the incomplete tests, add ${[...new Set(gaps)].join(' ')}`
+  return [...findings, formatCounts(totals), advice, formatTotals(results, host)].filter(Boolean).join('\n')
 }
 
-function formatCounts(counts: readonly [string, number][]): string {
-  return counts.map(([name, count]) => `${count.toLocaleString('en')} ${name}`).join(', ')
+/** Formats counters. Those of faults by system call, such as `at fsync`, come last. */
+export function formatCounts(counts: TestResult['counts']): string {
+  const all = Object.entries(counts).map(([name, count]) => `${count.toLocaleString('en')} ${name}`)
+  const bySyscall = all.filter((text) => text.includes(' at '))
+  const others = all.filter((text) => !bySyscall.includes(text)).join(', ')
+  return bySyscall.length > 0 ? `${others} (faults: ${bySyscall.join(', ')})` : others
 }

@@ -1,14 +1,20 @@
 /** Smoke-tests an adapter up front, so that its errors are not reported as bugs in the store. */
 import { join } from 'node:path'
-import { FailpointRegistry } from 'holdfast/failpoints'
 import { AdapterError } from '../adapters/index.ts'
-import { type Adapter, loadAdapter } from '../core/adapter.ts'
+import { type Adapter, type Kind, loadAdapter, loadSubject } from '../core/adapter.ts'
+import { formatEvents } from '../core/format-events.ts'
+import { Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
+import { callTimeoutSeconds, handshakeSeconds } from '../core/watchdog.ts'
+import { drawSteps } from '../faults/draw-steps.ts'
+import type { Target } from '../faults/index.ts'
+import { StorageProcess } from '../faults/storage-process.ts'
+import { rejectInvalidReply } from './search.ts'
 
 /**
- * Loads the adapter, then creates, reads and closes a store of each kind.
+ * Loads the adapter, then makes a few calls to a store of each kind in a child process.
  *
- * @throws {AdapterError} If any of these steps fails.
+ * @throws {AdapterError} If the adapter hangs, exits, replies with nonsense or cannot open an empty store.
  */
 export async function checkAdapter(adapterUrl: string): Promise<void> {
   const adapter = await loadAdapter(adapterUrl).catch((error: Error) => {
@@ -16,17 +22,32 @@ export async function checkAdapter(adapterUrl: string): Promise<void> {
   })
   if (!isAdapter(adapter))
     throw new AdapterError(`${adapterUrl} exports no adapter: write "export default defineAdapter({ ... })"`)
-  try {
-    for (const subject of Object.values(adapter.subjects))
-      await withScratchDirectory(async (root) => {
-        const storage = await subject.open(join(root, 'store'), new FailpointRegistry({ seed: 0 }))
-        await storage.observe()
-        await storage.close()
-      })
-  } catch (error) {
-    const summary = `Adapter "${adapter.name}" failed to open, read and close an empty store`
-    throw new AdapterError(`${summary}: ${(error as Error).message}`, { cause: error })
+  for (const kind of Object.keys(adapter.subjects) as Kind[]) {
+    const problem = await findProblem({ kind, adapterUrl })
+    if (problem !== undefined)
+      throw new AdapterError(`Adapter "${adapter.name}" fails without any fault: ${problem}`)
   }
+}
+
+async function findProblem(target: Target): Promise<string | undefined> {
+  const subject = await loadSubject(target.kind, target.adapterUrl)
+  const steps = drawSteps(subject, { seed: 1, length: 12, without: ['crash', 'reopen'] })
+  const [oracle, process] = [new Oracle(subject), StorageProcess.acquire(target)]
+  const usualSeconds = process.timeoutSeconds
+  process.timeoutSeconds = callTimeoutSeconds(handshakeSeconds)
+  const hits = await withScratchDirectory((root) =>
+    process.run({ directory: join(root, 'store'), steps }, (event) => oracle.record(event)),
+  )
+  if (hits === undefined) {
+    const { cause, description } = await process.exited
+    const advice = cause === 'timeout' ? '. Flush each reply, or raise --timeout' : ''
+    return `it ${description} (last step: ${formatEvents(oracle.events).at(-1) ?? 'open and read'})${advice}`
+  }
+  process.timeoutSeconds = usualSeconds
+  process.release()
+  const text = oracle.violation?.text
+  rejectInvalidReply(text)
+  return oracle.events.length === 1 || text?.includes('the command exited') ? text : undefined
 }
 
 const isAdapter = (value: unknown): value is Adapter =>

@@ -1,22 +1,22 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
-import { faultModes } from '../faults/index.ts'
-import { formatTestFailure } from '../report/index.ts'
-import { loadTargets, runJob } from './run.ts'
+import { CommandLineError, parsePositive } from './options.ts'
 
 export interface CrashTest {
   /** The fault mode and storage kind, such as `kill log`. */
   readonly name: string
-  /** The reason to skip the test, or `undefined` if it can run. */
+  /** Why the fault mode does not apply to the store, or `undefined` if it does. */
   readonly skip: string | undefined
-  /** Runs the test. On a violation, rejects with the failure report as the error message. */
+  /** Runs the test. Rejects with a report if it has a new finding or could not do all of its work. */
   readonly run: () => Promise<void>
 }
 
 export interface CrashTestOptions {
   /** Names of the fault modes to run. Default: all. */
   readonly faultModes?: readonly string[] | undefined
-  /** The time budget per test. Shrinking a failure takes up to 15 seconds more. Default: 5. */
-  readonly seconds?: number | undefined
+  /** A positive factor for the amount of work. Default: 1. */
+  readonly effort?: number | undefined
+  /** Findings to tolerate: a note for each finding ID. Default: none. */
+  readonly known?: Readonly<Record<string, string>> | undefined
   /** The seed for generating histories, from 0 to 2^32 - 1. Default: 1. */
   readonly seed?: number | undefined
 }
@@ -25,23 +25,33 @@ export interface CrashTestOptions {
  * Creates one test for each fault mode and each storage kind that the adapter supports.
  *
  * @param adapterUrl The URL of a module whose default export is the adapter. Child processes import it too.
+ * @throws If an option or fault mode is unknown, or the adapter is invalid.
  */
 export async function crashTests(
   adapterUrl: URL | string,
   options: CrashTestOptions = {},
 ): Promise<CrashTest[]> {
-  const { seconds = 5, seed = 1 } = options
-  const chosen = faultModes.filter(({ name }) => options.faultModes?.includes(name) ?? true)
+  const { effort = 1, seed = 1, known = {}, faultModes: names, ...unknown } = options
+  for (const name of Object.keys(unknown))
+    throw new CommandLineError(`Unknown option "${name}": expected faultModes, effort, seed or known`)
+  parsePositive('effort', String(effort))
+  // Load the runner late, because every child process imports this module through its adapter.
+  const { faultModes } = await import('../faults/index.ts')
+  const { formatProblems } = await import('../report/index.ts')
+  const { checkAdapter } = await import('./check-adapter.ts')
+  const { findFaultMode, loadTargets, runJob, skipReasonOf } = await import('./run.ts')
+  const chosen = names?.map(findFaultMode) ?? faultModes
+  await checkAdapter(String(adapterUrl))
   const targets = await loadTargets([String(adapterUrl)])
   const jobs = targets.flatMap((target) => chosen.map((mode) => ({ ...target, mode })))
   const replayCommand = (token: string): string => `npx holdfast-conformance ${adapterUrl} --replay ${token}`
   return Promise.all(
     jobs.map(async (job) => ({
       name: `${job.mode.name} ${job.kind}`,
-      skip: await job.mode.skipReason(job),
+      skip: await skipReasonOf(job),
       async run() {
-        const result = await runJob(job, { seed, replayCommand }, seconds)
-        if (result.failure !== undefined) throw new Error(formatTestFailure(result))
+        const result = await runJob(job, { seed, effort, known, replayCommand })
+        if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
       },
     })),
   )

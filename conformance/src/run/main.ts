@@ -4,125 +4,151 @@ import { writeFileSync } from 'node:fs'
 import { availableParallelism, release } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
-import { listCases } from '../cases/index.ts'
-import { type FaultMode, faultModes } from '../faults/index.ts'
+import { cases, listCases, supportsCases } from '../cases/index.ts'
+import { IncompleteError } from '../faults/fault-mode.ts'
+import { faultModes } from '../faults/index.ts'
+import { workloadMode } from '../faults/workload.ts'
 import {
-  failsRun,
+  distinctFindings,
+  formatCounts,
+  formatFinding,
   formatResultLine,
-  formatTestFailure,
-  formatTotals,
-  type HostInfo,
-  summarizeModes,
+  formatSummary,
   type TestResult,
   writers,
 } from '../report/index.ts'
 import { checkAdapter } from './check-adapter.ts'
-import { applyKnownFailures, readKnownFailures } from './known-failures.ts'
-import { CommandLineError, help, type Options, parseOptions } from './options.ts'
+import { readKnownFindings } from './known-findings.ts'
+import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
 import { replay } from './replay.ts'
-import { loadTargets, runCases, runFaultModes } from './run.ts'
+import { findFaultMode, type Job, type JobOptions, loadTargets, runCase, runJob } from './run.ts'
+
+const concurrency = Math.min(4, Math.max(2, availableParallelism()))
+const progressIntervalMs = 5000
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
 async function main(args: readonly string[]): Promise<number> {
-  if (args[0] === 'list') {
-    print(listCases())
-    return 0
-  }
   const options = parseOptions(args)
-  if (options.help) {
-    print(help.replace('FAULT_MODES', faultModes.map(({ name }) => name).join(', ')))
+  if (options.help || args[0] === 'list') {
+    print(
+      options.help ? help.replace('FAULT_MODES', faultModes.map(({ name }) => name).join(', ')) : listCases(),
+    )
     return 0
   }
-  const chosen = options.fault?.map(findFaultMode) ?? faultModes
-  const known = readKnownFailures(options.known)
-  const adapterUrls = await resolveAdapterUrls(options)
-  for (const url of adapterUrls) await checkAdapter(url)
-  const targets = await loadTargets(adapterUrls, options.kind)
+  if (options.timeout !== undefined) process.env['HOLDFAST_TIMEOUT_SECONDS'] = String(options.timeout)
+  const known = readKnownFindings(options.known)
+  const replayCommand = (token: string): string => formatReplayCommand(options, token)
+  const tests = await listTests(options, { ...options, known, replayCommand, onProgress: progressPrinter() })
+  print(`Running ${tests.length} tests with seed ${options.seed}`)
+  const results: TestResult[] = []
+  const work = async (): Promise<void> => {
+    for (let test = tests.shift(); test !== undefined; test = tests.shift()) addResult(results, await test())
+  }
+  await Promise.all(Array.from({ length: concurrency }, work))
+  const seen = distinctFindings(results).map(({ finding }) => finding.id)
+  for (const id of Object.keys(known).filter((id) => !seen.includes(id)))
+    print(`warning     known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`)
+  writeReports(results, options)
+  return computeExitCode(results, options)
+}
+
+async function listTests(options: Options, jobOptions: JobOptions): Promise<(() => Promise<TestResult>)[]> {
+  const jobs = await listJobs(options)
+  const token = options.replay
+  if (token !== undefined) return [() => replay(token, jobs, jobOptions)]
+  const tests = jobs.map((job) => () => runJob(job, jobOptions))
+  for (const job of options.fault === undefined ? jobs : [])
+    if (job.mode.name === 'in-process' && (await supportsCases(job.adapterUrl)))
+      for (const testCase of cases.filter(({ kind }) => kind === job.kind))
+        tests.push(() => runCase(testCase, job, jobOptions))
+  return tests
+}
+
+async function listJobs(options: Options): Promise<Job[]> {
+  const { workload, check, setup, volatile: volatileFiles, 'needs-journal': needsJournal } = options
+  if (workload !== undefined && check !== undefined) {
+    const mode = workloadMode({ workload, check, setup, volatileFiles, needsJournal })
+    return [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', isSimulated: false }]
+  }
+  const skipped = options.skip?.map(findFaultMode) ?? []
+  const modes = (options.fault?.map(findFaultMode) ?? faultModes).filter((mode) => !skipped.includes(mode))
+  const targets = await loadTargets(await resolveAdapterUrls(options), options.kind)
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
-  const replayCommand = (token: string): string =>
-    ['npx holdfast-conformance', ...adapterArgs(options), '--replay', token].join(' ')
-  if (options.replay !== undefined) {
-    const result = await replay(options.replay, targets, replayCommand)
-    print(
-      result.outcome === 'passed'
-        ? `${result.storage} passed: the failure did not reproduce (${result.id})`
-        : formatTestFailure(result),
-    )
-    return failsRun(result) ? 1 : 0
-  }
+  // Order by mode, so that the most effective mode runs on every target first.
+  return modes.flatMap((mode) => targets.map((target) => ({ ...target, mode })))
+}
 
-  const results: TestResult[] = []
-  const onResult = (found: TestResult): void => {
-    const result = applyKnownFailures(found, known)
-    results.push(result)
-    // Omit named cases that passed, because they would flood the output.
-    if (result.outcome !== 'passed' || Object.keys(result.counts).length > 0) print(formatResultLine(result))
-    if (!failsRun(result)) return
-    const same = results.find((other) => other !== result && isSameFailure(other, result))
-    print(same === undefined ? `\n${formatTestFailure(result)}\n` : `           same failure as ${same.id}`)
+async function resolveAdapterUrls({ adapter, command }: Options): Promise<string[]> {
+  const url =
+    command === undefined
+      ? adapter && new URL(adapter, pathToFileURL(`${process.cwd()}/`)).href
+      : await commandUrl(command)
+  if (url === undefined)
+    return ['log', 'file-state-machine'].map((name) => new URL(`../stores/${name}.js`, import.meta.url).href)
+  await checkAdapter(url)
+  return [url]
+}
+
+function progressPrinter(): JobOptions['onProgress'] {
+  let printedAt = performance.now()
+  return (id, { counts, failures }) => {
+    if (performance.now() - printedAt < progressIntervalMs) return
+    printedAt = performance.now()
+    const totals = Object.entries({ ...counts, findings: failures.size }).filter(
+      ([name]) => !name.startsWith('at '),
+    )
+    process.stderr.write(`running     ${id}  ${formatCounts(Object.fromEntries(totals))}\n`)
   }
-  const onViolation = (id: string): void => print(`shrinking  a failing history of ${id}`)
-  const runOptions = { seed: options.seed, seconds: options.seconds, replayCommand, onViolation, onResult }
-  await Promise.all([
-    runFaultModes(targets, chosen, runOptions),
-    options.fault === undefined && runCases(targets, runOptions),
-  ])
-  const host = describeHost(options)
+}
+
+function addResult(results: TestResult[], result: TestResult): void {
+  const printed = distinctFindings(results).length
+  results.push(result)
+  // Omit named cases that passed, because they would flood the output.
+  if (result.outcome !== 'passed' || !cases.some(({ id }) => id === result.id))
+    print(formatResultLine(result))
+  for (const warning of result.warnings) print(`warning     ${warning}`)
+  for (const { finding } of distinctFindings(results).slice(printed))
+    if (finding.known === undefined) print(`\n${formatFinding(result, finding)}\n`)
+}
+
+function writeReports(results: readonly TestResult[], options: Options): void {
+  const host = {
+    ...{ seed: String(options.seed), effort: String(options.effort), node: process.version },
+    ...{ cores: String(availableParallelism()), system: `${process.platform} ${release()} ${process.arch}` },
+  }
+  print(`\n${formatSummary(results, host)}`)
   for (const [name, write] of Object.entries(writers)) {
     const file = options[name as keyof typeof writers]
     if (file !== undefined) writeFileSync(file, write(results, host))
   }
-  print(
-    `\n${summarizeModes(
-      results,
-      chosen.map(({ name }) => name),
-    ).join('\n')}`,
-  )
-  print(`\n${formatTotals(results, host)}`)
-  return computeExitCode(results, options)
 }
 
-const isSameFailure = (a: TestResult, b: TestResult): boolean =>
-  a.storage === b.storage && b.failure !== undefined && a.failure?.violation.text === b.failure.violation.text
-
-/** Computes the exit code. With `--fault`, every test must have run. Otherwise at least one must have. */
+/** With `--fault`, every test must apply to the store. Otherwise at least one must. */
 function computeExitCode(results: readonly TestResult[], { fault }: Options): number {
-  if (results.some(failsRun)) return 1
-  const hasRun = ({ outcome }: TestResult): boolean => outcome !== 'skipped'
-  return (fault === undefined ? results.some(hasRun) : results.every(hasRun)) ? 0 : 3
+  const count = (wanted: TestResult['outcome']): number =>
+    results.filter(({ outcome }) => outcome === wanted).length
+  if (count('failed') > 0) return 1
+  return count('incomplete') > 0 ||
+    count('skipped') >= (fault === undefined ? results.length : Math.min(1, results.length))
+    ? 3
+    : 0
 }
 
-async function resolveAdapterUrls({ adapter, command }: Options): Promise<string[]> {
-  if (command !== undefined) return [await commandUrl(command)]
-  if (adapter !== undefined) return [new URL(adapter, pathToFileURL(`${process.cwd()}/`)).href]
-  return ['log', 'file-state-machine'].map((name) => new URL(`../stores/${name}.js`, import.meta.url).href)
+// A store in this process must not be able to end the run with a pass.
+const onEarlyExit = (): void => {
+  process.stderr.write('The run was cut short: the adapter exited or threw outside a call\n')
+  process.exitCode = 2
 }
-
-function adapterArgs({ adapter, command }: Options): string[] {
-  if (command !== undefined) return ['--command', `'${command}'`]
-  return adapter === undefined ? [] : [adapter]
-}
-
-function findFaultMode(name: string): FaultMode {
-  const found = faultModes.find((mode) => mode.name === name)
-  if (found !== undefined) return found
-  throw new CommandLineError(
-    `Unknown fault mode "${name}": expected one of ${faultModes.map((mode) => mode.name).join(', ')}`,
-  )
-}
-
-const describeHost = ({ seed }: Options): HostInfo => ({
-  ...{ seed: String(seed), node: process.version, cores: String(availableParallelism()) },
-  system: `${process.platform} ${release()} ${process.arch}`,
-})
-
-try {
-  // Exit explicitly, because an adapter may have leaked timers or handles.
-  process.exit(await main(process.argv.slice(2)))
-} catch (error) {
+process.once('exit', onEarlyExit)
+const exitCode = await main(process.argv.slice(2)).catch((error: Error) => {
   const isUsage = error instanceof CommandLineError || error instanceof AdapterError
-  process.stderr.write(`${isUsage ? (error as Error).message : String((error as Error).stack)}\n`)
-  process.exit(isUsage ? 2 : 70)
-}
+  const code = isUsage ? 2 : error instanceof IncompleteError ? 3 : 70
+  process.stderr.write(`${code === 70 ? error.stack : error.message}\n`)
+  return code
+})
+process.off('exit', onEarlyExit)
+// Exit explicitly, because an adapter may have leaked timers or handles.
+process.stdout.write('', () => process.exit(exitCode))

@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util'
 export class CommandLineError extends Error {}
 
 export const help = `Usage: holdfast-conformance [ADAPTER] [options]
+       holdfast-conformance --workload COMMAND --check COMMAND [options]
        holdfast-conformance list
 
 Injects crashes and disk faults into a store and checks the recovered data. ADAPTER is a module whose
@@ -14,17 +15,30 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --command COMMAND   test a line protocol program instead of ADAPTER, such as 'python3 store.py'
   --fault MODE        run only this fault mode (repeatable):
                       FAULT_MODES
+  --skip MODE         leave out this fault mode (repeatable)
   --kind KIND         test only this storage kind (repeatable)
-  --seconds N         total time budget, excluding shrinking (default: 45)
+  --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1)
+  --timeout SECONDS   time limit for one call (default: 30, and 10 for the first calls)
   --seed N            seed for generating histories (default: random, printed in the summary)
   --replay TOKEN      reproduce a failure from the token in its report
-  --known FILE        JSON file of known failures, such as { "kill log": "reason or link" }
+  --known FILE        JSON file of findings to tolerate, such as { "1a2b3c4d": "reason or link" }
+  --keep DIRECTORY    keep the files of each finding
   --junit FILE        write a JUnit XML report
   --json FILE         write a JSON report
   --html FILE         write an HTML report
 
-Exit codes: 0 passed, 1 failed, 2 usage error, 3 the requested tests could not run.
+To test an unmodified program, give shell commands. They run in the data directory:
+
+  --workload COMMAND  writes data, and prints each acknowledgement
+  --check COMMAND     exits with 0 if a crash state is valid; reads the output so far from standard input
+  --setup COMMAND     prepares the directory, without crashes
+  --volatile NAME     a file that need not survive a power failure (repeatable)
+  --needs-journal     assume that directory changes persist in order, as on ext4
+
+Exit codes: 0 passed, 1 new findings, 2 invalid usage or adapter, 3 a test could not do its work.
 `
+
+const programOptions = ['check', 'setup', 'volatile', 'needs-journal'] as const
 
 export type Options = ReturnType<typeof parseOptions>
 
@@ -33,27 +47,34 @@ export function parseOptions(args: readonly string[]) {
   const { values, positionals } = parse(args)
   if (positionals.length > 1)
     throw new CommandLineError(`Expected at most one adapter, got ${positionals.join(' and ')}`)
-  if (positionals.length > 0 && values.command !== undefined)
-    throw new CommandLineError('Specify either an adapter or --command, not both')
+  if ([positionals[0], values.command, values.workload].filter((value) => value !== undefined).length > 1)
+    throw new CommandLineError('Specify only one of an adapter, --command and --workload')
+  const isProgram = values.workload !== undefined
+  if (isProgram && values.check === undefined) throw new CommandLineError('--workload requires --check')
+  for (const name of isProgram ? ['fault', 'skip', 'kind'] : programOptions)
+    if (name in values)
+      throw new CommandLineError(`--${name} ${isProgram ? 'excludes' : 'requires'} --workload`)
   return {
     ...values,
     adapter: positionals[0],
-    seconds: parseIntegerOption('seconds', values.seconds, 45),
+    effort: parsePositive('--effort', values.effort) ?? 1,
+    timeout: parsePositive('--timeout', values.timeout),
     seed: parseIntegerOption('seed', values.seed, Math.floor(Math.random() * 2 ** 32)),
   }
 }
 
 function parse(args: readonly string[]) {
   const text = { type: 'string' } as const
+  const texts = { type: 'string', multiple: true } as const
   try {
     return parseArgs({
       args: [...args],
       allowPositionals: true,
       options: {
-        ...{ command: text, seconds: text, seed: text, replay: text, known: text },
-        ...{ junit: text, json: text, html: text },
-        fault: { type: 'string', multiple: true },
-        kind: { type: 'string', multiple: true },
+        ...{ command: text, effort: text, timeout: text, seed: text, replay: text, known: text },
+        ...{ junit: text, json: text, html: text, keep: text, workload: text, check: text, setup: text },
+        ...{ fault: texts, skip: texts, kind: texts, volatile: texts },
+        'needs-journal': { type: 'boolean' },
         help: { type: 'boolean', default: false },
       },
     })
@@ -66,4 +87,23 @@ function parseIntegerOption(name: string, text: string | undefined, fallback: nu
   const number = Number(text ?? fallback)
   if (Number.isSafeInteger(number) && number >= 0) return number
   throw new CommandLineError(`Invalid --${name} "${text}": expected a non-negative integer`)
+}
+
+export function parsePositive(name: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (Number.isFinite(Number(text)) && Number(text) > 0) return Number(text)
+  throw new CommandLineError(`Invalid ${name} "${text}": expected a positive number`)
+}
+
+export function formatReplayCommand(options: Options, token: string): string {
+  const flags = (['command', 'workload', ...programOptions] as const).flatMap((name) =>
+    [options[name] ?? []]
+      .flat()
+      .flatMap((value) => (value === true ? `--${name}` : [`--${name}`, `${value}`])),
+  )
+  const quote = (word: string) => (/^[\w./:,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)
+  return ['npx', 'holdfast-conformance', options.adapter ?? [], flags, '--replay', token]
+    .flat()
+    .map(quote)
+    .join(' ')
 }

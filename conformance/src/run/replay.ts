@@ -1,32 +1,32 @@
-/** Reproduces a failure from a replay token or case ID. */
+/** Reproduces a finding from a replay token or case ID. */
 import { cases } from '../cases/index.ts'
-import type { Target } from '../faults/index.ts'
-import { faultModes } from '../faults/index.ts'
+import { IncompleteError } from '../faults/fault-mode.ts'
 import type { TestResult } from '../report/index.ts'
+import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
-import { runCase, toTestResult } from './run.ts'
+import { type Job, type JobOptions, runCase, toFindings, toTestResult } from './run.ts'
 import { parseToken } from './token.ts'
 
 /** Timing-dependent failures may need several attempts. */
 const maxAttempts = 10
 
 /** @throws {CommandLineError} If the token is malformed or names a kind that the store does not support. */
-export async function replay(
-  token: string,
-  targets: readonly Target[],
-  replayCommand: (token: string) => string,
-): Promise<TestResult> {
+export async function replay(token: string, jobs: readonly Job[], options: JobOptions): Promise<TestResult> {
   const namedCase = cases.find(({ id }) => id === token)
   const parsed = parseToken(token)
-  const mode = faultModes.find(({ name }) => name === parsed?.mode)
-  const target = targets.find(({ kind }) => kind === (namedCase ?? parsed)?.kind)
-  if (target !== undefined && namedCase !== undefined) return await runCase(namedCase, target, replayCommand)
-  if (target === undefined || parsed === undefined || mode === undefined)
+  const job = jobs.find(
+    ({ kind, mode }) => kind === namedCase?.kind || (kind === parsed?.kind && mode.name === parsed.mode),
+  )
+  if (job !== undefined && namedCase !== undefined) return await runCase(namedCase, job, options)
+  if (job === undefined || parsed === undefined)
     throw new CommandLineError(
       `Invalid replay token "${token}" for this store. Copy the complete token from the report`,
     )
-  let trial = await mode.replay(target, parsed.steps, parsed.faultParams)
-  for (let attempts = 1; attempts < maxAttempts && trial.violation === undefined; attempts++)
-    trial = await mode.replay(target, parsed.steps, parsed.faultParams)
-  return await toTestResult(`${mode.name} ${target.kind}`, target, { trial, replay: replayCommand(token) })
+  const problem = job.mode.needsStrace && straceProblem()
+  if (problem) throw new IncompleteError(problem)
+  let trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
+  for (let attempts = 1; attempts < maxAttempts * options.effort && trial.violation === undefined; attempts++)
+    trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
+  const result = toTestResult(`${job.mode.name} ${job.kind}`, job, toFindings(job, trial, token, options))
+  return { ...result, reason: trial.violation ? 'reproduced' : 'the finding did not reproduce' }
 }

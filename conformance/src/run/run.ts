@@ -1,130 +1,146 @@
-/** Runs the fault modes and named cases against each target, dividing the time budget among the modes. */
-import { type Case, cases, supportsCases } from '../cases/index.ts'
-import { loadAdapter } from '../core/adapter.ts'
-import type { FaultMode, Target, Trial } from '../faults/index.ts'
-import type { TestResult } from '../report/index.ts'
-import { searchForViolation } from './search.ts'
+/** Runs fault modes and named cases, and turns their trials into results. */
+import { createHash } from 'node:crypto'
+import { mkdirSync, mkdtempSync } from 'node:fs'
+import { resolve } from 'node:path'
+import type { Case } from '../cases/index.ts'
+import { type Kind, loadAdapter } from '../core/adapter.ts'
+import { type FaultMode, faultModes, type Target, type Trial } from '../faults/index.ts'
+import type { Finding, TestResult } from '../report/index.ts'
+import { saveDisk, storeName } from '../trace/disk-image.ts'
+import { straceProblem } from '../trace/strace.ts'
+import type { KnownFindings } from './known-findings.ts'
+import { CommandLineError } from './options.ts'
+import { causeOf, type Search, searchForViolations, shrinkTrial } from './search.ts'
 import { formatToken } from './token.ts'
 
-interface JobOptions {
-  /** An integer from 0 to 2^32 - 1. The same seed generates the same histories. */
+export interface JobOptions {
   readonly seed: number
+  readonly effort: number
+  readonly known: KnownFindings
+  /** The directory in which to keep the files of each finding. */
+  readonly keep?: string | undefined
   /** Builds the shell command that replays a token. */
   readonly replayCommand: (token: string) => string
-  /** Called with the test ID as soon as a violation is found, before shrinking. */
-  readonly onViolation?: ((id: string) => void) | undefined
+  readonly onProgress?: ((id: string, search: Search) => void) | undefined
 }
 
-interface SuiteOptions extends JobOptions {
-  /** The total time budget, excluding shrinking. */
-  readonly seconds: number
-  /** Called as each test finishes. */
-  readonly onResult: (result: TestResult) => void
+export interface NamedTarget extends Target {
+  readonly storage: string
+  /** Whether the simulated disk can test the store. */
+  readonly isSimulated: boolean
 }
 
-/** A fault mode paired with a target. */
-interface Job extends Target {
+export interface Job extends NamedTarget {
   readonly mode: FaultMode
 }
-
-/** Jobs overlap because they spend much of their time waiting for I/O and process startup. */
-const concurrency = 2
-const shrinkSeconds = 15
 
 /** Lists a target for each adapter and storage kind, optionally restricted to `kinds`. */
 export async function loadTargets(
   adapterUrls: readonly string[],
   kinds?: readonly string[],
-): Promise<Target[]> {
-  const adapters = await Promise.all(adapterUrls.map(loadAdapter))
-  return adapters
-    .flatMap(({ subjects }, at) =>
-      Object.keys(subjects).map((kind) => ({ kind, adapterUrl: adapterUrls[at] }) as Target),
-    )
-    .filter(({ kind }) => kinds?.includes(kind) ?? true)
-}
-
-export async function runFaultModes(
-  targets: readonly Target[],
-  faultModes: readonly FaultMode[],
-  options: SuiteOptions,
-): Promise<void> {
-  // Order by mode, so that the most effective mode runs on every target first.
-  const jobs = faultModes.flatMap((mode) => targets.map((target): Job => ({ ...target, mode })))
-  const endsAt = performance.now() + options.seconds * 1000
-  const work = async (): Promise<void> => {
-    for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
-      // Divide the remaining time by weight, so that later jobs inherit any unused time.
-      const remainingSeconds = (endsAt - performance.now()) / 1000
-      const share = concurrency * (job.mode.weight ?? 1)
-      const total = jobs.reduce((sum, { mode }) => sum + (mode.weight ?? 1), share)
-      options.onResult(await runJob(job, options, Math.max(1, (remainingSeconds * share) / total)))
-    }
+): Promise<NamedTarget[]> {
+  const targets: NamedTarget[] = []
+  for (const adapterUrl of adapterUrls) {
+    const { name: storage, subjects, acceptsFileSystem: isSimulated = false } = await loadAdapter(adapterUrl)
+    for (const kind of Object.keys(subjects) as Kind[])
+      targets.push({ kind, adapterUrl, storage, isSimulated })
   }
-  await Promise.all(Array.from({ length: concurrency }, work))
+  return targets.filter(({ kind }) => kinds?.includes(kind) ?? true)
 }
 
-/** Runs the named cases against targets that implement Holdfast's own store interfaces. */
-export async function runCases(
-  targets: readonly Target[],
-  { replayCommand, onResult }: SuiteOptions,
-): Promise<void> {
-  for (const target of targets)
-    if (await supportsCases(target.adapterUrl))
-      for (const testCase of cases.filter(({ kind }) => kind === target.kind))
-        onResult(await runCase(testCase, target, replayCommand))
+/** @throws {CommandLineError} If there is no such mode. */
+export function findFaultMode(name: string): FaultMode {
+  const found = faultModes.find((mode) => mode.name === name)
+  if (found !== undefined) return found
+  throw new CommandLineError(
+    `Unknown fault mode "${name}": expected one of ${faultModes.map((mode) => mode.name).join(', ')}`,
+  )
+}
+
+/** strace is optional for a store that meets the same faults on the simulated disk. */
+export const skipReasonOf = async (job: Job): Promise<string | undefined> =>
+  (await job.mode.skipReason(job)) ?? (job.isSimulated && job.mode.needsStrace ? straceProblem() : undefined)
+
+export async function runJob(job: Job, options: JobOptions): Promise<TestResult> {
+  const { mode, kind } = job
+  const [id, startedAt] = [`${mode.name} ${kind}`, performance.now()]
+  const skipReason = await skipReasonOf(job)
+  const reason = skipReason ?? (mode.needsStrace ? straceProblem() : undefined)
+  if (reason !== undefined)
+    return { ...toTestResult(id, job, []), outcome: skipReason ? 'skipped' : 'incomplete', reason }
+  const { counts, warnings, failures, incomplete } = await searchForViolations(mode, job, {
+    seed: options.seed,
+    effort: options.effort * (job.isSimulated ? (mode.effortIfSimulated ?? 1) : 1),
+    onProgress: (search) => options.onProgress?.(id, search),
+  })
+  const findings: Finding[] = []
+  for (const [cause, { trial, occurrences }] of failures) {
+    const attempts =
+      findingId(job, cause) in options.known ? 0 : (mode.shrinkAttempts * options.effort) / failures.size
+    const shortest = await shrinkTrial(mode, job, trial, attempts)
+    const token = formatToken({ ...shortest, mode: mode.name, kind })
+    findings.push(
+      ...toFindings(job, shortest, token, options).map((finding) => ({ ...finding, occurrences })),
+    )
+  }
+  const result = { ...toTestResult(id, job, findings, startedAt), counts, warnings, reason: incomplete }
+  return incomplete === undefined || result.outcome === 'failed'
+    ? result
+    : { ...result, outcome: 'incomplete' }
 }
 
 export async function runCase(
-  testCase: Case,
-  target: Target,
-  replayCommand: JobOptions['replayCommand'],
+  { id, rule, run }: Case,
+  target: NamedTarget,
+  options: JobOptions,
 ): Promise<TestResult> {
   const startedAt = performance.now()
-  const trial = await testCase.run(target.adapterUrl)
-  return await toTestResult(testCase.id, target, {
-    trial,
-    startedAt,
-    replay: replayCommand(testCase.id),
-    rule: testCase.rule,
-  })
+  const trial = { ...(await run(target.adapterUrl)), cause: `${id} is violated: ${rule}` }
+  return toTestResult(id, target, toFindings(target, trial, id, options), startedAt)
 }
 
-export async function runJob(
-  job: Job,
-  { seed, replayCommand, onViolation }: JobOptions,
-  seconds: number,
-): Promise<TestResult> {
-  const { mode, kind } = job
-  const id = `${mode.name} ${kind}`
-  const startedAt = performance.now()
-  const searchOptions = { seed, seconds, shrinkSeconds, onViolation: () => onViolation?.(id) }
-  const { counts, skipReason, failing } = await searchForViolation(mode, job, searchOptions)
-  const replay = replayCommand(
-    failing === undefined ? '' : formatToken({ ...failing, mode: mode.name, kind }),
-  )
-  const result = await toTestResult(id, job, { trial: failing, startedAt, replay })
-  return skipReason === undefined
-    ? { ...result, counts }
-    : { ...result, counts, outcome: 'skipped', reason: skipReason }
+/** Histories contain kills of their own, so a symptom has the same ID with and without an injected one. */
+const findingId = ({ kind }: Target, cause: string): string =>
+  createHash('sha1')
+    .update(`${kind} ${cause.replace(/ after a kill$/, '')}`)
+    .digest('hex')
+    .slice(0, 8)
+
+/** Returns the finding of a trial, if it failed, and keeps its files if that was requested. */
+export function toFindings(target: Target, trial: Trial, token: string, options: JobOptions): Finding[] {
+  const { violation, trace, timeline, disk, isStrictPosix = false } = trial
+  if (violation === undefined) return []
+  const cause = causeOf(trial) as string
+  const id = findingId(target, cause)
+  const finding = {
+    ...{ id, cause, violation, trace, timeline, isStrictPosix, occurrences: 1 },
+    ...{ known: options.known[id], replay: options.replayCommand(token) },
+  }
+  if (options.keep === undefined || disk === undefined) return [finding]
+  mkdirSync(options.keep, { recursive: true })
+  const root = mkdtempSync(resolve(options.keep, `${id}-`))
+  saveDisk(disk, root)
+  return [{ ...finding, directory: resolve(root, storeName) }]
 }
 
-interface TrialReport {
-  readonly trial: Trial | undefined
-  readonly replay: string
-  readonly rule?: string
-  readonly startedAt?: number
-}
-
-export async function toTestResult(
+export function toTestResult(
   id: string,
-  { adapterUrl }: Target,
-  report: TrialReport,
-): Promise<TestResult> {
-  const { trial, startedAt = performance.now(), ...rest } = report
-  const { name: storage } = await loadAdapter(adapterUrl)
-  const result = { id, storage, counts: {}, seconds: (performance.now() - startedAt) / 1000 }
-  return trial?.violation === undefined
-    ? { ...result, outcome: 'passed' }
-    : { ...result, outcome: 'failed', failure: { violation: trial.violation, trace: trial.trace, ...rest } }
+  { storage }: NamedTarget,
+  findings: readonly Finding[],
+  startedAt: number = performance.now(),
+): TestResult {
+  const outcome = findings.some(({ known }) => known === undefined)
+    ? 'failed'
+    : findings.length > 0
+      ? 'known'
+      : 'passed'
+  return {
+    id,
+    storage,
+    outcome,
+    findings,
+    counts: {},
+    warnings: [],
+    seconds: (performance.now() - startedAt) / 1000,
+  }
 }

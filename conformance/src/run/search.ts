@@ -1,70 +1,96 @@
-/** Runs one fault mode against one target until time runs out or a trial fails, then shrinks the failure. */
+/** Runs one fault mode against one target, groups the violations by cause, and shrinks one of each. */
 import { setImmediate } from 'node:timers/promises'
-import type { StepChoices } from '../core/draw.ts'
+import { AdapterError } from '../adapters/index.ts'
 import { shrinkHistory } from '../core/shrink.ts'
-import { type FaultMode, SkipError, type Target, type Trial } from '../faults/fault-mode.ts'
+import { isHang } from '../core/watchdog.ts'
+import { describeSymptom } from '../faults/diagnose.ts'
+import { type FaultMode, IncompleteError, type Target, type Trial } from '../faults/fault-mode.ts'
 
-interface SearchResult {
-  readonly counts: Readonly<Record<string, number>>
-  readonly skipReason?: string
-  /** The shortest failing trial found. */
-  readonly failing?: Trial
+export interface Search {
+  readonly counts: Record<string, number>
+  readonly warnings: string[]
+  /** The shortest failing trial for each cause, and the number of trials that share it. */
+  readonly failures: Map<string, { readonly trial: Trial; readonly occurrences: number }>
+  /** Why the mode did not do all of its work, if it did not. */
+  incomplete?: string | undefined
 }
 
 interface SearchOptions {
   readonly seed: number
-  readonly seconds: number
-  /** The additional time budget for shrinking a failure. */
-  readonly shrinkSeconds: number
-  /** Called when a violation is found, before shrinking. */
-  readonly onViolation?: (() => void) | undefined
+  readonly effort: number
+  readonly onProgress?: ((search: Search) => void) | undefined
 }
 
-export async function searchForViolation(
+const maxRounds = 8
+
+export const causeOf = ({ cause, violation }: Trial): string | undefined =>
+  violation && (cause ?? describeSymptom(violation))
+
+/** @throws {AdapterError} If a violation shows that the adapter, not the store, is at fault. */
+export function rejectInvalidReply(text = ''): void {
+  const [, message] = /AdapterError: (.*)/s.exec(text) ?? []
+  if (message !== undefined) throw new AdapterError(message)
+}
+
+export async function searchForViolations(
   mode: FaultMode,
   target: Target,
   options: SearchOptions,
-): Promise<SearchResult> {
-  const skipReason = await mode.skipReason(target)
-  if (skipReason !== undefined) return { counts: {}, skipReason }
-  const counts: Record<string, number> = { histories: 0 }
-  const signal = AbortSignal.timeout(Math.ceil(options.seconds * 1000))
+): Promise<Search> {
+  const search: Search = { counts: {}, warnings: [], failures: new Map() }
+  const findMissing = () => mode.requiredCounts.find((name) => !search.counts[name])
+  // A short test can draw no durable write by chance. It then gets more rounds.
+  async function* trials(): AsyncGenerator<Trial> {
+    for (let round = 0; round < maxRounds && findMissing() && search.failures.size === 0; round++)
+      yield* mode.trials(target, options.seed + round, options.effort)
+  }
   try {
-    for await (const trial of mode.trials(target, options.seed, signal)) {
-      for (const [name, count] of Object.entries({ ...trial.counts, histories: 1 }))
-        counts[name] = (counts[name] ?? 0) + count
-      if (trial.violation !== undefined) {
-        options.onViolation?.()
-        return { counts, failing: await shrinkTrial(mode, target, trial, options.shrinkSeconds) }
-      }
-      // Yield so that the timeout can fire. In-process histories may never reach the event loop.
+    for await (const trial of trials()) {
+      addTrial(search, trial)
+      options.onProgress?.(search)
+      if (isHang(trial.violation?.text)) throw new IncompleteError('the test stopped because the store hung')
+      // In-process histories may never reach the event loop, which other tests need.
       await setImmediate()
-      if (signal.aborted) break
     }
   } catch (error) {
-    if (error instanceof SkipError) return { counts, skipReason: error.message }
+    if (error instanceof IncompleteError) return { ...search, incomplete: error.message }
     throw error
   }
-  const hasRun = Object.entries(counts).some(([name, count]) => name !== 'histories' && count > 0)
-  return hasRun ? { counts } : { counts, skipReason: 'time ran out before any fault was injected' }
+  const missing = findMissing()
+  return { ...search, incomplete: missing && `the test covered no ${missing}. Raise --effort` }
 }
 
-/** Searches for up to `seconds` for the shortest history that violates the same rule. */
-async function shrinkTrial(mode: FaultMode, target: Target, failing: Trial, seconds: number): Promise<Trial> {
-  const deadline = performance.now() + seconds * 1000
+function addTrial({ counts, warnings, failures }: Search, trial: Trial): void {
+  for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
+  if (trial.warning !== undefined) warnings.push(trial.warning)
+  const cause = causeOf(trial)
+  if (cause === undefined) return
+  // After a fault, a malformed reply may be the store's own damaged data.
+  if (trial.cause === undefined) rejectInvalidReply(trial.violation?.text)
+  const { trial: shortest = trial, occurrences = 0 } = failures.get(cause) ?? {}
+  failures.set(cause, {
+    trial: trial.trace.length < shortest.trace.length ? trial : shortest,
+    occurrences: occurrences + 1,
+  })
+}
+
+/** Spends up to `attempts` replays on finding a shorter history with the same cause. */
+export async function shrinkTrial(
+  mode: FaultMode,
+  target: Target,
+  failing: Trial,
+  attempts: number,
+): Promise<Trial> {
   let shortest = failing
-  // Raised below if the failure turns out to be timing-dependent.
-  let maxAttempts = 1
-  const fails = async (steps: readonly StepChoices[]): Promise<boolean> => {
-    for (let attempts = 0; attempts < maxAttempts && performance.now() < deadline; attempts++) {
-      const trial = await mode.replay(target, steps, shortest.faultParams)
-      if (trial.violation?.rule !== failing.violation?.rule) continue
-      shortest = trial
-      return true
-    }
-    return false
-  }
-  if (!(await fails(failing.steps))) maxAttempts = 5
-  await shrinkHistory(failing.steps, fails)
+  let remaining = isHang(failing.violation?.text) ? 0 : attempts
+  await shrinkHistory(remaining < 1 ? [] : failing.steps, async (steps) => {
+    if (remaining-- < 1) return false
+    const trial = await mode.replay(target, steps, shortest.faultParams).catch((error) => {
+      if (!(error instanceof IncompleteError)) throw error
+    })
+    if (!trial || causeOf(trial) !== causeOf(failing)) return false
+    shortest = trial
+    return true
+  })
   return shortest
 }

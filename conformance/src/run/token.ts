@@ -22,7 +22,12 @@ export function formatToken({ mode, kind, steps, faultParams }: Replay): string 
 export function parseToken(token: string): Replay | undefined {
   if (!/^[a-z-]+:[a-z-]+:[0-9a-z.,]*(:[0-9a-z.]+)?$/.test(token)) return undefined
   const [mode = '', kind = '', steps = '', faultParams = ''] = token.split(':')
-  return { mode, kind: kind as Kind, steps: parseSteps(steps), faultParams: parseSteps(faultParams)[0] ?? [] }
+  return {
+    mode,
+    kind: kind as Kind,
+    steps: steps === '' ? [] : parseSteps(steps),
+    faultParams: parseSteps(faultParams)[0] ?? [],
+  }
 }
 
 /** Encodes choices in base 36, with dots between choices and commas between steps. */

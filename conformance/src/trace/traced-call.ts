@@ -8,9 +8,9 @@ export interface TracedCall {
   readonly result: string | undefined
 }
 
-const linePattern = /^(\d+) +(.*)$/s
+const linePattern = /^(\d+) +/
 const unfinished = ' <unfinished ...>'
-const resumedPattern = /^<\.\.\. \w+ resumed>(.*)$/s
+const resumedPattern = /^<\.\.\. \w+ resumed>/
 
 /** Parses trace lines, reassembling calls that were split by output from other threads. */
 export class CallReader {
@@ -19,14 +19,16 @@ export class CallReader {
 
   /** Returns `undefined` if the line is not a system call. */
   parse(line: string): TracedCall | undefined {
-    const [, thread = '', text = ''] = linePattern.exec(line) ?? []
+    const [prefix = '', thread = ''] = linePattern.exec(line) ?? []
+    const text = line.slice(prefix.length)
     const number = Number(thread)
     if (text.endsWith(unfinished)) {
       const started = text.slice(0, -unfinished.length)
       this.#unfinished.set(number, started)
       return parseCall(number, started, undefined)
     }
-    const [, rest] = resumedPattern.exec(text) ?? []
+    const [resumed] = resumedPattern.exec(text) ?? []
+    const rest = resumed && text.slice(resumed.length)
     const complete = rest === undefined ? text : `${this.#unfinished.get(number) ?? ''}${rest}`
     const equals = complete.lastIndexOf(' = ')
     const end = complete.lastIndexOf(')', equals)
@@ -79,5 +81,9 @@ export function parseTracedBytes(argument = ''): Buffer {
 function fromHex(text: string): Buffer {
   // Fast path for all-zero data, because preallocation writes megabytes of it.
   if (text.startsWith('\\x00') && text.slice(4) === text.slice(0, -4)) return Buffer.alloc(text.length / 4)
-  return Buffer.from(text.replaceAll('\\x', ''), 'hex')
+  const bytes = Buffer.allocUnsafe(text.length >> 2)
+  const digit = (code: number): number => (code & 15) + 9 * (code >> 6)
+  for (let at = 0; at < bytes.length; at++)
+    bytes[at] = 16 * digit(text.charCodeAt(4 * at + 2)) + digit(text.charCodeAt(4 * at + 3))
+  return bytes
 }

@@ -1,0 +1,54 @@
+/** Observes and stops the processes that run a store. */
+import type { ChildProcess } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { setTimeout } from 'node:timers/promises'
+
+/** The line protocol programs that this process has started. */
+export const runningCommands: Set<ChildProcess> = new Set()
+
+process.once('exit', () => {
+  for (const command of runningCommands) command.kill('SIGKILL')
+})
+
+/** Resolves to a phrase such as "exited with code 1: ...", with the most telling line of standard error. */
+export function describeExit(child: ChildProcess): Promise<string> {
+  let stderr = ''
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+    stderr = (stderr + text).slice(-65_536)
+  })
+  return new Promise((resolve) => {
+    child.once('error', ({ message }) => resolve(`could not start: ${message}`))
+    child.once('close', (code, signal) => {
+      const headlines = stderr.match(/^(panic:|fatal error:|\w*Error\b|thread .* panicked.*\n).*/gm)
+      const line = (headlines ?? stderr.trim().split('\n')).at(-1)?.replace('\n', ' ').slice(0, 300)
+      resolve(`exited with ${signal ?? `code ${code}`}${line && `: ${line}`}`)
+    })
+  })
+}
+
+/** Kills the process group of a detached child. Returns whether it had any members. */
+export function killGroup({ pid }: ChildProcess): boolean {
+  try {
+    return pid !== undefined && process.kill(-pid, 'SIGKILL')
+  } catch {
+    return false
+  }
+}
+
+/** Waits until a child's descendants are gone. They keep their locks while the kernel frees their memory. */
+export async function waitForGroup(child: ChildProcess): Promise<void> {
+  const isRunning = (): boolean =>
+    process.platform !== 'linux' || readdirSync('/proc').some((pid) => isLiveMember(pid, child.pid))
+  for (let polls = 0; polls < 3000 && killGroup(child) && isRunning(); polls++) await setTimeout(10)
+}
+
+/** Zombies do not count, because a container may have no process that reaps them. */
+function isLiveMember(pid: string, group: number | undefined): boolean {
+  try {
+    const stat = /^\d/.test(pid) ? readFileSync(`/proc/${pid}/stat`, 'utf8') : ''
+    const { 0: state, 2: ownGroup, 17: threads } = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+    return Number(ownGroup) === group && (state !== 'Z' || Number(threads) > 1)
+  } catch {
+    return false
+  }
+}

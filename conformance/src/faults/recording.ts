@@ -1,0 +1,258 @@
+/** Runs a history under strace, and pairs each crash point with the oracle at that moment. */
+import { join } from 'node:path'
+import { DiskState, rootInode } from 'holdfast/disk'
+import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
+import type { StepChoices } from '../core/draw.ts'
+import { formatModelCall } from '../core/format-events.ts'
+import { type Event, Oracle } from '../core/oracle.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
+import { isHang } from '../core/watchdog.ts'
+import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
+import { type CrashPoint, pathPattern, Recorder } from '../trace/recorder.ts'
+import { straceCommand } from '../trace/strace.ts'
+import { syscallEffects } from '../trace/syscall-replayer.ts'
+import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
+import type { ChildMessage, RunRequest } from './child.ts'
+import { IncompleteError, type Target } from './fault-mode.ts'
+import { messageSink, StorageProcess } from './storage-process.ts'
+
+interface Promises {
+  readonly oracle: Oracle
+  /** The position of the latest step. */
+  readonly at: number
+  /** False once a store without `syncsOnOpen` has recovered unsynced data, which it may still lose. */
+  readonly coversPowerLoss: boolean
+}
+
+export type StorePoint = CrashPoint<Promises>
+
+/** A history and the state from which it starts. */
+export interface Scenario extends Pick<RunRequest, 'steps' | 'start'> {
+  readonly target: Target
+  readonly from: number
+  readonly disk: DiskState
+  readonly oracle: Oracle
+  /** The earlier crash, with the steps and fault parameters that reproduce it. */
+  readonly origin?: {
+    readonly point: StorePoint
+    readonly crash: string
+    readonly steps: readonly StepChoices[]
+    readonly faultParams: readonly number[]
+  }
+}
+
+/** A system call on one of the store's files. */
+export interface StoreSyscall {
+  readonly name: string
+  readonly path: string
+  readonly phase: string
+  readonly at: number
+  /** Approximates the place in the store's code, using the thread's previous change as context. */
+  readonly site: string
+  /** Its position among the thread's calls of this name, by which strace selects it. */
+  readonly ordinal: number
+  /** Whether another thread reached the same ordinal earlier, and would take the fault first. */
+  readonly isShadowed: boolean
+  /** Whether the call leaves the files unchanged. */
+  readonly isPassive: boolean
+  /** For a write, the file offset of its middle. */
+  readonly middle: number | undefined
+}
+
+export interface Tampering {
+  /** Returns extra arguments for strace. */
+  strace(root: string): readonly string[]
+  readonly request?: Partial<RunRequest>
+  /** The system call at which strace kills the store. */
+  readonly killsAt?: string | undefined
+}
+
+export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
+  const { needsJournal, needsDirectory } = await loadAdapter(target.adapterUrl)
+  const empty = DiskState.empty(needsJournal)
+  const disk = needsDirectory ? empty.create(rootInode, storeName, new Map(), '').flush(() => true) : empty
+  return {
+    target,
+    steps,
+    from: 0,
+    disk,
+    oracle: new Oracle(await loadSubject(target.kind, target.adapterUrl)),
+  }
+}
+
+export class Recording {
+  readonly scenario: Scenario
+  readonly oracle: Oracle
+  readonly recorder: Recorder<Promises>
+  readonly syscalls: StoreSyscall[] = []
+  /** The calls that met an injected fault. */
+  readonly faults: StoreSyscall[] = []
+  /** The files that the run left behind. */
+  files: DiskState = DiskState.empty()
+  /** Why the crash points are unreliable, if they are. */
+  blindSpot: string | undefined
+  /** Whether a fault hit something other than the store's files, which voids the run. */
+  hasMisfired = false
+  /** Whether the store syncs in a way that a trace filtered by path would miss. */
+  hasPathlessSync = false
+  readonly #adapter: Adapter
+  readonly #tampering: Tampering | undefined
+  readonly #ordinals = new Map<string, number>()
+  readonly #previousChanges = new Map<number, string>()
+  #at: number
+  #coversPowerLoss: boolean
+
+  /** @throws {IncompleteError} If no fault is injected and the trace does not explain the store's files. */
+  static async of(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
+    const adapter = await loadAdapter(scenario.target.adapterUrl)
+    return await withScratchDirectory(async (root) => {
+      const recording = new Recording(scenario, adapter, root, tampering)
+      saveDisk(scenario.disk, root)
+      await recording.#run(root)
+      recording.files = loadDisk(root, adapter.volatileFiles, adapter.needsJournal)
+      recording.blindSpot = recording.recorder.findBlindSpot(recording.files)
+      if (recording.blindSpot && !tampering?.request && !recording.oracle.violation)
+        throw new IncompleteError(recording.blindSpot)
+      return recording
+    })
+  }
+
+  private constructor(scenario: Scenario, adapter: Adapter, root: string, tampering: Tampering | undefined) {
+    const { disk, oracle, from, origin } = scenario
+    this.scenario = scenario
+    this.oracle = oracle.copy()
+    this.#adapter = adapter
+    this.#tampering = tampering
+    this.#at = from - 1
+    this.#coversPowerLoss = origin?.point.promises.coversPowerLoss ?? true
+    const promises = () => ({
+      oracle: this.oracle.copy(),
+      at: this.#at,
+      coversPowerLoss: this.#coversPowerLoss,
+    })
+    this.recorder = new Recorder(
+      { root, disk, volatileFiles: adapter.volatileFiles ?? [] },
+      promises,
+      origin?.point,
+    )
+  }
+
+  /** The crash points up to the first violation. */
+  get points(): StorePoint[] {
+    return this.blindSpot ? [] : this.recorder.points.filter(({ promises }) => !promises.oracle.violation)
+  }
+
+  async #run(root: string): Promise<void> {
+    const { target, steps, start, from } = this.scenario
+    const faults = this.#tampering?.request
+    const process = StorageProcess.acquire(target, straceCommand(this.#tampering?.strace(root)))
+    const awaitsWrites = this.#tampering !== undefined
+    const reader = new CallReader()
+    process.send({
+      steps,
+      start,
+      from,
+      directory: join(root, storeName),
+      readsRarely: true,
+      awaitsWrites,
+      ...faults,
+    })
+    for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
+      const call = reader.parse(line)
+      const message = call && this.#onSyscall(call)
+      if (message === undefined || message.kind === 'threw') continue
+      if (message.kind !== 'finished') this.#onEvent(message)
+      // strace counts calls from the start of a process, so one that injects faults cannot be reused.
+      else if (faults === undefined) return process.release()
+      else process.kill()
+    }
+    const { cause, description } = await process.exited
+    if (faults === undefined || cause !== 'kill')
+      this.#onEvent({ kind: 'unusable', text: `the process ${description}` })
+  }
+
+  /** Returns the child's message, if the call carries one. See `child.ts`. */
+  #onSyscall(call: TracedCall): ChildMessage | undefined {
+    const { name, args, result } = call
+    if (name === 'writev' && parseDescriptorPath(args[0]) === messageSink) {
+      if (result !== undefined) this.#count(call)
+      return Number(result) > 0 ? JSON.parse(parseTracedBytes(args[1]).toString()) : undefined
+    }
+    const path = this.recorder.apply(call)
+    if (result === undefined) return undefined
+    this.hasPathlessSync ||= ['sync', 'syncfs', 'msync'].includes(name)
+    if (path !== undefined) this.#onStoreSyscall(call, path, result)
+    else if (result.endsWith('(INJECTED)') || result.includes('EFBIG')) this.hasMisfired = true
+    else if (!isCommonSyscall(name)) this.#count(call)
+    return undefined
+  }
+
+  #onStoreSyscall(call: TracedCall, path: string, result: string): void {
+    const { name, thread, args } = call
+    const { phase, replayer } = this.recorder
+    const effect = syscallEffects.get(name)
+    const isPassive =
+      !/write|sync|resize|allocate|re(move|name)|link|make/.test(`${effect}`) &&
+      !(effect === 'open' && /O_CREAT/.test(`${args}`))
+    const context = effect === 'sync' ? this.#previousChanges.get(thread) : isPassive
+    if (!isPassive) this.#previousChanges.set(thread, name)
+    const written = effect === 'write' && Number(result) > 1 ? Number(result) : undefined
+    const syscall = {
+      ...{ name, path, phase, isPassive, at: this.#at, ...this.#count(call) },
+      site: `${phase.replace('reopen', 'recovery')}: ${name} ${pathPattern(path)} ${context}`,
+      middle: written && replayer.lastWriteEnd - Math.floor(written / 2),
+    }
+    if (effect !== 'read' || !this.#adapter.ignoresReadErrors) this.syscalls.push(syscall)
+    const isKilled = result.startsWith('?') && name === this.#tampering?.killsAt
+    const isShort =
+      effect === 'write' &&
+      this.#tampering?.request?.sizeLimit &&
+      Number(result) < parseTracedBytes(args[1]).length
+    const [, code] = /^-1 (EFBIG|\w+(?=.*INJECTED))/.exec(result) ?? []
+    if (!isKilled && !isShort && code === undefined) return
+    const text = isKilled
+      ? `SIGKILL before ${name} ${path}`
+      : `${name} ${path} ${code ? `fails with ${code}` : 'is cut short'}`
+    this.faults.push(syscall)
+    this.recorder.mark('fault', text, path)
+    this.#onEvent({ kind: 'faulted', text })
+  }
+
+  #count({ name, thread }: TracedCall): Pick<StoreSyscall, 'ordinal' | 'isShadowed'> {
+    const ordinal = (this.#ordinals.get(`${name} ${thread}`) ?? 0) + 1
+    const highest = this.#ordinals.get(name) ?? 0
+    this.#ordinals.set(`${name} ${thread}`, ordinal).set(name, Math.max(highest, ordinal))
+    return { ordinal, isShadowed: ordinal <= highest }
+  }
+
+  #onEvent(event: Event): void {
+    const { oracle, recorder } = this
+    const isFaulted = this.faults.length > 0
+    // After an I/O error, a store may exit or refuse to work until it is restarted. It must not hang.
+    if (oracle.violation || (isFaulted && event.kind === 'unusable' && !isHang(event.text))) return
+    const { acknowledged } = oracle
+    const hasHung = 'result' in event && 'threw' in event.result && isHang(event.result.threw)
+    // The child cannot see injected errors and marks every call as faulted. Use the trace instead.
+    oracle.record('isFaulted' in event ? { ...event, isFaulted: isFaulted && !hasHung } : event)
+    if (event.kind === 'started') {
+      const { kind, call } = event.action
+      // The crash that ends a faulted run is not a step of its history.
+      if (kind === 'crash' && this.#tampering?.request) return
+      this.#at = event.at
+      if (kind === 'wait' || kind === 'tick') return
+      this.#previousChanges.clear()
+      recorder.phase = (call as { kind?: string } | undefined)?.kind ?? (kind === 'crash' ? 'recovery' : kind)
+      recorder.mark('call', formatModelCall(call ?? kind).slice(0, 200))
+    } else if (event.kind === 'opened') {
+      const mayRegress = !this.#adapter.syncsOnOpen && recorder.replayer.disk.pending().length > 0
+      if (mayRegress && (isFaulted || oracle.showsUnacknowledged())) this.#coversPowerLoss = false
+      recorder.addPoint('opened', true)
+    } else if (oracle.acknowledged > acknowledged || event.kind === 'closed') {
+      recorder.mark('acknowledgement', event.kind === 'closed' ? 'closed' : 'acknowledged')
+      recorder.addPoint('acknowledged', true)
+    }
+  }
+}
+
+/** Runtimes make these calls all the time, so strace must count only those on the store's files. */
+export const isCommonSyscall = (name: string): boolean => /^(writev?|p?read.*|open.*)$/.test(name)

@@ -1,0 +1,282 @@
+/**
+ * Injects an error or SIGKILL at one system call per run. Fault-free recordings first list the sites at which
+ * the store makes calls, so that a rare rename is hit as surely as the write of an append.
+ */
+import { join } from 'node:path'
+import { loadSubject } from '../core/adapter.ts'
+import { type Source, seeded } from '../core/draw.ts'
+import { choicesForAction } from '../core/run.ts'
+import { pathPattern } from '../trace/recorder.ts'
+import { syscallEffects } from '../trace/syscall-replayer.ts'
+import { CoverageSampler } from './coverage-sampler.ts'
+import { decodeSamples, encodeSample, groupBy, type Sample, seedFor, shuffle } from './crash-states.ts'
+import { describeEffect, describeSymptom } from './diagnose.ts'
+import { drawSteps } from './draw-steps.ts'
+import {
+  emptyTrial,
+  type FaultMode,
+  IncompleteError,
+  type Target,
+  type Trial,
+  type Verdict,
+} from './fault-mode.ts'
+import { checkCrash, locateFault, recordedTrial, replayScenario, sampleRestarts } from './power-loss.ts'
+import {
+  isCommonSyscall,
+  newScenario,
+  Recording,
+  type StorePoint,
+  type StoreSyscall,
+  type Tampering,
+} from './recording.ts'
+import { childProcessSkipReason, messageSink } from './storage-process.ts'
+
+type Fault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'short write' | 'SIGKILL'
+type FaultsFor = (call: StoreSyscall) => readonly Fault[]
+
+interface Injection {
+  readonly site: string
+  readonly fault: Fault
+  readonly call: StoreSyscall
+  readonly baseline: Recording
+}
+
+const stepsAfterFault = 4
+
+/** One pool thread makes Node's asynchronous calls countable, because strace counts per thread. */
+const oneThread = ['-E', 'UV_THREADPOOL_SIZE=1']
+const noFault: Tampering = { strace: () => oneThread }
+
+const errors: Readonly<Record<string, Fault>> = {
+  ...{
+    sync: 'EIO',
+    read: 'EIO',
+    remove: 'EIO',
+    resize: 'EIO',
+    open: 'EMFILE',
+    write: 'ENOSPC',
+    rename: 'ENOSPC',
+  },
+  ...{ allocate: 'ENOSPC', makeDirectory: 'ENOSPC', link: 'ENOSPC', symlink: 'ENOSPC' },
+}
+
+const listInjections = (baseline: Recording, faultsFor: FaultsFor): Injection[] =>
+  baseline.syscalls
+    .flatMap((call) =>
+      faultsFor(call).map((fault) => ({ site: `${fault} ${call.site}`, fault, call, baseline })),
+    )
+    .filter(({ fault, call }) => fault !== 'short write' || call.at >= baseline.scenario.from)
+
+const isFiltered = ({ fault, call }: Injection): boolean =>
+  fault !== 'short write' && isCommonSyscall(call.name)
+
+function tamperingFor({ point: injection, seed }: Sample<Injection>): Tampering {
+  const { fault, call, baseline } = injection
+  const { steps, from } = baseline.scenario
+  const paths = [...new Set(baseline.syscalls.map(({ path }) => path))]
+  const action = `inject=${call.name}:${fault === 'SIGKILL' ? 'signal' : 'error'}=${fault}:when=${call.ordinal}`
+  return {
+    strace: (root) => [
+      ...oneThread,
+      ...(fault === 'short write' ? [] : ['-e', action]),
+      ...(isFiltered(injection) ? [messageSink, ...paths.map((path) => join(root, path))] : []).flatMap(
+        (path) => ['-P', path],
+      ),
+    ],
+    killsAt: fault === 'SIGKILL' ? call.name : undefined,
+    request: {
+      ...{ hasExternalFaults: true, killsOnCrash: true },
+      steps: [...steps.slice(0, call.at - from + 1 + stepsAfterFault), choicesForAction('crash')],
+      // Only the end of a filtered trace can be checked, and later writes might mask an ignored error.
+      crashAt: isFiltered(injection) && fault !== 'SIGKILL' && seed % 4 > 0 ? call.at + 1 : undefined,
+      sizeLimit: fault === 'short write' ? { at: call.at, bytes: call.middle ?? 0 } : undefined,
+    },
+  }
+}
+
+/** Checks the run itself, a restart on its files, and power failures after the fault. */
+async function* checkAftermath(
+  run: Recording,
+  { point: injection, seed }: Sample<Injection>,
+  hit: StoreSyscall,
+): AsyncGenerator<Verdict> {
+  const { violation } = run.oracle
+  const { fault, baseline } = injection
+  const operation = fault === 'short write' ? fault : `failed ${syscallEffects.get(hit.name)}`
+  const text =
+    fault === 'SIGKILL' ? undefined : `a ${operation} of ${pathPattern(hit.path)} during ${hit.phase}`
+  const isReliable = !run.blindSpot && !(isFiltered(injection) && baseline.hasPathlessSync)
+  const end = run.recorder.addPoint('end', false, isReliable ? undefined : run.files)
+  if (violation !== undefined)
+    return yield {
+      ...recordedTrial(run),
+      timeline: end.marks(),
+      cause: text && `${describeEffect(violation)} after ${text}`,
+    }
+  const [draw, { target }] = [seeded(seed), run.scenario]
+  const kill = { point: end, seed: seedFor('kill', draw) }
+  const restart = await checkCrash(target, kill, text)
+  yield text === undefined ? restart : await compareWithBaseline(restart, kill, baseline)
+  if (text === undefined) return
+  const next = run.points.find(
+    ({ isAcknowledgement, promises }) => isAcknowledgement && promises.at >= hit.at,
+  )
+  const earlier = isFiltered(injection) ? [] : [next, run.points.findLast(showsFailedWrite)]
+  const points = new Set([...earlier.filter((point) => point !== undefined), end])
+  // Lose only the failed writes first, so that an unrelated missing sync cannot hide their effect.
+  for (const point of points)
+    if (point === next || point.disk.pending().some(({ hasFailed }) => hasFailed))
+      yield await checkCrash(target, { point, seed: seedFor('failed writes lost', draw) }, text)
+  for (const point of points)
+    if (point.disk.pending().some(({ hasFailed }) => !hasFailed))
+      yield await checkCrash(target, { point, seed: seedFor('all lost', draw) }, text)
+}
+
+/** Checks whether a file whose sync failed is still in use. Replacing it would mask an ignored error. */
+function showsFailedWrite({ disk }: StorePoint): boolean {
+  const failed = disk.pending().find(({ hasFailed }) => hasFailed)
+  return failed !== undefined && [...disk.paths()].some(({ node }) => node === failed.node)
+}
+
+/** Does not blame an I/O error for a violation that the final kill also causes alone. */
+async function compareWithBaseline(
+  verdict: Verdict,
+  kill: Sample<StorePoint>,
+  baseline: Recording,
+): Promise<Verdict> {
+  const point = baseline.points.findLast(
+    ({ isAcknowledgement, promises }) => isAcknowledgement && promises.at <= kill.point.promises.at,
+  )
+  if (verdict.violation === undefined || point === undefined) return verdict
+  const { violation, cause } = await checkCrash(baseline.scenario.target, { ...kill, point })
+  return violation && describeSymptom(violation) === describeSymptom(verdict.violation)
+    ? { ...verdict, cause }
+    : verdict
+}
+
+async function inject(
+  sample: Sample<Injection>,
+  faultsFor: FaultsFor,
+): Promise<Trial & { hit?: StoreSyscall }> {
+  const { baseline, call, fault } = sample.point
+  const run = await Recording.of(baseline.scenario, tamperingFor(sample))
+  const [hit] = run.faults
+  if (hit === undefined || run.hasMisfired) return emptyTrial
+  const siblings = listInjections(baseline, faultsFor).map((other) =>
+    other.call === call && other.fault === fault ? sample.point : other,
+  )
+  let last: Verdict = emptyTrial
+  let states = 0
+  for await (const verdict of checkAftermath(run, sample, hit)) {
+    states += 1
+    last = verdict
+    if (verdict.violation !== undefined) break
+  }
+  const counts = {
+    ...{ faults: 1, 'faults after open': Number(hit.at >= baseline.scenario.from), 'crash states': states },
+    ...{ 'acknowledged writes': run.oracle.acknowledged, [`at ${hit.name}`]: 1 },
+  }
+  return {
+    ...last,
+    ...locateFault(baseline.scenario, call.at + stepsAfterFault, encodeSample(siblings, sample)),
+    counts,
+    hit,
+  }
+}
+
+/** Records histories on new stores, and recoveries from their crashes. */
+async function* recordBaselines(target: Target, effort: number, seeds: Source): AsyncGenerator<Recording> {
+  const subject = await loadSubject(target.kind, target.adapterUrl)
+  const sampler = new CoverageSampler()
+  for (let at = 0; at < 3 * effort; at++) {
+    const draw = seeded(seeds(2 ** 32))
+    // A crash would start a new process, for which strace counts from one again.
+    const calls = drawSteps(subject, { seed: draw(2 ** 32), length: 30, without: ['crash'] })
+    const recording = await Recording.of(
+      await newScenario(target, [...calls, choicesForAction('reopen')]),
+      noFault,
+    )
+    yield recording
+    for await (const scenario of sampleRestarts(recording, Math.min(2, 4 * effort), sampler, draw))
+      yield await Recording.of(scenario, noFault)
+  }
+}
+
+/** Orders sites by the damage that a mishandled fault can do. Lower ranks come first. */
+function rank({ call, fault }: Injection): number {
+  if (call.isPassive) return syscallEffects.get(call.name) === 'read' ? 2 : 4
+  const isData = /write|sync/.test(call.name) && fault !== 'short write'
+  return (isData ? 0 : 1) + (call.phase === 'creation' ? 2 : /reopen|recovery/.test(call.phase) ? 1 : 0)
+}
+
+/** Picks an occurrence that strace can select, preferably early but with data at stake. */
+function pickOccurrence(members: readonly Injection[], draw: Source): Injection {
+  const cost = ({ call }: Injection) => (call.isShadowed ? 4 : 0) + (call.at < 3 ? 2 : call.at > 20 ? 1 : 0)
+  return shuffle(members, draw).sort((a, b) => cost(a) - cost(b))[0] as Injection
+}
+
+async function* injectAtSites(
+  injections: readonly Injection[],
+  count: number,
+  faultsFor: FaultsFor,
+  draw: Source,
+): AsyncGenerator<Trial> {
+  const groups = shuffle([...groupBy(injections, ({ site }) => site)], draw).sort(
+    ([, a], [, b]) => a.length - b.length,
+  )
+  const sites = new Map(
+    groups.map(([name, members]) => [name, { members, cost: rank(members[0] as Injection), hits: 0 }]),
+  )
+  let injected = 0
+  // A fault misses if the store's threads divide their calls differently from the baseline.
+  for (let runs = 0; injected < count; runs++) {
+    const [site] = [...sites.values()].sort((a, b) => a.cost - b.cost)
+    if (site === undefined) throw new IncompleteError('the store made no system calls in its directory')
+    if (runs >= 3 * count + 10)
+      throw new IncompleteError(
+        `only ${injected} of ${count} faults hit the store, because its threads or file names vary between runs`,
+      )
+    const point = pickOccurrence(site.members, draw)
+    const trial = await inject({ point, seed: draw(2 ** 16) }, faultsFor)
+    const reached = sites.get(`${point.fault} ${trial.hit?.site}`)
+    if (reached !== site) site.cost += 2.5
+    if (reached !== undefined) Object.assign(reached, { cost: reached.cost + 5, hits: reached.hits + 1 })
+    if (trial.hit !== undefined) injected += 1
+    yield trial
+  }
+  const reached = [...sites.values()].filter(({ hits }) => hits > 0).length
+  yield { ...emptyTrial, counts: { 'sites found': sites.size, 'sites hit': reached } }
+}
+
+const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor): FaultMode => ({
+  name,
+  requiredCounts: ['faults after open', 'acknowledged writes'],
+  shrinkAttempts: 6,
+  needsStrace: true,
+  effortIfSimulated: 0.05,
+  skipReason: childProcessSkipReason,
+  async *trials(target, seed, effort) {
+    const injections: Injection[][] = []
+    const draw = seeded(seed)
+    for await (const baseline of recordBaselines(target, effort, draw)) {
+      const trial = recordedTrial(baseline)
+      if (trial.violation === undefined) injections.push(listInjections(baseline, faultsFor))
+      else yield trial
+    }
+    yield* injectAtSites(injections.flat(), Math.ceil(faultsPerTest * effort), faultsFor, draw)
+  },
+  async replay(target, steps, faultParams) {
+    const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)
+    const [sample] = decodeSamples(listInjections(baseline, faultsFor), faultParams.slice(-3))
+    return sample === undefined ? recordedTrial(baseline) : await inject(sample, faultsFor)
+  },
+})
+
+export const ioErrorsMode: FaultMode = syscallMode('io-errors', 80, ({ name, middle }) => {
+  const error = errors[syscallEffects.get(name) ?? '']
+  return error === undefined ? [] : middle === undefined ? [error] : [error, 'short write']
+})
+
+export const syscallKillsMode: FaultMode = syscallMode('syscall-kills', 40, ({ isPassive }) =>
+  isPassive ? [] : ['SIGKILL'],
+)

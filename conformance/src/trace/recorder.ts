@@ -1,0 +1,138 @@
+/** Turns a trace into crash points and a timeline. */
+import type { DiskChange, DiskState } from 'holdfast/disk'
+import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'
+import type { TracedCall } from './traced-call.ts'
+
+export interface TimelineMark {
+  readonly kind: 'call' | 'acknowledgement' | 'write' | 'sync' | 'directory' | 'fault'
+  /** The file, or `undefined` for a call to the store. */
+  readonly path?: string | undefined
+  readonly text: string
+  readonly phase: string
+  /** The number of the first disk change at or after this mark. */
+  readonly firstChange: number
+  readonly fate?: 'lost' | 'torn' | undefined
+}
+
+/** A moment at which the store can crash. `T` describes the promises that it has made until then. */
+export interface CrashPoint<T> {
+  /** Shared by points that the same code probably produced. */
+  readonly site: string
+  readonly phase: string
+  readonly isAcknowledgement: boolean
+  readonly disk: DiskState
+  readonly promises: T
+  /** The disk's change count at the last sync of any file. */
+  readonly journaledCount: number
+  marks(): TimelineMark[]
+}
+
+/** Replaces sequence numbers and random suffixes, so that all files with one role get one name. */
+export const pathPattern = (path: string): string =>
+  path.replaceAll(/(?<=te?mp)[.\w-]\w{5,}|\b[\da-f]*\d[\da-f-]*\b|\d+/g, '#')
+
+/** Describes a change without its offsets, as in `write to store/#.wal`. */
+export function changePattern({ kind, text }: DiskChange): string {
+  const [, syscall = '', path = ''] = /^(\w+) ([^,]*)/.exec(text) ?? []
+  const operation =
+    kind === 'name' ? `${syscall.replace(/^(open|creat).*/, 'creation').replace(/at2?$/, '')} of` : 'write to'
+  return `${operation} ${pathPattern(path)}`
+}
+
+export class Recorder<T> {
+  readonly points: CrashPoint<T>[] = []
+  readonly replayer: SyscallReplayer
+  /** The activity of the store, such as `append` or `recovery`. */
+  phase = 'creation'
+  readonly #marks: TimelineMark[]
+  readonly #promises: () => T
+  readonly #previousCalls = new Map<number, string>()
+
+  /** @param origin The crash from which the store restarts, if any. */
+  constructor(options: SyscallReplayerOptions, promises: () => T, origin?: CrashPoint<T>) {
+    this.replayer = new SyscallReplayer(options)
+    this.replayer.journaledCount = origin?.journaledCount ?? 0
+    this.#promises = promises
+    this.#marks = origin?.marks() ?? []
+    if (origin === undefined) return
+    this.phase = 'recovery'
+    this.mark('fault', 'crash and restart')
+  }
+
+  /** Applies a system call. Returns its path if it concerns the store. */
+  apply(call: TracedCall): string | undefined {
+    const { replayer, phase } = this
+    this.#detectRing(call)
+    const path = replayer.pathOf(call)
+    const firstChange = replayer.disk.changeCount
+    for (const disk of replayer.apply(call)) {
+      const change = disk.pending().find(({ number }) => number >= firstChange)
+      const kind =
+        change === undefined || syscallEffects.get(call.name) === 'sync'
+          ? 'sync'
+          : change.kind === 'name'
+            ? 'directory'
+            : 'write'
+      const text = kind === 'sync' ? `${call.name} ${path ?? ''}` : `${change?.text}`
+      this.#marks.push({ kind, path: path ?? '.', text, phase, firstChange })
+      this.addPoint(`${call.name} ${pathPattern(path ?? '')}`, false, disk)
+    }
+    return path
+  }
+
+  mark(kind: TimelineMark['kind'], text: string, path?: string): void {
+    this.#marks.push({ kind, path, text, phase: this.phase, firstChange: this.replayer.disk.changeCount })
+  }
+
+  addPoint(name: string, isAcknowledgement: boolean, disk: DiskState = this.replayer.disk): CrashPoint<T> {
+    const { journaledCount } = this.replayer
+    // Old names are left out, because a store that never syncs a directory accumulates them.
+    const unsynced = disk
+      .pending()
+      .filter(({ kind, number }) => kind !== 'name' || number >= journaledCount || isAcknowledgement)
+    const markCount = this.#marks.length
+    const point = {
+      ...{ phase: this.phase, isAcknowledgement, disk, journaledCount, promises: this.#promises() },
+      site: `${this.phase}: ${name}, ${[...new Set(unsynced.map(changePattern))].sort()}`,
+      marks: () => this.#marks.slice(0, markCount),
+    }
+    this.points.push(point)
+    return point
+  }
+
+  /** Compares the model with the real files. Returns why the recording is unreliable, if it is. */
+  findBlindSpot(real: DiskState): string | undefined {
+    const { disk, unsupported, mappedFiles, syncedFiles } = this.replayer
+    if (unsupported !== undefined) return `the store ${unsupported}, which the trace cannot follow`
+    const [expected, actual] = [hashFiles(disk), hashFiles(real)]
+    const differing = [...expected.keys(), ...actual.keys()].find(
+      (path) => expected.get(path) !== actual.get(path),
+    )
+    const paths = new Map(Array.from(disk.paths(), ({ node, path }) => [node, path]))
+    // A deleted file cannot be compared. If it was never synced, losing its mapped writes is a valid outcome.
+    const mapped = [...mappedFiles].find(([node]) =>
+      paths.has(node) ? paths.get(node) === differing : syncedFiles.has(node),
+    )
+    const advice = 'If it need not survive a power failure, declare it as volatile'
+    if (mapped !== undefined)
+      return `the store writes ${mapped[1]} through mmap, which strace cannot see. ${advice}`
+    return (
+      differing &&
+      `${differing} changed without a traced system call, or after the store was closed. ${advice}`
+    )
+  }
+
+  /** libuv sets up a ring right after each epoll instance, but does not use it for files. */
+  #detectRing({ thread, name, args, result }: TracedCall): void {
+    if (result === undefined) return
+    const isLibuv = args[0] === '256' && this.#previousCalls.get(thread) === 'epoll_create1'
+    if (name === 'io_uring_setup' && !result.startsWith('-') && !isLibuv)
+      this.replayer.unsupported ??= 'uses io_uring'
+    this.#previousCalls.set(thread, name)
+  }
+}
+
+const hashFiles = (disk: DiskState): Map<string, string> =>
+  new Map(
+    Array.from(disk.paths(), ({ path, node }) => [path, disk.contentOf(node)?.hash().toString('hex') ?? '']),
+  )

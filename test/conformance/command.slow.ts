@@ -1,0 +1,100 @@
+/** Checks findings, exit codes and reports end to end, on a segmented log with planted bugs. */
+import { execFileSync } from 'node:child_process'
+import { readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { commandUrl } from '../../conformance/dist/adapters/index.js'
+import { crashTests } from '../../conformance/dist/index.js'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { crashTest, projectPath, python } from './command.ts'
+import { find } from './find.ts'
+
+const store = (bugs = ''): string =>
+  `${python} '${projectPath('test/conformance/planted-segments.py')}' ${bugs}`
+const powerLoss = (bugs: string, ...args: string[]) =>
+  crashTest(['--command', store(bugs), '--fault', 'power-loss', '--effort', '0.04', ...args])
+
+test.each([
+  ['partial-checksum', 'power-loss'],
+  ['keep-torn-tail', 'power-loss'],
+  ['no-recovery-sync', 'power-loss'],
+  ['stuck-rotation', 'syscall-kills'],
+  ['ignore-sync-error', 'io-errors'],
+  ['ignore-short-write', 'io-errors'],
+])('detects the bug %s in mode %s', async (bug, mode) => {
+  expect(await find(mode, 'log', await commandUrl(store(bug)))).toBeDefined()
+})
+
+test('passes a correct store after the same work, however slow it is', () => {
+  const [fast, slow] = ['', 'slow'].map((speed) => {
+    const { status, output, results } = crashTest(['--command', store(speed), '--effort', '0.05'])
+    expect(status, output).toBe(0)
+    expect(output).not.toContain('never rotated')
+    return Object.fromEntries(results.map(({ id, counts }) => [id, counts]))
+  })
+  expect(slow).toEqual(fast)
+})
+
+test('mutes only the known finding, and keeps and replays the new one', () => {
+  const directory = temporaryDirectory()
+  const known = join(directory, 'known.json')
+  const { findings } = powerLoss('no-directory-sync')
+  expect(findings).toMatchObject([
+    { isStrictPosix: true, cause: 'no directory sync after the creation of store/#.log' },
+  ])
+  writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'reported' }))
+  expect(powerLoss('no-directory-sync', '--known', known, '--seed', '2').results).toMatchObject([
+    { outcome: 'known' },
+  ])
+
+  const both = powerLoss('no-directory-sync no-sync', '--known', known, '--keep', directory)
+  const added = both.findings.find(({ cause }) => cause === 'append leaves its write to store/#.log unsynced')
+  expect([both.status, added?.isStrictPosix]).toEqual([1, false])
+  expect(readdirSync(`${added?.directory}`)).toContain('0.log')
+  expect(added?.timeline).toContainEqual(expect.objectContaining({ kind: 'write', fate: 'lost' }))
+  const replayed = powerLoss('no-directory-sync no-sync', '--replay', `${added?.replay.split(' ').at(-1)}`)
+  expect(replayed.findings).toMatchObject([{ id: added?.id }])
+})
+
+test('exits with 3 without strace, unless the modes that need it are skipped', () => {
+  const run = (...args: string[]) => crashTest([...args, '--effort', '0.02'], { PATH: '/nowhere' })
+  const { status, output } = run('--command', store('no-sync'))
+  expect(status, output).toBe(3)
+  expect(run('--command', store(), ...(output.match(/--skip .*/)?.[0].split(' ') ?? [])).status).toBe(0)
+  expect(run('--kind', 'paxos').status).toBe(0)
+})
+
+test.each([
+  [store('nonsense'), [], 'Invalid reply to read: expected "entries" to be of type array, got 7'],
+  [store('exit'), [], 'the command exited with code 1: AssertionError: cannot append'],
+  [store('hang'), [], 'timed out after 10 s (last step: append('],
+  ['sleep 600', ['--timeout', '1'], 'No reply to hello within 1 s'],
+])('explains broken adapter %#', (command, args, message) => {
+  expect(crashTest(['--command', command, ...args])).toMatchObject({
+    status: 2,
+    output: expect.stringContaining(message),
+  })
+})
+
+test('crashTests() rejects unknown modes, and fails a test that cannot follow the store', async () => {
+  const url = new URL('planted-file.mjs?bug=link-outside', import.meta.url)
+  await expect(crashTests(url, { faultModes: ['powerloss'] })).rejects.toThrow('Unknown fault mode')
+  const [only] = await crashTests(url, { faultModes: ['power-loss'] })
+  expect(only?.skip).toBeUndefined()
+  await expect(only?.run()).rejects.toThrow('outside its directory')
+})
+
+test('passes the Rust example, and warns that it never rotates a file', () => {
+  const cwd = projectPath('conformance/examples/rust')
+  const target = projectPath('node_modules/.cache/rust-example')
+  execFileSync('cargo', ['build', '--quiet', '--target-dir', target], { cwd })
+  const run = crashTest(['--command', `'${target}/debug/holdfast-example'`, '--effort', '0.05'])
+  expect(run).toMatchObject({ status: 0, output: expect.stringContaining('never rotated') })
+})
+
+test('finds the sealed segment of raft-wal through the Go package', () => {
+  const program = join(temporaryDirectory(), 'adapter')
+  execFileSync('go', ['build', '-o', program, './raft-wal'], { cwd: projectPath('scripts/third-party/go') })
+  const { output } = crashTest(['--command', program, '--fault', 'power-loss', '--effort', '0.15'])
+  expect(output).toMatch(/\d\. restart\n( +\d+\. .*\n)* +\d+\. append.* threw Error: segment is sealed/)
+})

@@ -1,0 +1,21 @@
+/** Runs the `holdfast-conformance` command. */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import type { TestResult } from '../../conformance/src/report/index.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+
+export const projectPath = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url))
+
+/** The interpreter itself, because version managers wrap it in slow shell scripts. */
+export const python = `${String(execFileSync('python3', ['-c', 'import sys; print(sys.executable)'])).trim()} -S`
+
+export function crashTest(args: readonly string[], env = process.env) {
+  const report = join(temporaryDirectory(), 'report.json')
+  const command = [projectPath('conformance/dist/run/main.js'), '--seed', '1', '--json', report, ...args]
+  const { status, stdout, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8', env })
+  if (status === 70) throw new Error(stderr)
+  const results: TestResult[] = status === 2 ? [] : JSON.parse(readFileSync(report, 'utf8')).results
+  return { status, output: stdout + stderr, results, findings: results.flatMap(({ findings }) => findings) }
+}

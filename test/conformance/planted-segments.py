@@ -1,0 +1,66 @@
+"""A segmented log that implements the line protocol. Each argument plants a bug."""
+import json, os, sys, time, zlib
+
+bugs = sys.argv[1:]
+
+
+def frame(text):
+    # This checksum covers only the two ends of a record.
+    return b"%08x %s\n" % (zlib.crc32(text[:1500] + text[-600:] if "partial-checksum" in bugs else text), text)
+
+
+def sync(descriptor, skip=None, ignore=None):
+    try:
+        if skip not in bugs:
+            os.fsync(descriptor)
+    except OSError:
+        if ignore not in bugs:
+            raise
+
+
+def open_segment():
+    return os.open(f"{number}.log", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600, dir_fd=directory)
+
+
+for line in sys.stdin:
+    call, reply = json.loads(line), {"error": None}
+    if "slow" in bugs:
+        time.sleep(0.01)
+    if call["call"] == "hello":
+        reply = {"name": "segments", "kind": "log", "isAtomic": True, "binaryValues": True}
+    elif call["call"] == "open":
+        directory, limit, entries, file = os.open(call["directory"], os.O_RDONLY), call["segmentBytes"], [], None
+        for number in range(max(1, len(os.listdir(directory)))):
+            if file:
+                os.close(file)
+            file, size = open_segment(), 0
+            for record in os.read(file, os.fstat(file).st_size).splitlines(True):
+                if record != frame(record[9:-1]):
+                    break
+                entries += json.loads(record[9:])
+                size += len(record)
+        is_stuck = "stuck-rotation" in bugs and number > 0 and os.fstat(file).st_size == 0
+        if "keep-torn-tail" not in bugs:
+            os.ftruncate(file, size)
+        sync(file)
+        if number == 0 or "no-recovery-sync" not in bugs:
+            sync(directory)
+    elif call["call"] == "append":
+        if "hang" in bugs:
+            time.sleep(600)
+        assert not is_stuck and "exit" not in bugs, "cannot append"
+        if size >= limit:
+            os.close(file)
+            number, size = number + 1, 0
+            file = open_segment()
+            sync(directory, skip="no-directory-sync")
+        record = frame(json.dumps(call["entries"]).encode())
+        assert os.write(file, record) == len(record) or "ignore-short-write" in bugs
+        sync(file, skip="no-sync", ignore="ignore-sync-error")
+        entries, size = entries + call["entries"], size + len(record)
+    elif call["call"] == "read":
+        reply["entries"] = 7 if "nonsense" in bugs and entries else entries or None
+    else:
+        os.close(file)
+        os.close(directory)
+    print(json.dumps(reply), flush=True)

@@ -74,7 +74,10 @@ export class DiskState {
     this.#isJournaled = isJournaled
   }
 
-  /** @param isJournaled Directory changes persist in order and with any flush, as in ext4, XFS and Btrfs. */
+  /**
+   * Returns a disk that holds only a durable root directory.
+   * @param isJournaled Directory changes persist in order and with any flush, as in ext4, XFS and Btrfs.
+   */
   static empty(isJournaled = false): DiskState {
     return new DiskState(new Map([[rootInode, durableNode(new Map())]]), 0, isJournaled)
   }

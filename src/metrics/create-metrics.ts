@@ -24,6 +24,7 @@ interface Metric {
   readonly reset: () => void
 }
 
+/** Options of {@link createMetrics}. */
 export interface MetricsOptions {
   /** The registry that exports the metrics. prom-client's global registry is never used implicitly. */
   readonly registry: MetricsRegistry

@@ -97,8 +97,11 @@ export interface PaxosMember<C, R> extends AsyncDisposable {
    * `InvalidArgumentError` for an unknown or used ID, or if fewer than two members would remain.
    */
   readonly members: {
+    /** Adds a member, which counts toward the quorum size at once. */
     add(id: number, address: string): Promise<void>
+    /** Removes a member permanently. */
     remove(id: number): Promise<void>
+    /** Removes one member and adds another with a single stop sign. */
     replace(oldId: number, newId: number, address: string): Promise<void>
   }
   /** Rejects pending requests, completes the write in progress, and closes the store. Idempotent. */

@@ -19,6 +19,7 @@ export class LeaderTasks {
     this.#onError = onError
   }
 
+  /** Runs a task during each leadership. Returns a function that aborts and removes it. */
   add(work: LeaderTask): () => void {
     if (typeof work !== 'function')
       throw new InvalidArgumentError('work', `Invalid work: expected a function, got ${formatValue(work)}`)

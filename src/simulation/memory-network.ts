@@ -3,6 +3,7 @@ import { checkIndex, checkOptions, checkPositive, formatValue, InvalidArgumentEr
 import type { Transport } from '../transport/index.ts'
 import { MemoryTransport, type Wires } from './memory-transport.ts'
 
+/** Options of {@link MemoryNetwork}. */
 export interface MemoryNetworkOptions {
   /**
    * If `true`, nothing is delivered until {@link MemoryNetwork.step} is called. Default: `false`, which takes

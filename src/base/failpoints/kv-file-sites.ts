@@ -3,6 +3,7 @@ import type { FailpointSite } from '../../../failpoints/index.ts'
 
 const checkpointFails = 'the checkpoint fails and is retried later, or the snapshot installation fails'
 
+/** The failpoints of the file backend, by name. */
 export const fileStateSites: readonly FailpointSite[] = [
   {
     name: 'state.files.flush',

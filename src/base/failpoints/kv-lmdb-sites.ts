@@ -16,6 +16,7 @@ interface LmdbStateFailpointSite extends FailpointSite {
 
 const buildFails = 'the new state is discarded and the old state remains active'
 
+/** The failpoints of the LMDB backend, by name. */
 export const lmdbStateSites: readonly LmdbStateFailpointSite[] = [
   {
     name: 'state.lmdb.commit.before',

@@ -19,6 +19,7 @@ const failsCleanly =
   'the operation fails with no effect; return(EIO) or return(ENOSPC) simulates that disk error'
 const installFails = 'the restore fails and the old state remains active'
 
+/** The failpoints that both key-value backends share, by name. */
 export const stateSites: readonly StateFailpointSite[] = [
   { name: 'state.open', description: 'Before the state machine starts recovery.', onReturn: 'opening fails' },
   {

@@ -13,6 +13,7 @@ export const raftOperations = [
   'save',
 ] as const
 
+/** The name of a write to Raft storage. */
 export type RaftOperation = (typeof raftOperations)[number]
 
 export const raftEngineSites: EngineSites = createEngineSites({
@@ -21,4 +22,5 @@ export const raftEngineSites: EngineSites = createEngineSites({
   readDescription: 'Before an entry, a term or the hard state is read.',
 })
 
+/** The failpoints of Raft storage, by name. */
 export const raftSites: readonly FailpointSite[] = raftEngineSites.all

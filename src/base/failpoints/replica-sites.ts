@@ -25,6 +25,7 @@ const applyStalls = 'the apply loop stalls and retries'
 const checkpointFails = 'the checkpoint is reported as failed and the log is not purged'
 const snapshotFails = 'the snapshot is reported as failed and the log is not purged'
 
+/** The failpoints of a replica, by name. */
 export const replicaSites: readonly ReplicaFailpointSite[] = [
   {
     name: 'replica.open.checked',

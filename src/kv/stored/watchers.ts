@@ -18,6 +18,7 @@ export type WatchEvent =
   | ({ readonly kind: 'put'; readonly revision: number } & KeyValueEntry)
   | { readonly kind: 'delete' | 'expire'; readonly revision: number; readonly key: Buffer }
 
+/** Cancels a watch, and limits its buffer. */
 export interface WatchOptions {
   /** Ends the watch. The iteration then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { AdapterError } from '../adapters/index.ts'
 import { type Adapter, type Kind, loadAdapter, loadSubject } from '../core/adapter.ts'
 import { formatEvents } from '../core/format-events.ts'
-import { Oracle } from '../core/oracle.ts'
+import { type Event, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { callTimeoutSeconds, handshakeSeconds } from '../core/watchdog.ts'
 import { drawSteps } from '../faults/draw-steps.ts'
@@ -34,9 +34,16 @@ async function findProblem(target: Target): Promise<string | undefined> {
   const steps = drawSteps(subject, { seed: 1, length: 12, without: ['crash', 'reopen'] })
   const [oracle, process] = [new Oracle(subject), StorageProcess.acquire(target)]
   const usualSeconds = process.timeoutSeconds
-  process.timeoutSeconds = callTimeoutSeconds(handshakeSeconds)
+  const startedAt = performance.now()
+  const onEvent = (event: Event): void => {
+    oracle.record(event)
+    if (event.kind !== 'opened') return
+    // Report a hang early, unless the time taken to open shows that the store or the machine is slow.
+    const scaledSeconds = Math.ceil((3 * (performance.now() - startedAt)) / 1000)
+    process.timeoutSeconds = callTimeoutSeconds(Math.max(handshakeSeconds, scaledSeconds))
+  }
   const hits = await withScratchDirectory((root) =>
-    process.run({ directory: join(root, 'store'), steps }, (event) => oracle.record(event)),
+    process.run({ directory: join(root, 'store'), steps }, onEvent),
   )
   if (hits === undefined) {
     const { cause, description } = await process.exited

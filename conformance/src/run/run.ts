@@ -102,7 +102,7 @@ export async function runCase(
 /** Histories contain kills of their own, so a symptom has the same ID with and without an injected one. */
 const findingId = ({ kind }: Target, cause: string): string =>
   createHash('sha1')
-    .update(`${kind} ${cause.replace(/ after a kill$/, '')}`)
+    .update(`${kind} ${cause.replace(/ after a (kill|power failure)$/, '')}`)
     .digest('hex')
     .slice(0, 8)
 

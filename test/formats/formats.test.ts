@@ -47,7 +47,11 @@ const decoders: Record<string, (bytes: Buffer) => unknown> = {
   envelope: (bytes) => decodeEnvelope(bytes, 'log'),
 }
 
-async function expectRecordedKeys(directory: string, backend: 'file' | 'lmdb', cluster?: string): Promise<void> {
+async function expectRecordedKeys(
+  directory: string,
+  backend: 'file' | 'lmdb',
+  cluster?: string,
+): Promise<void> {
   const member = { directory, id: 1, members: { 1: 'a:1' }, transport: new MemoryNetwork().transport() }
   const kv = await openKeyValue({ ...member, backend, cluster, clock: 'uptime', timeoutMs })
   onTestFinished(() => kv.close())

@@ -1,7 +1,7 @@
 /** Runs `openKeyValue` on real files and an in-memory network. Only the wall clock is faked. */
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import {
@@ -12,6 +12,7 @@ import {
 } from '../../src/cluster/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
+import { engineTest as test } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { takeEvents } from './watch-events.ts'
 

@@ -148,7 +148,9 @@ export const paxosModel: Model<ModelLog, Call> = {
     const state = applyOps(log, writes.map(toLogOp))
     if (typeof state === 'string') return { state: log, result: { threw: state }, isDurable: false }
     const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
-    const isDeferred = call.kind !== 'batch' && writes.every(({ kind }) => deferred.includes(kind))
+    // Deferred writes at the end of a batch stay deferred.
+    const deciding = call.kind === 'batch' ? writes.slice(-1) : writes
+    const isDeferred = deciding.every(({ kind }) => deferred.includes(kind))
     return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
   },
   observe: observeModelLog,

@@ -22,8 +22,8 @@ export function checkPeer(
   const { clusterId } = identity.current
   const peerClusterId = greeting.clusterId ?? greeting.proposedId
   if (peerClusterId === undefined) {
-    if (isVoter(membership, from)) return `its store is empty. ${replaceAdvice}`
-    if (greeting.founders !== undefined)
+    // From a voter, this may be a delayed greeting of the bootstrap. Only its record can show a lost store.
+    if (greeting.founders !== undefined && !isVoter(membership, from))
       return 'it is set up to found a new cluster. Delete its store, omit it from its `members` and set its `address`'
   } else if (peerClusterId !== clusterId) {
     return `it belongs to cluster ${peerClusterId}, but this is cluster ${clusterId}. Check its address and its store`

@@ -98,3 +98,14 @@ engineTest('ignores malformed messages, and delayed ones from an earlier run', a
   }
   expect(await cluster.write(1)).toBe(4)
 })
+
+engineTest('does not mistake a delayed bootstrap greeting for an emptied store', async () => {
+  const cluster = new TestCluster([1, 2, 3])
+  cluster.network.inject({ kind: 'delay', from: 3, to: 1, delaySteps: 40 })
+  for (const id of [1, 3]) await cluster.add(id)
+  await cluster.ticks(20)
+  await cluster.add(2)
+  await cluster.ticks(20)
+  expect(cluster.node(1).count('cluster-joined')).toBe(1)
+  expect(cluster.node(1).count('peer-rejected')).toBe(0)
+})

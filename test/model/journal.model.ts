@@ -3,7 +3,9 @@ import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../src/disk/index.ts'
+import { Path } from '../../src/files/index.ts'
 import { type LogOp, type LogStore, openLog, type SetMetaOp, WriteFailedError } from '../../src/index.ts'
+import { openCorruptLog } from '../../src/log/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const setMeta = (key: string, bytes: number): SetMetaOp => ({
@@ -25,7 +27,8 @@ test('a read returns the latest write, regardless of earlier reads', () => {
     fc.constantFrom(8, 600, 9000),
     steps(step, 200),
     (segmentBytes, bytes, history) => {
-      using log = openLog('/log', { fileSystem: new SimulatedDisk(), segmentBytes, create: true })
+      const disk = new SimulatedDisk()
+      using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
       const model: string[] = []
       let position = 0
       for (const [at, { kind, count }] of history.entries()) {
@@ -52,6 +55,12 @@ test('a read returns the latest write, regardless of earlier reads', () => {
           model.splice(from, model.length, ...added)
         }
       }
+      // After a restart or a salvage, segments have no index. Reading backwards makes each read a search.
+      using reopened = openLog('/log', { fileSystem: disk.kill(), segmentBytes })
+      using salvaged = openCorruptLog(new Path('/log', disk.kill())).view
+      for (const cold of [reopened, salvaged])
+        for (let index = model.length - 1; index >= log.firstIndex; index--)
+          expect(String(Buffer.concat(cold.read(index, index + 1))).trim()).toBe(model[index])
     },
   )
   fc.assert(property, propertyParameters(150))

@@ -37,6 +37,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     "replacements !== 'none' ||",
     '',
   ],
+  'salvage forgets replaced entries': [reads, 'log/journal/corrupt-log.ts', "'salvaged' as", "'none' as"],
   'shared descriptor': [
     log,
     'journal/segment-file.ts',

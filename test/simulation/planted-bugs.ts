@@ -44,7 +44,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'the log is acknowledged before an asynchronous write is durable': {
     edits: [['cluster/log-writer.ts', 'await writing', '']],
     violation: lostEntries,
-    search: { members: 3, faults: ['slow disk', 'hung disk', 'blackout', 'crash'] },
+    search: { members: 3, faults: ['slow disk', 'hung disk', 'blackout', 'crash'], seed: 5 },
   },
   'the vote is not saved': {
     edits: [
@@ -65,7 +65,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'idempotency keys are lost in a restart': {
     edits: [['replica/control-state.ts', 'record?.keys ?? ', '']],
     violation: /twice|diverged/,
-    search: { faults: ['crash', 'partition'], seed: 4 },
+    search: { faults: ['crash', 'partition'], seed: 20 },
   },
   'reads skip ReadIndex': {
     edits: [

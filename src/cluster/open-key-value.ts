@@ -127,6 +127,8 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
     )
   if ('machine' in options)
     throw new InvalidArgumentError('machine', 'Unknown option "machine". To run your own, use openMember')
+  if (backend === 'file' && snapshotFormat !== undefined)
+    throw new InvalidArgumentError('snapshotFormat', 'Invalid snapshotFormat: it requires backend "lmdb"')
   const Store = backend === 'file' ? FileStateMachine : LmdbStateMachine
   const storeOptions = {
     name: `${cluster}-${id}`,

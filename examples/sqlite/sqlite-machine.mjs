@@ -91,8 +91,8 @@ export class SqliteMachine {
       // A nested transaction is a savepoint, so a rejected command does not undo the rest of its batch.
       return { value: this.database.transaction(run)(this.database, args, at) }
     } catch (error) {
-      // Throwing for a bad command would stop every member at every start. A local fault, such as a full disk,
-      // must stop this member, and so must an error that has rolled back the entire batch.
+      // Throwing for a bad command would stop every member at every start. A local fault, such as a full
+      // disk, must stop this member, and so must an error that has rolled back the entire batch.
       if (this.database.inTransaction && deterministicCodes.test(error.code ?? ''))
         return { error: error.message }
       throw error

@@ -73,8 +73,8 @@ export interface KeyValuePage {
 /**
  * One member of a replicated key-value store. Keys have 1 to 1,024 bytes, and a write has at most 4 MiB.
  *
- * Writes are durable on a quorum when they resolve, and fail like `Member.propose`. Reads are linearizable, and
- * fail like `Member.read`. Invalid arguments are rejected with `InvalidArgumentError`.
+ * Writes are durable on a quorum when they resolve, and fail like `Member.propose`. Reads are linearizable,
+ * and fail like `Member.read`. Invalid arguments are rejected with `InvalidArgumentError`.
  */
 export interface KeyValue extends AsyncDisposable {
   /** The underlying member, for status, membership and leadership. */
@@ -99,8 +99,9 @@ export interface KeyValue extends AsyncDisposable {
   /** Reads one page of entries in byte order. */
   scan(options?: KeyValueScanOptions): Promise<KeyValuePage>
   /**
-   * Yields a linearizable `reset` with the contents under `prefix`, and then each change as this member applies
-   * it. Further resets replace changes that were missed. Ends on {@link close}, and throws if the member stops.
+   * Yields a linearizable `reset` with the contents under `prefix`, and then each change as this member
+   * applies it. Further resets replace changes that were missed. Ends on {@link close}, and throws if the
+   * member stops.
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
   /** Catches up and hashes the entire state. Members at the same index have equal digests. */
@@ -110,10 +111,12 @@ export interface KeyValue extends AsyncDisposable {
 }
 
 /**
- * Opens a member whose state machine is a key-value store in the `state` subdirectory. Fails like `openMember`.
+ * Opens a member whose state machine is a key-value store in the `state` subdirectory. Fails like
+ * `openMember`.
  *
  * @throws {StateIdentityMismatchError} If the state belongs to another node or the other backend.
- * @throws {ReplicaMismatchError} If the state is lost or outdated, and the log and snapshots cannot rebuild it.
+ * @throws {ReplicaMismatchError} If the state is lost or outdated, and the log and snapshots cannot rebuild
+ *   it.
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
   checkObject('options', options, '{ directory, id, members }')

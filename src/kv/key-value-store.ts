@@ -52,7 +52,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   readonly name: string
   readonly expiries: ExpiryView
   readonly codec: Codec<Command>
-  /** Called by the replica. `open` throws `StateIdentityMismatchError` for a state that another log created. */
+  /**
+   * Called by the replica. `open` throws `StateIdentityMismatchError` for a state that another log created.
+   */
   readonly disk: MachineDisk = {
     open: async ({ storeId }) => {
       this.#owner = storeId
@@ -122,8 +124,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Ends all watches, views and snapshots, then flushes and closes the store. Idempotent. A failed flush is not
-   * reported, so call {@link flush} first unless a consensus log holds the commands.
+   * Ends all watches, views and snapshots, then flushes and closes the store. Idempotent. A failed flush is
+   * not reported, so call {@link flush} first unless a consensus log holds the commands.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -168,8 +170,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Like {@link applyBatch}, but assigns the positions itself, for a store without a consensus log. Keys expire
-   * only when a call advances the time, which an empty list also does.
+   * Like {@link applyBatch}, but assigns the positions itself, for a store without a consensus log. Keys
+   * expire only when a call advances the time, which an empty list also does.
    *
    * @param options `time` is in milliseconds. Default: `Date.now()`.
    * @throws {StateIdentityMismatchError} If the state belongs to a replica.
@@ -235,8 +237,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /**
    * Yields a `reset` with the contents under `prefix`, and then each change in order, until the store closes.
-   * Another `reset` replaces the changes after a restore, when the consumer falls too far behind, or when more
-   * than 1,000 keys expire in one batch. A touch produces no event.
+   * Another `reset` replaces the changes after a restore, when the consumer falls too far behind, or when
+   * more than 1,000 keys expire in one batch. A touch produces no event.
    */
   watch(prefix: Uint8Array, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {
     this.#lifecycle.assertServing('watch')
@@ -258,8 +260,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Atomically and durably replaces the state with a snapshot of either backend. Reads see the old state until
-   * then, and it remains active if the call fails.
+   * Atomically and durably replaces the state with a snapshot of either backend. Reads see the old state
+   * until then, and it remains active if the call fails.
    *
    * @throws {SnapshotError} `corrupt`, `incomplete`, or `mismatch` if the snapshot was not taken at `at`.
    * @throws {FormatVersionError} If the snapshot has another format version.

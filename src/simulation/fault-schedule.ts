@@ -26,7 +26,9 @@ export interface ClientRequest {
   readonly abortSteps: number | undefined
 }
 
-/** A crash after the next hit of `site`, if there is one, and then at the `diskCalls`th change to the disk. */
+/**
+ * A crash after the next hit of `site`, if there is one, and then at the `diskCalls`th change to the disk.
+ */
 export interface CrashEvent {
   readonly kind: 'crash'
   readonly site: (typeof crashSites)[number] | undefined

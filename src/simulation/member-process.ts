@@ -1,4 +1,6 @@
-/** One run of a member's process: the real member, journal and snapshot store on the host's simulated disk. */
+/**
+ * One run of a member's process: the real member, journal and snapshot store on the host's simulated disk.
+ */
 import { resolve } from 'node:path'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { messageOf, ReplicaMismatchError, replicaSites, SnapshotError } from '../base/index.ts'

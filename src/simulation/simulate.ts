@@ -21,7 +21,9 @@ import { addReport, emptyReport, type SimulationReport } from './world.ts'
 
 /** Options of {@link simulate}. */
 export interface SimulateOptions<C, M extends Machine<C, unknown>> {
-  /** Creates a state machine. Called every time a member starts, and for the reference machine of each run. */
+  /**
+   * Creates a state machine. Called every time a member starts, and for the reference machine of each run.
+   */
   readonly machine: (context: MachineContext) => M
   /** Generates a command. `random` returns a number in [0, 1) and must be the only source of randomness. */
   readonly commands: (random: () => number) => C

@@ -102,7 +102,8 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
     if (removesHealthyMember && lastingFault !== 'stuck on a hung disk')
       await removeHealthyMember(cluster, quorum)
     await probeQuorum(cluster, quorum, probes.repeated)
-    // Followers can commit without their leader's disk, but only until its queue of unwritten entries is full.
+    // Followers can commit without their leader's disk, but only until its queue of unwritten entries is
+    // full.
     await cluster.until('a broken member still leads', () =>
       quorum.includes(findLeader(cluster.world) as Host),
     )

@@ -51,7 +51,9 @@ export class TestedMachine {
     this.codec = this.inner.codec ?? createCborCodec()
   }
 
-  /** Replaces `Date` only for the synchronous part of `call`, so that no other code in the process sees it. */
+  /**
+   * Replaces `Date` only for the synchronous part of `call`, so that no other code in the process sees it.
+   */
   withClock<T>(call: () => T): T {
     const real = Date
     globalThis.Date = this.#date

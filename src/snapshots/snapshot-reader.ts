@@ -42,7 +42,8 @@ export function createReader(deps: SnapshotReaderDeps): SnapshotReader {
     yield* readVerified(deps, () => reader.destroyed)
   }
   const reader: Readable = Readable.from(read(), options)
-  // A generator that never started does not run its `finally`. A failed close of an unread file loses nothing.
+  // A generator that never started does not run its `finally`. A failed close of an unread file loses
+  // nothing.
   reader.once('close', () => hasStarted || deps.data.close().catch(() => undefined))
   return Object.assign(reader, { info })
 }

@@ -23,7 +23,10 @@ export type Command =
       readonly value: Uint8Array
       readonly ttlMs?: number | undefined
     }
-  /** Sets a new TTL without changing the value or `modRevision`. With `expected`, the key must have that value. */
+  /**
+   * Sets a new TTL without changing the value or `modRevision`. With `expected`, the key must have that
+   * value.
+   */
   | {
       readonly kind: 'touch'
       readonly key: Uint8Array
@@ -63,7 +66,8 @@ const shapes = new Map<unknown, Shape>([
 /**
  * Validates the shape of a command, but not its size or TTL limits.
  *
- * @throws {InvalidArgumentError} If the kind is unknown, or a field is missing, misplaced or of the wrong type.
+ * @throws {InvalidArgumentError} If the kind is unknown, or a field is missing, misplaced or of the wrong
+ *   type.
  */
 export function checkCommand(command: CommandFields): asserts command is Command {
   const shape = shapes.get(command?.kind)
@@ -150,8 +154,8 @@ export function checkNoTtl(command: CommandFields): void {
 }
 
 /**
- * Creates the codec that a replica uses. Decoding never fails, because one bad entry would otherwise stop every
- * member at every start. A new kind of command therefore requires a new machine version.
+ * Creates the codec that a replica uses. Decoding never fails, because one bad entry would otherwise stop
+ * every member at every start. A new kind of command therefore requires a new machine version.
  */
 export function createCommandCodec(isTtlEnabled: boolean): Codec<Command> {
   return {

@@ -36,7 +36,9 @@ export function encodeEffect(code: ResultCode, effect: Effect): Uint8Array {
   return bytes
 }
 
-/** Decodes the record at offset `from` without copying. Returns `undefined` if it is truncated or malformed. */
+/**
+ * Decodes the record at offset `from` without copying. Returns `undefined` if it is truncated or malformed.
+ */
 export function decodeEffect(bytes: Uint8Array, from: number): Effect | undefined {
   const kind = effectKinds[bytes[from + offsets.kind] ?? -1]
   if (kind === 'none') return noEffect

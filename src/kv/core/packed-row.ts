@@ -3,7 +3,8 @@
  * pauses, which grow with the number of live objects: a `Row` is about six objects, but a short packed row is
  * one string.
  *
- * Layout: u64 createRevision, u64 modRevision, u64 expireAt (0 for no TTL), value. The key is stored separately.
+ * Layout: u64 createRevision, u64 modRevision, u64 expireAt (0 for no TTL), value. The key is stored
+ * separately.
  */
 import { readU64, writeU64 } from '../../codec/index.ts'
 import { type Row, stringToKey } from './values.ts'

@@ -1,7 +1,7 @@
 /**
- * Self-contained row encoding: u16 key length, u32 value length, u64 createRevision, u64 modRevision, u64 expireAt
- * (0 for no TTL), key, value. Integers are big-endian. The enclosing record, page or block provides the
- * checksum.
+ * Self-contained row encoding: u16 key length, u32 value length, u64 createRevision, u64 modRevision, u64
+ * expireAt (0 for no TTL), key, value. Integers are big-endian. The enclosing record, page or block provides
+ * the checksum.
  */
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../codec/index.ts'
 import type { Row } from './values.ts'

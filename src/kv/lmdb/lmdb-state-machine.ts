@@ -7,8 +7,8 @@ import { LmdbStateDisk } from './lmdb-state-disk.ts'
 /** Options of {@link LmdbStateMachine}. */
 export interface LmdbStateMachineOptions extends StateMachineOptions {
   /**
-   * Encoding of this store's snapshots. Both backends restore both. `native` copies the data file, which takes
-   * less CPU. `stream` omits free pages and needs no LMDB on the receiver. Default: `native`.
+   * Encoding of this store's snapshots. Both backends restore both. `native` copies the data file, which
+   * takes less CPU. `stream` omits free pages and needs no LMDB on the receiver. Default: `native`.
    */
   readonly snapshotFormat?: 'native' | 'stream' | undefined
 }

@@ -2,8 +2,10 @@
  * The record formats of a generation's three databases. Integers are big-endian.
  *
  * - `state.rows` maps each key to a row (see `packed-row.ts`) in a checksummed frame.
- * - `state.expiries` is the expiry index. Keys are a u64 expiry time followed by the row key. Values are empty.
- * - `state.meta` holds two framed records: `applied` (position and totals) and `format` (u32 version, store ID).
+ * - `state.expiries` is the expiry index. Keys are a u64 expiry time followed by the row key. Values are
+ *   empty.
+ * - `state.meta` holds two framed records: `applied` (position and totals) and `format` (u32 version, store
+ *   ID).
  */
 import { writeU32 } from '../../codec/index.ts'
 import { encodeCounts } from '../core/row-counter.ts'

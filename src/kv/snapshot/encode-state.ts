@@ -26,8 +26,8 @@ const initialBlockBytes = 16 * 1024
 let spareBuffer: GrowingBuffer | undefined
 
 /**
- * Yields the canonical stream in chunks of up to about 1 MiB, or one larger row. Each chunk is valid until the
- * next is requested.
+ * Yields the canonical stream in chunks of up to about 1 MiB, or one larger row. Each chunk is valid until
+ * the next is requested.
  *
  * @param state Must not change during encoding. Normally a pinned state.
  */
@@ -37,7 +37,9 @@ export async function* encodeState(state: StateReader): AsyncGenerator<Uint8Arra
   yield* encodeBlocks(state)
 }
 
-/** Yields the stream after its header. Lets the event loop run every few milliseconds, even within a block. */
+/**
+ * Yields the stream after its header. Lets the event loop run every few milliseconds, even within a block.
+ */
 export async function* encodeBlocks(state: StateReader): AsyncGenerator<Uint8Array, void, undefined> {
   const buffer = spareBuffer ?? new GrowingBuffer(initialBlockBytes)
   spareBuffer = undefined

@@ -23,8 +23,8 @@ export interface StateMachineOptions {
    */
   readonly allowUnlocked?: boolean | undefined
   /**
-   * Whether commands proposed or executed here may set TTLs. Committed commands always take effect, so members
-   * with different settings cannot diverge. Default: true.
+   * Whether commands proposed or executed here may set TTLs. Committed commands always take effect, so
+   * members with different settings cannot diverge. Default: true.
    */
   readonly isTtlEnabled?: boolean | undefined
   /**

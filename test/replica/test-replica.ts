@@ -54,7 +54,7 @@ export class ListMachine implements StateMachine<string, number> {
     this.restores += 1
     this.list = (await json(data)) as CommittedCommand<string>[]
     this.#store(at)
-    this.disk?.sync()
+    await this.disk?.sync()
   }
 
   #load(file: Path): StoredPosition {

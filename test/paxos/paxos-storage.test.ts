@@ -157,3 +157,15 @@ test('batch() does not flush for deferred writes alone', async () => {
   await storage.batch(() => storage.setDecidedIdx(5))
   expect([storage.getDecidedIdx(), storage.log.stats().deferredOps]).toEqual([5, 1])
 })
+
+test('a batch that ends in a deferred write still makes its other writes durable', async () => {
+  const log = new MemoryLog()
+  const storage = storageWith(log)
+  await storage.batch(() => {
+    storage.setPromise(round(3))
+    storage.appendEntry('f')
+    storage.setDecidedIdx(5)
+  })
+  const recovered = new PaxosStorage<string>(log.crash())
+  expect([recovered.getPromise(), recovered.getSuffix(5)]).toEqual([round(3), ['f']])
+})

@@ -30,7 +30,7 @@ export function toJson(value: unknown, decode: Decoder): Json {
 }
 
 /** Formats one aligned line per field, such as "  committed index  1203". */
-export function formatSummary(fields: Json): string[] {
+export function formatFields(fields: Json): string[] {
   const rows = Object.entries(fields ?? {}).map(
     ([name, value]) => [formatFieldName(name), formatInline(value)] as const,
   )

@@ -4,7 +4,7 @@ import { formatLockOwner, type LockOwner } from '../base/index.ts'
 import { findOwner, Path, readLockFile } from '../files/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { formatSummary, toJson } from './format.ts'
+import { formatFields, toJson } from './format.ts'
 import { findStores, type StoreLocation } from './stores/find-stores.ts'
 import { isIntegrityError, type ReportFields, tryReadAsync } from './stores/store.ts'
 import { writeLines } from './write-lines.ts'
@@ -30,7 +30,7 @@ export async function inspect(directory: string, options: InspectOptions): Promi
   await writeLines(
     options.json
       ? [JSON.stringify({ directory, stores: toJson(reports, decode) }, undefined, 2)]
-      : reports.flatMap((store) => [formatTitle(store), ...formatSummary(toJson(store.summary, decode)), '']),
+      : reports.flatMap((store) => [formatTitle(store), ...formatFields(toJson(store.summary, decode)), '']),
   )
   return reports.some(isCorrupt) ? exitCodes.checkFailed : exitCodes.success
 }

@@ -14,7 +14,7 @@ export interface NumberedCommand {
 }
 
 /** A result or state, and a phrase that says where it was seen. */
-export interface Observation {
+export interface StateObservation {
   readonly source: string
   readonly leaves: Leaves
 }
@@ -25,13 +25,13 @@ export class History {
   /** The positions at which some member ended a batch, by index. */
   readonly positions: Map<number, Position> = new Map()
   /** The states to compare with the reference machine, by index. */
-  readonly states: Map<number, Observation[]> = new Map()
+  readonly states: Map<number, StateObservation[]> = new Map()
   /** Description of the first violation found. */
   failure: string | undefined
   /** The highest revision that a client has seen. New operations must be ordered after it. */
   observed = 0
   readonly #revisions = new Map<number, number>()
-  readonly #results = new Map<number, Observation>()
+  readonly #results = new Map<number, StateObservation>()
   readonly #rejected = new Set<number>()
   readonly #leaders = new Map<number, number>()
 
@@ -77,7 +77,7 @@ export class History {
     this.positions.set(index, position)
   }
 
-  recordResult(number: number, result: Observation): void {
+  recordResult(number: number, result: StateObservation): void {
     const first = this.#results.get(number)
     if (first === undefined) this.#results.set(number, result)
     const difference = first && formatDifference(first.leaves, result.leaves)
@@ -94,7 +94,7 @@ export class History {
     this.#leaders.set(term, id)
   }
 
-  recordState(index: number, state: Observation): void {
+  recordState(index: number, state: StateObservation): void {
     this.states.set(index, [...(this.states.get(index) ?? []), state])
   }
 

@@ -15,7 +15,7 @@ import { generateSchedule } from './generate-schedule.ts'
 import { isStateFrozen } from './reference.ts'
 import { faultScenarios, type SimulatedFault } from './scenarios.ts'
 import { shrinkEvents } from './shrink.ts'
-import { runSchedule, type Violation } from './simulator.ts'
+import { runSchedule, type ScheduleViolation } from './simulator.ts'
 import type { Application, MachineContext } from './tested-machine.ts'
 import { addReport, emptyReport, type SimulationReport } from './world.ts'
 
@@ -50,7 +50,7 @@ export class SimulationError extends HoldfastError {
   readonly reason = 'other'
   readonly seed: number
 
-  constructor(seed: number, { message, trace }: Violation) {
+  constructor(seed: number, { message, trace }: ScheduleViolation) {
     super(
       `Simulation failed with seed ${seed}: ${message}\n${trace && `Trace:\n${trace}\n`}` +
         `To reproduce, pass \`seed: ${seed}\` to simulate()`,
@@ -109,8 +109,8 @@ function checkSimulateOptions<C, M extends Machine<C, unknown>>(options: Simulat
 async function minimize(
   schedule: FaultSchedule,
   application: Application,
-  original: Violation,
-): Promise<Violation> {
+  original: ScheduleViolation,
+): Promise<ScheduleViolation> {
   let smallest = original
   await shrinkEvents(schedule.events, async (events) => {
     const { violation } = await runSchedule({ ...schedule, events }, application)

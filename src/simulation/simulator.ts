@@ -17,13 +17,13 @@ import type { Application } from './tested-machine.ts'
 import { Timeline } from './timeline.ts'
 import { emptyReport, findLeader, isSteady, type SimulationReport, type World } from './world.ts'
 
-export interface Violation {
+export interface ScheduleViolation {
   readonly message: string
   readonly trace: string
 }
 
 export interface ScheduleResult {
-  readonly violation: Violation | undefined
+  readonly violation: ScheduleViolation | undefined
   readonly report: SimulationReport
 }
 

@@ -9,7 +9,7 @@ import { InconclusiveError } from '../usage-error.ts'
 import type { CutRequest, LogPositions } from './engines.ts'
 import type { StoreLocation } from './find-stores.ts'
 import { type Gap, LogOnDisk } from './log-store.ts'
-import { type AppliedState, type IntegrityError, type Store, tryRead } from './store.ts'
+import { type InspectedState, type IntegrityError, type Store, tryRead } from './store.ts'
 
 export interface OpenStore {
   readonly location: StoreLocation
@@ -20,7 +20,7 @@ export interface NodeStores {
   readonly location: StoreLocation
   readonly log: LogOnDisk
   /** The applied positions of the state machines that may belong to the log. */
-  readonly states: readonly AppliedState[]
+  readonly states: readonly InspectedState[]
   readonly snapshots: readonly SnapshotInfo[]
   /** Whether `states` and `snapshots` certainly belong to this log. Only then may it be cut to match. */
   readonly isPaired: boolean
@@ -114,7 +114,7 @@ export function findInconsistency(node: NodeStores): IntegrityError | undefined 
 function assertReplicaRecovers(
   { log, snapshots }: NodeStores,
   positions: LogPositions,
-  state: AppliedState | undefined,
+  state: InspectedState | undefined,
 ): void {
   assertOwnState(log, state)
   const checkpoint = log.engine.replica?.checkpoint
@@ -126,7 +126,7 @@ function assertReplicaRecovers(
 }
 
 /** @throws {ReplicaMismatchError} If the state has recorded the ID of another log. */
-export function assertOwnState({ view, engine }: LogOnDisk, state: AppliedState | undefined): void {
+export function assertOwnState({ view, engine }: LogOnDisk, state: InspectedState | undefined): void {
   const storeId = engine.replica?.storeId
   if (!state?.storeId || state.storeId === storeId) return
   const detail = `the state belongs to store ${state.storeId}, but the log has ${storeId ? `ID ${storeId}` : 'no ID'}. Use the state directory of this node`

@@ -5,7 +5,7 @@ import type { CutRequest, LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { Gap } from './log-store.ts'
 import { assertOwnState, coveredPosition, type NodeStores, usableRange } from './nodes.ts'
-import { type AppliedState, isIntegrityError } from './store.ts'
+import { type InspectedState, isIntegrityError } from './store.ts'
 
 interface RepairPlan {
   readonly request: CutRequest
@@ -46,7 +46,7 @@ export function planRepair(node: NodeStores, gaps: readonly Gap[]): RepairPlan {
 function rebuildCheckpoint(
   { log: { view, engine } }: NodeStores,
   { name, indexAfter, toEntry }: LogPositions,
-  state: AppliedState,
+  state: InspectedState,
   record: ControlRecord | undefined,
 ): { checkpoint: Uint8Array; isExact: boolean } {
   let isExact = true

@@ -5,7 +5,7 @@ import type { LogId, SnapshotInfo } from '../../raft/index.ts'
 import type { Progress } from '../progress.ts'
 
 /** The position of an on-disk state machine. */
-export interface AppliedState extends LogId {
+export interface InspectedState extends LogId {
   readonly time: number
   readonly revision: number
   /** The ID of the replica's log, if the state has recorded one. */
@@ -24,7 +24,7 @@ export interface Store {
   readonly openErrors: readonly IntegrityError[]
   readonly discardedTail?: DiscardedTail | undefined
   /** A state machine's last applied entry. */
-  readonly applied?: AppliedState
+  readonly applied?: InspectedState
   readonly snapshots?: readonly SnapshotInfo[]
   /** Returns the fields that `inspect` prints. An unreadable value is an {@link IntegrityError}. */
   summary(): ReportFields

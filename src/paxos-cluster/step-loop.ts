@@ -230,7 +230,8 @@ export class StepLoop implements TransportReceiver {
     })
     this.#configurationId = storedPromise(storage).configId
     replica.committed(storage.getDecidedIdx())
-    await replica.read(storage.getDecidedIdx(), () => undefined)
+    // Unlike `read`, this never waits for a barrier, which could not commit before the engine has started.
+    await replica.install({ index: storage.getDecidedIdx(), term: 0 })
     await this.#snapshots.prepare()
     this.#hasEntered = true
     this.#hasInput = true

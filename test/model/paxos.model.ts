@@ -22,6 +22,7 @@ class Scenario {
 
   constructor(seed: number) {
     this.#cluster = new SimulatedPaxosCluster(seed, seed % 5 === 0 ? [1, 2, 3, 4, 5] : [2, 3, 7])
+    this.#cluster.isOnDisk = seed % 3 === 0
   }
 
   async run(): Promise<void> {

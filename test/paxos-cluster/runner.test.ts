@@ -11,8 +11,9 @@ import { paxosTest as test } from '../engines/engine-test.ts'
 import { SimulatedPaxosCluster } from './simulated-cluster.ts'
 
 /** Starts members 1 to 3, of which 3 leads, and applies the command `first` on all of them. */
-async function started() {
+async function started({ isOnDisk = false } = {}) {
   const cluster = new SimulatedPaxosCluster(1)
+  cluster.isOnDisk = isOnDisk
   onTestFinished(() => cluster.close())
   const [one, two, three] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)]
   const propose = (id: number, command: string) => cluster.settle(cluster.get(id).runner.propose(command))
@@ -124,6 +125,17 @@ test('decides a stop sign that every member accepted before a power failure', as
   await expect(cluster.settle(three.runner.change({ remove: 3 }))).rejects.toThrow('unknown')
   expect(await propose(1, 'second')).toBe(2)
   expect([...cluster.get(1).runner.status.members.keys()]).toEqual([1, 2])
+})
+
+test('an on-disk machine restarts and joins although its deadline has passed', async () => {
+  const { cluster, two, propose } = await started({ isOnDisk: true })
+  cluster.crash(1)
+  await cluster.settle(two.runner.change({ remove: 1, add }))
+  cluster.crash(2)
+  for (let tick = 0; tick < 20; tick++) await cluster.tick()
+  await cluster.start(2)
+  await cluster.start(9)
+  expect([await propose(2, 'second'), await propose(9, 'third')]).toEqual([2, 3])
 })
 
 test('a candidate that crashed before announcing its ballot rejoins', async () => {

@@ -12,6 +12,7 @@ import type { PaxosRunner } from '../../src/paxos-cluster/runner.ts'
 import type { Machine } from '../../src/replica/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import type { Transport } from '../../src/transport/index.ts'
+import { ListMachine } from '../replica/test-replica.ts'
 import { SeededRandom } from '../seeded-random.ts'
 
 /** One run of a member's process. */
@@ -37,6 +38,8 @@ export class SimulatedPaxosCluster {
   readonly founders: readonly number[]
   /** Called after a member has sent a message. */
   onSend: (sender: PaxosProcess, message: Uint8Array) => void = () => undefined
+  /** Whether members that start from now on keep their state on disk, and have a deadline after each batch. */
+  isOnDisk = false
   readonly #closing: Promise<unknown>[] = []
   #nowMs = 0
 
@@ -76,7 +79,7 @@ export class SimulatedPaxosCluster {
       cluster: 'simulated',
       address: `${id}`,
       founders: { members: new Map(this.founders.map((founder) => [founder, `${founder}`])), removed: [] },
-      machine: this.#machine(commands),
+      machine: this.isOnDisk ? this.#diskMachine(commands, disk) : this.#machine(commands),
       snapshotAfterBytes: 1500,
       runtime: { now: () => this.#nowMs, wallTime: () => this.#nowMs, random },
       onEvent: (event) => events.push(event),
@@ -129,15 +132,45 @@ export class SimulatedPaxosCluster {
     await Promise.all(this.#closing)
   }
 
-  #machine(commands: string[]): Machine<string, number> {
-    const record = (command: string): number => {
-      if (commands.length === this.history.length) {
-        assert(!this.history.includes(command), 'a command was applied twice')
-        this.history.push(command)
-      }
-      assert.equal(command, this.history[commands.length], `disagreement at revision ${commands.length + 1}`)
-      return commands.push(command)
+  #record(commands: string[], command: string): number {
+    if (commands.length === this.history.length) {
+      assert(!this.history.includes(command), 'a command was applied twice')
+      this.history.push(command)
     }
+    assert.equal(command, this.history[commands.length], `disagreement at revision ${commands.length + 1}`)
+    return commands.push(command)
+  }
+
+  #diskMachine(commands: string[], disk: SimulatedDisk): Machine<string, number> {
+    const stored = new ListMachine(disk)
+    const lifecycle = stored.disk ?? assert.fail('the machine has a disk')
+    let deadline = 0
+    const observe = <T>(result: T, time: number): T => {
+      for (const command of stored.commands.slice(commands.length)) this.#record(commands, command.trimEnd())
+      assert.deepEqual(
+        stored.commands.map((command) => command.trimEnd()),
+        commands,
+      )
+      deadline = time + 1000
+      return result
+    }
+    return {
+      applyBatch: async (batch, through) => observe(await stored.applyBatch(batch, through), through.time),
+      restore: async (data, at) => observe(await stored.restore(data, at), at.time),
+      snapshot: () => stored.snapshot(),
+      nextDeadline: () => deadline,
+      disk: {
+        ...lifecycle,
+        async open(owner) {
+          const position = await lifecycle.open(owner)
+          return observe(position, position.time)
+        },
+      },
+    }
+  }
+
+  #machine(commands: string[]): Machine<string, number> {
+    const record = (command: string): number => this.#record(commands, command)
     return {
       // Commands may be padded with spaces, to make entries large without making snapshots large.
       apply: (command) => record(command.trimEnd()),

@@ -1,5 +1,5 @@
 /**
- * Drives the engine in steps. A step handles all queued input, flushes once, and only then sends its messages.
+ * Drives the engine in steps. A step handles all queued input, flushes once, and then sends its messages.
  * Input that arrives during the flush forms the next step (group commit).
  */
 import { setImmediate } from 'node:timers/promises'
@@ -35,7 +35,9 @@ export class StepLoop implements TransportReceiver {
   readonly #deps: StepLoopDeps
   readonly #snapshots: SnapshotExchange
   readonly #inbox: { readonly from: number; readonly bytes: Uint8Array }[] = []
-  readonly #held: { readonly to: number; readonly bytes: Uint8Array }[] = []
+  readonly #held: { readonly to: number; readonly kind: Packet['kind']; readonly bytes: Uint8Array }[] = []
+  /** The last status packet that was sent to each peer. */
+  readonly #keepalives = new Map<number, Uint8Array>()
   /** The tick at which each peer's last message was rejected. */
   readonly #rejectedAt = new Map<number, number>()
   #inboxBytes = 0
@@ -95,6 +97,7 @@ export class StepLoop implements TransportReceiver {
   }
 
   tick(): void {
+    this.#keepSessionsAlive()
     this.#ticks += 1
     for (const [id, tick] of this.#rejectedAt)
       if (this.#ticks - tick > stallTicks) this.#rejectedAt.delete(id)
@@ -185,12 +188,26 @@ export class StepLoop implements TransportReceiver {
     const { storageId } = this.#deps
     this.#held.push({
       to,
+      kind: packet.kind,
       bytes: encodePacket({ storageId, configurationId: this.#configurationId, ...packet }),
     })
   }
 
   #release(): void {
-    for (const { to, bytes } of this.#held.splice(0)) this.#deps.transport.send(to, bytes)
+    for (const { to, kind, bytes } of this.#held.splice(0)) {
+      if (kind === 'status') this.#keepalives.set(to, bytes)
+      this.#deps.transport.send(to, bytes)
+    }
+  }
+
+  /**
+   * If a session expired during a slow flush, resynchronizing would need another flush, and no election would
+   * ever end. Repeating an earlier packet is safe, because it reveals nothing about the writes in progress.
+   */
+  #keepSessionsAlive(): void {
+    const lateTicks = this.#ticks - this.#handledTicks
+    if (this.#configuration === undefined || lateTicks === 0 || lateTicks > stallTicks) return
+    for (const [to, bytes] of this.#keepalives) this.#deps.transport.send(to, bytes)
   }
 
   async #refreshCoveredIndex(): Promise<void> {
@@ -239,12 +256,13 @@ export class StepLoop implements TransportReceiver {
 
   #leave(): void {
     this.#configuration = undefined
+    this.#keepalives.clear()
     this.#hasEntered = false
     this.#hasInput = true
     this.#deps.replica.leaderChanged(false)
   }
 
-  /** After a write without effect, the engine's cache is ahead of the store, so restart it as after a crash. */
+  /** After a write without effect, the engine's cache is ahead of the store, so restart the engine. */
   #recover(error: unknown): void {
     if (!(error instanceof WriteFailedError) || error.inDoubt) throw error
     this.#held.length = 0

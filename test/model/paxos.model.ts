@@ -127,10 +127,11 @@ class Scenario {
     await this.#start(added)
   }
 
-  /** The remaining members must elect a leader, even over a slow network. */
+  /** The remaining members must elect a leader, even with a slow network or slow disks. */
   async #failOver(): Promise<void> {
     const cluster = this.#cluster
-    cluster.network.inject({ kind: 'delay', delaySteps: cluster.random.integer(0, 10) })
+    if (cluster.random.chance(0.5)) cluster.slowDownFlushes(cluster.random.integer(1, 25))
+    else cluster.network.inject({ kind: 'delay', delaySteps: cluster.random.integer(0, 10) })
     if (cluster.leader) this.#crash(cluster.leader.id)
     await cluster.until(() => cluster.leader?.runner.status.state === 'ready')
   }

@@ -49,6 +49,16 @@ test('elects a leader although a round trip takes longer than a heartbeat round'
   expect(await propose(1, 'second')).toBe(2)
 })
 
+test('elects a leader although a flush takes longer than a session may be silent', async () => {
+  const { cluster, one } = await started()
+  cluster.crash(3)
+  cluster.slowDownFlushes(25)
+  await cluster.until(() => cluster.leader)
+  // A proposal times out after only four such flushes, so retry it once.
+  const propose = () => one.runner.propose('second', { idempotencyKey: 'second' })
+  expect(await cluster.settle(propose().catch(propose))).toBe(2)
+})
+
 test('concurrent proposals and reads share one flush', async () => {
   const { cluster, three } = await started()
   let flushes = 0

@@ -41,6 +41,7 @@ export class SimulatedPaxosCluster {
   /** Whether members that start from now on keep their state on disk, and have a deadline after each batch. */
   isOnDisk = false
   readonly #closing: Promise<unknown>[] = []
+  readonly #resumeAtMs = new Map<SimulatedDisk, number>()
   #nowMs = 0
 
   constructor(seed: number, founders: readonly number[] = [1, 2, 3]) {
@@ -94,12 +95,25 @@ export class SimulatedPaxosCluster {
     const { disk, runner } = this.get(id)
     this.disks.set(id, disk.crash())
     this.running.delete(id)
+    disk.onCall = () => undefined
+    disk.resume()
     this.#closing.push(runner.close().catch(() => undefined))
+  }
+
+  /** Makes each asynchronous flush of the running members take `ticks`. */
+  slowDownFlushes(ticks: number): void {
+    for (const { disk } of this.running.values())
+      disk.onCall = ({ syscall }) => {
+        if (syscall !== 'fsync') return undefined
+        this.#resumeAtMs.set(disk, this.#nowMs + 100 * ticks)
+        return { kind: 'hang' }
+      }
   }
 
   /** Advances by one tick. Throws if a member has failed. */
   async tick(): Promise<void> {
     this.#nowMs += 100
+    for (const [disk, atMs] of this.#resumeAtMs) if (atMs <= this.#nowMs) disk.resume()
     for (const { runner } of this.running.values()) runner.tick()
     for (let step = 0; step < 3; step++) {
       this.network.step()

@@ -7,17 +7,17 @@
  * adopts the id of the cluster that lists it as a learner.
  */
 import { createHash } from 'node:crypto'
-import type { Greeting } from './greeting.ts'
 import type { MemberContext } from './member-context.ts'
 import { formatMemberList } from './membership.ts'
 import { findRollback } from './peer-records.ts'
+import type { PeerReport } from './peer-report.ts'
 
 export class Bootstrap {
   /** The list of founders, if this member is one of them. */
   readonly founders: string | undefined
   readonly #context: MemberContext
   readonly #onChanged: () => void
-  readonly #greetings = new Map<number, Greeting>()
+  readonly #reports = new Map<number, PeerReport>()
 
   constructor(context: MemberContext, onChanged: () => void) {
     const founding = context.identity.current.bootstrapMembership
@@ -32,39 +32,39 @@ export class Bootstrap {
    * @throws {StaleStoreError} If the sender's cluster knows this id with another store.
    * @throws {MemberRemovedError} If it has removed this id.
    */
-  receive(from: number, greeting: Greeting): string | undefined {
-    if (greeting.clusterId !== undefined) return this.#meetCluster(from, greeting, greeting.clusterId)
+  receive(from: number, report: PeerReport): string | undefined {
+    if (report.clusterId !== undefined) return this.#meetCluster(from, report, report.clusterId)
     if (this.founders === undefined) return undefined
-    if (greeting.founders === undefined && !this.#context.membership.members.has(from)) return undefined
-    if (greeting.founders !== this.founders)
-      return `it lists the founders [${greeting.founders ?? ''}], but this member lists [${this.founders}]. Correct \`members\` and delete the store that was created with the wrong list`
-    this.#greetings.set(from, greeting)
+    if (report.founders === undefined && !this.#context.membership.members.has(from)) return undefined
+    if (report.founders !== this.founders)
+      return `it lists the founders [${report.founders ?? ''}], but this member lists [${this.founders}]. Correct \`members\` and delete the store that was created with the wrong list`
+    this.#reports.set(from, report)
     this.advance()
     const { proposedId } = this.#context.identity.current
-    if (proposedId && greeting.proposedId && proposedId !== greeting.proposedId)
+    if (proposedId && report.proposedId && proposedId !== report.proposedId)
       return "a founder's store was replaced during bootstrap. If no member reports a cluster id, delete the stores of all founders"
     return undefined
   }
 
-  /** Proposes and confirms the cluster id, as far as the greetings so far allow. */
+  /** Proposes and confirms the cluster id, as far as the reports so far allow. */
   advance(): void {
     const { id, identity, membership } = this.#context
     if (this.founders === undefined || identity.current.clusterId !== undefined) return
     const others = [...membership.members.keys()]
       .filter((peer) => peer !== id)
-      .map((peer) => this.#greetings.get(peer))
+      .map((peer) => this.#reports.get(peer))
     if (others.includes(undefined)) return
     const proposedId =
       identity.current.proposedId ??
       deriveClusterId([identity.current, ...others].map((run) => run?.storageId))
-    if (others.every((greeting) => greeting?.proposedId === proposedId)) this.#join(proposedId)
+    if (others.every((report) => report?.proposedId === proposedId)) this.#join(proposedId)
     else if (identity.current.proposedId === undefined) {
       identity.update({ proposedId })
       this.#onChanged()
     }
   }
 
-  #meetCluster(from: number, { standing, record }: Greeting, clusterId: string): string | undefined {
+  #meetCluster(from: number, { standing, record }: PeerReport, clusterId: string): string | undefined {
     const { identity } = this.#context
     if (clusterId !== identity.current.proposedId) {
       if (standing === 'removed') throw identity.retire({ kind: 'removed' })

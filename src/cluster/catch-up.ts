@@ -36,7 +36,7 @@ export class CatchUp {
   /** Returns whether a member has the current membership and trails by two election timeouts at most. */
   isCaughtUp(member: number): boolean {
     const { id, replica, membership } = this.#context
-    const applied = member === id ? replica.applied.index : (this.#peers.report(member)?.applied ?? 0)
+    const applied = member === id ? replica.applied.index : (this.#peers.lastReport(member)?.applied ?? 0)
     return applied >= Math.max(membership.index, this.#samples?.[0] ?? this.#leaderApplied() ?? 0)
   }
 
@@ -98,6 +98,6 @@ export class CatchUp {
 
   #leaderApplied(): number | undefined {
     const { id, raft, replica } = this.#context
-    return raft.leader === id ? replica.applied.index : this.#peers.report(raft.leader ?? 0)?.applied
+    return raft.leader === id ? replica.applied.index : this.#peers.lastReport(raft.leader ?? 0)?.applied
   }
 }

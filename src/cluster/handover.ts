@@ -99,7 +99,7 @@ export class Handover {
   #isClose(id: number, progress: ReadonlyMap<number, number>): boolean {
     const { membership, replica } = this.#context
     // The engine ignores the order to campaign while a membership change is unapplied.
-    if ((this.#peers.report(id)?.membershipIndex ?? 0) < membership.index) return false
+    if ((this.#peers.lastReport(id)?.membershipIndex ?? 0) < membership.index) return false
     return this.#catchUp.isCaughtUp(id) || (progress.get(id) ?? 0) >= replica.applied.index
   }
 }

@@ -10,8 +10,8 @@ import { type Codec, createCborCodec } from '../codec/index.ts'
 import type { LogStore } from '../log/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
 import { StaleStoreError } from './errors.ts'
-import type { MemberRun } from './greeting.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
+import type { MemberRun } from './peer-report.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
 const formatVersion = 4

@@ -1,6 +1,6 @@
 /** The format of messages between Raft members: a kind, the id of the sender's run, and a body. */
 
-const messageKinds = ['raft', 'proposal', 'greeting', 'transfer', 'snapshot'] as const
+const messageKinds = ['raft', 'proposal', 'report', 'transfer', 'snapshot'] as const
 const runIdBytes = 6
 const headerBytes = 1 + runIdBytes
 

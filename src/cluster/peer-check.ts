@@ -1,8 +1,9 @@
-/** Decides from a greeting whether two members may work together. */
-import type { Greeting, PeerRecord } from './greeting.ts'
+/** Decides from a report whether two members may work together. */
+
 import type { MemberContext } from './member-context.ts'
 import { isVoter } from './membership.ts'
 import { findRollback } from './peer-records.ts'
+import type { PeerRecord, PeerReport } from './peer-report.ts'
 
 const replaceAdvice = 'Remove it, and add a member with a new id and an empty directory'
 
@@ -10,28 +11,28 @@ const replaceAdvice = 'Remove it, and add a member with a new id and an empty di
  * Returns the reason for rejecting the sender, if any. This member must already have a cluster id.
  *
  * @param record This member's record of the sender.
- * @throws {MemberRemovedError} If the greeting shows that this member was removed.
+ * @throws {MemberRemovedError} If the report shows that this member was removed.
  * @throws {StaleStoreError} If it shows that this member's store was rolled back.
  */
 export function checkPeer(
   { identity, membership }: MemberContext,
   from: number,
-  greeting: Greeting,
+  report: PeerReport,
   record: PeerRecord | undefined,
 ): string | undefined {
   const { clusterId } = identity.current
-  const peerClusterId = greeting.clusterId ?? greeting.proposedId
+  const peerClusterId = report.clusterId ?? report.proposedId
   if (peerClusterId === undefined) {
-    // From a voter, this may be a delayed greeting of the bootstrap. Only its record can show a lost store.
-    if (greeting.founders !== undefined && !isVoter(membership, from))
+    // From a voter, this may be a delayed report of the bootstrap. Only its record can show a lost store.
+    if (report.founders !== undefined && !isVoter(membership, from))
       return 'it is set up to found a new cluster. Delete its store, omit it from its `members` and set its `address`'
   } else if (peerClusterId !== clusterId) {
     return `it belongs to cluster ${peerClusterId}, but this is cluster ${clusterId}. Check its address and its store`
   } else {
-    if (greeting.standing === 'removed') throw identity.retire({ kind: 'removed' })
-    const evidence = findRollback(identity.run, greeting.record)
+    if (report.standing === 'removed') throw identity.retire({ kind: 'removed' })
+    const evidence = findRollback(identity.run, report.record)
     if (evidence) throw identity.retire({ kind: 'stale', witness: from, evidence })
   }
-  const evidence = findRollback(greeting, record)
+  const evidence = findRollback(report, record)
   return evidence && `its store is stale: ${evidence}. ${replaceAdvice}`
 }

@@ -1,9 +1,9 @@
 /** Remembers how far each peer has come, in order to detect a store that was emptied or rolled back. */
 import { WriteFailedError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
-import type { Greeting, MemberRun, PeerRecord } from './greeting.ts'
 import { peerRecordsKey } from './identity.ts'
 import type { MemberContext } from './member-context.ts'
+import type { MemberRun, PeerRecord, PeerReport } from './peer-report.ts'
 
 const codec = createCborCodec<Map<number, PeerRecord>>()
 const saveIntervalTicks = 100
@@ -42,8 +42,8 @@ export class PeerRecords {
     return this.#records.get(id)
   }
 
-  /** Records the greeting of an admitted peer. */
-  update(id: number, { storageId, starts, runIds: [runId = 0], applied }: Greeting): void {
+  /** Records the report of an admitted peer. */
+  update(id: number, { storageId, starts, runIds: [runId = 0], applied }: PeerReport): void {
     const known = this.#records.get(id)
     if (known?.starts === starts && known.applied >= applied) return
     const latest = { storageId, starts, runId, applied: Math.max(applied, known?.applied ?? 0) }
@@ -52,7 +52,7 @@ export class PeerRecords {
     if (known?.starts !== starts) void this.save()
   }
 
-  /** Records the leader's match indexes, which are more recent than any greeting. */
+  /** Records the leader's match indexes, which are more recent than any report. */
   noteProgress(): void {
     const { engine, raft } = this.#context
     if (raft.role !== 'leader') return

@@ -1,22 +1,22 @@
 /**
- * The handshake and failure detector between members, on top of any transport.
+ * The identity check and failure detector between members, on top of any transport.
  *
- * Every message starts with its kind and the id of its sender's run. Apart from greetings, it is dropped
- * unless a greeting of that run has passed the identity check.
+ * Every message starts with its kind and the id of its sender's run. Apart from reports, it is dropped
+ * unless a report of that run has passed the identity check.
  */
 import { Bootstrap } from './bootstrap.ts'
-import { decodeGreeting, encodeGreeting, type Greeting, greetingVersions } from './greeting.ts'
 import type { MemberContext } from './member-context.ts'
 import { hasQuorum } from './membership.ts'
 import { decodeMessage, encodeMessage, type MessageKind, type ReceivedMessage } from './message.ts'
 import { checkPeer } from './peer-check.ts'
 import { PeerRecords } from './peer-records.ts'
+import { decodePeerReport, encodePeerReport, type PeerReport, reportVersions } from './peer-report.ts'
 
-const maxGreetingIntervalTicks = 5
+const maxReportIntervalTicks = 5
 
 /** An admitted run of a peer. */
 interface Contact {
-  greeting: Greeting
+  report: PeerReport
   /** The last of this member's pings that the peer has returned, and the tick of its arrival. */
   pong: number
   pongAt: number
@@ -36,7 +36,7 @@ export class Peers {
   constructor(context: MemberContext) {
     this.#context = context
     this.records = new PeerRecords(context)
-    this.bootstrap = new Bootstrap(context, () => this.greetAll())
+    this.bootstrap = new Bootstrap(context, () => this.broadcastReport())
   }
 
   /** The reasons for which peers are currently rejected, by id. */
@@ -49,13 +49,13 @@ export class Peers {
     const { id, membership } = this.#context
     return hasQuorum(
       membership,
-      (peer) => peer === id || (this.report(peer)?.membershipIndex ?? 0) >= membership.index,
+      (peer) => peer === id || (this.lastReport(peer)?.membershipIndex ?? 0) >= membership.index,
     )
   }
 
-  /** Returns the latest greeting of an admitted peer. */
-  report(id: number): Greeting | undefined {
-    return this.#contacts.get(id)?.greeting
+  /** Returns the latest report of an admitted peer. */
+  lastReport(id: number): PeerReport | undefined {
+    return this.#contacts.get(id)?.report
   }
 
   isReachable(id: number): boolean {
@@ -64,13 +64,13 @@ export class Peers {
 
   /** Returns whether a peer is reachable, and neither stalled nor closing. */
   isAvailable(id: number): boolean {
-    return this.isReachable(id) && this.report(id)?.isAvailable === true
+    return this.isReachable(id) && this.lastReport(id)?.isAvailable === true
   }
 
   /** Pings all peers. The result tells whether a peer has answered since, and is available. */
   probe(): (id: number) => boolean {
     const ping = this.#ping
-    this.greetAll(true)
+    this.broadcastReport(true)
     return (id) => this.isAvailable(id) && (this.#contacts.get(id)?.pong ?? 0) > ping
   }
 
@@ -87,9 +87,9 @@ export class Peers {
     const message = decodeMessage(bytes)
     if (message === undefined) return undefined
     const { kind, runId, body } = message
-    if (kind === 'greeting') this.#onGreeting(from, decodeGreeting(body))
-    if (this.report(from)?.runIds[0] === runId) return message
-    if (!this.#answered.has(from)) this.greet(from, true)
+    if (kind === 'report') this.#onReport(from, decodePeerReport(body))
+    if (this.lastReport(from)?.runIds[0] === runId) return message
+    if (!this.#answered.has(from)) this.sendReport(from, true)
     this.#answered.add(from)
     return undefined
   }
@@ -104,22 +104,22 @@ export class Peers {
     this.#answered.clear()
     for (const [id, { pongAt }] of this.#contacts) if (pongAt < expiredAt) this.disconnected(id)
     for (const [id, { at }] of this.#rejections) if (at < expiredAt) this.#rejections.delete(id)
-    if (ticks % Math.min(maxGreetingIntervalTicks, electionTicks >> 1) === 0) this.greetAll()
+    if (ticks % Math.min(maxReportIntervalTicks, electionTicks >> 1) === 0) this.broadcastReport()
     this.records.tick()
   }
 
-  greetAll(wantsReply = false): void {
+  broadcastReport(wantsReply = false): void {
     const { id, membership } = this.#context
     for (const peer of new Set([...membership.members.keys(), ...this.#contacts.keys()]))
-      if (peer !== id) this.greet(peer, wantsReply)
+      if (peer !== id) this.sendReport(peer, wantsReply)
     this.#dismissRemoved()
   }
 
-  greet(to: number, wantsReply: boolean): void {
+  sendReport(to: number, wantsReply: boolean): void {
     const { identity, membership, replica, isStalled, isClosing, transport } = this.#context
     const { clusterId, proposedId } = identity.current
     this.records.noteProgress()
-    const greeting = encodeGreeting({
+    const report = encodePeerReport({
       clusterId,
       founders: clusterId === undefined ? this.bootstrap.founders : undefined,
       proposedId,
@@ -128,18 +128,18 @@ export class Peers {
       appliedTerm: replica.applied.term,
       isAvailable: !isStalled && !isClosing,
       ping: ++this.#ping,
-      pong: this.report(to)?.ping ?? 0,
+      pong: this.lastReport(to)?.ping ?? 0,
       wantsReply,
       standing: this.#standingOf(to),
       record: this.records.get(to),
       // Spread last, because V8 is very slow to add properties to an object that begins with a spread.
-      ...greetingVersions,
+      ...reportVersions,
       ...identity.run,
     })
-    transport.send(to, this.frame('greeting', greeting))
+    transport.send(to, this.frame('report', report))
   }
 
-  #standingOf(id: number): Greeting['standing'] {
+  #standingOf(id: number): PeerReport['standing'] {
     const { index, members, learners, removed } = this.#context.membership
     if (index > 0 && members.has(id)) return learners.includes(id) ? 'learner' : 'voter'
     return removed.includes(id) && this.isMembershipSettled ? 'removed' : 'unknown'
@@ -149,59 +149,58 @@ export class Peers {
   #dismissRemoved(): void {
     for (const id of this.#contacts.keys()) {
       if (this.#standingOf(id) !== 'removed') continue
-      this.greet(id, false)
+      this.sendReport(id, false)
       this.disconnected(id)
       this.#contacts.delete(id)
     }
   }
 
-  #onGreeting(from: number, greeting: Greeting | undefined): void {
-    const reason = this.#check(from, greeting)
+  #onReport(from: number, report: PeerReport | undefined): void {
+    const reason = this.#check(from, report)
     const { clusterId } = this.#context.identity.current
     if (reason !== undefined) this.#reject(from, reason)
     else if (
       clusterId !== undefined &&
-      greeting?.clusterId === clusterId &&
+      report?.clusterId === clusterId &&
       this.#standingOf(from) !== 'removed'
     )
-      this.#admit(from, greeting)
+      this.#admit(from, report)
   }
 
-  #check(from: number, greeting: Greeting | undefined): string | undefined {
+  #check(from: number, report: PeerReport | undefined): string | undefined {
     const { identity } = this.#context
-    if (greeting === undefined)
+    if (report === undefined)
       return 'it speaks no common protocol version. Upgrade Holdfast one release at a time'
-    const reason =
-      identity.current.clusterId === undefined ? this.bootstrap.receive(from, greeting) : undefined
+    const reason = identity.current.clusterId === undefined ? this.bootstrap.receive(from, report) : undefined
     if (identity.current.clusterId === undefined) return reason
     this.records.noteProgress()
-    return checkPeer(this.#context, from, greeting, this.records.get(from))
+    return checkPeer(this.#context, from, report, this.records.get(from))
   }
 
   #reject(peer: number, reason: string): void {
-    // A delayed greeting from the past of a working peer is no cause for alarm.
+    // A delayed report from the past of a working peer is no cause for alarm.
     if (this.isReachable(peer)) return
     if (this.#rejections.get(peer)?.reason !== reason)
       this.#context.emit({ kind: 'peer-rejected', peer, reason })
     this.#rejections.set(peer, { reason, at: this.#context.ticks })
   }
 
-  #admit(peer: number, greeting: Greeting): void {
+  #admit(peer: number, report: PeerReport): void {
     const { identity, ticks } = this.#context
     const known = this.#contacts.get(peer)
-    const contact = known?.greeting.starts === greeting.starts ? known : { greeting, pong: 0, pongAt: ticks }
-    if (greeting.ping < contact.greeting.ping) return
-    contact.greeting = greeting
+    const contact = known?.report.starts === report.starts ? known : { report, pong: 0, pongAt: ticks }
+    if (report.ping < contact.report.ping) return
+    contact.report = report
     this.#contacts.set(peer, contact)
     this.#rejections.delete(peer)
-    this.records.update(peer, greeting)
-    if (greeting.record?.runId === identity.runId && greeting.pong > contact.pong) {
-      contact.pong = greeting.pong
+    this.records.update(peer, report)
+    if (report.record?.runId === identity.runId && report.pong > contact.pong) {
+      contact.pong = report.pong
       contact.pongAt = ticks
       if (!this.isReachable(peer)) this.#context.emit({ kind: 'connection', peer, isConnected: true })
       this.#reachable.add(peer)
     }
-    if (greeting.wantsReply || contact !== known) this.greet(peer, contact !== known)
+    if (report.wantsReply || contact !== known) this.sendReport(peer, contact !== known)
     this.#dismissRemoved()
   }
 }

@@ -67,7 +67,7 @@ export class ReadyLoop {
     if (isStalled !== context.isStalled) {
       context.isStalled = isStalled
       context.emit({ kind: 'stall', isStalled })
-      peers.greetAll()
+      peers.broadcastReport()
     }
     // Pause the election timer while the term is being written, so that slow disks can finish an election.
     if (raft.role === 'leader' || (!isDiskStalled && this.#durableTerm >= raft.term)) engine.tick()
@@ -93,7 +93,7 @@ export class ReadyLoop {
    */
   learnCommit(from: number): void {
     const { raft, membership, engine } = this.#context
-    const report = this.#deps.peers.report(from)
+    const report = this.#deps.peers.lastReport(from)
     // A learner never campaigns, so it does not notice that its leader is gone.
     const hasLeader = raft.role === 'leader' || this.#deps.peers.isReachable(raft.leader ?? 0)
     if (report && !hasLeader && report.membershipIndex > membership.index)
@@ -123,7 +123,7 @@ export class ReadyLoop {
     this.#context.membership = next
     transport.setMembers(members, index)
     emit({ kind: 'membership', index, members: Object.fromEntries(members), learners: [...learners] })
-    this.#deps.peers.greetAll()
+    this.#deps.peers.broadcastReport()
     if (index <= this.#engineSnapshotIndex) return
     for (const id of learners) if (!previous.members.has(id)) engine.changeMember(id, 'addLearner')
     for (const id of previous.learners) if (isVoter(next, id)) engine.changeMember(id, 'addVoter')

@@ -88,7 +88,7 @@ export class RunningMember<C, R> implements TransportReceiver {
       // A sole founder has nobody to ask whether its cluster is new. If the store was created unattended, it
       // listens for an election timeout first, because members that it added earlier would be dialing it.
       if (this.#deps.create === undefined || identity.current.clusterId !== undefined) this.#startAlone()
-      this.#peers.greetAll()
+      this.#peers.broadcastReport()
     })
   }
 
@@ -164,12 +164,12 @@ export class RunningMember<C, R> implements TransportReceiver {
       if (message?.kind === 'raft') this.#loop.step(from, message.body)
       if (message?.kind === 'proposal') this.#loop.admitForwarded(message.body)
       if (message?.kind === 'transfer') this.#handover.requested(message.body)
-      if (message?.kind === 'greeting') this.#loop.learnCommit(from)
+      if (message?.kind === 'report') this.#loop.learnCommit(from)
     })
   }
 
   connected(id: number): void {
-    this.#input(() => this.#peers.greet(id, true))
+    this.#input(() => this.#peers.sendReport(id, true))
   }
 
   disconnected(id: number): void {
@@ -258,7 +258,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     const hadLeader = context.raft.leader !== undefined
     this.#tasks.setTerm(undefined)
     this.#input(() => {
-      this.#peers.greetAll()
+      this.#peers.broadcastReport()
       this.#handover.stepDown('closing')
     })
     const isDrained = (): boolean => {

@@ -99,7 +99,7 @@ engineTest('ignores malformed messages, and delayed ones from an earlier run', a
   expect(await cluster.write(1)).toBe(4)
 })
 
-engineTest('does not mistake a delayed bootstrap greeting for an emptied store', async () => {
+engineTest('does not mistake a delayed bootstrap report for an emptied store', async () => {
   const cluster = new TestCluster([1, 2, 3])
   cluster.network.inject({ kind: 'delay', from: 3, to: 1, delaySteps: 40 })
   for (const id of [1, 3]) await cluster.add(id)

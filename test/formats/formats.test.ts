@@ -6,9 +6,9 @@ import { Readable } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { decodeGreeting } from '../../src/cluster/greeting.ts'
 import { openKeyValue } from '../../src/cluster/index.ts'
 import { decodeMessage } from '../../src/cluster/message.ts'
+import { decodePeerReport } from '../../src/cluster/peer-report.ts'
 import { openLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
 import { openPaxosMember } from '../../src/paxos-cluster/index.ts'
@@ -41,7 +41,7 @@ const frames = (bytes: Buffer) => readFrames(Readable.from([bytes]), { maxPayloa
 const decoders: Record<string, (bytes: Buffer) => unknown> = {
   hello: (bytes) => readHello(frames(bytes)),
   reply: (bytes) => readReply(frames(bytes)),
-  greeting: decodeGreeting,
+  report: decodePeerReport,
   message: decodeMessage,
   packet: decodePacket,
   envelope: (bytes) => decodeEnvelope(bytes, 'log'),

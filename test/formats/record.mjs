@@ -7,9 +7,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { encodeGreeting, greetingVersions } from '../../dist/src/cluster/greeting.js'
 import { openKeyValue } from '../../dist/src/cluster/index.js'
 import { encodeMessage } from '../../dist/src/cluster/message.js'
+import { encodePeerReport, reportVersions } from '../../dist/src/cluster/peer-report.js'
 import { openLog } from '../../dist/src/index.js'
 import { openLmdbLog } from '../../dist/src/log/lmdb/index.js'
 import { openPaxosMember } from '../../dist/src/paxos-cluster/index.js'
@@ -87,10 +87,10 @@ function recordWire() {
   }
   add('hello', hello, encodeHandshake)
   add('reply', { processId: 'p', received: 7 }, encodeHandshake)
-  const greeting = {
+  const report = {
     ...numbered('storageId starts startTerm startIndex membershipIndex applied appliedTerm ping pong'),
     ...{
-      ...greetingVersions,
+      ...reportVersions,
       runIds: [9],
       clusterId: 'c',
       isAvailable: true,
@@ -99,8 +99,8 @@ function recordWire() {
     },
     record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
   }
-  add('greeting', greeting, encodeGreeting)
-  for (const kind of ['raft', 'proposal', 'greeting', 'transfer', 'snapshot'])
+  add('report', report, encodePeerReport)
+  for (const kind of ['raft', 'proposal', 'report', 'transfer', 'snapshot'])
     add('message', { kind, runId: 2 ** 40 + 1, body: payload }, encodeMessage)
   const packet = numbered(
     'storageId configurationId fingerprint decidedIndex coveredIndex trimmedIndex senderEpoch receiverEpoch sequence acknowledged',

@@ -144,7 +144,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 2, faults: ['membership'], seed: 10 },
   },
   'a removed member is never told': {
-    edits: [['cluster/peer-check.ts', "greeting.standing === 'removed'", 'false']],
+    edits: [['cluster/peer-check.ts', "report.standing === 'removed'", 'false']],
     violation: /change did not complete/,
     search: { members: 3, faults: ['membership'], seed: 2 },
   },

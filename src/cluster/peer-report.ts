@@ -1,11 +1,11 @@
 /**
- * The message with which members identify themselves and report their health.
+ * The periodic message with which members identify themselves and report their health.
  *
  * It is JSON, and unknown fields are ignored, so that a later release can extend it.
  */
 
 /** The newest and oldest versions of the messages between members that this release speaks. */
-export const greetingVersions = { version: 1, minVersion: 1 } as const
+export const reportVersions = { version: 1, minVersion: 1 } as const
 
 /** One run of a member, from a start to the next stop. */
 export interface MemberRun {
@@ -30,7 +30,7 @@ export interface PeerRecord {
   readonly ackedIndex: number
 }
 
-export interface Greeting extends MemberRun {
+export interface PeerReport extends MemberRun {
   readonly version: number
   readonly minVersion: number
   /** Absent until the sender has founded or joined a cluster. */
@@ -54,8 +54,8 @@ export interface Greeting extends MemberRun {
   readonly record: PeerRecord | undefined
 }
 
-const maxGreetingBytes = 16 * 1024
-const greetingCounts = [
+const maxReportBytes = 16 * 1024
+const reportCounts = [
   'version',
   'minVersion',
   'storageId',
@@ -70,16 +70,16 @@ const greetingCounts = [
 ]
 const recordCounts = ['storageId', 'starts', 'runId', 'applied', 'ackedTerm', 'ackedIndex']
 
-export function encodeGreeting(greeting: Greeting): Uint8Array {
-  return Buffer.from(JSON.stringify(greeting))
+export function encodePeerReport(report: PeerReport): Uint8Array {
+  return Buffer.from(JSON.stringify(report))
 }
 
-/** Returns `undefined` if the greeting is malformed, or its sender speaks no version of this release. */
-export function decodeGreeting(bytes: Buffer): Greeting | undefined {
+/** Returns `undefined` if the report is malformed, or its sender speaks no version of this release. */
+export function decodePeerReport(bytes: Buffer): PeerReport | undefined {
   try {
-    const parsed = JSON.parse(bytes.toString('utf8', 0, maxGreetingBytes))
+    const parsed = JSON.parse(bytes.toString('utf8', 0, maxReportBytes))
     const counts = [
-      ...greetingCounts.map((name) => parsed[name]),
+      ...reportCounts.map((name) => parsed[name]),
       ...(parsed.record === undefined ? [] : recordCounts.map((name) => parsed.record[name])),
       ...parsed.runIds,
       parsed.runIds[0],
@@ -87,7 +87,7 @@ export function decodeGreeting(bytes: Buffer): Greeting | undefined {
     const isValid =
       counts.every((count) => Number.isSafeInteger(count) && count >= 0) &&
       [parsed.clusterId, parsed.founders, parsed.proposedId].every((text = '') => typeof text === 'string')
-    const { version, minVersion } = greetingVersions
+    const { version, minVersion } = reportVersions
     return isValid && parsed.minVersion <= version && parsed.version >= minVersion ? parsed : undefined
   } catch {
     return undefined

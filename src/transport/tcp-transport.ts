@@ -235,7 +235,10 @@ class SocketTransport implements TcpTransport {
 
   #admit(hello: Hello, socket: Socket): Peer {
     const peer = this.#peers.get(hello.from)
-    const { address, processId } = peer ?? {}
+    const listed = this.#members.get(hello.from)
+    // The listed address overrides a claimed one, because the claim may have come from another cluster.
+    const address = listed !== undefined && hello.address === listed ? listed : peer?.address
+    const processId = address === peer?.address ? peer?.processId : undefined
     const context = { self: this.#self, membershipIndex: this.#membershipIndex, address, processId }
     const admitted = admit(hello, socket, context)
     if (this.#isClosed) throw new Error('the member is shutting down')

@@ -142,6 +142,18 @@ test('follows a peer that moved in a newer membership', async () => {
   await expectToReach(moved, stale, 1)
 })
 
+test('returns to the listed address after a member of another cluster has claimed the id', async () => {
+  recordedWarnings()
+  const all = await addresses(3)
+  const members = new Map([...all].slice(0, 2))
+  const member1 = await startMember({ id: 1, members, index: 3 })
+  const foreign = await startMember({ id: 2, members: new Map(members).set(2, `${all.get(3)}`), index: 8 })
+  await expectToReach(foreign, member1, 1)
+  const member2 = await startMember({ id: 2, members, index: 3 })
+  await expectToReach(member2, member1, 1)
+  await expectToReach(member1, member2, 2)
+})
+
 test('binds the listen address once its name resolves', async () => {
   const warnings = recordedWarnings()
   const lookup = vi.spyOn(dns, 'lookup')

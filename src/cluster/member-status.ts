@@ -11,8 +11,9 @@ import type { Peers } from './peers.ts'
 export interface MemberStatus {
   readonly id: number
   /**
-   * A member is `ready` if it is a voter, knows a leader, is not stalled, and trails by two election timeouts
-   * at most. `no-leader` includes waiting for the other founders or to be added. `stopped` includes closing.
+   * A member is `ready` if it is a voter, leads or has a two-way link with the leader, is not stalled, and
+   * trails by two election timeouts at most. `no-leader` includes an unreachable leader, and waiting for the
+   * other founders or to be added. `stopped` includes closing.
    */
   readonly state: 'catching-up' | 'ready' | 'no-leader' | 'removed' | 'stopped'
   /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
@@ -99,7 +100,8 @@ export class StatusReporter {
   #state(): MemberStatus['state'] {
     const { id, raft, replica, membership, isStalled, isClosing } = this.#context
     if (isClosing) return membership.removed.includes(id) ? 'removed' : 'stopped'
-    if (raft.leader === undefined) return 'no-leader'
+    // Heartbeats also arrive over a link that works in only one direction.
+    if (raft.leader !== id && !this.#peers.isReachable(raft.leader ?? 0)) return 'no-leader'
     const isCurrent = replica.applied.term === raft.term && this.#catchUp.isCaughtUp(id)
     return isCurrent && !isStalled && isVoter(membership, id) ? 'ready' : 'catching-up'
   }

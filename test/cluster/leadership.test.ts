@@ -113,3 +113,13 @@ engineTest('a member that is restarted in a loop on a full disk recovers once sp
   full.disk.capacityBytes = Number.POSITIVE_INFINITY
   expect(await cluster.write(full.id)).toBe(2)
 })
+
+engineTest('a follower that receives heartbeats but cannot answer them is not ready', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [leader, follower] = await cluster.ready()
+  cluster.network.inject({ kind: 'delay', from: follower.id, delaySteps: 1e6 })
+  await cluster.ticks(30)
+  expect(follower.member.status).toMatchObject({ state: 'no-leader', leader: leader.id })
+  cluster.network.heal()
+  await cluster.ready()
+})

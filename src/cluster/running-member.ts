@@ -23,6 +23,9 @@ import { ReadyLoop } from './ready-loop.ts'
 import { Reconfiguration } from './reconfiguration.ts'
 import { type CallOptions, Waits } from './waits.ts'
 
+/** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
+const minListenTicks = 10
+
 export interface MemberDeps extends MemberTuning {
   readonly id: number
   readonly cluster: string
@@ -144,7 +147,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     context.ticks += 1
     this.#input(() => {
       if (context.identity.current.clusterId !== undefined) this.#loop.tick()
-      else if (context.ticks >= context.electionTicks) this.#startAlone()
+      else if (context.ticks >= Math.max(context.electionTicks, minListenTicks)) this.#startAlone()
       for (const part of [
         context.replica,
         this.#reads,

@@ -109,3 +109,15 @@ engineTest('does not mistake a delayed bootstrap report for an emptied store', a
   expect(cluster.node(1).count('cluster-joined')).toBe(1)
   expect(cluster.node(1).count('peer-rejected')).toBe(0)
 })
+
+engineTest('a short election timeout leaves peers time to redial an emptied sole founder', async () => {
+  const cluster = new TestCluster([1], { create: 'if-cluster-is-new', electionTimeoutMs: 300 })
+  for (const id of [1, 2]) await cluster.add(id)
+  await cluster.change(1, { kind: 'add', id: 2, address: '2' })
+  cluster.network.isolate(1)
+  await cluster.node(1).restart(new SimulatedDisk())
+  await cluster.ticks(5)
+  cluster.network.heal()
+  await cluster.ticks(10)
+  expect(cluster.node(1).failure).toBeInstanceOf(StaleStoreError)
+})

@@ -28,7 +28,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: engines/etcd-raft/go.mod
-          cache-dependency-path: '**/go.sum'
+          cache-dependency-path: "**/go.sum"
       - run: .ci/run
         env:
           HOLDFAST_SEED: ${{ inputs.seed }}

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { PaxosStorage } from 'holdfast/paxos'
 import { dataDirectory, founders, settingsOf } from './settings.mjs'
 
-// Create stores only on the first start, because a member that lost its disk must not return with an empty one.
+// Create stores only on the first start, because a member that lost its disk must not return with an empty
+// one.
 if (!existsSync(dataDirectory))
   for (const id of founders) PaxosStorage.open(settingsOf(id).directory, { create: true }).close()
 

@@ -7,6 +7,7 @@
  * Without `--machine`, the seed selects it. `--shrink` prints a minimized trace of each failure. `--twice`
  * repeats each run to check that it is deterministic. To use several cores, start one range of seeds on each.
  */
+import console from 'node:console'
 import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { SimulationError, simulate } from 'holdfast/simulation'
 import { machines } from './machines.mjs'

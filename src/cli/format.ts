@@ -6,7 +6,9 @@ import { isIntegrityError, type ReportFields } from './stores/store.ts'
 
 type Json = string | number | boolean | null | readonly Json[] | { readonly [name: string]: Json }
 
-/** Integrity errors converted by {@link toJson}. Tracked by identity, because user data can have any shape. */
+/**
+ * Integrity errors converted by {@link toJson}. Tracked by identity, because user data can have any shape.
+ */
 const convertedErrors = new WeakSet<object>()
 
 /** Converts `value` to JSON. A binary `data` field is decoded, and gains `bytes` and `base64` siblings. */

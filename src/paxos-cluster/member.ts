@@ -92,9 +92,9 @@ export interface PaxosMember<C, R> extends AsyncDisposable {
   /** Never throws. */
   readonly status: PaxosMemberStatus
   /**
-   * Each change is one stop sign, and resolves once that is decided. A new member counts toward the quorum size
-   * at once. Repeating a completed change has no effect. Besides the errors of `read` and `propose`, they throw
-   * `InvalidArgumentError` for an unknown or used ID, or if fewer than two members would remain.
+   * Each change is one stop sign, and resolves once that is decided. A new member counts toward the quorum
+   * size at once. Repeating a completed change has no effect. Besides the errors of `read` and `propose`,
+   * they throw `InvalidArgumentError` for an unknown or used ID, or if fewer than two members would remain.
    */
   readonly members: {
     /** Adds a member, which counts toward the quorum size at once. */

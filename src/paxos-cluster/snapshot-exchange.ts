@@ -1,8 +1,8 @@
 /**
  * Transfers a snapshot to a member that is new, or that missed the decision of a stop sign.
  *
- * It must be the snapshot at the stop sign. A later one would amount to a local trim: as leader, the recipient
- * would lack entries that a lagging peer needs.
+ * It must be the snapshot at the stop sign. A later one would amount to a local trim: as leader, the
+ * recipient would lack entries that a lagging peer needs.
  */
 import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { PaxosStorage } from '../paxos/index.ts'
@@ -39,7 +39,9 @@ export class SnapshotExchange {
     this.#deps = deps
   }
 
-  /** Writes the current configuration's first snapshot, unless it exists. Call it before the engine starts. */
+  /**
+   * Writes the current configuration's first snapshot, unless it exists. Call it before the engine starts.
+   */
   async prepare(): Promise<void> {
     const { replica, storage } = this.#deps
     const { configurationId, index } = storedStart(storage)

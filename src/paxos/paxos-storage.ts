@@ -263,8 +263,9 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible immediately,
-   * and deferred writes stay deferred. Hold the engine's outgoing messages until the promise resolves.
+   * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible
+   * immediately, and deferred writes stay deferred. Hold the engine's outgoing messages until the promise
+   * resolves.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { CorruptionError } from '../../src/base/index.ts'
 import { autoDecode } from '../../src/cli/decoder.ts'
-import { formatInline, formatFields, toJson } from '../../src/cli/format.ts'
+import { formatFields, formatInline, toJson } from '../../src/cli/format.ts'
 
 test('prints user data that has error and message fields', () => {
   const json = toJson({ error: 'HOLDFAST_CORRUPTION', message: 'hello' }, autoDecode)

@@ -68,7 +68,8 @@ test('replicas agree at each index regardless of batching, crashes, garbage coll
           await applyThrough(leader, log, index)
           const expected = await computeDigest(leader.machine)
           for (const [position, other] of others.entries()) {
-            // The last two replicas alternate between applying entries and installing a snapshot of either format.
+            // The last two replicas alternate between applying entries and installing a snapshot of either
+            // format.
             const sender = other.random.pick([leader, ...others.slice(0, 1)])
             if (position > 0 && index % (2 * step) === 0) await transfer(sender.machine, other.machine)
             else await applyThrough(other, log, index)

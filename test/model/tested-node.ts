@@ -12,7 +12,9 @@ import { replicaEntry } from '../cli/replica-entry.ts'
 
 export const nodeShape = fc.record({
   engine: fc.constantFrom('raft', 'paxos'),
-  /** `none` uses the storage without a replica. `database` is an on-disk machine that the tools cannot copy. */
+  /**
+   * `none` uses the storage without a replica. `database` is an on-disk machine that the tools cannot copy.
+   */
   machine: fc.noBias(fc.constantFrom('keyValue', 'keyValue', 'memory', 'database', 'none')),
   layout: fc.constantFrom(
     { log: '.', state: 'state', snapshots: 'snapshots' },
@@ -147,7 +149,9 @@ export class TestedNode {
     return log.committedIndex
   }
 
-  /** Closes the stores without the replica's final checkpoint, so that the state can be ahead of the last one. */
+  /**
+   * Closes the stores without the replica's final checkpoint, so that the state can be ahead of the last one.
+   */
   async close(): Promise<void> {
     this.#replica?.simulateCrash()
     await this.#machine?.disk?.close()

@@ -38,7 +38,9 @@ export class SimulatedPaxosCluster {
   readonly founders: readonly number[]
   /** Called after a member has sent a message. */
   onSend: (sender: PaxosProcess, message: Uint8Array) => void = () => undefined
-  /** Whether members that start from now on keep their state on disk, and have a deadline after each batch. */
+  /**
+   * Whether members that start from now on keep their state on disk, and have a deadline after each batch.
+   */
   isOnDisk = false
   readonly #closing: Promise<unknown>[] = []
   readonly #resumeAtMs = new Map<SimulatedDisk, number>()

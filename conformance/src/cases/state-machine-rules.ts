@@ -1,5 +1,6 @@
 /**
- * State machine rules that histories cannot express, such as concurrency, malformed commands and bad snapshots.
+ * State machine rules that histories cannot express, such as concurrency, malformed commands and bad
+ * snapshots.
  */
 
 import { deepEqual, equal, rejects } from 'node:assert/strict'

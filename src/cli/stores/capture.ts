@@ -130,7 +130,8 @@ function reconcileReplica(node: NodeStores, earlier: LogOnDisk): Capture['nodes'
       ...node,
       rebase: { from: view.firstIndex, to: view.nextIndex, checkpoint: replica.checkpoint.bytes },
     }
-  // The first view cannot be advanced to the state, because the entries in between determine its control record.
+  // The first view cannot be advanced to the state, because the entries in between determine its control
+  // record.
   const covered = coveredPosition(node)
   const isCovered =
     covered && positions && (covered.index < positions.purgeBoundary.index || positions.contains(covered))

@@ -28,8 +28,8 @@ export interface NodeStores {
 
 /**
  * Assigns state machines and snapshot stores to logs. A replica's state records the ID of its log. For other
- * stores, only the directory tree can decide. Where it does not, a store is shared among the candidates, which
- * are left unpaired.
+ * stores, only the directory tree can decide. Where it does not, a store is shared among the candidates,
+ * which are left unpaired.
  */
 export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
   const logs = stores.filter(({ location }) => location.role === 'log')

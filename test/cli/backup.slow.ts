@@ -67,8 +67,8 @@ test('backup rejects a corrupt node and leaves no files', async () => {
 test('backup and salvage exit with 3 on a full disk and leave no files', async () => {
   const [directory, to] = [await stoppedNode(), newPath()]
   for (const command of ['backup', 'salvage']) {
-    // Limit files to 1 MiB, which is less than one segment.
-    const script = 'ulimit -f 1024; exec "$0" "$@"'
+    // Limit files to 32 KiB, which is less than one segment.
+    const script = 'ulimit -f 32; exec "$0" "$@"'
     const args = ['-c', script, process.execPath, main, command, directory, to]
     const { status, stderr } = spawnSync('bash', args, { encoding: 'utf8' })
     expect({ status, stderr }).toMatchObject({ status: 3, stderr: expect.stringContaining('no_space') })

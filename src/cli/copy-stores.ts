@@ -131,7 +131,7 @@ export async function restoreBackup(
       const errors = await copyAll(capture, staging, progress, (node) => {
         const newClusterAfterTerm = Math.max(0, ...node.snapshots.map(({ term }) => term))
         if (info.lost.length === 0) return { newClusterAfterTerm }
-        // The stores of a log that is lost entirely must not be attributed to another one.
+        // If a log is lost entirely, its state and snapshots must not be attributed to another log.
         const isPaired = node.isPaired && Object.keys(info.gaps).length === capture.nodes.length
         const stores = { ...(info.hasExternalState ? withExternalState(node) : node), isPaired }
         const { request: range, lost: losses } = planRepair(stores, info.gaps[storeKey(node.location)] ?? [])

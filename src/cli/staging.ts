@@ -14,7 +14,7 @@ import { CliUsageError } from './usage-error.ts'
 /**
  * Lets `build` fill a staging directory, then durably publishes its content as `target`. An interrupted copy
  * is never usable. A new `target` is no more accessible to other users than `source`.
- * @throws {CliUsageError} If `target` is not missing or empty.
+ * @throws {CliUsageError} If `target` exists and is not an empty directory.
  */
 export async function withStaging<T>(
   source: Path,
@@ -46,7 +46,7 @@ export async function withStaging<T>(
   }
 }
 
-/** The moves are not atomic together, so a temporary lock file keeps `target` from being opened meanwhile. */
+/** Moves files one at a time. A temporary lock file prevents opening `target` until all have been moved. */
 function moveContent(staging: Path, target: Path): void {
   const names = staging.names()
   const last = [lockFileName, manifestName].filter((name) => names.includes(name))

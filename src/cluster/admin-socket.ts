@@ -39,7 +39,9 @@ export interface AdminReply {
 
 type Administered = Pick<RunningMember<never, unknown>, 'status' | 'change' | 'read'>
 
-/** Starts serving, and returns a function that stops. The caller must hold the store's lock for that long. */
+/**
+ * Starts the server, and returns a function that stops it. The caller must hold the store's lock until then.
+ */
 export async function serveAdminSocket(directory: string, member: Administered): Promise<() => void> {
   const { path, release } = locateSocket(directory)
   const server = createServer((socket) => void serve(socket, member))
@@ -68,7 +70,7 @@ export async function askMember(directory: string, request: AdminRequest): Promi
   const socket = connect(path)
   try {
     socket.write(toLine(request))
-    // Allow the member to report its own timeout, which says more.
+    // Wait a second longer than the member does, because its own timeout error is more specific.
     return (await readLine(socket, request.timeoutMs + (request.kind === 'status' ? 0 : 1000))) as AdminReply
   } finally {
     socket.destroy()

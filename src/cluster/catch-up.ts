@@ -14,7 +14,10 @@ export class CatchUp {
   readonly #sentIndexes = new Map<number, number>()
   /** The purges requested within the last `maxRetainedLogBytes` of log, oldest first. */
   readonly #purges: { readonly index: number; readonly logBytes: number }[] = []
-  /** The leader's applied index, sampled once per election timeout. Members are measured by the older one. */
+  /**
+   * The leader's applied index, sampled once per election timeout. A member must reach the older sample to
+   * count as caught up.
+   */
   #samples: readonly [older: number, newer: number] | undefined
   #outgoing: OutgoingSnapshot | undefined
   /** The tick before which no snapshot is offered, because one is being written or has just failed. */
@@ -40,7 +43,7 @@ export class CatchUp {
     return applied >= Math.max(membership.index, this.#samples?.[0] ?? this.#leaderApplied() ?? 0)
   }
 
-  /** Lowers a purge to spare the entries that reachable followers need, up to the retention limit. */
+  /** Lowers a purge index to keep the entries that reachable followers need, up to the retention limit. */
   limitPurge(index: number, logBytes: number): number {
     const { engine, storage, maxRetainedLogBytes } = this.#context
     const purges = this.#purges

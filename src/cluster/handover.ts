@@ -90,7 +90,7 @@ export class Handover {
       .filter((id) => id === (wanted ?? id) && this.#peers.isAvailable(id) && this.#isClose(id, progress))
       .sort((a, b) => rank(b) - rank(a))
     if (to === undefined) return
-    // Leave a tick after the engine gives up, in which waiting proposals get through.
+    // Wait one more tick after the engine aborts the transfer, so that pending proposals are accepted.
     this.#attempt = { to, term: raft.term, endsAt: ticks + electionTicks + 1 }
     emit({ kind: 'step-down', to, reason })
     engine.transferLeader(to)

@@ -15,7 +15,7 @@ import type { MemberRun } from './peer-report.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
 const formatVersion = 4
-/** A peer that last met this member more starts ago than this can only compare counts. */
+/** Number of recent run ids to keep. Older runs can be checked only by their start count. */
 const maxRunIds = 32
 
 /** The reason why a store must never run again. */
@@ -77,7 +77,10 @@ export class StoredIdentity {
     this.#current = next
   }
 
-  /** Marks the store, so that a restart while the witness is down cannot revive it. Returns the error. */
+  /**
+   * Marks the store as unusable, and returns the error to throw. The mark is durable, because the peer that
+   * detected the problem may be down at the next start.
+   */
   retire(retirement: Retirement): Error {
     this.update({ retirement })
     return retirementError(this.#current.id, retirement)

@@ -11,9 +11,9 @@ import type { Peers } from './peers.ts'
 export interface MemberStatus {
   readonly id: number
   /**
-   * A member is `ready` if it is a voter, leads or has a two-way link with the leader, is not stalled, and
-   * trails by two election timeouts at most. `no-leader` includes an unreachable leader, and waiting for the
-   * other founders or to be added. `stopped` includes closing.
+   * `ready` means that the member is a voter, is not stalled, and lags by at most two election timeouts. It
+   * must also be the leader or have a two-way link to it. `no-leader` means that no leader is reachable, or
+   * that the member has not joined a cluster yet. A member is `stopped` as soon as it starts closing.
    */
   readonly state: 'catching-up' | 'ready' | 'no-leader' | 'removed' | 'stopped'
   /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
@@ -32,7 +32,7 @@ export interface MemberStatus {
   readonly learners: readonly number[]
   /** Ids of the members with which this member has no working link. */
   readonly unreachable: readonly number[]
-  /** Reasons by id for the peers that currently fail the identity check. */
+  /** Rejection reasons, keyed by peer id, for the peers that currently fail the identity check. */
   readonly rejected: ReadonlyMap<number, string>
   /** Highest replicated log index (match index) by member id. Empty unless this member is the leader. */
   readonly progress: ReadonlyMap<number, number>

@@ -23,7 +23,7 @@ export function checkPeer(
   const { clusterId } = identity.current
   const peerClusterId = report.clusterId ?? report.proposedId
   if (peerClusterId === undefined) {
-    // From a voter, this may be a delayed report of the bootstrap. Only its record can show a lost store.
+    // A voter's report may have been delayed since bootstrap, so leave voters to the rollback check below.
     if (report.founders !== undefined && !isVoter(membership, from))
       return 'it is set up to found a new cluster. Delete its store, omit it from its `members` and set its `address`'
   } else if (peerClusterId !== clusterId) {

@@ -1,4 +1,4 @@
-/** Remembers how far each peer has come, in order to detect a store that was emptied or rolled back. */
+/** Records each peer's progress, in order to detect a store that was emptied or rolled back. */
 import { WriteFailedError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 import { peerRecordsKey } from './identity.ts'
@@ -8,7 +8,7 @@ import type { MemberRun, PeerRecord, PeerReport } from './peer-report.ts'
 const codec = createCborCodec<Map<number, PeerRecord>>()
 const saveIntervalTicks = 100
 
-/** Returns the evidence that `run` does not continue the past in `record`, if there is any. */
+/** Compares `run` with the earlier state in `record`, and describes any evidence of a rollback. */
 export function findRollback(run: MemberRun, record: PeerRecord | undefined): string | undefined {
   if (record === undefined) return undefined
   if (run.storageId !== record.storageId) return 'it had another store before'

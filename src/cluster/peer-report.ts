@@ -19,7 +19,7 @@ export interface MemberRun {
   readonly startIndex: number
 }
 
-/** One member's knowledge of another's past. */
+/** The latest state of a peer that this member has observed. */
 export interface PeerRecord {
   readonly storageId: number
   readonly starts: number
@@ -74,7 +74,7 @@ export function encodePeerReport(report: PeerReport): Uint8Array {
   return Buffer.from(JSON.stringify(report))
 }
 
-/** Returns `undefined` if the report is malformed, or its sender speaks no version of this release. */
+/** Returns `undefined` if the report is malformed, or its sender has no protocol version in common. */
 export function decodePeerReport(bytes: Buffer): PeerReport | undefined {
   try {
     const parsed = JSON.parse(bytes.toString('utf8', 0, maxReportBytes))

@@ -29,7 +29,7 @@ export class Peers {
   readonly #contacts = new Map<number, Contact>()
   readonly #reachable = new Set<number>()
   readonly #rejections = new Map<number, { readonly reason: string; readonly at: number }>()
-  /** Unadmitted peers that were answered in this tick. The limit keeps two members from answering forever. */
+  /** Unadmitted peers answered in this tick. Each gets one reply per tick, to prevent a reply loop. */
   readonly #answered = new Set<number>()
   #ping = 0
 
@@ -67,7 +67,7 @@ export class Peers {
     return this.isReachable(id) && this.lastReport(id)?.isAvailable === true
   }
 
-  /** Pings all peers. The result tells whether a peer has answered since, and is available. */
+  /** Pings all peers. Returns a predicate that tests whether a peer has since replied and is available. */
   probe(): (id: number) => boolean {
     const ping = this.#ping
     this.broadcastReport(true)
@@ -178,7 +178,7 @@ export class Peers {
   }
 
   #reject(peer: number, reason: string): void {
-    // A delayed report from the past of a working peer is no cause for alarm.
+    // The peer is reachable, so this is an old report that was delayed.
     if (this.isReachable(peer)) return
     if (this.#rejections.get(peer)?.reason !== reason)
       this.#context.emit({ kind: 'peer-rejected', peer, reason })

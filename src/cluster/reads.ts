@@ -27,7 +27,7 @@ export class Reads {
   readonly #onDue: () => void
   /** Pending reads, oldest first. */
   readonly #pending = new Set<Read>()
-  /** The numbers of the last request that a read needs, that was sent, and that was answered. */
+  /** Sequence numbers of the latest ReadIndex requests: needed by a read, sent, and answered. */
   #wanted: number
   #sent: number
   #answered: number

@@ -146,8 +146,8 @@ export class ReadyLoop {
   }
 
   /**
-   * A sole voter answers its own and its learners' reads from its commit index at once, but after a restart
-   * that index is stale until an entry of the new term commits (Ongaro 2014, section 6.4).
+   * A sole voter answers ReadIndex requests immediately from its commit index. After a restart, that index is
+   * stale until an entry of the new term commits (Ongaro 2014, section 6.4).
    */
   get #isCommitIndexStale(): boolean {
     const { id, raft, replica, membership } = this.#context

@@ -46,7 +46,7 @@ export class Waits {
     for (const check of this.#checks) check()
   }
 
-  /** Resolves with `true` once `isDone` holds, or with `false` after `timeoutMs`, which has no default. */
+  /** Resolves with `true` once `isDone` holds, or with `false` if the optional `timeoutMs` expires first. */
   async until(
     isDone: () => boolean,
     { signal, timeoutMs = Number.POSITIVE_INFINITY }: CallOptions,

@@ -69,7 +69,10 @@ interface OpenSegment {
   durableEnd: number
 }
 
-/** After an fstat, Linux persists the timestamps with the next write, so checking every commit costs 10%. */
+/**
+ * Interval between checks that the segment file still exists. Checking on every commit costs 10%, because an
+ * fstat makes Linux persist the timestamps with the next write.
+ */
 const linkCheckIntervalMs = 100
 
 /** Space kept in every segment for the close marker and the seal. */
@@ -195,7 +198,8 @@ export class Journal {
   }
 
   /**
-   * Appends a record whose body `fill` writes at `at`, and returns its offset. Durable after the next flush.
+   * Appends a record and returns its offset. `fill` must write the body into `image` at offset `at`. The
+   * record is durable after the next flush.
    */
   add(bodyBytes: number, role: RecordRole, fill: (image: SegmentBytes, at: number) => void): number {
     const { image, end: offset, durableEnd, fileBytes } = this.#tail
@@ -383,7 +387,7 @@ export class Journal {
       if (this.#isWritable) this.#acknowledge(batch)
     }
     if (this.#isEnded) this.#closeFiles()
-    // Callers that flushed during the last write without adding records are covered by it.
+    // If no records were added during the last write, that write also satisfies the waiting flushes.
     else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
   }
 

@@ -143,8 +143,8 @@ export function hasBrokenHeader(segment: SegmentBytes, offset: number): boolean 
 }
 
 /**
- * Zeroes `[from, to)`, which ends with a header, except for that header's tag. If the erasure reaches only
- * the page cache, the tag makes the next recovery repeat it.
+ * Zeroes the range `[from, to)`, which must end with a record header. That header's tag is preserved, so that
+ * the next recovery repeats the erasure in case it reached only the page cache.
  */
 export function eraseRecords(segment: SegmentBytes, from: number, to: number): void {
   const { bytes, view, base } = segment

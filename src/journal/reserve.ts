@@ -24,7 +24,7 @@ export type WritePriority = 'normal' | 'replacement' | 'essential'
 const filesToKeep: Readonly<Record<WritePriority, number>> = { normal: 3, replacement: 2, essential: 0 }
 const minFileBytes = 16 * 1024
 
-/** Follows the full segment size if that is small, as it is on a small disk. */
+/** Returns the default size of a reserve file, which is reduced if segments are small. */
 export function defaultReserveBytes(directory: Path, segmentBytes: number | undefined): number {
   return Math.max(minFileBytes, Math.min(256 * 1024, segmentBytes ?? fullSegmentBytes(directory)))
 }

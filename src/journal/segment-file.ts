@@ -12,7 +12,8 @@ import {
 } from '../files/index.ts'
 
 /**
- * Linux caches a large write as one folio and scans it on each later write, which slows small commits by 10%.
+ * Files are zeroed in small chunks, because Linux caches a large write as one folio (a group of pages). It
+ * scans the whole folio on each later write, which slows small commits by 10%.
  */
 const zeros = Buffer.alloc(64 * 1024)
 
@@ -64,7 +65,7 @@ export class SegmentFile {
   }
 }
 
-/** The name is unique, because a previous owner in this process may still be writing to its own file. */
+/** Returns a unique path, because a previous owner in this process may still be writing its own file. */
 export function temporaryPath(directory: Path): Path {
   return directory.join(`new-${randomUUID()}`)
 }
@@ -93,7 +94,7 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
   }
 }
 
-/** Creates a file of `bytes` durable zeros. */
+/** Creates a zero-filled file of length `bytes`, and flushes it. */
 export async function fillFile(path: Path, bytes: number): Promise<void> {
   assertSpace(path.parent, bytes)
   const file = path.open('create-new')

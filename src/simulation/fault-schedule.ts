@@ -27,7 +27,7 @@ export interface ClientRequest {
 }
 
 /**
- * A crash after the next hit of `site`, if there is one, and then at the `diskCalls`th change to the disk.
+ * A crash at the `diskCalls`th change to the disk. If `site` is set, counting starts at its next hit.
  */
 export interface CrashEvent {
   readonly kind: 'crash'
@@ -37,7 +37,7 @@ export interface CrashEvent {
   readonly durationSteps: number
 }
 
-/** An action of the operator, who sends any request to the event's member. */
+/** An operator action. Requests are sent to the member named in the event. */
 export type OperatorAction =
   | { readonly kind: 'add'; readonly id: number; readonly mistake?: 'wrong address' | 'wrong member list' }
   | { readonly kind: 'add again' | 'remove' | 'move'; readonly id: number }

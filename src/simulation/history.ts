@@ -1,5 +1,5 @@
 /**
- * Checks the commands that members apply against each other and against the responses to clients.
+ * Checks that all members apply the same commands, and that the responses to clients agree with them.
  *
  * All members apply the same sequence of commands, so each operation has a revision in that sequence. The
  * history is linearizable if no operation is ordered before one that had completed when it started.

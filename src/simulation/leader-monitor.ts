@@ -1,4 +1,4 @@
-/** Follows the events of one process, and checks its conduct as a leader. */
+/** Observes the events of one process, and checks the invariants that a leader must maintain. */
 import { SnapshotError } from '../base/index.ts'
 import type { MemberEvent } from '../cluster/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
@@ -39,7 +39,7 @@ export class LeaderMonitor {
     else this.#connected.delete(event.peer)
   }
 
-  /** A leader that appends retransmissions multiplies its load just when it is overloaded. */
+  /** Checks that the leader appends no retransmissions, which would multiply its load during an overload. */
   checkRetries({ log, name }: RaftStorage): void {
     if (this.leader !== this.#id) return
     const from = Math.max(this.#checkedIndex, log.purgeBoundary.index) + 1
@@ -59,7 +59,7 @@ export class LeaderMonitor {
     const { history, report } = this.#world
     if (this.leader === this.#id) report.stepDowns += 1
     if (leader === this.#id) report.elections += 1
-    // A leader is silent until its own vote is durable, so a term is taken only once it has a follower.
+    // Record a leader only once it has a follower, because its own vote may not be durable before then.
     else if (leader !== undefined) history.recordLeader(leader, term)
     this.leader = leader
     this.term = term
@@ -75,7 +75,7 @@ export class LeaderMonitor {
     this.#corruptSends.add(key)
   }
 
-  /** A follower that is slow to install a snapshot must not need another by the time that it has finished. */
+  /** Checks that the leader retains the log after a snapshot, so that a slow follower needs only one. */
   #checkRetention(peer: number, index: number, { log }: RaftStorage): void {
     const { history, schedule } = this.#world
     if (schedule.tuning.maxRetainedLogBytes !== undefined || this.leader !== this.#id) return

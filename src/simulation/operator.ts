@@ -144,7 +144,10 @@ export class Operator {
     if (host.dice.chance(0.3) && !via.isLeaving) via.crash({ isPowerLost: true, durationSteps: 0 })
   }
 
-  /** Makes the mistake only where it can be detected: every member has met the others, and one is spared. */
+  /**
+   * Mounts wrong volumes, but only if the cluster can detect it: all members must have met, and one must keep
+   * its volume.
+   */
   async #swapVolumes({ ids, isEmpty, durationSteps }: Action<'wrong volume'>): Promise<void> {
     const { hosts, timeline, report } = this.#world
     const victims = [...hosts.values()].filter(({ id }) => ids.includes(id))

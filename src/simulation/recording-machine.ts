@@ -1,4 +1,4 @@
-/** Stands between a member and the application's machine. It records every call, and varies their timing. */
+/** Wraps the application's state machine to record every call and vary its timing. */
 import assert from 'node:assert/strict'
 import { WriteFailedError } from '../base/index.ts'
 import type {
@@ -13,7 +13,7 @@ import type { History, NumberedCommand } from './history.ts'
 import type { Host } from './host.ts'
 import { concatChunks, emptyPosition, TestedMachine } from './tested-machine.ts'
 
-/** The result of each command is its number, so that a client can tell whether it received its own. */
+/** Returns each command's number as its result, so that a client can detect a misrouted result. */
 export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly version: number | undefined
   readonly minVersion: number | undefined
@@ -95,7 +95,10 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     this.#history?.recordState(position.index, { source: `${this.#source} ${occasion}`, leaves })
   }
 
-  /** Without `observe`, a state costs a snapshot, which may overlap with one that the member is writing. */
+  /**
+   * Records the current state. Without `observe`, this requires a snapshot, which may overlap with one that
+   * the member is writing.
+   */
   async #observe(occasion: string): Promise<void> {
     if (this.#host.world.application.observe) await this.recordState(occasion)
   }

@@ -232,7 +232,10 @@ function changeMembers(stage: Stage): void {
   else add(target, { kind, id: dice.pick(ids) })
 }
 
-/** Only one member gets an outdated volume, because two could form a quorum that has no way to notice. */
+/**
+ * Mounts wrong volumes. At most one is outdated, because two outdated members could form a quorum without
+ * detecting the rollback.
+ */
 function wrongVolume({ add, member, other, dice }: Stage): void {
   const isEmpty = dice.chance(0.5)
   const ids = isEmpty && dice.chance(0.5) ? [member, other] : [member]

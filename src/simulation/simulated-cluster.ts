@@ -87,7 +87,7 @@ export class SimulatedCluster {
       case 'read':
         return this.clients.read(host)
       case 'snapshot':
-        // An error that matters also stops the member, and is judged there.
+        // Ignore the outcome, because a fatal error also stops the member and is checked on exit.
         return process?.serving && process.call('a snapshot', process.serving.takeSnapshot())
       case 'corrupt snapshot': {
         const newest = process?.serving && process.storage?.snapshots.list()[0]

@@ -14,8 +14,8 @@ export interface Transport {
    * Replaces the set of peers.
    *
    * @param members Addresses by member id. May include this member.
-   * @param index Log index of this membership, or 0 if it comes from the initial configuration. If a peer
-   *   has a higher index, its own claim to an address takes precedence, because `members` is out of date.
+   * @param index Log index of this membership, or 0 if it comes from the initial configuration. A peer with a
+   *   higher index has a newer membership, so the address that it advertises overrides the one in `members`.
    */
   setMembers(members: ReadonlyMap<number, string>, index: number): void
   /** Throws `InvalidArgumentError` if no peer could connect to `address`. Default: any string is valid. */

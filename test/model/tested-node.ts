@@ -1,4 +1,4 @@
-/** Nodes of every kind and layout for the tools to copy. Entry `n`, counted from 1, puts two new keys. */
+/** Test nodes of every kind and layout, for the backup and repair tools. Each log entry puts two new keys. */
 import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
@@ -36,7 +36,10 @@ function entryAt(index: number, label = 'value'): Uint8Array {
 
 type CountingMachine = StateMachine<Command, unknown> & { size(): { readonly keys: number } }
 
-/** Counts commands. As a database it always opens empty, like that of a node restored without it. */
+/**
+ * Creates a machine that counts commands. With `isDatabase`, it acts as an on-disk machine that always opens
+ * empty, as if the node had been restored without its database.
+ */
 function countingMachine(isDatabase: boolean): CountingMachine {
   let keys = 0
   return {
@@ -86,7 +89,7 @@ export class TestedNode {
     return this.#replicaLog.lastIndex
   }
 
-  /** Ignores the asynchronous actions. */
+  /** Performs `action` if it is synchronous, and otherwise does nothing. */
   actSync(action: Action): void {
     const { count } = this
     if (action === 'append')
@@ -150,7 +153,7 @@ export class TestedNode {
   }
 
   /**
-   * Closes the stores without the replica's final checkpoint, so that the state can be ahead of the last one.
+   * Closes the stores without a final checkpoint, so that the state can be ahead of the last checkpoint.
    */
   async close(): Promise<void> {
     this.#replica?.simulateCrash()

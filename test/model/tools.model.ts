@@ -14,7 +14,10 @@ import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './t
 
 const seed = fc.noBias(fc.nat())
 const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 20, size: 'max' })
-/** The last steps before a corruption: they decide whether a state, a checkpoint or nothing covers it. */
+/**
+ * The final actions before corruption is injected. They determine whether the lost entries are covered by the
+ * state, by a checkpoint or not at all.
+ */
 const endings: readonly (readonly Action[])[] = [[], ['apply', 'append'], ['apply', 'append', 'apply']]
 const pick = <T>(items: readonly T[], random: Source): T => items[random(items.length)] as T
 

@@ -57,7 +57,7 @@ export function findFaultMode(name: string): FaultMode {
   )
 }
 
-/** strace is optional for a store that meets the same faults on the simulated disk. */
+/** Returns the reason to skip a job, if any. Stores that run on the simulated disk do not require strace. */
 export const skipReasonOf = async (job: Job): Promise<string | undefined> =>
   (await job.mode.skipReason(job)) ?? (job.isSimulated && job.mode.needsStrace ? straceProblem() : undefined)
 
@@ -99,7 +99,7 @@ export async function runCase(
   return toTestResult(id, target, toFindings(target, trial, id, options), startedAt)
 }
 
-/** Histories contain kills of their own, so a symptom has the same ID with and without an injected one. */
+/** Derives a finding's ID. An injected kill does not affect it, because histories also contain kills. */
 const findingId = ({ kind }: Target, cause: string): string =>
   createHash('sha1')
     .update(`${kind} ${cause.replace(/ after a (kill|power failure)$/, '')}`)

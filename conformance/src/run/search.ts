@@ -39,7 +39,7 @@ export async function searchForViolations(
 ): Promise<Search> {
   const search: Search = { counts: {}, warnings: [], failures: new Map() }
   const findMissing = () => mode.requiredCounts.find((name) => !search.counts[name])
-  // A short test can draw no durable write by chance. It then gets more rounds.
+  // By chance, a short test may generate no durable write. Run more rounds until the coverage is met.
   async function* trials(): AsyncGenerator<Trial> {
     for (let round = 0; round < maxRounds && findMissing() && search.failures.size === 0; round++)
       yield* mode.trials(target, options.seed + round, options.effort)
@@ -49,7 +49,7 @@ export async function searchForViolations(
       addTrial(search, trial)
       options.onProgress?.(search)
       if (isHang(trial.violation?.text)) throw new IncompleteError('the test stopped because the store hung')
-      // In-process histories may never reach the event loop, which other tests need.
+      // Yield to the event loop, because in-process histories could otherwise starve other tests.
       await setImmediate()
     }
   } catch (error) {
@@ -65,7 +65,7 @@ function addTrial({ counts, warnings, failures }: Search, trial: Trial): void {
   if (trial.warning !== undefined) warnings.push(trial.warning)
   const cause = causeOf(trial)
   if (cause === undefined) return
-  // After a fault, a malformed reply may be the store's own damaged data.
+  // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
   if (trial.cause === undefined) rejectInvalidReply(trial.violation?.text)
   const { trial: shortest = trial, occurrences = 0 } = failures.get(cause) ?? {}
   failures.set(cause, {

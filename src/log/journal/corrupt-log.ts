@@ -22,7 +22,7 @@ import { ValueFiles } from './value-files.ts'
 
 const log = 'log'
 
-/** The log's state just before the first commit that was lost after the last intact segment checkpoint. */
+/** The log's state when replay from the last intact segment checkpoint first reaches a lost commit. */
 interface LastCertainState {
   /** The index at which the log may be discontinuous, because the lost commit may have replaced entries. */
   readonly nextIndex: number

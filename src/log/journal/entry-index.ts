@@ -4,8 +4,9 @@ import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 
 /**
- * Whether a segment also holds superseded entries, in which case the last record written for an index wins.
- * A `salvaged` segment may, but its repair has accounted for the unreadable records. Stored by position.
+ * Whether a segment also holds superseded entries. If it does, the last record written for an index wins.
+ * `salvaged` is like `some`, except that a repair has already accounted for the unreadable records. The array
+ * index is stored on disk, so the order must not change.
  */
 export const replacementStates = ['none', 'some', 'salvaged'] as const
 

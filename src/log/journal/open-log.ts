@@ -59,7 +59,7 @@ type BackendOptions = OpenLogOptions & { readonly name: string }
 
 /** Locks and recovers the log's files. */
 export function openJournalBackend(directory: string, options: BackendOptions): JournalBackend {
-  // Recovery already hits sites when it removes obsolete segments.
+  // Declare the failpoints first, because recovery hits them when it removes obsolete segments.
   options.failpoints?.declare(logSites)
   return withOpenErrors(options.name, () => recover(new Path(directory, options.fileSystem), options))
 }

@@ -11,7 +11,13 @@ interface Reply<T> {
   readonly code?: string
 }
 
-const retriable = ['exited', 'HOLDFAST_NOT_COMMITTED', 'HOLDFAST_OUTCOME_UNKNOWN', 'HOLDFAST_NO_QUORUM']
+const retriable = [
+  'exited',
+  'HOLDFAST_NOT_COMMITTED',
+  'HOLDFAST_OUTCOME_UNKNOWN',
+  'HOLDFAST_NO_QUORUM',
+  'HOLDFAST_MEMBER_TIMEOUT',
+]
 
 export class KeyValueProcess {
   readonly options: KeyValueOptions

@@ -146,17 +146,20 @@ async function installUntilKilled(
   members: readonly KeyValueProcess[],
   site: string,
 ): Promise<void> {
-  for (;;) {
+  const peers = members.filter((member) => member !== victim)
+  for (let attempt = 0; attempt < 20; attempt++) {
+    // An LMDB member inserts rows only if the sender is on files. Otherwise it adopts a native image.
+    if (site === 'state.lmdb.build.rows') await peers[0]?.until('lead')
     await victim.request('isolate', true)
     const { result: log } = await victim.request<LogStats>('log')
     if (log === undefined) return
-    for (const member of members)
-      if (member !== victim)
-        await member.until<LogStats>('log', ({ firstIndex }) => firstIndex > log.nextIndex)
+    for (const member of peers)
+      await member.until<LogStats>('log', ({ firstIndex }) => firstIndex > log.nextIndex)
     await victim.request('arm', site)
     await victim.request('isolate', false)
     while ((await victim.request('keys')).code === 'HOLDFAST_NO_QUORUM');
   }
+  throw new Error(`No install reached ${site}`)
 }
 
 engineTest(

@@ -46,6 +46,7 @@ const calls = {
     return { revision: at.revision, ...checksums }
   },
   snapshot: (kv) => kv.member.snapshot(),
+  lead: ({ member }) => member.transferLeadership(member.status.id),
   checkpoint: (kv) => kv.store.checkpoint(),
   log: () => logStats(),
   isolate: (_, value) => (isIsolated = value),

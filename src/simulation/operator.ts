@@ -26,6 +26,7 @@ export class Operator {
   readonly #strays: Host[] = []
   readonly #moved = new Set<number>()
   #hasChangedMembers = false
+  #hasTidiedUp = false
   #isSwappingVolumes = false
 
   constructor(world: World) {
@@ -42,6 +43,7 @@ export class Operator {
 
   step(): void {
     const { hosts, history } = this.#world
+    if (this.#hasTidiedUp) this.#followLateMoves()
     for (const stray of this.#strays) {
       stray.step()
       if ((stray.process?.monitor.leader ?? stray.id) !== stray.id)
@@ -77,7 +79,17 @@ export class Operator {
       const leader = findLeader(this.#world)
       const isCurrent = leader && (await this.#ask(leader, (member) => member.read(() => undefined)))
       const status = leader?.status
-      if (isCurrent && status && (await this.#reconcile(leader, status))) return
+      if (isCurrent && status && (await this.#reconcile(leader, status))) break
+    }
+    this.#hasTidiedUp = true
+  }
+
+  /** An address change that timed out can still commit later, and the host must then move as well. */
+  #followLateMoves(): void {
+    for (const id of this.#moved) {
+      const [host, address] = [this.#world.hosts.get(id), movedAddressOf(id)]
+      const listed = findLeader(this.#world)?.status?.members.get(id)
+      if (listed === address && host?.address !== address) host?.moveTo(address)
     }
   }
 

@@ -15,3 +15,7 @@ engineTest('clusters stay safe and live under random faults', async () => {
 engineTest('a seed takes the same course every time', async () => {
   expect(await runSimulationScript(['--seed=1000', '--seeds=3', '--twice'])).toContain('failures: 0,')
 })
+
+engineTest('an address change that commits after its timeout is not a violation', async () => {
+  expect(await runSimulationScript(['--seed=1543', '--seeds=1'])).toContain('failures: 0,')
+})

@@ -41,9 +41,15 @@ export class Operator {
     return this.#hasChangedMembers || this.#isSwappingVolumes
   }
 
+  /** Whether a change that had timed out was committed after {@link tidyUp}, which must then run again. */
+  get hasLateChange(): boolean {
+    if (!this.#hasTidiedUp || !this.#hasChangedMembers) return false
+    const members = findLeader(this.#world)?.status?.members ?? []
+    return [...members].some(([id, address]) => this.#world.hosts.get(id)?.address !== address)
+  }
+
   step(): void {
     const { hosts, history } = this.#world
-    if (this.#hasTidiedUp) this.#followLateMoves()
     for (const stray of this.#strays) {
       stray.step()
       if ((stray.process?.monitor.leader ?? stray.id) !== stray.id)
@@ -64,6 +70,7 @@ export class Operator {
     if (this.#isSwappingVolumes) return
     if (action.kind === 'wrong volume') return this.#hasChangedMembers || this.#swapVolumes(action)
     this.#hasChangedMembers = true
+    this.#hasTidiedUp = false
     if (action.kind === 'add') return this.#add(via, action)
     const host = this.#world.hosts.get(action.id)
     if (host === undefined) return
@@ -73,6 +80,7 @@ export class Operator {
 
   /** Corrects the mistakes and finishes the changes that timed out, until every host is a voter. */
   async tidyUp(): Promise<void> {
+    this.#hasTidiedUp = false
     this.stopStrays()
     while (this.#hasChangedMembers) {
       await this.#world.timeline.sleep(4)
@@ -82,15 +90,6 @@ export class Operator {
       if (isCurrent && status && (await this.#reconcile(leader, status))) break
     }
     this.#hasTidiedUp = true
-  }
-
-  /** An address change that timed out can still commit later, and the host must then move as well. */
-  #followLateMoves(): void {
-    for (const id of this.#moved) {
-      const [host, address] = [this.#world.hosts.get(id), movedAddressOf(id)]
-      const listed = findLeader(this.#world)?.status?.members.get(id)
-      if (listed === address && host?.address !== address) host?.moveTo(address)
-    }
   }
 
   async #reconcile(leader: Host, { members, learners }: MemberStatus): Promise<boolean> {

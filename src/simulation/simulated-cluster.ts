@@ -45,6 +45,7 @@ export class SimulatedCluster {
     await timeline.advance()
     for (const host of hosts.values()) host.step()
     this.operator.step()
+    if (this.operator.hasLateChange) this.clients.spawn(this.operator.tidyUp())
     report.messages += network.step()
     for (let turn = 0; turn < schedule.turnsPerStep; turn++) await setImmediate()
 

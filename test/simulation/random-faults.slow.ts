@@ -16,6 +16,7 @@ engineTest('a seed takes the same course every time', async () => {
   expect(await runSimulationScript(['--seed=1000', '--seeds=3', '--twice'])).toContain('failures: 0,')
 })
 
-engineTest('an address change that commits after its timeout is not a violation', async () => {
-  expect(await runSimulationScript(['--seed=1543', '--seeds=1'])).toContain('failures: 0,')
+engineTest('a membership change that commits after its timeout is not a violation', async () => {
+  for (const seed of [1543, 4722])
+    expect(await runSimulationScript([`--seed=${seed}`, '--seeds=1'])).toContain('failures: 0,')
 })

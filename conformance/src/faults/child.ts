@@ -27,6 +27,8 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill'> {
 export type ChildMessage =
   | Event
   | { readonly kind: 'finished'; readonly hits: readonly number[] }
+  /** The history has ended, and the store is about to be closed. */
+  | { readonly kind: 'closing' }
   /** The store threw while opening, executing a call or being read. */
   | { readonly kind: 'threw'; readonly name: string; readonly message: string }
 
@@ -114,6 +116,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   const script = drawScript(subject, (at) => {
     if (at === crashAt && !hasThrown) kill()
     const step = steps[at - from]
+    if (step === undefined) send({ kind: 'closing' })
     return step && recorded(step)
   })
   const { hits } = await run.execute(script)

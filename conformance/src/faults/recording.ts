@@ -53,6 +53,8 @@ export interface StoreSyscall {
   readonly ordinal: number
   /** Whether another thread reached the same ordinal earlier, and would take the fault first. */
   readonly isShadowed: boolean
+  /** Like `ordinal`, but among the calls on this path only. It selects a shadowed call. */
+  readonly pathOrdinal: number
   /** Whether the call leaves the files unchanged. */
   readonly isPassive: boolean
   /** For a write, the file offset of its middle. */
@@ -100,6 +102,7 @@ export class Recording {
   readonly #ordinals = new Map<string, number>()
   readonly #previousChanges = new Map<number, string>()
   #at: number
+  #isClosing = false
   #coversPowerLoss: boolean
 
   /** @throws {IncompleteError} If no fault is injected and the trace does not explain the store's files. */
@@ -161,7 +164,8 @@ export class Recording {
       const call = reader.parse(line)
       const message = call && this.#onSyscall(call)
       if (message === undefined || message.kind === 'threw') continue
-      if (message.kind !== 'finished') this.#onEvent(message)
+      if (message.kind === 'closing') this.#startClosing()
+      else if (message.kind !== 'finished') this.#onEvent(message)
       // strace counts calls from the start of a process, so one that injects faults cannot be reused.
       else if (faults === undefined) return process.release()
       else process.kill()
@@ -169,6 +173,13 @@ export class Recording {
     const { cause, description } = await process.exited
     if (faults === undefined || cause !== 'kill')
       this.#onEvent({ kind: 'unusable', text: `the process ${description}` })
+  }
+
+  /** A faulted run ends in a crash, so it cannot reach the calls of the final close. */
+  #startClosing(): void {
+    this.#isClosing = true
+    this.recorder.phase = 'reopen'
+    this.recorder.mark('call', 'close')
   }
 
   /** Returns the child's message, if the call carries one. See `child.ts`. */
@@ -200,9 +211,11 @@ export class Recording {
     const syscall = {
       ...{ name, path, phase, isPassive, at: this.#at, ...this.#count(call) },
       site: `${phase.replace('reopen', 'recovery')}: ${name} ${pathPattern(path)} ${context}`,
+      pathOrdinal: this.#count({ name: `${name} ${path}`, thread }).ordinal,
       middle: written && replayer.lastWriteEnd - Math.floor(written / 2),
     }
-    if (effect !== 'read' || !this.#adapter.ignoresReadErrors) this.syscalls.push(syscall)
+    if (!this.#isClosing && (effect !== 'read' || !this.#adapter.ignoresReadErrors))
+      this.syscalls.push(syscall)
     const isKilled = result.startsWith('?') && name === this.#tampering?.killsAt
     const isShort =
       effect === 'write' &&
@@ -218,7 +231,10 @@ export class Recording {
     this.#onEvent({ kind: 'faulted', text })
   }
 
-  #count({ name, thread }: TracedCall): Pick<StoreSyscall, 'ordinal' | 'isShadowed'> {
+  #count({
+    name,
+    thread,
+  }: Pick<TracedCall, 'name' | 'thread'>): Pick<StoreSyscall, 'ordinal' | 'isShadowed'> {
     const ordinal = (this.#ordinals.get(`${name} ${thread}`) ?? 0) + 1
     const highest = this.#ordinals.get(name) ?? 0
     this.#ordinals.set(`${name} ${thread}`, ordinal).set(name, Math.max(highest, ordinal))

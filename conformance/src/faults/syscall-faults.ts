@@ -42,6 +42,7 @@ interface Injection {
 }
 
 const stepsAfterFault = 4
+const attemptsPerSite = 3
 
 /** One pool thread makes Node's asynchronous calls countable, because strace counts per thread. */
 const oneThread = ['-E', 'UV_THREADPOOL_SIZE=1']
@@ -68,13 +69,14 @@ const listInjections = (baseline: Recording, faultsFor: FaultsFor): Injection[] 
     .filter(({ fault, call }) => fault !== 'short write' || call.at >= baseline.scenario.from)
 
 const isFiltered = ({ fault, call }: Injection): boolean =>
-  fault !== 'short write' && isCommonSyscall(call.name)
+  fault !== 'short write' && (isCommonSyscall(call.name) || call.isShadowed)
 
 function tamperingFor({ point: injection, seed }: Sample<Injection>): Tampering {
   const { fault, call, baseline } = injection
   const { steps, from } = baseline.scenario
-  const paths = [...new Set(baseline.syscalls.map(({ path }) => path))]
-  const action = `inject=${call.name}:${fault === 'SIGKILL' ? 'signal' : 'error'}=${fault}:when=${call.ordinal}`
+  const paths = call.isShadowed ? [call.path] : [...new Set(baseline.syscalls.map(({ path }) => path))]
+  const ordinal = call.isShadowed ? call.pathOrdinal : call.ordinal
+  const action = `inject=${call.name}:${fault === 'SIGKILL' ? 'signal' : 'error'}=${fault}:when=${ordinal}`
   return {
     strace: (root) => [
       ...oneThread,
@@ -101,11 +103,12 @@ async function* checkAftermath(
   hit: StoreSyscall,
 ): AsyncGenerator<Verdict> {
   const { violation } = run.oracle
-  const { fault, baseline } = injection
+  const { fault, baseline, call } = injection
   const operation = fault === 'short write' ? fault : `failed ${syscallEffects.get(hit.name)}`
   const text =
     fault === 'SIGKILL' ? undefined : `a ${operation} of ${pathPattern(hit.path)} during ${hit.phase}`
-  const isReliable = !run.blindSpot && !(isFiltered(injection) && baseline.hasPathlessSync)
+  const isReliable =
+    !run.blindSpot && !(isFiltered(injection) && (baseline.hasPathlessSync || call.isShadowed))
   const end = run.recorder.addPoint('end', false, isReliable ? undefined : run.files)
   if (violation !== undefined)
     return yield {
@@ -215,37 +218,39 @@ function pickOccurrence(members: readonly Injection[], draw: Source): Injection 
   return shuffle(members, draw).sort((a, b) => cost(a) - cost(b))[0] as Injection
 }
 
+/** Injects `min` faults, and then up to `max` in all, as long as a site has not been hit. */
 async function* injectAtSites(
   injections: readonly Injection[],
-  count: number,
+  { min, max }: { readonly min: number; readonly max: number },
   faultsFor: FaultsFor,
   draw: Source,
 ): AsyncGenerator<Trial> {
-  const groups = shuffle([...groupBy(injections, ({ site }) => site)], draw).sort(
-    ([, a], [, b]) => a.length - b.length,
-  )
-  const sites = new Map(
-    groups.map(([name, members]) => [name, { members, cost: rank(members[0] as Injection), hits: 0 }]),
-  )
-  let injected = 0
+  const sites = shuffle([...groupBy(injections, ({ site }) => site)], draw)
+    .sort(([, a], [, b]) => a.length - b.length)
+    .map(([name, members]) => ({ name, members, cost: rank(members[0] as Injection), hits: 0, misses: 0 }))
+  if (sites.length === 0) throw new IncompleteError('the store made no system calls in its directory')
   // A fault misses if the store's threads divide their calls differently from the baseline.
-  for (let runs = 0; injected < count; runs++) {
-    const [site] = [...sites.values()].sort((a, b) => a.cost - b.cost)
-    if (site === undefined) throw new IncompleteError('the store made no system calls in its directory')
-    if (runs >= 3 * count + 10)
+  for (let [runs, injected] = [0, 0]; injected < Math.max(min, max); runs++) {
+    const [site] = sites
+      .filter(({ hits, misses }) => injected < min || (hits === 0 && misses < attemptsPerSite))
+      .sort((a, b) => a.cost - b.cost)
+    if (site === undefined) break
+    if (injected < min && runs >= 3 * min + 10)
       throw new IncompleteError(
-        `only ${injected} of ${count} faults hit the store, because its threads or file names vary between runs`,
+        `only ${injected} of ${min} faults hit the store, because its threads or file names vary between runs`,
       )
     const point = pickOccurrence(site.members, draw)
     const trial = await inject({ point, seed: draw(2 ** 16) }, faultsFor)
-    const reached = sites.get(`${point.fault} ${trial.hit?.site}`)
-    if (reached !== site) site.cost += 2.5
+    const reached = sites.find(({ name }) => name === `${point.fault} ${trial.hit?.site}`)
+    if (reached !== site) Object.assign(site, { cost: site.cost + 2.5, misses: site.misses + 1 })
     if (reached !== undefined) Object.assign(reached, { cost: reached.cost + 5, hits: reached.hits + 1 })
     if (trial.hit !== undefined) injected += 1
     yield trial
   }
-  const reached = [...sites.values()].filter(({ hits }) => hits > 0).length
-  yield { ...emptyTrial, counts: { 'sites found': sites.size, 'sites hit': reached } }
+  const missed = sites.filter(({ hits }) => hits === 0).map(({ name }) => name.replace(/ \S+$/, ''))
+  const counts = { 'sites found': sites.length, 'sites hit': sites.length - missed.length }
+  const warning = `no fault reached ${missed.length} of ${sites.length} sites, such as "${missed[0]}"`
+  yield { ...emptyTrial, counts, ...(max > 0 && missed.length > 0 && { warning }) }
 }
 
 const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor): FaultMode => ({
@@ -263,7 +268,12 @@ const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor):
       if (trial.violation === undefined) injections.push(listInjections(baseline, faultsFor))
       else yield trial
     }
-    yield* injectAtSites(injections.flat(), Math.ceil(faultsPerTest * effort), faultsFor, draw)
+    yield* injectAtSites(
+      injections.flat(),
+      { min: Math.ceil(faultsPerTest * effort), max: effort < 1 ? 0 : 5 * faultsPerTest * effort },
+      faultsFor,
+      draw,
+    )
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)

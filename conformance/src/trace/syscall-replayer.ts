@@ -138,7 +138,11 @@ export class SyscallReplayer {
       const mapped = this.#mappingAt(call.args[0])?.node
       return [...this.#disk.paths()].find(({ node }) => node === mapped)?.path
     }
-    return this.#locate(this.#pathArguments(call)[0] ?? parseDescriptorPath(call.args[0]) ?? '')?.path
+    const path = this.#pathArguments(call)[0] ?? parseDescriptorPath(call.args[0]) ?? ''
+    const inner = path.startsWith(`${this.#root}/`) ? path.slice(this.#root.length + 1) : undefined
+    if (inner?.split('/').some((name) => this.#volatileFiles.includes(name))) return undefined
+    // A trace that is filtered by path may not show the creation of the parent directory.
+    return this.#locate(path)?.path ?? inner
   }
 
   #withInFlightWrites(): DiskState {

@@ -4,7 +4,6 @@ import type { RaftOperation, StoreObserver } from '../base/index.ts'
 import {
   FormatVersionError,
   InvalidArgumentError,
-  type LogId,
   messageOf,
   PurgeRefusedError,
   raftEngineSites,
@@ -68,7 +67,7 @@ export class RaftCore<T> {
     this.#engineLog = new EngineLog(log, { failpoints, observer, sites: raftEngineSites })
     this.#codec = codec ?? (bytesCodec as Codec<unknown> as Codec<T>)
     this.#assertRaftLog()
-    this.#migrateTermIndex()
+    this.#assertTermIndex()
   }
 
   /** Current state. Throws `LogClosedError` or `PoisonedError` if the log store is closed or poisoned. */
@@ -242,24 +241,11 @@ export class RaftCore<T> {
     )
   }
 
-  /** Builds the term index of a log written by version 0.1, which stored terms only in the entries. */
-  #migrateTermIndex(): void {
+  #assertTermIndex(): void {
     const { boundary, terms } = this.#readLogMetadata()
-    if (terms.length > 0 || this.log.nextIndex <= boundary.index + 1) return
-    const found: LogId[] = []
-    for (const { index, value } of this.log.entries()) {
-      const term = decodeEntryHeader(value)?.term
-      if (term === undefined)
-        throw this.#engineLog.reportCorruption({ index }, `entry ${index} is not a valid Raft entry`)
-      if (found.at(-1)?.term !== term) found.push({ index, term })
-    }
-    this.log.defer([
-      {
-        kind: 'setMeta',
-        key: raftMetaKeys.logMetadata,
-        value: encodeRaftLogMetadata({ boundary, terms: found }),
-      },
-    ])
+    const index = boundary.index + 1
+    if (terms.length === 0 && index < this.log.nextIndex)
+      throw this.#engineLog.reportCorruption({ index }, `the term index does not cover entry ${index}`)
   }
 }
 

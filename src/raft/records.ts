@@ -25,12 +25,11 @@ export function encodeRaftLogMetadata({ boundary, terms }: RaftLogMetadata): Uin
   return encodeNumbers(...[boundary, ...terms].flatMap(({ index, term }) => [index, term]))
 }
 
-/** Returns `undefined` if the record is malformed. `terms` is empty in records written by version 0.1. */
+/** Returns `undefined` if the record is malformed. */
 export function decodeRaftLogMetadata(bytes: Uint8Array): RaftLogMetadata | undefined {
   const [index, term, ...rest] = decodeNumbers(bytes)
   if (index === undefined || term === undefined) return undefined
   const boundary = { index, term }
-  if (rest.length === 1 && rest[0] === 0) return { boundary, terms: [] }
   const terms = rest.flatMap((from, position) =>
     position % 2 === 0 ? [{ index: from, term: rest[position + 1] ?? 0 }] : [],
   )

@@ -82,13 +82,7 @@ describe('log metadata encoding', () => {
     },
   )
 
-  test('decodes the version 0.1 format, which has no term index', () => {
-    const bytes = Buffer.concat([encodeRaftLogMetadata({ boundary, terms: [] }), Buffer.alloc(8)])
-    expect(decodeRaftLogMetadata(bytes)).toEqual({ boundary, terms: [] })
-    expect(decodeRaftLogMetadata(bytes.fill(1, 23))).toBeUndefined()
-  })
-
-  test.each([0, 8, 23, 25])('rejects a record of %i bytes', (length) => {
+  test.each([0, 8, 23, 24, 25])('rejects a record of %i bytes', (length) => {
     expect(decodeRaftLogMetadata(new Uint8Array(length))).toBeUndefined()
   })
 

@@ -145,17 +145,14 @@ test.each<[string, HardState]>([
   expect(node.hardState.load()).toEqual({ currentTerm: 3, votedFor: 1, commit: 2 })
 })
 
-test('scans a version 0.1 log only once to build its term index', () => {
+test('reports corruption if a log has entries but no term index', () => {
   const store = new MemoryLog()
   const entries = [1, 1, 4].map((term) => encodeEntry({ term, kind: 'command' }, new Uint8Array(1)))
   store.commit([
     { kind: 'compact', index: 1 },
     { kind: 'replaceSuffix', from: 1, entries },
   ])
-  expect(new RaftLog(store).lastLogId).toEqual({ index: 3, term: 4 })
-  store.get = () => expect.fail('unexpected entry read')
-  store.entries = () => expect.fail('unexpected log scan')
-  expect(new RaftLog(store).term(2)).toBe(1)
+  expect(() => new RaftLog(store)).toThrow(CorruptionError)
 })
 
 test('reports corruption if an entry disagrees with the term index', () => {

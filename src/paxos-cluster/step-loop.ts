@@ -162,17 +162,16 @@ export class StepLoop implements TransportReceiver {
 
   #receive(from: number, packet: Packet): void {
     const { members, removed } = this.#deps.roster()
+    const isKnown = members.has(from) || removed.includes(from)
+    if (isKnown && !verifyPeerStore(this.#deps.storage, from, packet.storageId)) {
+      const detail = 'its store has changed, so it has lost its promises and must be replaced'
+      this.#reject(from, new MalformedMessageError(from, detail))
+      return
+    }
+    // An unknown peer may have joined in a configuration that this member missed.
     this.#snapshots.observe(from, packet.configurationId)
-    if (!members.has(from) && !removed.includes(from)) return
-    if (!verifyPeerStore(this.#deps.storage, from, packet.storageId))
-      this.#reject(
-        from,
-        new MalformedMessageError(
-          from,
-          'its store has changed, so it has lost its promises and must be replaced',
-        ),
-      )
-    else if (packet.kind === 'snapshotRequest') void this.#snapshots.send(from, !members.has(from))
+    if (!isKnown) return
+    if (packet.kind === 'snapshotRequest') void this.#snapshots.send(from, !members.has(from))
     else if (members.has(from)) this.#configuration?.receive(from, packet)
     // Only a running engine has an epoch, so this peer has not learned of its removal.
     else if (packet.senderEpoch > 0) this.#hold(from, { kind: 'status' })

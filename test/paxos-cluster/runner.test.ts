@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { expect, onTestFinished } from 'vitest'
 import {
   MalformedMessageError,
@@ -187,6 +188,23 @@ test('a member that returns with an empty store does not count toward a quorum',
     id: 1,
     error: { code: 'HOLDFAST_MALFORMED_MESSAGE' },
   })
+})
+
+test('installs no snapshot from a member that runs on the store of another cluster', async () => {
+  const other = new SimulatedPaxosCluster(2)
+  const [{ runner }] = [await other.start(2), await other.start(3)]
+  await other.settle(runner.propose('first'))
+  await other.settle(runner.change({ add }))
+  await other.close()
+  const { cluster, one, propose } = await started()
+  await propose(1, 'second')
+  cluster.crash(2)
+  cluster.disks.set(2, other.disks.get(2) ?? assert.fail('member 2 has a disk'))
+  await cluster.start(2)
+  for (let tick = 0; tick < 40; tick++) await cluster.tick()
+  expect(one.events).toContainEqual(expect.objectContaining({ kind: 'message-rejected', id: 2 }))
+  expect(one.runner.status.configurationId).toBe(1)
+  expect(await propose(1, 'third')).toBe(3)
 })
 
 test('restarts the engine after a write that had no effect', async () => {

@@ -27,18 +27,24 @@ const operationKinds = [
 ] as const
 
 /** Must match `Field` in `storage.rs`. */
-const fields: readonly ((storage: Storage) => number | undefined)[] = [
-  (storage) => storage.log.nextIndex,
-  (storage) => storage.getDecidedIdx(),
-  (storage) => storage.getCompactedIdx(),
+const fields: readonly ((storage: Storage, baseIndex: number) => number | undefined)[] = [
+  (storage, baseIndex) => storage.log.nextIndex - baseIndex,
+  (storage, baseIndex) => storage.getDecidedIdx() - baseIndex,
+  (storage, baseIndex) => Math.max(storage.getCompactedIdx() - baseIndex, 0),
   (storage) => storage.getPromise()?.n,
   (storage) => storage.getPromise()?.pid,
   (storage) => storage.getAcceptedRound()?.n,
   (storage) => storage.getAcceptedRound()?.pid,
 ]
 
-/** WebAssembly passes 32-bit integers as signed, so indexes are converted with `>>> 0`. */
-export function storageImports(storage: Storage, configId: number, memory: EngineMemory): object {
+/** WebAssembly passes 32-bit integers as signed, so they are converted with `>>> 0`. */
+export function storageImports(
+  storage: Storage,
+  configId: number,
+  baseIndex: number,
+  memory: EngineMemory,
+): object {
+  const toIndex = (value: number): number => baseIndex + (value >>> 0)
   const values: Uint8Array[] = []
   const staged: Operation[] = []
   const reply = (bytes: Uint8Array | undefined): boolean => {
@@ -48,19 +54,19 @@ export function storageImports(storage: Storage, configId: number, memory: Engin
   const toOperation = (code: number, value: number, pid: number, entries: Uint8Array[]): Operation => {
     const kind = operationKinds[code] ?? assert.fail(`unknown storage operation ${code}`)
     if (kind === 'appendEntries') return { kind, entries }
-    if (kind === 'appendOnPrefix') return { kind, from: value, entries }
-    if (kind === 'trim') return { kind, upTo: value }
+    if (kind === 'appendOnPrefix') return { kind, from: toIndex(value), entries }
+    if (kind === 'trim') return { kind, upTo: toIndex(value) }
     if (kind === 'setStopsign') return { kind, stopsign: entries[0] && stopSignCodec.decode(entries[0]) }
-    if (kind === 'setDecidedIdx' || kind === 'setCompactedIdx') return { kind, index: value }
-    return { kind, ballot: { configId, n: value, priority: 0, pid } }
+    if (kind === 'setDecidedIdx' || kind === 'setCompactedIdx') return { kind, index: toIndex(value) }
+    return { kind, ballot: { configId, n: value >>> 0, priority: 0, pid } }
   }
   return {
     stage_bytes: (address: number, length: number) => values.push(memory.copy(address, length)),
     stage: (code: number, value: number, pid: number) =>
-      staged.push(toOperation(code, value >>> 0, pid, values.splice(0))),
+      staged.push(toOperation(code, value, pid, values.splice(0))),
     write_staged: () => write(storage, staged.splice(0)),
-    read_number: (field: number) => fields[field]?.(storage) ?? 0,
-    read_entry: (index: number) => reply(storage.getEntries(index >>> 0, (index >>> 0) + 1)[0]),
+    read_number: (field: number) => fields[field]?.(storage, baseIndex) ?? 0,
+    read_entry: (index: number) => reply(storage.getEntries(toIndex(index), toIndex(index) + 1)[0]),
     read_stop_sign() {
       const stopSign = storage.getStopsign()
       return reply(stopSign && stopSignCodec.encode(stopSign))

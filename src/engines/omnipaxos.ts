@@ -12,6 +12,11 @@ export interface OmniPaxosOptions {
   readonly nodes: readonly number[]
   readonly storage: PaxosStorage<Uint8Array>
   /**
+   * The storage index from which the engine counts, because its own indexes have only 32 bits. It must be the
+   * same on every node, and not above any node's decided index.
+   */
+  readonly baseIndex: number
+  /**
    * Receives a message, to be sent once all earlier writes are durable. Except for heartbeats, messages must
    * arrive in order and exactly once, or else both nodes must call {@link OmniPaxos.sessionChanged}.
    */
@@ -60,7 +65,7 @@ export async function loadOmniPaxos(): Promise<StartOmniPaxos> {
 }
 
 function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniPaxos {
-  const { id, configurationId, nodes, storage, send } = options
+  const { id, configurationId, nodes, storage, baseIndex, send } = options
   // Pids are positions in `nodes`, because OmniPaxos never trims if any pid below the highest is unused.
   const pidOf = (node: number): number => nodes.indexOf(node) + 1
   const view = (address: number, length: number) => new Uint8Array(wasm.memory.buffer, address >>> 0, length)
@@ -69,7 +74,7 @@ function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniP
     setInput: (bytes) => view(wasm.reserve(bytes.length), bytes.length).set(bytes),
   }
   const host = {
-    ...storageImports(storage, configurationId, memory),
+    ...storageImports(storage, configurationId, baseIndex, memory),
     send: (pid: number, isHeartbeat: number, address: number, length: number) =>
       send(nodes[pid - 1] ?? 0, memory.copy(address, length), isHeartbeat === 1),
     panicked(address: number, length: number) {
@@ -89,6 +94,6 @@ function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniP
     receive: (from, message) => withInput(message).receive(pidOf(from)) === 1,
     append: (entry) => withInput(entry).append() === 1,
     reconfigure: (stopSign) => withInput(stopSignCodec.encode(stopSign)).reconfigure() === 1,
-    trim: (index) => void wasm.trim(index),
+    trim: (index) => void wasm.trim(Math.max(index - baseIndex, 0)),
   }
 }

@@ -7,11 +7,13 @@ import type { Replica } from '../replica/index.ts'
 import { SessionLink } from './link.ts'
 import { MalformedMessageError, type Packet, type PacketInit } from './packet.ts'
 import { changeRoster, type Roster, rosterChangeCodec, sortedIds } from './roster.ts'
-import { storedPromise } from './store.ts'
+import { storedPromise, storedStart } from './store.ts'
 
 /** Each such period without a leader adds the initial length to a heartbeat round. */
 const backoffTicks = 20
 const maxBackoffs = 5
+/** Half the range of the engine's indexes, which restart with each configuration. */
+const maxEntries = 2 ** 31
 
 export interface ConfigurationDeps {
   readonly id: number
@@ -38,6 +40,7 @@ export class Configuration {
   coveredIndex = 0
   readonly #deps: ConfigurationDeps
   readonly #id: number
+  readonly #baseIndex: number
   /** Hash of the member IDs. Founders that disagree on them would not have intersecting quorums. */
   readonly #fingerprint: number
   readonly #peers = new Map<number, PeerState>()
@@ -49,12 +52,15 @@ export class Configuration {
   #term = 0
   #leaderlessTicks = 0
   #skippedTicks = 0
+  #isRenewing = false
 
   constructor(deps: ConfigurationDeps) {
     const { id, storage } = deps
     const nodes = sortedIds(deps.roster)
     this.#deps = deps
     this.#id = storedPromise(storage).configId
+    // Include the previous stop sign, because the engine cannot trim to its index 0.
+    this.#baseIndex = Math.max(storedStart(storage).index - 1, 0)
     this.#fingerprint = createHash('sha256').update(nodes.join()).digest().readUIntLE(0, 6)
     for (const peer of nodes)
       if (peer !== id)
@@ -70,7 +76,14 @@ export class Configuration {
       if (isHeartbeat) link?.transmit({ kind: 'heartbeat', payload })
       else link?.send('paxos', payload)
     }
-    this.#engine = deps.startEngine({ id, configurationId: this.#id, nodes, storage, send })
+    this.#engine = deps.startEngine({
+      id,
+      configurationId: this.#id,
+      nodes,
+      storage,
+      baseIndex: this.#baseIndex,
+      send,
+    })
   }
 
   get leader(): number | undefined {
@@ -124,6 +137,8 @@ export class Configuration {
     const trimmed = Math.min(this.#trimmedIndex, ...this.#followers.map(([, peer]) => peer.trimmedIndex))
     if (this.#leader === this.#deps.id && index > trimmed) this.#engine.trim(index)
     this.#trimmedIndex = this.#deps.storage.getCompactedIdx()
+    if (this.#leader === this.#deps.id && this.#decidedIndex - this.#baseIndex >= maxEntries)
+      void this.#renew()
   }
 
   /** Ends a step: reports the leader and the decided index to the replica, and submits its proposals. */
@@ -153,6 +168,14 @@ export class Configuration {
     if (++this.#skippedTicks <= this.#leaderlessTicks / backoffTicks) return
     this.#skippedTicks = 0
     this.#engine.tick()
+  }
+
+  /** Proposes a stop sign that keeps the members. If that fails, a later tick retries it. */
+  async #renew(): Promise<void> {
+    if (this.#isRenewing) return
+    this.#isRenewing = true
+    await Promise.allSettled([this.#deps.replica.proposeMembership(rosterChangeCodec.encode({}))])
+    this.#isRenewing = false
   }
 
   #createLink(peer: number): SessionLink {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { expect, onTestFinished } from 'vitest'
+import { bytesCodec } from '../../src/codec/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
 import {
   MalformedMessageError,
   MemberClosedError,
@@ -7,7 +9,11 @@ import {
   NoQuorumError,
 } from '../../src/paxos-cluster/index.ts'
 import { decodePacket, encodePacket, type Packet } from '../../src/paxos-cluster/packet.ts'
+import { reduceRoster } from '../../src/paxos-cluster/roster.ts'
 import { storedPromise } from '../../src/paxos-cluster/store.ts'
+import { ControlState, decodeControlRecord } from '../../src/replica/control-state.ts'
+import { paxosLog } from '../../src/replica/index.ts'
+import { writeChunk } from '../../src/snapshots/index.ts'
 import { paxosTest as test } from '../engines/engine-test.ts'
 import { SimulatedPaxosCluster } from './simulated-cluster.ts'
 
@@ -136,6 +142,34 @@ test('decides a stop sign that every member accepted before a power failure', as
   await expect(cluster.settle(three.runner.change({ remove: 3 }))).rejects.toThrow('unknown')
   expect(await propose(1, 'second')).toBe(2)
   expect([...cluster.get(1).runner.status.members.keys()]).toEqual([1, 2])
+})
+
+test('continues past index 2^32, which does not fit the engine', async () => {
+  const { cluster, propose } = await started()
+  const index = 2 ** 32 - 10
+  for (const { id, runner, storage } of [...cluster.running.values()]) {
+    await cluster.settle(runner.snapshot())
+    const record = decodeControlRecord(storage.snapshots.list()[0]?.control ?? new Uint8Array(), 'log')
+    cluster.crash(id)
+    using stored = PaxosStorage.open('/node', { fileSystem: cluster.disks.get(id), entryCodec: bytesCodec })
+    const control = new ControlState(
+      { ...record, name: 'log', initialMembership: undefined, reduceMembership: reduceRoster },
+      record,
+    )
+    control.skipTo({ ...record.position, index })
+    const writer = stored.snapshots.create({ index, term: 0, control: control.encode() })
+    await writeChunk(writer, Buffer.from('["first"]'))
+    await writer.finish()
+    paxosLog(stored).install({ index, term: 0 })
+  }
+  for (const id of [1, 2]) await cluster.start(id)
+  for (let revision = 2; revision < 15; revision++) expect(await propose(1, `${revision}`)).toBe(revision)
+  await cluster.start(3)
+  expect(await propose(3, 'large'.padEnd(5000))).toBe(15)
+  await cluster.until(() =>
+    [...cluster.running.values()].every(({ storage }) => storage.log.firstIndex > 2 ** 32),
+  )
+  expect(cluster.get(3).runner.status.configurationId).toBe(2)
 })
 
 test('an on-disk machine restarts and joins although its deadline has passed', async () => {

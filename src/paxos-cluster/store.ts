@@ -30,7 +30,8 @@ export interface ConfigurationStart {
 }
 
 const formatVersion = 1
-const ownerKey = 'paxos.member'
+/** `holdfast restore` deletes this record, so that no member runs on a store that lacks later promises. */
+export const ownerKey = 'paxos.member'
 const ownerCodec = createCborCodec<OwnerRecord>()
 const startsKey = 'paxos.configurations'
 const startsCodec = createCborCodec<ConfigurationStart[]>()
@@ -44,7 +45,7 @@ export function claimPaxosStore(storage: Storage, owner: Owner): OwnerRecord {
   const { log } = storage
   const bytes = log.getMeta(ownerKey)
   if (bytes === undefined && (log.nextIndex > 0 || storage.getPromise()))
-    throw new IdentityMismatchError(describe(owner), 'another program')
+    throw new IdentityMismatchError(describe(owner), 'another program, or was restored from a backup')
   const stored = bytes ? ownerCodec.decode(bytes) : { ...owner, formatVersion, starts: 0 }
   if (stored.formatVersion !== formatVersion)
     throw new FormatVersionError(log.name, stored.formatVersion, formatVersion, 'the member record')

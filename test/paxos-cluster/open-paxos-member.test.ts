@@ -4,6 +4,9 @@ import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished } from 'vitest'
+import { createBackup, restoreBackup } from '../../src/cli/copy-stores.ts'
+import { bytesCodec } from '../../src/codec/index.ts'
+import { Path } from '../../src/files/index.ts'
 import { InvalidArgumentError, LogLockedError, LogNotFoundError } from '../../src/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
@@ -14,6 +17,7 @@ import {
   type PaxosMemberOptions,
 } from '../../src/paxos-cluster/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
+import { paxosLog, Replica } from '../../src/replica/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { paxosTest as test } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -75,6 +79,23 @@ test('rejects a missing, locked or foreign store, and leaves it unlocked', async
   paxos.appendEntry('foreign')
   paxos.close()
   await expect(open(2)).rejects.toThrow('another program')
+})
+
+test('rejects a store restored from a backup, whose state a replica can still read', async () => {
+  const { directory, open } = counters()
+  const [one] = await Promise.all([open(1), open(2)])
+  await one.propose(5)
+  await one.close()
+  await createBackup(new Path(directory(1)), new Path(directory(8)))
+  await restoreBackup(new Path(directory(8)), new Path(directory(9)))
+  await expect(open(1, { directory: directory(9) })).rejects.toThrow('restored from a backup')
+  const storage = PaxosStorage.open(directory(9), { entryCodec: bytesCodec })
+  onTestFinished(() => storage.close())
+  const applied: unknown[] = []
+  const machine = { apply: (command: unknown) => applied.push(command), save: () => [], async load() {} }
+  const replica = await Replica.open({ log: paxosLog(storage), snapshots: storage.snapshots, machine })
+  await replica.close()
+  expect(applied).toEqual([5])
 })
 
 test('rejects invalid options', async () => {

@@ -6,6 +6,7 @@ import { createCborCodec } from '../../codec/index.ts'
 import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
+import { paxosOwnerKey } from '../../paxos-cluster/internal.ts'
 import type { LogId, LogTermView } from '../../raft/index.ts'
 import {
   committedIndex,
@@ -208,7 +209,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       stopSign: () => storage.getStopsign(),
       snapshotBytes: () => view.getMeta(paxosKeys.snapshot)?.length,
     },
-    cut({ from, to, base = noLogId, minCommitted = base.index }) {
+    cut({ from, to, base = noLogId, minCommitted = base.index, newClusterAfterTerm }) {
       const compactedIndex = Math.max(view.compactedIndex, base.index)
       const end = Math.max(to, compactedIndex)
       const meta = new Map<string, Uint8Array | undefined>()
@@ -216,6 +217,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
         meta.set(paxosKeys.decidedIdx, encodeNumber(Math.min(Math.max(decidedIndex, minCommitted), end)))
       // A stop sign follows the last entry, so remove it if that entry is removed.
       if (end < view.nextIndex) meta.set(paxosKeys.stopsign, undefined)
+      if (newClusterAfterTerm !== undefined) meta.set(paxosOwnerKey, undefined)
       return { from, to, compactedIndex, meta }
     },
   }

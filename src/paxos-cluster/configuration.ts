@@ -216,10 +216,9 @@ export class Configuration {
   }
 
   #admit(entry: Uint8Array): boolean {
-    const { replica, roster } = this.#deps
-    return replica.admit(entry, (data, change) => {
+    return this.#deps.replica.admit(entry, (data, change) => {
       if (change === undefined) return this.#engine.append(data)
-      const next = changeRoster(roster, rosterChangeCodec.decode(change))
+      const next = this.#rosterAfter(change)
       // Every replica will reject an invalid change, so it needs no stop sign.
       if (typeof next === 'string') return this.#engine.append(data)
       const nextConfig = { configurationId: this.#id + 1, nodes: sortedIds(next) }
@@ -227,12 +226,25 @@ export class Configuration {
     })
   }
 
+  #rosterAfter(change: Uint8Array): Roster | string {
+    const { roster, storage } = this.#deps
+    try {
+      return changeRoster(roster, rosterChangeCodec.decode(change))
+    } catch (cause) {
+      throw new CorruptionError({ log: storage.log.name }, 'a proposed membership change is invalid', {
+        cause,
+      })
+    }
+  }
+
   #admitForwarded(from: number, entry: Uint8Array): void {
     try {
       this.#admit(entry)
     } catch (cause) {
       if (!(cause instanceof CorruptionError || cause instanceof FormatVersionError)) throw cause
-      this.#deps.onMalformed(new MalformedMessageError(from, 'it is not a valid proposal', { cause }))
+      this.#deps.onMalformed(
+        new MalformedMessageError(from, 'it is not a valid proposal or membership change', { cause }),
+      )
     }
   }
 }

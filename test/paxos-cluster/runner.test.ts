@@ -12,6 +12,7 @@ import { decodePacket, encodePacket, type Packet } from '../../src/paxos-cluster
 import { reduceRoster } from '../../src/paxos-cluster/roster.ts'
 import { storedPromise } from '../../src/paxos-cluster/store.ts'
 import { ControlState, decodeControlRecord } from '../../src/replica/control-state.ts'
+import { decodeEnvelope, encodeEnvelope } from '../../src/replica/envelope.ts'
 import { paxosLog } from '../../src/replica/index.ts'
 import { writeChunk } from '../../src/snapshots/index.ts'
 import { paxosTest as test } from '../engines/engine-test.ts'
@@ -191,10 +192,16 @@ test('a candidate that crashed before announcing its ballot rejoins', async () =
   expect(await propose(1, 'second')).toBe(2)
 })
 
+function toInvalidChange(entry: Uint8Array): Uint8Array {
+  const proposals = [{ key: undefined, payload: Uint8Array.of(0xff) }]
+  return encodeEnvelope({ ...decodeEnvelope(entry, 'log'), isConfig: true, proposals })
+}
+
 test.for<[string, (packet: Packet) => Uint8Array]>([
   ['header', (packet) => encodePacket(packet).subarray(0, 20)],
   ['OmniPaxos message', (packet) => encodePacket({ ...packet, kind: 'paxos' })],
   ['proposal', (packet) => encodePacket({ ...packet, payload: packet.payload.subarray(0, -1) })],
+  ['membership change', (packet) => encodePacket({ ...packet, payload: toInvalidChange(packet.payload) })],
   ['other members', (packet) => encodePacket({ ...packet, fingerprint: 1 })],
 ])('reports and survives a malformed message: %s', async ([detail, corrupt]) => {
   const { one, three, propose } = await started()

@@ -71,6 +71,7 @@ export class PaxosRunner<C, R> {
       onMembership: ({ bytes, index }) => {
         this.#roster = rosterCodec.decode(bytes)
         transport.setMembers(this.#roster.members, index)
+        if (this.#state === 'removed') replica.rejectProposals(new MemberRemovedError(id))
         this.#emit({ kind: 'membership', members: Object.fromEntries(this.#roster.members) })
       },
     })
@@ -97,7 +98,8 @@ export class PaxosRunner<C, R> {
       await this.#deps.replica.barrier(options.signal)
       return await this.#deps.replica.read(0, read)
     } catch (error) {
-      throw this.#stopError ?? error
+      this.#assertServing()
+      throw error
     }
   }
 

@@ -243,6 +243,12 @@ export class Replica<C, R> {
     this.#proposals.send(send, this.applied.index)
   }
 
+  /** Fails all pending proposals and barriers with `cause`, for example after this member's removal. */
+  rejectProposals(cause: unknown): void {
+    this.#assertOpen()
+    this.#proposals.rejectAll(cause)
+  }
+
   /**
    * Stamps `entry` in place with the leader's time and passes it to `append`, unless it is a retransmission.
    *

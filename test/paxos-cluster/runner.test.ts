@@ -113,6 +113,19 @@ test('a proposal behind a stop sign moves to the next configuration, unless its 
   expect(one.runner.status.configurationId).toBe(2)
 })
 
+test('requests behind the stop sign that removes their member fail without a timeout', async () => {
+  const { cluster, one, three } = await started()
+  const changed = three.runner.change({ remove: 1 })
+  await cluster.until(() => three.storage.getStopsign())
+  const requests = Promise.allSettled([one.runner.propose('second'), one.runner.read(() => 0)])
+  const removed = expect.any(MemberRemovedError)
+  expect(await cluster.settle(requests)).toMatchObject([
+    { reason: { code: 'HOLDFAST_OUTCOME_UNKNOWN', cause: removed } },
+    { reason: removed },
+  ])
+  await changed
+})
+
 test('a member that joins late starts at the stop sign, because a lagging peer may need later entries', async () => {
   const { cluster, two, three, propose } = await started()
   await cluster.settle(two.runner.change({ add }))

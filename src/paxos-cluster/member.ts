@@ -94,7 +94,8 @@ export interface PaxosMember<C, R> extends AsyncDisposable {
   /**
    * Each change is one stop sign, and resolves once that is decided. A new member counts toward the quorum
    * size at once. Repeating a completed change has no effect. Besides the errors of `read` and `propose`,
-   * they throw `InvalidArgumentError` for an unknown or used ID, or if fewer than two members would remain.
+   * they throw `InvalidArgumentError` for an unknown or used ID, for another member's address, or if fewer
+   * than two members would remain.
    */
   readonly members: {
     /** Adds a member, which counts toward the quorum size at once. */

@@ -4,12 +4,13 @@ import {
   checkPositive,
   formatValue,
   InvalidArgumentError,
+  LogNotFoundError,
   messageOf,
   reportOpenFailure,
 } from '../base/index.ts'
 import { bytesCodec } from '../codec/index.ts'
 import { loadOmniPaxos } from '../engines/index.ts'
-import { PaxosStorage } from '../paxos/index.ts'
+import { type OpenPaxosStorageOptions, PaxosStorage } from '../paxos/index.ts'
 import {
   type Machine,
   paxosLog,
@@ -23,7 +24,7 @@ import {
 } from '../replica/index.ts'
 import { type Transport, tcpTransport } from '../transport/index.ts'
 import type { PaxosMember, PaxosMemberEvent, PaxosMemberOptions } from './member.ts'
-import { changeRoster, type Roster, reduceRoster, rosterCodec, sortedIds } from './roster.ts'
+import { checkRosterChange, type Roster, reduceRoster, rosterCodec, sortedIds } from './roster.ts'
 import { PaxosRunner, type RunnerDeps } from './runner.ts'
 import { claimPaxosStore, storedStart } from './store.ts'
 
@@ -57,16 +58,18 @@ export async function openPaxosMember<C, R>(options: PaxosMemberOptions<C, R>): 
   const { cluster = 'cluster', electionTimeoutMs = 1000, transport = tcpTransport() } = options
   const { onEvent = warnOfErrors(), onFailed = (error) => process.emitWarning(error as Error) } = options
   checkPositive('electionTimeoutMs', electionTimeoutMs)
+  checkOption('electionTimeoutMs', electionTimeoutMs, electionTimeoutMs < 2 ** 31, 'less than 2^31')
+  checkOption('onEvent', onEvent, typeof onEvent === 'function', 'a function')
+  checkOption('onFailed', onFailed, typeof onFailed === 'function', 'a function')
   const founders = checkFounders(options, transport)
   const machine = toStateMachine(options.machine)
   const { observer, failpoints } = resolveReplicaTuning(options)
   const name = `${cluster}-${options.id}`
-  const storage = PaxosStorage.open(options.directory, {
+  const storage = openStorage(options.directory, {
     name,
     observer,
     failpoints,
     allowUnlocked: options.allowUnlocked,
-    entryCodec: bytesCodec,
   })
   let timer: NodeJS.Timeout | undefined
   const runner = await startPaxosRunner({
@@ -128,6 +131,19 @@ export async function startPaxosRunner<C, R>(settings: RunnerSettings<C, R>): Pr
   }
 }
 
+function openStorage(
+  directory: string,
+  options: OpenPaxosStorageOptions<Uint8Array, unknown> & { readonly name: string },
+): PaxosStorage<Uint8Array> {
+  try {
+    return PaxosStorage.open(directory, { ...options, entryCodec: bytesCodec })
+  } catch (error) {
+    if (!(error instanceof LogNotFoundError)) throw error
+    // The store's advice names its own option, which members do not accept.
+    throw new LogNotFoundError(options.name, error.message.replace(' or `create: true`', ''))
+  }
+}
+
 function toMember<C, R>(runner: PaxosRunner<C, R>, transport: Transport): PaxosMember<C, R> {
   const newcomer = (id: number, address: string) => ({
     id: checkId(id),
@@ -160,10 +176,21 @@ function checkFounders<C, R>(
   const entries = Object.entries(members).map(
     ([key, value]) => [checkId(Number(key)), checkAddress(value, transport)] as const,
   )
-  const roster = changeRoster({ members: new Map(entries), removed: [] }, {})
+  const roster = checkRosterChange({ members: new Map(entries), removed: [] }, {})
   if (typeof roster === 'string') throw new InvalidArgumentError('members', `Invalid members: ${roster}`)
-  if (!roster.members.has(checkId(id))) checkAddress(address, transport)
+  const listed = roster.members.get(checkId(id))
+  if (listed === undefined) checkAddress(address, transport)
+  else if (address !== undefined && address !== listed)
+    throw new InvalidArgumentError(
+      'address',
+      `Invalid address ${formatValue(address)}: member ${id} is at ${listed}. Replace the member to move it`,
+    )
   return roster
+}
+
+function checkOption(name: string, value: unknown, isValid: boolean, expected: string): void {
+  if (!isValid)
+    throw new InvalidArgumentError(name, `Invalid ${name}: expected ${expected}, got ${formatValue(value)}`)
 }
 
 function checkId(id: number): number {

@@ -35,6 +35,22 @@ export function changeRoster(roster: Roster, { remove, add }: RosterChange): Ros
   return { members, removed: remove === undefined ? roster.removed : [...roster.removed, remove] }
 }
 
+/**
+ * Like {@link changeRoster}, but also rejects a shared address. Replicas must not apply this rule, because
+ * they would diverge if their `members` options spell an address differently.
+ */
+export function checkRosterChange(roster: Roster, change: RosterChange): Roster | string {
+  const next = changeRoster(roster, change)
+  if (typeof next === 'string') return next
+  const owners = new Map<string, number>()
+  for (const [id, address] of next.members) {
+    if (owners.has(address))
+      return `members ${owners.get(address)} and ${id} have the same address ${address}`
+    owners.set(address, id)
+  }
+  return next
+}
+
 export function reduceRoster(current: Uint8Array | undefined, change: Uint8Array): Uint8Array | undefined {
   const next = current && changeRoster(rosterCodec.decode(current), rosterChangeCodec.decode(change))
   return typeof next === 'object' ? rosterCodec.encode(next) : undefined

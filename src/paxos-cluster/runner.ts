@@ -9,7 +9,13 @@ import {
 } from '../base/index.ts'
 import { LeaderTasks, NotCommittedError, type ProposeOptions, type Replica } from '../replica/index.ts'
 import type { PaxosMemberEvent, PaxosMemberOptions, PaxosMemberStatus } from './member.ts'
-import { changeRoster, type Roster, type RosterChange, rosterChangeCodec, rosterCodec } from './roster.ts'
+import {
+  checkRosterChange,
+  type Roster,
+  type RosterChange,
+  rosterChangeCodec,
+  rosterCodec,
+} from './roster.ts'
 import { StepLoop, type StepLoopDeps } from './step-loop.ts'
 
 export interface RunnerDeps<C, R>
@@ -114,7 +120,7 @@ export class PaxosRunner<C, R> {
       (add === undefined || this.#roster.members.get(add.id) === add.address) &&
       (remove === undefined || this.#roster.removed.includes(remove))
     // Validate inside a linearizable read, because this member's roster may be stale.
-    const next = await this.read(() => changeRoster(this.#roster, change))
+    const next = await this.read(() => checkRosterChange(this.#roster, change))
     if (isDone()) return
     if (typeof next === 'string') throw new InvalidArgumentError('id', `Cannot change the members: ${next}`)
     // The result is lost if this member learns of the change from a snapshot, so consult the roster instead.

@@ -69,6 +69,7 @@ test('rejects the store of another member, cluster or configuration, and loses n
 test('rejects a missing, locked or foreign store, and leaves it unlocked', async () => {
   const { directory, open } = counters()
   await expect(open(1, { directory: directory(4) })).rejects.toThrow(LogNotFoundError)
+  await expect(open(1, { directory: directory(4) })).rejects.not.toThrow('create: true')
   const raft = RaftStorage.open(directory(1))
   await expect(open(1)).rejects.toThrow(LogLockedError)
   raft.saveSync({ hardState: { currentTerm: 1, votedFor: 'a' } })
@@ -104,7 +105,12 @@ test('rejects invalid options', async () => {
     { id: 0 },
     { id: 4 },
     { members: { 1: 'a:1' } },
+    { members: { 1: 'a:1', 2: 'a:1' } },
+    { address: 'moved:1' },
     { electionTimeoutMs: 0 },
+    { electionTimeoutMs: 2 ** 40 },
+    { onEvent: 1 as never },
+    { onFailed: 1 as never },
     { id: 1, typo: 1 },
   ])
     await expect(open(1, options)).rejects.toThrow(InvalidArgumentError)

@@ -138,6 +138,15 @@ test('a member that joins late starts at the stop sign, because a lagging peer m
   await cluster.until(() => three.storage.log.firstIndex > applied)
 })
 
+test('a new member may take the address of the member that it replaces, but of no other', async () => {
+  const { cluster, two } = await started()
+  cluster.crash(1)
+  const replace = (address: string) =>
+    cluster.settle(two.runner.change({ remove: 1, add: { id: 9, address } }))
+  await expect(replace('3')).rejects.toThrow('members 3 and 9 have the same address')
+  await replace('1')
+})
+
 test('a member that was removed while it was down learns of its removal', async () => {
   const { cluster, two, propose } = await started()
   cluster.crash(1)

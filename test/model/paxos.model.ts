@@ -104,6 +104,8 @@ class Scenario {
       link: 6,
       write: 1,
       replace: 3,
+      add: 1,
+      remove: 1,
     })
     const others = random.shuffled([...disks.keys()].filter((other) => other !== id))
     if (fault === 'heal') network.heal()
@@ -120,11 +122,12 @@ class Scenario {
         `paxos.${random.pick(['append_entries', 'set_promise', 'set_decided_idx', 'write_atomically'])}`,
         '1*return(ENOSPC)',
       )
-    if (fault !== 'replace') return
+    if (fault !== 'replace' && fault !== 'add' && fault !== 'remove') return
     const added = Math.max(...disks.keys()) + 1
+    const add = { id: added, address: `${added}` }
     const remove = random.pick([id, ...runner.status.members.keys()])
-    this.#watch(runner.change({ remove, add: { id: added, address: `${added}` } }))
-    await this.#start(added)
+    this.#watch(runner.change({ replace: { add, remove }, add: { add }, remove: { remove } }[fault]))
+    if (fault !== 'remove') await this.#start(added)
   }
 
   /** The remaining members must elect a leader, even with a slow network or slow disks. */
@@ -132,7 +135,7 @@ class Scenario {
     const cluster = this.#cluster
     if (cluster.random.chance(0.5)) cluster.slowDownFlushes(cluster.random.integer(1, 25))
     else cluster.network.inject({ kind: 'delay', delaySteps: cluster.random.integer(0, 10) })
-    if (cluster.leader) this.#crash(cluster.leader.id)
+    if (cluster.leader && cluster.leader.runner.status.members.size > 2) this.#crash(cluster.leader.id)
     await cluster.until(() => cluster.leader?.runner.status.state === 'ready')
   }
 

@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 
 const port = Number(process.env.PORT ?? 8100)
+const dataDirectory = process.env.DATA ?? join(import.meta.dirname, 'data')
 
-export const dataDirectory = process.env.DATA ?? join(import.meta.dirname, 'data')
 export const founders = [1, 2, 3]
 
 /** Returns the directory and ports of a member with an ID from 1 to 9. */

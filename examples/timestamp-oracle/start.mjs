@@ -3,11 +3,11 @@ import { fork } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { PaxosStorage } from 'holdfast/paxos'
-import { dataDirectory, founders, settingsOf } from './settings.mjs'
+import { founders, settingsOf } from './settings.mjs'
 
 // Create stores only on the first start, because a member that lost its disk must not return with an empty
 // one.
-if (!existsSync(dataDirectory))
+if (!founders.some((id) => existsSync(settingsOf(id).directory)))
   for (const id of founders) PaxosStorage.open(settingsOf(id).directory, { create: true }).close()
 
 for (const id of founders) {

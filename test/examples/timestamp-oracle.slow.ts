@@ -26,7 +26,7 @@ async function freeBasePort(): Promise<number> {
 }
 
 async function deploy() {
-  const [port, data] = [await freeBasePort(), join(temporaryDirectory(), 'data')]
+  const [port, data] = [await freeBasePort(), temporaryDirectory()]
   const crashes: string[] = []
   const output: string[] = []
   onTestFailed(() => void process.stderr.write(output.slice(-60).join('')))

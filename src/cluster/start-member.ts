@@ -13,7 +13,7 @@ export interface MemberSettings<C, R> extends MemberDeps {
   readonly machine: Machine<C, R>
   /** Initial membership. A member that is not listed waits until the cluster adds it. */
   readonly members: ReadonlyMap<number, string>
-  /** Advertised address. Default: the one in the membership. */
+  /** Advertised address. Default: the one in the stored membership, or else in `members`. */
   readonly address: string | undefined
   /** Engine factory. Default: {@link startEtcdRaft}. */
   readonly startEngine?: typeof startEtcdRaft | undefined
@@ -78,10 +78,9 @@ async function startOnReplica<C, R>(
     },
   })
   const member: RunningMember<C, R> = new RunningMember(settings, { identity, engine, replica, membership })
-  await transport.start(
-    { cluster, id, address: settings.address ?? membership.members.get(id), listen },
-    member,
-  )
+  // A founder that has applied its own removal must stay reachable, because its vote may still be needed.
+  const address = settings.address ?? membership.members.get(id) ?? members.get(id)
+  await transport.start({ cluster, id, address, listen }, member)
   member.start()
   return member
 }

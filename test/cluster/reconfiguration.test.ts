@@ -56,6 +56,26 @@ engineTest("a leader's removal of itself survives a power failure of both member
   expect(await cluster.write(follower.id)).toBe(1)
 })
 
+engineTest(
+  'a founder that has applied its removal still votes after a restart, until dismissed',
+  async () => {
+    const cluster = new TestCluster([1, 2], { address: undefined })
+    for (const id of [1, 2]) await cluster.add(id)
+    const [leader, removed] = await cluster.ready()
+    const index = leader.storage.log.lastIndex + 1
+    void caught(leader.member.change({ kind: 'remove', id: removed.id }))
+    while (leader.storage.log.lastIndex < index) await cluster.step(false)
+    // The leader announces the commit, but loses power before it has stored it.
+    leader.disk.onCall = ({ syscall }) => (syscall === 'write' ? { kind: 'hang' } : undefined)
+    await cluster.while(() => removed.member.status.members.has(removed.id))
+    for (const node of [leader, removed]) node.crash()
+    for (const node of [leader, removed]) await node.start()
+    expect(leader.member.status.members.size).toBe(2)
+    expect(await cluster.write(leader.id)).toBe(1)
+    await cluster.while(() => removed.member.status.state !== 'removed')
+  },
+)
+
 engineTest('a member that was removed while it was down finds out and stops', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
   const [leader, removed] = await cluster.ready()

@@ -5,7 +5,12 @@
  * member receives messages only from the peers that it has dialed, at the addresses in its membership. A
  * peer outside the membership is a guest, which is dialed while it stays connected.
  */
-import type { Transport, TransportMember, TransportReceiver } from '../transport/index.ts'
+import {
+  isMoveListed,
+  type Transport,
+  type TransportMember,
+  type TransportReceiver,
+} from '../transport/index.ts'
 
 /** The services of the network to its transports. */
 export interface Wires {
@@ -48,6 +53,7 @@ export class MemoryTransport implements Transport {
   }
 
   setMembers(members: ReadonlyMap<number, string>, index: number): void {
+    if (isMoveListed(this.self, this.#members, members)) this.#unsubscribe()
     this.#members = members
     for (const [id, address] of members) if (id !== this.self.id) this.#addresses.set(id, address)
     this.#membershipIndex = index
@@ -120,6 +126,14 @@ export class MemoryTransport implements Transport {
       this.#receiver.connected?.(id)
       // The peer may only now have learned this member's address.
       this.#wires.wake()
+    }
+  }
+
+  /** Closes the connections that this member has opened, so that {@link reconnect} dials again. */
+  #unsubscribe(): void {
+    for (const id of this.#addresses.keys()) {
+      const peer = this.#listenerOf(id)
+      if (peer && peer.#subscribers.get(this.self.id) === this) peer.#subscribers.delete(this.self.id)
     }
   }
 

@@ -20,7 +20,7 @@ import { Listener } from './listener.ts'
 import { Peer } from './peer.ts'
 import { type IncomingConnection, receiveData, sendData } from './snapshot-transfer.ts'
 import { checkTlsIdentity, type TlsIdentity } from './tls-identity.ts'
-import type { Transport, TransportMember, TransportReceiver } from './transport.ts'
+import { isMoveListed, type Transport, type TransportMember, type TransportReceiver } from './transport.ts'
 import { Warnings } from './warnings.ts'
 
 /** Options of {@link tcpTransport}. */
@@ -105,10 +105,11 @@ class SocketTransport implements TcpTransport {
 
   setMembers(members: ReadonlyMap<number, string>, index: number): void {
     if (this.#isClosed) return
+    const hasMoved = isMoveListed(this.#self, this.#members, members)
     this.#members = members
     this.#membershipIndex = index
     for (const [id, peer] of this.#peers)
-      if (members.has(id) ? members.get(id) !== peer.address : !peer.outbox.isConnected)
+      if (hasMoved || (members.has(id) ? members.get(id) !== peer.address : !peer.outbox.isConnected))
         this.#remove(id, peer)
     for (const [id, address] of members)
       if (id !== this.#self.id && !this.#peers.has(id)) this.#add(id, address)

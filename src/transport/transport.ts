@@ -61,3 +61,16 @@ export interface TransportReceiver {
   /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>
 }
+
+/**
+ * Returns whether `next` is the first membership to list `self` at the address to which it has moved. The
+ * transport must then repeat its handshakes, because a peer that has missed the change still dials the old
+ * address, and may have no other member from which to learn the new one.
+ */
+export function isMoveListed(
+  { id, address }: TransportMember,
+  previous: ReadonlyMap<number, string>,
+  next: ReadonlyMap<number, string>,
+): boolean {
+  return (previous.get(id) ?? address) !== address && next.get(id) === address
+}

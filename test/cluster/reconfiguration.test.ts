@@ -76,6 +76,21 @@ engineTest(
   },
 )
 
+engineTest('a moved member and a follower that missed the commit of the move form a quorum', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [leader, moved, behind] = await cluster.ready()
+  moved.crash()
+  await moved.start({ address: 'new' })
+  await cluster.ticks(5)
+  const index = leader.storage.log.lastIndex + 1
+  const updated = leader.member.change({ kind: 'update', id: moved.id, address: 'new' })
+  while (behind.storage.log.lastIndex < index) await cluster.step(false)
+  cluster.network.inject({ kind: 'drop', from: leader.id, to: behind.id })
+  await cluster.until(updated)
+  leader.crash()
+  expect(await cluster.write(behind.id)).toBe(1)
+})
+
 engineTest('a member that was removed while it was down finds out and stops', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
   const [leader, removed] = await cluster.ready()

@@ -142,6 +142,17 @@ test('follows a peer that moved in a newer membership', async () => {
   await expectToReach(moved, stale, 1)
 })
 
+test('tells a connected peer about its new address once the membership lists it', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const address = await freeAddress()
+  const stale = await startMember({ id: 1, members, index: 3 })
+  const moved = await startMember({ id: 2, members, address, index: 3 })
+  await expectToReach(stale, moved, 2)
+  moved.transport.setMembers(new Map(members).set(2, address), 8)
+  await expectToReach(moved, stale, 1)
+})
+
 test('returns to the listed address after a member of another cluster has claimed the id', async () => {
   recordedWarnings()
   const all = await addresses(3)

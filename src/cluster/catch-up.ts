@@ -10,7 +10,7 @@ const transferRetryMs = 500
 export class CatchUp {
   readonly #context: MemberContext
   readonly #peers: Peers
-  /** Index of the last snapshot sent to each follower. */
+  /** Index of the last snapshot sent to each follower that has not caught up since. */
   readonly #sentIndexes = new Map<number, number>()
   /** The purges requested within the last `maxRetainedLogBytes` of log, oldest first. */
   readonly #purges: { readonly index: number; readonly logBytes: number }[] = []
@@ -43,15 +43,23 @@ export class CatchUp {
     return applied >= Math.max(membership.index, this.#samples?.[0] ?? this.#leaderApplied() ?? 0)
   }
 
-  /** Lowers a purge index to keep the entries that reachable followers need, up to the retention limit. */
+  /**
+   * Lowers a purge index to keep the entries that followers need, up to the retention limit. A follower
+   * counts if it is reachable or is catching up from a snapshot, because loading one can block its event loop
+   * for longer than the failure detector waits.
+   */
   limitPurge(index: number, logBytes: number): number {
     const { engine, storage, maxRetainedLogBytes } = this.#context
     const purges = this.#purges
     purges.push({ index, logBytes })
     const overdue = purges.findLast((purge) => logBytes - purge.logBytes >= maxRetainedLogBytes)
     const floor = Math.max(storage.log.purgeBoundary.index, overdue?.index ?? 0)
-    const needed = [...engine.progress()]
-      .filter(([id]) => this.#peers.isReachable(id))
+    const progress = engine.progress()
+    for (const [id, sentIndex] of this.#sentIndexes)
+      if ((progress.get(id) ?? Number.POSITIVE_INFINITY) >= Math.max(index, sentIndex))
+        this.#sentIndexes.delete(id)
+    const needed = [...progress]
+      .filter(([id]) => this.#peers.isReachable(id) || this.#sentIndexes.has(id))
       .map(([id, matchIndex]) => Math.max(matchIndex, this.#sentIndexes.get(id) ?? 0))
     const limit = Math.min(index, ...needed.filter((neededAfter) => neededAfter >= floor))
     purges.splice(0, purges.findLastIndex((purge) => purge.index <= limit) + 1)

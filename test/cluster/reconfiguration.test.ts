@@ -146,6 +146,36 @@ engineTest.each([
   }
 })
 
+engineTest('keeps the log for a learner that goes silent while it loads its snapshot', async () => {
+  const cluster = await TestCluster.start(1)
+  const { storage } = cluster.node(1)
+  await cluster.add(2)
+  const machine = cluster.machine(2)
+  // To its peers, a `load` that blocks the event loop looks like a partition.
+  const load = vi.spyOn(machine, 'load').mockImplementationOnce((data) => {
+    cluster.network.isolate(2)
+    return machine.load(data)
+  })
+  const fill = async (): Promise<void> => {
+    await cluster.while(() => cluster.member(1).status.unreachable.length === 0)
+    for (let count = 0; count < 40; count++) await cluster.write(1, 'x'.repeat(1000))
+  }
+  const added = cluster.member(1).change({ kind: 'add', id: 2, address: '2' }, { timeoutMs: 100_000 })
+  await cluster.while(() => load.mock.calls.length === 0)
+  await fill()
+  cluster.network.heal()
+  await cluster.until(added)
+  expect(cluster.node(2).count('snapshot-installed')).toBe(1)
+
+  // Once it has caught up, an absent member no longer holds the log back.
+  await cluster.add(3)
+  await cluster.change(1, { kind: 'add', id: 3, address: '3' })
+  cluster.node(2).crash()
+  const { applied } = cluster.member(1).status
+  await fill()
+  expect(storage.log.purgeBoundary.index).toBeGreaterThan(applied)
+})
+
 engineTest('replaces a corrupt snapshot after one failed transfer', async () => {
   const cluster = await TestCluster.start(1)
   const { member, disk, storage, events } = cluster.node(1)

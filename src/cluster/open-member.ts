@@ -17,6 +17,7 @@ import type { MemberStatus } from './member-status.ts'
 import {
   checkMemberAddress,
   checkMemberId,
+  invalidOption,
   type MemberTuning,
   memberTuningNames,
   resolveMemberLimits,
@@ -25,6 +26,9 @@ import {
 import type { RunningMember } from './running-member.ts'
 import { startMember } from './start-member.ts'
 import type { CallOptions } from './waits.ts'
+
+/** The name must fit in a handshake. */
+const maxClusterNameLength = 255
 
 /** Options of {@link openMember}. */
 export interface MemberOptions<C, R> extends MemberTuning {
@@ -156,6 +160,9 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   const members = checkMembers(options, transport)
   // Validate the remaining options before a store is created.
   resolveMemberLimits(options)
+  if (typeof cluster !== 'string' || cluster === '' || cluster.length > maxClusterNameLength)
+    throw invalidOption('cluster', `a string of 1 to ${maxClusterNameLength} characters`, cluster)
+  if (typeof onFailed !== 'function') throw invalidOption('onFailed', 'a function', onFailed)
   const name = `${cluster}-${id}`
   const storage = openStorage(options, name)
   const stopped = new AbortController()
@@ -247,6 +254,8 @@ function checkMembers<C, R>(
 ): ReadonlyMap<number, string> {
   checkMemberId(id)
   checkObject('members', members, 'addresses by member id')
+  // A Map, such as `status.members`, would be read as an empty list.
+  if (members instanceof Map) throw invalidOption('members', 'a plain object', members)
   const addresses = new Map(
     Object.entries(members).map(([key, value]) => [
       checkMemberId(Number(key)),

@@ -62,4 +62,8 @@ engineTest('rejects invalid options', async () => {
   expect(await openError({ id: 0 })).toMatch(/Invalid member id 0: expected a positive integer/)
   expect(await openError({ id: 2 })).toMatch(/Member 2 has no address/)
   expect(await openError({ members: { 1: '' } })).toMatch(/Invalid member address ""/)
+  for (const cluster of [5, null, '', 'x'.repeat(256)])
+    expect(await openError({ cluster })).toMatch(/Invalid cluster: expected a string/)
+  expect(await openError({ onFailed: 'exit' })).toMatch(/Invalid onFailed/)
+  expect(await openError({ members: new Map([[1, 'a:1']]), address: 'a:1' })).toMatch(/a plain object/)
 })

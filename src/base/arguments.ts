@@ -2,22 +2,24 @@
 import { inspect } from 'node:util'
 import { InvalidArgumentError } from './errors.ts'
 
+/** @param expected A description of a valid value, such as "a function". */
+export function invalidArgument(argument: string, expected: string, value: unknown): InvalidArgumentError {
+  return new InvalidArgumentError(
+    argument,
+    `Invalid ${argument}: expected ${expected}, got ${formatValue(value)}`,
+  )
+}
+
 /** @throws {InvalidArgumentError} If `value` is not a non-negative safe integer. */
 export function checkIndex(argument: string, value: unknown): asserts value is number {
   if (Number.isSafeInteger(value) && (value as number) >= 0) return
-  throw new InvalidArgumentError(
-    argument,
-    `Invalid ${argument}: expected an integer from 0 to ${Number.MAX_SAFE_INTEGER}, got ${formatValue(value)}`,
-  )
+  throw invalidArgument(argument, `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`, value)
 }
 
 /** @throws {InvalidArgumentError} If `directory` is not a non-empty string without NUL characters. */
 export function checkDirectory(directory: unknown): asserts directory is string {
   if (typeof directory === 'string' && directory !== '' && !directory.includes('\0')) return
-  throw new InvalidArgumentError(
-    'directory',
-    `Invalid directory: expected a path, got ${formatValue(directory)}`,
-  )
+  throw invalidArgument('directory', 'a path', directory)
 }
 
 /**
@@ -28,10 +30,7 @@ export function checkDirectory(directory: unknown): asserts directory is string 
  */
 export function checkObject(argument: string, value: unknown, expected: string): asserts value is object {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
-  throw new InvalidArgumentError(
-    argument,
-    `Invalid ${argument}: expected ${expected}, got ${formatValue(value)}`,
-  )
+  throw invalidArgument(argument, expected, value)
 }
 
 /**
@@ -51,10 +50,18 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
 /** @throws {InvalidArgumentError} If `value` is not a number above 0. */
 export function checkPositive(argument: string, value: unknown): asserts value is number {
   if (typeof value === 'number' && value > 0) return
-  throw new InvalidArgumentError(
-    argument,
-    `Invalid ${argument}: expected a positive number, got ${formatValue(value)}`,
-  )
+  throw invalidArgument(argument, 'a positive number', value)
+}
+
+/** @throws {InvalidArgumentError} If `value` is not a function. */
+export function checkFunction(argument: string, value: unknown): void {
+  if (typeof value !== 'function') throw invalidArgument(argument, 'a function', value)
+}
+
+/** @throws {InvalidArgumentError} If `cluster` is not a name that fits in a handshake. */
+export function checkClusterName(cluster: unknown): void {
+  if (typeof cluster === 'string' && cluster !== '' && cluster.length <= 255) return
+  throw invalidArgument('cluster', 'a string of 1 to 255 characters', cluster)
 }
 
 /**

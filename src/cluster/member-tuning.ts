@@ -1,6 +1,6 @@
 /** The options that apply to both real and simulated members. */
 
-import { checkIndex, formatValue, InvalidArgumentError } from '../base/index.ts'
+import { checkIndex, formatValue, InvalidArgumentError, invalidArgument } from '../base/index.ts'
 import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../replica/index.ts'
 import type { Transport } from '../transport/index.ts'
 import type { MemberEvent } from './events.ts'
@@ -58,7 +58,7 @@ export function resolveMemberLimits(tuning: MemberTuning): MemberLimits {
   const { timeoutMs, maxPendingBytes } = resolveReplicaTuning(tuning)
   const { electionTimeoutMs = 1000, maxRetainedLogBytes = 2 ** 30, create, blockingWrites, onEvent } = tuning
   const check = (name: keyof MemberTuning, isValid: boolean, expected: string): void => {
-    if (!isValid && tuning[name] !== undefined) throw invalidOption(name, expected, tuning[name])
+    if (!isValid && tuning[name] !== undefined) throw invalidArgument(name, expected, tuning[name])
   }
   checkIndex('electionTimeoutMs', electionTimeoutMs)
   checkIndex('maxRetainedLogBytes', maxRetainedLogBytes)
@@ -69,10 +69,6 @@ export function resolveMemberLimits(tuning: MemberTuning): MemberLimits {
   check('onEvent', typeof onEvent === 'function', 'a function')
   const electionTicks = Math.ceil(electionTimeoutMs / tickMs)
   return { timeoutMs, maxPendingBytes, electionTimeoutMs, electionTicks, maxRetainedLogBytes }
-}
-
-export function invalidOption(name: string, expected: string, value: unknown): InvalidArgumentError {
-  return new InvalidArgumentError(name, `Invalid ${name}: expected ${expected}, got ${formatValue(value)}`)
 }
 
 export function checkMemberId(id: unknown): number {

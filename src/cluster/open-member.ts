@@ -1,8 +1,11 @@
 /** Public API of `holdfast/cluster`. See `docs/cluster.md`. */
 import {
+  checkClusterName,
+  checkFunction,
   checkObject,
   checkOptions,
   InvalidArgumentError,
+  invalidArgument,
   LogNotFoundError,
   messageOf,
   reportOpenFailure,
@@ -17,7 +20,6 @@ import type { MemberStatus } from './member-status.ts'
 import {
   checkMemberAddress,
   checkMemberId,
-  invalidOption,
   type MemberTuning,
   memberTuningNames,
   resolveMemberLimits,
@@ -26,9 +28,6 @@ import {
 import type { RunningMember } from './running-member.ts'
 import { startMember } from './start-member.ts'
 import type { CallOptions } from './waits.ts'
-
-/** The name must fit in a handshake. */
-const maxClusterNameLength = 255
 
 /** Options of {@link openMember}. */
 export interface MemberOptions<C, R> extends MemberTuning {
@@ -160,9 +159,8 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   const members = checkMembers(options, transport)
   // Validate the remaining options before a store is created.
   resolveMemberLimits(options)
-  if (typeof cluster !== 'string' || cluster === '' || cluster.length > maxClusterNameLength)
-    throw invalidOption('cluster', `a string of 1 to ${maxClusterNameLength} characters`, cluster)
-  if (typeof onFailed !== 'function') throw invalidOption('onFailed', 'a function', onFailed)
+  checkClusterName(cluster)
+  checkFunction('onFailed', onFailed)
   const name = `${cluster}-${id}`
   const storage = openStorage(options, name)
   const stopped = new AbortController()
@@ -255,7 +253,7 @@ function checkMembers<C, R>(
   checkMemberId(id)
   checkObject('members', members, 'addresses by member id')
   // A Map, such as `status.members`, would be read as an empty list.
-  if (members instanceof Map) throw invalidOption('members', 'a plain object', members)
+  if (members instanceof Map) throw invalidArgument('members', 'a plain object', members)
   const addresses = new Map(
     Object.entries(members).map(([key, value]) => [
       checkMemberId(Number(key)),

@@ -1,9 +1,12 @@
 import {
+  checkClusterName,
+  checkFunction,
   checkObject,
   checkOptions,
   checkPositive,
   formatValue,
   InvalidArgumentError,
+  invalidArgument,
   LogNotFoundError,
   messageOf,
   reportOpenFailure,
@@ -58,9 +61,11 @@ export async function openPaxosMember<C, R>(options: PaxosMemberOptions<C, R>): 
   const { cluster = 'cluster', electionTimeoutMs = 1000, transport = tcpTransport() } = options
   const { onEvent = warnOfErrors(), onFailed = (error) => process.emitWarning(error as Error) } = options
   checkPositive('electionTimeoutMs', electionTimeoutMs)
-  checkOption('electionTimeoutMs', electionTimeoutMs, electionTimeoutMs < 2 ** 31, 'less than 2^31')
-  checkOption('onEvent', onEvent, typeof onEvent === 'function', 'a function')
-  checkOption('onFailed', onFailed, typeof onFailed === 'function', 'a function')
+  if (electionTimeoutMs >= 2 ** 31)
+    throw invalidArgument('electionTimeoutMs', 'less than 2^31', electionTimeoutMs)
+  checkClusterName(cluster)
+  checkFunction('onEvent', onEvent)
+  checkFunction('onFailed', onFailed)
   const founders = checkFounders(options, transport)
   const machine = toStateMachine(options.machine)
   const { observer, failpoints } = resolveReplicaTuning(options)
@@ -186,11 +191,6 @@ function checkFounders<C, R>(
       `Invalid address ${formatValue(address)}: member ${id} is at ${listed}. Replace the member to move it`,
     )
   return roster
-}
-
-function checkOption(name: string, value: unknown, isValid: boolean, expected: string): void {
-  if (!isValid)
-    throw new InvalidArgumentError(name, `Invalid ${name}: expected ${expected}, got ${formatValue(value)}`)
 }
 
 function checkId(id: number): number {

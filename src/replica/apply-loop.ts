@@ -8,7 +8,7 @@ import type { ControlState, EntryEffect } from './control-state.ts'
 import { checkBatchResults } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { assertVersionSupported, matchingSnapshots, restoreSnapshot } from './recovery.ts'
-import type { CommittedCommand, Position } from './state-machine.ts'
+import { type CommittedCommand, type Position, withMinVersion } from './state-machine.ts'
 
 const maxBatchBytes = 256 * 1024
 const sliceMs = 5
@@ -177,7 +177,10 @@ export class ApplyLoop {
       hitFailpoint('replica.apply.before')
       this.#isMutating = true
       results = await callMachine(through.index, async () =>
-        checkBatchResults(await machine.applyBatch(this.#decode(effects), through), expected),
+        checkBatchResults(
+          await machine.applyBatch(this.#decode(effects), withMinVersion(through, machine)),
+          expected,
+        ),
       )
     } catch (error) {
       if (!isRecoverable(error)) throw error

@@ -14,7 +14,7 @@ import { type ControlState, decodeControlRecord, replicaCheckpointKey } from './
 import { ReplicaClosedError, toMachineFailure } from './errors.ts'
 import type { ReplicaSettings } from './options.ts'
 import { matchingSnapshots } from './recovery.ts'
-import type { Awaitable, MachineSnapshot } from './state-machine.ts'
+import { type Awaitable, type MachineSnapshot, withMinVersion } from './state-machine.ts'
 
 /** The log metadata key of the index and cumulative log size at the last compaction. */
 export const replicaCompactionKey = 'replica.compaction'
@@ -174,10 +174,10 @@ export class Compactor {
     const { machine, hitFailpoint } = this.#settings
     hitFailpoint('replica.snapshot.before')
     const { written } = await this.#deps.exclusive(async (control) => {
-      const { position } = control
+      const position = withMinVersion(control.position, machine)
       await this.checkpoint(control)
       const image = await callMachine(position.index, () => machine.snapshot(position))
-      const written = this.#write(control, image).finally(() =>
+      const written = this.#write(control, image, position.version).finally(() =>
         callMachine(position.index, () => image.release?.()),
       )
       this.#writing = written.catch(() => undefined)
@@ -190,14 +190,14 @@ export class Compactor {
     return info
   }
 
-  async #write(control: ControlState, image: MachineSnapshot): Promise<SnapshotInfo> {
+  async #write(control: ControlState, image: MachineSnapshot, dataVersion: number): Promise<SnapshotInfo> {
     const { snapshots, log, name } = this.#settings
     const { index, term } = control.position
     const writer = snapshots.create({
       index,
       term,
       membership: control.membership?.bytes,
-      control: control.encode(),
+      control: control.encode(dataVersion),
     })
     try {
       for await (const chunk of image.data) {

@@ -36,6 +36,8 @@ export interface ControlRecord {
   readonly keys: Uint8Array
   /** Total size of all entries up to `position`, which schedules compaction across restarts. */
   readonly logBytes: number
+  /** The machine version of a snapshot's data, if it is not the one in force. See `withMinVersion`. */
+  readonly dataVersion?: number
 }
 
 /** The effect of one entry. */
@@ -137,10 +139,19 @@ export class ControlState {
     this.#position = position
   }
 
-  encode(): Uint8Array {
+  encode(dataVersion: number = this.#position.version): Uint8Array {
     const { position, membership, sessions, logBytes } = this
     const { clusterId } = this.#settings
-    const record = { clusterId, position, membership, sessions, keys: this.#keys.encode(), logBytes }
+    const keys = this.#keys.encode()
+    const record = {
+      clusterId,
+      position,
+      membership,
+      sessions,
+      keys,
+      logBytes,
+      ...(dataVersion !== position.version && { dataVersion }),
+    }
     return Buffer.concat([Uint8Array.of(recordVersion), recordCodec.encode(record)])
   }
 

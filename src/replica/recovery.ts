@@ -115,17 +115,18 @@ export async function restoreSnapshot(
   settings: ReplicaSettings,
   snapshot: ReplicaSnapshot,
 ): Promise<ControlState> {
-  const control = new ControlState(settings, decodeControlRecord(snapshot.control, settings.name))
-  assertVersionSupported(settings, control.position)
+  const record = decodeControlRecord(snapshot.control, settings.name)
+  const at = { ...record.position, version: record.dataVersion ?? record.position.version }
+  assertVersionSupported(settings, at)
   const reader = settings.snapshots.open(snapshot.id)
   const chunks = reader[Symbol.asyncIterator]()
   // Omit `return`, so that a machine that stops early does not close the stream before it is verified.
   const data = { [Symbol.asyncIterator]: () => ({ next: () => chunks.next() }) }
   try {
-    await settings.machine.restore(data, control.position)
+    await settings.machine.restore(data, at)
     for await (const _ of data);
     if (reader.errored) throw reader.errored
-    return control
+    return new ControlState(settings, record)
   } catch (error) {
     throw reader.errored ?? toMachineFailure(snapshot.index, error)
   } finally {

@@ -115,6 +115,14 @@ export interface SimpleMachine<C, R> extends MachineTraits<C> {
 export type Machine<C, R> = StateMachine<C, R> | SimpleMachine<C, R>
 
 /**
+ * Returns `position` with a version that `machine` implements. They differ only in a new cluster, where the
+ * version in force is 1 until the first proposal raises it to `minVersion`.
+ */
+export function withMinVersion(position: Position, { minVersion = 1 }: MachineTraits<unknown>): Position {
+  return position.version < minVersion ? { ...position, version: minVersion } : position
+}
+
+/**
  * Validates `machine` and converts the shorthand form to the full one.
  *
  * @throws {InvalidArgumentError} If a method is missing or a version is out of range.

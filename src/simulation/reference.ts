@@ -54,7 +54,7 @@ export function compareWithReference(application: Application, history: History)
 export function isStateFrozen(application: Application, commands: readonly unknown[]): Promise<boolean> {
   return withReference(application, async (machine) => {
     const version = machine.inner.minVersion ?? 1
-    const initial = await machine.state({ ...emptyPosition, version })
+    const initial = await machine.state(emptyPosition)
     let hasSucceeded = false
     for (const [number, command] of commands.entries()) {
       const at = { index: number + 1, term: 1, time: number + 1, revision: number + 1, version }

@@ -86,7 +86,8 @@ export class TestedMachine {
   async state(at: Position): Promise<Leaves> {
     const { observe } = this.#application
     if (observe) return toLeaves('state', await this.withClock(() => observe(this.#original)))
-    const image = await this.withClock(() => this.inner.snapshot(at))
+    const version = Math.max(at.version, this.inner.minVersion ?? 1)
+    const image = await this.withClock(() => this.inner.snapshot({ ...at, version }))
     try {
       return toLeaves('snapshot', await concatChunks(image.data))
     } finally {

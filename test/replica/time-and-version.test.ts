@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { MachineVersionError } from '../../src/replica/index.ts'
 import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
 
@@ -88,6 +88,25 @@ test('a new cluster starts at minVersion', async () => {
   const node = await openLeader(release(1, 4, 3))
   await node.run('a')
   expect(node.machine.list).toMatchObject([{ version: 3 }])
+})
+
+test('a snapshot taken before the first proposal is saved and restored at minVersion', async () => {
+  const founder = await openLeader(release(1, 3, 3))
+  const [applyBatch, snapshot] = [
+    vi.spyOn(founder.machine, 'applyBatch'),
+    vi.spyOn(founder.machine, 'snapshot'),
+  ]
+  founder.append(new Uint8Array())
+  await founder.commit()
+  await founder.replica.takeSnapshot()
+  const newer = release(1, 4, 4)
+  const restore = vi.spyOn(newer.machine, 'restore')
+  await openTestReplica({ ...newer, logDisk: founder.logDisk.crash() })
+  for (const call of [applyBatch, snapshot, restore])
+    expect(call.mock.lastCall?.at(-1)).toMatchObject({ index: 1, version: 3 })
+  await expect(openTestReplica({ ...release(1, 2), logDisk: founder.logDisk.crash() })).rejects.toThrow(
+    MachineVersionError,
+  )
 })
 
 test.for(['wall', 'uptime'] as const)(

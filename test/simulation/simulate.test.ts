@@ -156,6 +156,18 @@ engineTest('accepts errors as results, and restores the global clock', async () 
   expect(Date).toBe(real)
 })
 
+engineTest('accepts a machine that no longer implements version 1', async () => {
+  const withoutOldRules: Changes = {
+    version: 2,
+    minVersion: 2,
+    save(at) {
+      expect(at.version).toBe(2)
+      return createWords().save.call(this, at)
+    },
+  }
+  expect((await run(withoutOldRules, { seeds: 1, observe: undefined })).commands).toBeGreaterThan(0)
+})
+
 engineTest('accepts a machine that waits for real I/O', async () => {
   const compressed: Changes = {
     async *save() {

@@ -12,6 +12,7 @@ import { encodeFields, FieldReader } from '../codec/index.ts'
 import { type SnapshotInfo, writeChunk } from '../snapshots/index.ts'
 import { type ControlState, decodeControlRecord, replicaCheckpointKey } from './control-state.ts'
 import { ReplicaClosedError, toMachineFailure } from './errors.ts'
+import { checkSnapshotData } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { matchingSnapshots } from './recovery.ts'
 import { type Awaitable, type MachineSnapshot, withMinVersion } from './state-machine.ts'
@@ -178,7 +179,7 @@ export class Compactor {
       await this.checkpoint(control)
       const image = await callMachine(position.index, () => machine.snapshot(position))
       const written = this.#write(control, image, position.version).finally(() =>
-        callMachine(position.index, () => image.release?.()),
+        callMachine(position.index, () => image?.release?.()),
       )
       this.#writing = written.catch(() => undefined)
       if (image?.blocksApply) await this.#writing
@@ -200,7 +201,7 @@ export class Compactor {
       control: control.encode(dataVersion),
     })
     try {
-      for await (const chunk of image.data) {
+      for await (const chunk of checkSnapshotData(image)) {
         if (this.#isStopped) throw new ReplicaClosedError(name)
         if (!(chunk instanceof Uint8Array))
           throw new TypeError('snapshot data must consist of Uint8Array chunks')

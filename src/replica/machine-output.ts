@@ -1,7 +1,7 @@
 /** Validates the values that a state machine returns. */
 import { formatValue, isThenable } from '../base/index.ts'
 import { toMachineFailure } from './errors.ts'
-import type { StateMachine } from './state-machine.ts'
+import type { MachineSnapshot, StateMachine } from './state-machine.ts'
 
 /** Returns the output of `applyBatch`, or throws `TypeError` unless it holds `count` finished results. */
 export function checkBatchResults(results: readonly unknown[], count: number): readonly unknown[] {
@@ -10,6 +10,16 @@ export function checkBatchResults(results: readonly unknown[], count: number): r
   if (results.some(isThenable))
     throw new TypeError('applyBatch must await each result, but it returned an array with a promise')
   return results
+}
+
+/** Returns the data of the output of `snapshot`, or throws `TypeError` unless it is iterable. */
+export function checkSnapshotData(image: MachineSnapshot): MachineSnapshot['data'] {
+  const data = Object(image?.data)
+  if (Symbol.iterator in data || Symbol.asyncIterator in data) return data
+  throw new TypeError(
+    'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
+      `but the data is ${formatValue(image?.data)}`,
+  )
 }
 
 /** @throws {MachineFailedError} If `nextDeadline` throws or returns something other than a time. */

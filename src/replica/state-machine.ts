@@ -106,7 +106,7 @@ export interface SimpleMachine<C, R> extends MachineTraits<C> {
    * Encodes the entire state. An array is written in the background and must not be modified afterward. Any
    * other iterable pauses applying until it ends, so it may read the live state.
    */
-  save(at: Position): Iterable<Uint8Array> | AsyncIterable<Uint8Array>
+  save(at: Position): Awaitable<MachineSnapshot['data']>
   /** Replaces the entire state with the output of `save`. Chunk boundaries are arbitrary. */
   load(data: AsyncIterable<Uint8Array>, at: Position): Awaitable<void>
 }
@@ -156,10 +156,14 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R>
     applyBatch: (commands) => applyEach(machine, commands),
     snapshot(at) {
       const data = machine.save(at)
-      return { data, blocksApply: !Array.isArray(data) }
+      return isThenable(data) ? Promise.resolve(data).then(toSnapshot) : toSnapshot(data)
     },
     restore: (data, at) => machine.load(data, at),
   }
+}
+
+function toSnapshot(data: MachineSnapshot['data']): MachineSnapshot {
+  return { data, blocksApply: !Array.isArray(data) }
 }
 
 async function applyEach<C, R>(

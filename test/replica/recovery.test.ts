@@ -175,6 +175,21 @@ test.for([
   await expect(openTestReplica({ machine: machine as never })).rejects.toThrow(message)
 })
 
+test('awaits an async save', async () => {
+  const machine = { apply() {}, save: async () => [Buffer.from('state')], load() {} }
+  const { replica, run } = await openLeader({ machine: machine as never })
+  await run('a')
+  expect(await replica.takeSnapshot()).toMatchObject({ bytes: 5 })
+  machine.save = () => Promise.reject(new Error('cannot encode'))
+  await expect(replica.takeSnapshot()).rejects.toThrow(/threw at index 1: cannot encode/)
+})
+
+test.for([undefined, [Buffer.of(1)], { data: 1 }])('explains that snapshot %# has no data', async (image) => {
+  const { replica, machine } = await populated()
+  machine.snapshot = () => image as never
+  await expect(replica.takeSnapshot()).rejects.toThrow(/snapshot must return one as \{ data \}/)
+})
+
 test('applies a Paxos log and never trims it', async () => {
   const paxos = new PaxosStorage<Uint8Array>(new MemoryLog())
   const machine = new ListMachine()

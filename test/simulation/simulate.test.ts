@@ -91,7 +91,7 @@ function createBatchedWords(changes: (simple: Words) => Partial<StateMachine<str
   const simple = createWords()
   const machine: StateMachine<string, unknown> = {
     applyBatch: (batch) => batch.map((at) => simple.apply(at.command, at)),
-    snapshot: (at) => ({ data: simple.save(at) }),
+    snapshot: async (at) => ({ data: await simple.save(at) }),
     restore: (data, at) => simple.load(data, at),
   }
   return { ...machine, ...changes(simple), simple }
@@ -102,7 +102,7 @@ engineTest('detects a snapshot that reads the live state while batches continue'
     createBatchedWords((simple) => ({
       snapshot: (at) => ({
         data: (async function* () {
-          yield* simple.save(at)
+          yield* await simple.save(at)
         })(),
       }),
     }))

@@ -30,7 +30,7 @@ export function assertConsistent(
     const reasons = unusable.map(({ id, error }) => `; snapshot ${id} cannot be used: ${error.message}`)
     const detail =
       `the state machine has applied index ${index}, the log begins after ${purgeBoundary.index}, and no local snapshot covers ` +
-      `the gap${reasons.join('')}. Install a snapshot from the leader, or rebuild this node`
+      `the gap${reasons.join('')}. Restore the missing state or snapshot, or rebuild this node`
     throw new ReplicaMismatchError('gap', name, index + 1, detail)
   }
   if (index > lastIndex) {

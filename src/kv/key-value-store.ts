@@ -1,9 +1,16 @@
 /** The API shared by both backends. A mutex serializes writes, and reads are synchronous. */
 import { createHash } from 'node:crypto'
-import { checkOptions, notify, reportOpenFailure, type StateStats, stateSites } from '../base/index.ts'
+import {
+  CorruptionError,
+  checkOptions,
+  notify,
+  reportOpenFailure,
+  type StateStats,
+  stateSites,
+} from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
 import type { MachineDisk, MachineSnapshot, StateMachine } from '../replica/index.ts'
-import type { StateBackend, StateImage, StateReader } from './backend.ts'
+import type { BackendRecovery, StateBackend, StateImage, StateReader } from './backend.ts'
 import { type BatchCommand, checkCommandList, checkPosition } from './core/check-batch.ts'
 import { type Command, checkNoTtl, createCommandCodec } from './core/command.ts'
 import type { ApplyResult } from './core/plan-batch.ts'
@@ -335,7 +342,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const { observer, create = this.#owner !== undefined } = this.#settings
     const startedAt = performance.now()
     this.#writer.hitFailpoint('state.open', 'open')
-    const recovery = await this.#backend.recover({ create, storeId: this.#owner ?? '' })
+    const recovery = await this.#recover(create)
     try {
       if (this.state === 'closed') throw this.#lifecycle.unavailableError('open')
       this.#checkOwner()
@@ -349,6 +356,17 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const event = { log: this.name, durationMs, appliedIndex: applied.index, stats: () => this.#stats() }
     notify(() => observer.onStateOpen?.({ ...event, discardedTail: recovery.discardedTail }))
     return { ...recovery, applied, durationMs }
+  }
+
+  async #recover(create: boolean): Promise<BackendRecovery> {
+    try {
+      return await this.#backend.recover({ create, storeId: this.#owner ?? '' })
+    } catch (cause) {
+      if (!(cause instanceof CorruptionError)) throw cause
+      // Name the directory, because a member's log has the same name, and files with the same names.
+      const detail = `in the state directory ${this.#backend.directory.absolute}, ${cause.detail}`
+      throw new CorruptionError(cause, detail, { cause })
+    }
   }
 
   #checkOwner(): void {

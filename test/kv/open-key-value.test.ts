@@ -1,5 +1,5 @@
 /** Runs `openKeyValue` on real files and an in-memory network. Only the wall clock is faked. */
-import { cpSync, rmSync } from 'node:fs'
+import { cpSync, rmSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
@@ -215,6 +215,17 @@ describe.each(['file', 'lmdb'] as const)('the state directory of the %s backend'
       await reopened.close()
       rmSync(state, { recursive: true })
     }
+  })
+
+  test('is named if it is corrupt, and is rebuilt once it has been removed', async () => {
+    const { open, state } = createCluster([1], { backend })
+    const kv = await open()
+    await kv.put('key', 'v')
+    await kv.close()
+    truncateSync(join(state, backend === 'file' ? 'segment-0000000001' : 'CURRENT'))
+    await expect(open()).rejects.toThrow(`is corrupt: in the state directory ${state}`)
+    rmSync(state, { recursive: true })
+    expect(await (await open()).get('key')).toMatchObject({ modRevision: 1 })
   })
 
   test('is reported as lost if the log was purged, and is not replaced by that of another node', async () => {

@@ -2,11 +2,21 @@
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { seeded } from '../../conformance/src/core/draw.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { type LogOp, type LogStore, openLog, type SetMetaOp, WriteFailedError } from '../../src/index.ts'
+import {
+  CorruptionError,
+  type LogOp,
+  type LogStore,
+  openLog,
+  type SetMetaOp,
+  WriteFailedError,
+} from '../../src/index.ts'
+import { recordHeaderBytes, salvageJournal, segmentName } from '../../src/journal/index.ts'
 import { openCorruptLog } from '../../src/log/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
+import { thrownBy } from '../thrown-by.ts'
 
 const setMeta = (key: string, bytes: number): SetMetaOp => ({
   kind: 'setMeta',
@@ -64,6 +74,44 @@ test('a read returns the latest write, regardless of earlier reads', () => {
     },
   )
   fc.assert(property, propertyParameters(150))
+})
+
+test('corruption in an old segment never brings back a replaced entry', () => {
+  const step = fc.record({ removed: fc.nat(2), added: fc.nat(2), isAtomic: fc.boolean() })
+  const property = fc.property(fc.nat(), steps(step, 12), (seed, history) => {
+    const disk = new SimulatedDisk()
+    const directory = new Path('/log', disk)
+    const model: string[] = []
+    const log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
+    for (const [at, { removed, added, isAtomic }] of history.entries()) {
+      const from = Math.max(0, model.length - removed)
+      const texts = Array.from({ length: added }, (_, entry) => `${at}.${entry}`)
+      if (!isAtomic) log.commit([{ kind: 'replaceSuffix', from, entries: [] }])
+      log.commit([{ kind: 'replaceSuffix', from, entries: texts.map((text) => Buffer.from(text)) }])
+      model.splice(from, model.length, ...texts)
+    }
+    fc.pre(model.length > 0)
+    const [{ records = [] } = {}] = salvageJournal(directory, { log: 'log', kind: 'log' })
+    // Start a new segment, because recovery verifies all of the last one.
+    log.commit([setMeta('filler', 4000)])
+    log.close()
+    const random = seeded(seed)
+    for (const { offset, body } of records) {
+      // Reads parse the start of a body before they verify it: the change length, first index and count.
+      for (const field of [0, 4, 12].map((at) => recordHeaderBytes + at).concat(random(body.length))) {
+        const corrupt = disk.kill()
+        corrupt.flipBit(`/log/${segmentName(1)}`, offset + field, random(2))
+        using reopened = openLog('/log', { fileSystem: corrupt, segmentBytes: 4096 })
+        for (const [index, text] of model.entries()) {
+          const error = thrownBy(() =>
+            expect(String(Buffer.concat(reopened.read(index, index + 1)))).toBe(text),
+          )
+          if (error !== undefined && !(error instanceof CorruptionError)) throw error
+        }
+      }
+    }
+  })
+  fc.assert(property, propertyParameters(30))
 })
 
 test('a full disk never blocks votes, trims, close or reopen', async () => {

@@ -14,6 +14,7 @@ const log = ['stores', 'the log matches'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const replica = ['replica', 'a replica recovers'] as const
 const reads = ['journal', 'a read returns'] as const
+const replaced = ['journal', 'corruption in an old segment'] as const
 const fullDisk = ['journal', 'a full disk'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
@@ -38,6 +39,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '',
   ],
   'salvage forgets replaced entries': [reads, 'log/journal/corrupt-log.ts', "'salvaged' as", "'none' as"],
+  'append after a truncation not verified': [
+    replaced,
+    'log/journal/entry-reader.ts',
+    'sparseIndex.interrupt()',
+    '{}',
+  ],
   'shared descriptor': [
     log,
     'journal/segment-file.ts',

@@ -12,6 +12,7 @@ import {
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
 import { bisectSegment } from './bisect-segment.ts'
+import { readTruncateFrom } from './change.ts'
 import { type EntryRange, LostEntriesError, lostSequence } from './entry-index.ts'
 import { uncheckedPart } from './entry-records.ts'
 import { SparseIndex } from './sparse-index.ts'
@@ -195,8 +196,11 @@ export class EntryReader {
       const isAppend = part?.change === undefined && part?.from === sparseIndex.next
       if (!isAppend && readRecordBody(segment, header) === undefined) sparseIndex.skip(hasReplaced)
       // The first record is the segment checkpoint, which has no entries.
-      else if (part !== undefined && header.offset !== segmentHeaderBytes)
+      else if (part !== undefined && header.offset !== segmentHeaderBytes) {
+        // Verify the append that follows a truncation, because a corrupt index could hide what it replaces.
+        if (part.change && readTruncateFrom(part.change) < sparseIndex.next) sparseIndex.interrupt()
         sparseIndex.add(part.from, part.count, header.offset)
+      }
       at = header.end
     }
     if (at < end) sparseIndex.skip(hasReplaced)

@@ -17,13 +17,18 @@ export class SparseIndex {
     return this.#next
   }
 
+  /** Ends the current run of entries, so that the next record counts as a discontinuity. */
+  interrupt(): void {
+    this.#next = -1
+  }
+
   /**
    * Accounts for an unreadable record.
    * @param mayReplace Whether the record may have replaced earlier entries. If so, those are dropped from the
    *   index, so that a read cannot return stale data.
    */
   skip(mayReplace: boolean): void {
-    this.#next = -1
+    this.interrupt()
     if (mayReplace) this.#entries.length = 0
   }
 

@@ -45,6 +45,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'sparseIndex.interrupt()',
     '{}',
   ],
+  'repaired segments skip new corruption': [
+    replaced,
+    'log/journal/corrupt-log.ts',
+    '!interrupted.has(range.sequence)',
+    'false',
+  ],
   'shared descriptor': [
     log,
     'journal/segment-file.ts',

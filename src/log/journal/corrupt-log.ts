@@ -78,16 +78,26 @@ export function cutLog(directory: Path, { from, to, compactedIndex, meta }: LogC
   const { ranges, sequences } = content.entries
   for (const range of ranges) for (let index = range.from; index < range.to; index++) content.entry(index)
   const sealed = new Map<number, SealedSegment>()
-  for (const { sequence, fileBytes, records } of salvageJournal(directory, { log, kind: 'log' })) {
+  const interrupted = new Set<number>()
+  for (const { sequence, fileBytes, records, gaps } of salvageJournal(directory, { log, kind: 'log' })) {
+    const needed = records.filter(({ body }) => {
+      const part = readPart(body)
+      return Math.max(part.from, from) < Math.min(part.from + part.count, to)
+    })
+    const [first, last] = [needed[0], needed.at(-1)]
+    if (!first || !last || !sequences.has(sequence)) continue
     // End each segment at its last needed record, so that later reads do not touch a bad sector after it.
-    const last = records.findLast(({ body }) => readPart(body).count > 0 && readPart(body).from < to)
-    if (last && sequences.has(sequence))
-      sealed.set(sequence, { end: last.offset + recordBytes(last.body.length), fileBytes })
+    sealed.set(sequence, { end: last.offset + recordBytes(last.body.length), fileBytes })
+    if (gaps.some((gap) => first.offset < gap.from && gap.from < last.offset)) interrupted.add(sequence)
   }
-  appendSegment(directory, {
-    kind: 'log',
-    segmentCheckpoint: { sealed, body: content.encodeCheckpoint() },
-  })
+  // Reads skip unreadable records in a salvaged segment, so later corruption could expose replaced entries.
+  const kept = ranges.map((range) =>
+    range.replacements === 'salvaged' && !interrupted.has(range.sequence)
+      ? { ...range, replacements: 'some' as const }
+      : range,
+  )
+  const body = encodeLogCheckpoint(content.cursor, content.meta, kept)
+  appendSegment(directory, { kind: 'log', segmentCheckpoint: { sealed, body } })
 }
 
 function replaySalvaged(directory: Path) {
@@ -154,7 +164,10 @@ function replaySalvaged(directory: Path) {
     ...range,
     sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
     // After the last checkpoint, `lastCertain` accounts for lost replacements.
-    replacements: range.sequence < checkpointSequence ? range.replacements : ('salvaged' as const),
+    replacements:
+      range.sequence >= checkpointSequence && range.replacements === 'some'
+        ? ('salvaged' as const)
+        : range.replacements,
   }))
   const body = encodeLogCheckpoint(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
   return { content: new LogContent(log, source, body), segments, lostCommits, lastCertain }

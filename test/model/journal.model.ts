@@ -148,7 +148,8 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
   }
   const property = fc.asyncProperty(
     fc.nat(),
-    segmentSize,
+    // By default, the first segments are smaller than the reserve files.
+    fc.option(segmentSize, { nil: undefined, freq: 3 }),
     steps(step, 50),
     async (seed, segmentBytes, history) => {
       let disk = new SimulatedDisk({ seed })

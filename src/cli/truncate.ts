@@ -3,7 +3,7 @@
 import { createInterface } from 'node:readline/promises'
 import { ReplicaMismatchError } from '../base/index.ts'
 import { OwnerLock, Path } from '../files/index.ts'
-import { identifyJournal } from '../journal/index.ts'
+import { identifyJournal, listSegments, relocateSegment, segmentName } from '../journal/index.ts'
 import { cutLog, type LogCut, openLog } from '../log/index.ts'
 import { checkStores } from './check-stores.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
@@ -66,6 +66,11 @@ export async function truncateLog(root: Path, options: TruncateOptions = {}): Pr
       planCut(capture, location.relativePath, badSectors, options),
     )
     cutLog(location.directory, cut)
+    // The log reads entire segments and recycles obsolete ones, so it would hit their bad sectors again.
+    for (const sequence of listSegments(location.directory)) {
+      const path = location.directory.join(segmentName(sequence))
+      if (badSectors.affects(path)) relocateSegment(path)
+    }
   } finally {
     lock.release()
   }

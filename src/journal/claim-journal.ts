@@ -12,6 +12,7 @@ import {
   makeDirectoryDurable,
   OwnerLock,
   type Path,
+  readFileSync,
   readLockFile,
 } from '../files/index.ts'
 import { encodeSegmentCheckpoint, listSegments, type SegmentCheckpoint } from './find-journal.ts'
@@ -129,6 +130,16 @@ export function appendSegment(
     { journalId, sequence, kind, fileBytes: defaultSegmentBytes(directory, sequence) },
     encodeSegmentCheckpoint(segmentCheckpoint),
   )
+}
+
+/**
+ * Atomically and durably replaces a segment's file with a copy, which occupies other disk blocks. The caller
+ * must hold the owner lock, and the journal must be closed.
+ */
+export function relocateSegment(path: Path): void {
+  const bytes = readFileSync(path)
+  allocateFileSync(path, bytes.length, bytes)
+  flushDirectorySync(path.parent)
 }
 
 /** Creates a segment atomically: the file is renamed into place once its content is durable. */

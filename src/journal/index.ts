@@ -3,6 +3,7 @@ export {
   appendSegment,
   assertJournalExists,
   claimJournal,
+  relocateSegment,
 } from './claim-journal.ts'
 export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 export { commitsSince, type JournalPosition } from './commits-since.ts'

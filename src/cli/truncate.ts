@@ -127,7 +127,7 @@ async function planCut(
     ...(cut.from > log.view.firstIndex
       ? [`It also purges the entries before ${cut.from}, which a state machine or snapshot covers.`]
       : []),
-    ...lost.map((loss) => `Warning: ${loss}.`),
+    ...[...log.lostCommits.map(({ detail }) => detail), ...lost].map((loss) => `Warning: ${loss}.`),
   ])
   return cut
 }

@@ -36,3 +36,22 @@ test.each([
   for (let index = compactedIndex; index < to; index++)
     expect(entry(index).equals(Buffer.concat(log.read(index, index + 1)))).toBe(true)
 })
+
+test('truncate warns that a lost commit may have replaced entries that remain', async () => {
+  const disk = new SimulatedDisk()
+  const log = openLog('/log', { fileSystem: disk, create: true })
+  log.commit([{ kind: 'append', entries: [entry(0), entry(1)] }])
+  log.commit([{ kind: 'replaceSuffix', from: 1, entries: [entry(2)] }])
+  const { usedBytes } = log.stats()
+  log.commit([{ kind: 'append', entries: [entry(3)] }])
+  log.close()
+  await disk.idle()
+  disk.flipBit('/log/segment-0000000001', usedBytes - 100)
+  let description = ''
+  await truncateLog(new Path('/log', disk), {
+    confirm: async (lines) => {
+      description = lines.join('\n')
+    },
+  })
+  expect(description).toMatch(/^Warning: .* earlier uncommitted entries may be stale\.$/m)
+})

@@ -45,13 +45,16 @@ export class LogOnDisk implements Store {
   readonly view: LogView
   readonly engine: EngineAdapter
   readonly openErrors: readonly IntegrityError[]
+  /** The regions that held commits with unknown effects. */
+  readonly lostCommits: readonly CorruptionError[]
   readonly #create: CreateLog
   readonly #salvaged: CorruptLog | undefined
 
   constructor(view: LogView, create: CreateLog, salvaged?: CorruptLog & { readonly error: IntegrityError }) {
     this.view = view
     this.engine = detectEngine(view, salvaged)
-    this.openErrors = salvaged ? [salvaged.error, ...salvaged.lostCommits] : []
+    this.lostCommits = salvaged?.lostCommits ?? []
+    this.openErrors = salvaged ? [salvaged.error, ...this.lostCommits] : []
     this.#create = create
     this.#salvaged = salvaged
   }

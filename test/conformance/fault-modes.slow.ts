@@ -2,7 +2,11 @@
 import { expect, test } from 'vitest'
 import { find } from './find.ts'
 
-const kinds = { 'planted-file': 'key-value', 'planted-log': 'log' } as const
+const kinds = {
+  'planted-file': 'key-value',
+  'planted-background': 'key-value',
+  'planted-log': 'log',
+} as const
 
 const findIn = (storage: keyof typeof kinds, bug: string, mode: string, effort?: number) =>
   find(mode, kinds[storage], new URL(`${storage}.mjs?bug=${bug}`, import.meta.url).href, effort)
@@ -26,6 +30,11 @@ test.each(['power-loss', 'io-errors', 'in-process', 'kill', 'syscall-kills'])(
       expect(await findIn(storage, 'none', mode, 0.06)).toBeUndefined()
   },
 )
+
+test('detects an ignored sync error on a background thread, and passes a reported one', async () => {
+  expect(await findIn('planted-background', 'ignore-sync-error', 'io-errors', 0.1)).toBeDefined()
+  expect(await findIn('planted-background', 'none', 'io-errors', 0.1)).toBeUndefined()
+})
 
 test('passes a store that detects corruption', async () => {
   expect(await findIn('planted-file', 'none', 'corruption', 0.25)).toBeUndefined()

@@ -3,9 +3,11 @@
  * the store makes calls, so that a rare rename is hit as surely as the write of an append.
  */
 import { join } from 'node:path'
+import type { DiskState } from 'holdfast/disk'
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
 import { choicesForAction } from '../core/run.ts'
+import { correctModel } from '../trace/disk-image.ts'
 import { pathPattern } from '../trace/recorder.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
@@ -96,6 +98,20 @@ function tamperingFor({ point: injection, seed }: Sample<Injection>): Tampering 
   }
 }
 
+/** Returns the disk at the end of a run, with as many of its unsynced changes as the trace can vouch for. */
+function finalDisk({ recorder, files, blindSpot }: Recording, injection: Injection): DiskState {
+  if (isFiltered(injection) && injection.baseline.hasPathlessSync) return files
+  const { disk } = recorder.replayer
+  return blindSpot || (isFiltered(injection) && injection.call.isShadowed) ? correctModel(disk, files) : disk
+}
+
+/** A failed sync tests little unless the model knows the writes to its file, which a filter can hide. */
+function isConclusive({ recorder }: Recording, { fault, call, baseline }: Injection): boolean {
+  if (fault !== 'EIO' || syscallEffects.get(call.name) !== 'sync' || !call.isShadowed) return true
+  const { syncedFiles, unsupported } = recorder.replayer
+  return syncedFiles.size > 0 && unsupported === undefined && !baseline.hasPathlessSync
+}
+
 /** Checks the run itself, a restart on its files, and power failures after the fault. */
 async function* checkAftermath(
   run: Recording,
@@ -103,13 +119,11 @@ async function* checkAftermath(
   hit: StoreSyscall,
 ): AsyncGenerator<Verdict> {
   const { violation } = run.oracle
-  const { fault, baseline, call } = injection
+  const { fault, baseline } = injection
   const operation = fault === 'short write' ? fault : `failed ${syscallEffects.get(hit.name)}`
   const text =
     fault === 'SIGKILL' ? undefined : `a ${operation} of ${pathPattern(hit.path)} during ${hit.phase}`
-  const isReliable =
-    !run.blindSpot && !(isFiltered(injection) && (baseline.hasPathlessSync || call.isShadowed))
-  const end = run.recorder.addPoint('end', false, isReliable ? undefined : run.files)
+  const end = run.recorder.addPoint('end', false, finalDisk(run, injection))
   if (violation !== undefined)
     return yield {
       ...recordedTrial(run),
@@ -157,10 +171,8 @@ async function compareWithBaseline(
     : verdict
 }
 
-async function inject(
-  sample: Sample<Injection>,
-  faultsFor: FaultsFor,
-): Promise<Trial & { hit?: StoreSyscall }> {
+/** Also returns the site that the fault has tested, if any. */
+async function inject(sample: Sample<Injection>, faultsFor: FaultsFor): Promise<Trial & { site?: string }> {
   const { baseline, call, fault } = sample.point
   const run = await Recording.of(baseline.scenario, tamperingFor(sample))
   const [hit] = run.faults
@@ -183,7 +195,7 @@ async function inject(
     ...last,
     ...locateFault(baseline.scenario, call.at + stepsAfterFault, encodeSample(siblings, sample)),
     counts,
-    hit,
+    ...(isConclusive(run, sample.point) && { site: `${fault} ${hit.site}` }),
   }
 }
 
@@ -241,10 +253,10 @@ async function* injectAtSites(
       )
     const point = pickOccurrence(site.members, draw)
     const trial = await inject({ point, seed: draw(2 ** 16) }, faultsFor)
-    const reached = sites.find(({ name }) => name === `${point.fault} ${trial.hit?.site}`)
+    const reached = sites.find(({ name }) => name === trial.site)
     if (reached !== site) Object.assign(site, { cost: site.cost + 2.5, misses: site.misses + 1 })
     if (reached !== undefined) Object.assign(reached, { cost: reached.cost + 5, hits: reached.hits + 1 })
-    if (trial.hit !== undefined) injected += 1
+    injected += trial.counts['faults'] ?? 0
     yield trial
   }
   const missed = sites.filter(({ hits }) => hits === 0).map(({ name }) => name.replace(/ \S+$/, ''))

@@ -49,6 +49,28 @@ export function loadDisk(root: string, excluded: readonly string[] = [], isJourn
   return disk.flush(() => true)
 }
 
+/**
+ * Replaces the tree of an incomplete model with the real one. All of it is durable, except for the failed
+ * writes to those files that the model has followed correctly.
+ */
+export function correctModel(model: DiskState, real: DiskState): DiskState {
+  const modelled = new Map(Array.from(model.paths(), ({ path, node }) => [path, node]))
+  const nodes = new Map([[rootInode, rootInode]])
+  let disk = model
+  for (const name of model.namesIn(rootInode).keys()) disk = disk.setName(rootInode, name, undefined, '')
+  for (const { directory, name, path, node } of real.paths()) {
+    const [content, parent, twin] = [real.contentOf(node), nodes.get(directory) as Inode, modelled.get(path)]
+    const isCorrect = twin !== undefined && content && model.contentOf(twin)?.hash().equals(content.hash())
+    const existing = nodes.get(node) ?? (isCorrect ? twin : undefined)
+    disk =
+      existing === undefined
+        ? disk.create(parent, name, content ?? new Map(), '')
+        : disk.setName(parent, name, existing, '')
+    nodes.set(node, disk.namesIn(parent).get(name) as Inode)
+  }
+  return disk.flush(() => true)
+}
+
 /** Writes the visible state into the empty directory `root`. */
 export function saveDisk(disk: DiskState, root: string): void {
   const saved = new Map<Inode, string>()

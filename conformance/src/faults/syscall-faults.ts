@@ -230,7 +230,7 @@ function pickOccurrence(members: readonly Injection[], draw: Source): Injection 
   return shuffle(members, draw).sort((a, b) => cost(a) - cost(b))[0] as Injection
 }
 
-/** Injects `min` faults, and then up to `max` in all, as long as a site has not been hit. */
+/** Injects `min` faults. Then tries the sites that have not been hit, until it has made `max` runs in all. */
 async function* injectAtSites(
   injections: readonly Injection[],
   { min, max }: { readonly min: number; readonly max: number },
@@ -242,7 +242,7 @@ async function* injectAtSites(
     .map(([name, members]) => ({ name, members, cost: rank(members[0] as Injection), hits: 0, misses: 0 }))
   if (sites.length === 0) throw new IncompleteError('the store made no system calls in its directory')
   // A fault misses if the store's threads divide their calls differently from the baseline.
-  for (let [runs, injected] = [0, 0]; injected < Math.max(min, max); runs++) {
+  for (let [runs, injected] = [0, 0]; injected < min || runs < max; runs++) {
     const [site] = sites
       .filter(({ hits, misses }) => injected < min || (hits === 0 && misses < attemptsPerSite))
       .sort((a, b) => a.cost - b.cost)

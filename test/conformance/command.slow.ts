@@ -21,6 +21,7 @@ test.each([
   ['stuck-rotation', 'syscall-kills'],
   ['ignore-sync-error', 'io-errors'],
   ['ignore-short-write', 'io-errors'],
+  ['read-error-is-end', 'io-errors'],
 ])('detects the bug %s in mode %s', async (bug, mode) => {
   expect(await find(mode, 'log', await commandUrl(store(bug)))).toBeDefined()
 })

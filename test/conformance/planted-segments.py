@@ -18,6 +18,17 @@ def sync(descriptor, skip=None, ignore=None):
             raise
 
 
+def read_all(descriptor):
+    data = b""
+    try:
+        while chunk := os.read(descriptor, 1 << 24):
+            data += chunk
+    except OSError:
+        if "read-error-is-end" not in bugs:
+            raise
+    return data
+
+
 def open_segment():
     return os.open(f"{number}.log", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600, dir_fd=directory)
 
@@ -34,7 +45,7 @@ for line in sys.stdin:
             if file:
                 os.close(file)
             file, size = open_segment(), 0
-            for record in os.read(file, os.fstat(file).st_size).splitlines(True):
+            for record in read_all(file).splitlines(True):
                 if record != frame(record[9:-1]):
                     break
                 entries += json.loads(record[9:])

@@ -77,6 +77,17 @@ test.each([
   })
 })
 
+test.each([
+  ['block', ['--timeout', '5'], 'timed out after'],
+  ['exit', [], 'the process exited with code 7'],
+])('reports a JavaScript store that makes its process %s during recovery', (bug, args, message) => {
+  const url = new URL(`planted-file.mjs?bug=${bug}`, import.meta.url).href
+  expect(crashTest([url, '--fault', 'in-process', '--effort', '0.01', ...args])).toMatchObject({
+    status: 1,
+    findings: [{ violation: { text: expect.stringContaining(message) } }],
+  })
+})
+
 test('crashTests() rejects unknown modes, and fails a test that cannot follow the store', async () => {
   const url = new URL('planted-file.mjs?bug=link-outside', import.meta.url)
   await expect(crashTests(url, { faultModes: ['powerloss'] })).rejects.toThrow('Unknown fault mode')

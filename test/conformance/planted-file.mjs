@@ -58,6 +58,8 @@ class Store {
     this.directory = directory
     this.path = join(directory, 'state')
     if (bug === 'link-outside' && !existsSync(`${directory}/link`)) symlinkSync('/', `${directory}/link`)
+    if (bug === 'block' && existsSync(this.path)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+    if (bug === 'exit' && existsSync(this.path)) process.exit(7)
     if (bug === 'recover-in-place') this.#recover()
     // The previous process may have been killed before syncing its rename.
     if (bug !== 'expose-unsynced') sync(directory)

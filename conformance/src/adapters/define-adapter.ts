@@ -99,7 +99,7 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
     },
   }
   return {
-    ...{ name, subjects: { [kind]: subject }, needsDirectory: true },
+    ...{ name, subjects: { [kind]: subject }, needsDirectory: true, needsIsolation: true },
     ...{ syncsOnOpen, detectsCorruption, needsJournal, ignoresReadErrors, volatileFiles },
   }
 }

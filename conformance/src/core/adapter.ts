@@ -48,6 +48,11 @@ export interface Adapter extends Guarantees {
   readonly acceptsFileSystem?: boolean | undefined
   /** Whether the store relies on its directory having been created durably. Default: `false`. */
   readonly needsDirectory?: boolean | undefined
+  /**
+   * Whether the store runs only in child processes, where blocking or crashing cannot stop the tests. Such a
+   * store gets no failpoints. Default: `false`.
+   */
+  readonly needsIsolation?: boolean | undefined
 }
 
 /** Imports the module at `adapterUrl` and returns its default export. */

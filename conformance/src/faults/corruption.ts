@@ -3,21 +3,18 @@
  * report an error. It must not return wrong data or crash the process.
  */
 
-import { join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { Draw, recorded, type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import { Oracle } from '../core/oracle.ts'
-import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { isHang } from '../core/watchdog.ts'
-import { loadDisk, storeName } from '../trace/disk-image.ts'
 import { checkRecovery } from './check-recovery.ts'
 import { describeSymptom } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
-import { childProcessSkipReason, StorageProcess } from './storage-process.ts'
+import { childProcessSkipReason, runInChild } from './storage-process.ts'
 
 const corruptionsPerHistory = 50
 const pageBytes = 4096
@@ -35,17 +32,8 @@ interface ClosedStore {
 }
 
 async function runAndClose(target: Target, steps: readonly StepChoices[]): Promise<ClosedStore> {
-  const { volatileFiles } = await loadAdapter(target.adapterUrl)
   const subject = await loadSubject(target.kind, target.adapterUrl)
-  const oracle = new Oracle(subject)
-  const process = StorageProcess.acquire(target)
-  const disk = await withScratchDirectory(async (root) => {
-    const request = { directory: join(root, storeName), steps }
-    const hits = await process.run(request, (event) => oracle.record(event))
-    if (hits !== undefined) process.release()
-    return loadDisk(root, volatileFiles)
-  })
-  return { target, subject, steps, oracle, disk }
+  return { target, subject, steps, ...(await runInChild(target, steps)) }
 }
 
 /** Applies one random corruption. Returns its description and the resulting disk state. */

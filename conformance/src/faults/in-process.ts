@@ -1,10 +1,11 @@
 /**
- * Fault modes that need no child process. `in-process` simulates crashes between calls. `failpoints` also
- * injects a crash or an error at every failpoint hit.
+ * Fault modes in which the store's process survives. `in-process` simulates crashes between calls.
+ * `failpoints` also injects a crash or an error at every failpoint hit.
  */
 import { join } from 'node:path'
-import { loadSubject } from '../core/adapter.ts'
+import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type StepChoices, seeded, withoutFault } from '../core/draw.ts'
+import { formatEvents } from '../core/format-events.ts'
 import {
   choicesForAction,
   drawScript,
@@ -17,8 +18,9 @@ import {
 import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { loadDisk } from '../trace/disk-image.ts'
-import { drawHistory } from './draw-steps.ts'
+import { drawHistory, drawSteps } from './draw-steps.ts'
 import type { FaultMode, Trial, Verdict } from './fault-mode.ts'
+import { runInChild } from './storage-process.ts'
 
 /** Runs a script against a new store in a temporary directory. */
 export const runInProcess = (
@@ -68,9 +70,17 @@ const toTrial = (result: RunResult, faultParams: readonly number[] = []): Trial 
 })
 
 /** A fault parameter of 1 omits the full reads between calls, which would reset the store's caches. */
-const replay: FaultMode['replay'] = async ({ kind, adapterUrl }, steps, faultParams) => {
-  const subject = await loadSubject(kind, adapterUrl)
-  return toTrial(await runInProcess(subject, replayScript(subject, steps), faultParams[0] === 1), faultParams)
+const replay: FaultMode['replay'] = async (target, steps, faultParams) => {
+  const readsRarely = faultParams[0] === 1
+  if ((await loadAdapter(target.adapterUrl)).needsIsolation) {
+    const { oracle, hits, disk } = await runInChild(target, steps, readsRarely)
+    const { violation, events, acknowledged } = oracle
+    const executed = steps.slice(0, events.filter(({ kind }) => kind === 'started').length)
+    const result = { violation, steps: executed, trace: formatEvents(events), hits, acknowledged }
+    return { ...toTrial(result, faultParams), disk }
+  }
+  const subject = await loadSubject(target.kind, target.adapterUrl)
+  return toTrial(await runInProcess(subject, replayScript(subject, steps), readsRarely), faultParams)
 }
 
 const shared = {
@@ -86,9 +96,11 @@ export const inProcessMode: FaultMode = {
   skipReason: async () => undefined,
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
+    const { needsIsolation } = await loadAdapter(target.adapterUrl)
     const draw = seeded(seed)
     for (let at = 0; at < 11 * effort; at++) {
-      yield toTrial(await runRandomHistory(subject, seed + at, 30))
+      if (needsIsolation) yield await replay(target, drawSteps(subject, { seed: seed + at, length: 30 }), [])
+      else yield toTrial(await runRandomHistory(subject, seed + at, 30))
       yield await replay(target, [...drawHistory(subject, draw, at).steps, choicesForAction('reopen')], [1])
     }
   },
@@ -98,8 +110,10 @@ export const failpointsMode: FaultMode = {
   ...shared,
   name: 'failpoints',
   async skipReason({ kind, adapterUrl }) {
+    const reason = 'the store has no failpoints'
+    if ((await loadAdapter(adapterUrl)).needsIsolation) return reason
     const { hits } = await runRandomHistory(await loadSubject(kind, adapterUrl), 1, 8)
-    return hits.some((count) => count > 0) ? undefined : 'the store has no failpoints'
+    return hits.some((count) => count > 0) ? undefined : reason
   },
   async *trials({ kind, adapterUrl }, seed, effort) {
     const subject = await loadSubject(kind, adapterUrl)

@@ -11,7 +11,7 @@ import { CoverageSampler } from './coverage-sampler.ts'
 import { describeSymptom } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
-import { childProcessSkipReason, StorageProcess } from './storage-process.ts'
+import { childProcessSkipReason, runInChild, StorageProcess } from './storage-process.ts'
 
 const killsPerHistory = { atFailpoints: 1, afterCalls: 2 }
 /** Histories are long because calls are much cheaper than starting a process. */
@@ -77,16 +77,10 @@ async function addKills(
   steps: readonly StepChoices[],
   sampler: CoverageSampler,
 ): Promise<readonly StepChoices[]> {
-  const calls: string[] = []
-  const hits = await withScratchDirectory(async (root) => {
-    const process = StorageProcess.acquire(target)
-    const hits = await process.run({ directory: join(root, storeName), steps }, (event) => {
-      if (event.kind === 'started') calls.push(JSON.stringify(event.action.call ?? event.action.kind))
-    })
-    if (hits !== undefined) process.release()
-    return hits ?? []
-  })
-  const signatures = calls.map(callSignature)
+  const { oracle, hits } = await runInChild(target, steps)
+  const signatures = oracle.events
+    .filter((event) => event.kind === 'started')
+    .map(({ action }) => callSignature(JSON.stringify(action.call ?? action.kind)))
   const atFailpoints = hits.flatMap((count, at) =>
     Array.from({ length: count }, (_, hit) => [`${hit} ${signatures[at]}`, { at, hit }] as const),
   )

@@ -2,12 +2,17 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import type { Socket } from 'node:net'
+import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { loadAdapter } from '../core/adapter.ts'
-import type { Event } from '../core/oracle.ts'
+import type { DiskState } from 'holdfast/disk'
+import { loadAdapter, loadSubject } from '../core/adapter.ts'
+import type { StepChoices } from '../core/draw.ts'
+import { type Event, Oracle } from '../core/oracle.ts'
 import { describeExit, killGroup, waitForGroup } from '../core/processes.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
 import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
+import { loadDisk, storeName } from '../trace/disk-image.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import type { Target } from './fault-mode.ts'
 
@@ -127,6 +132,24 @@ export class StorageProcess {
   kill(): void {
     killGroup(this.#child)
   }
+}
+
+/** Runs a history on a new store in a child process. Returns the files that it leaves, too. */
+export async function runInChild(
+  target: Target,
+  steps: readonly StepChoices[],
+  readsRarely = false,
+): Promise<{ oracle: Oracle; hits: readonly number[]; disk: DiskState }> {
+  const { volatileFiles } = await loadAdapter(target.adapterUrl)
+  const oracle = new Oracle(await loadSubject(target.kind, target.adapterUrl))
+  const process = StorageProcess.acquire(target)
+  return await withScratchDirectory(async (root) => {
+    const request = { directory: join(root, storeName), steps, readsRarely }
+    const hits = await process.run(request, (event) => oracle.record(event))
+    if (hits !== undefined) process.release()
+    else oracle.record({ kind: 'unusable', text: `the process ${(await process.exited).description}` })
+    return { oracle, hits: hits ?? [], disk: loadDisk(root, volatileFiles) }
+  })
 }
 
 /**

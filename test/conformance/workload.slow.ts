@@ -18,6 +18,14 @@ test.each([
   expect(status, output).toBe(expected)
 })
 
+test('gives the checker the output of a workload that reopens /dev/stdout', () => {
+  const { status, output } = crashTest([
+    ...['--workload', 'for n in 1 2 3; do echo $n >> data; sync data .; echo $n > /dev/stdout; done'],
+    ...['--check', 'while read n; do grep -q $n data || exit 1; done', '--effort', '0.05'],
+  ])
+  expect(status, output).toBe(0)
+})
+
 /** Runs Python code that must durably change the file `data` from "old" to "new". */
 function change(code: string) {
   const prelude =

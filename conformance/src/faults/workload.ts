@@ -1,6 +1,6 @@
 /** Tests an unmodified program: records it once, and runs a checker on each crash state. */
 import { spawn } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import type { DiskState } from 'holdfast/disk'
@@ -13,7 +13,7 @@ import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
 import { straceCommand } from '../trace/strace.ts'
-import { CallReader, parseDescriptorPath, type TracedCall } from '../trace/traced-call.ts'
+import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { decodeSamples, encodeSample, type Sample, sampleCrashes, survivorsOf } from './crash-states.ts'
 import { diagnose } from './diagnose.ts'
@@ -81,6 +81,8 @@ const record = (program: Program): Promise<RecordedProgram> =>
     mkdirSync(join(root, storeName))
     requireSuccess('The setup', await runShell(program.setup ?? '', root))
     const disk = loadDisk(root, volatileFiles, program.needsJournal)
+    // Take the output from the trace, because reopening /dev/stdout truncates the file.
+    const chunks: Buffer[] = []
     let printed = 0
     const recorder = new Recorder({ root, disk, volatileFiles }, () => printed)
     recorder.phase = 'the workload'
@@ -89,12 +91,14 @@ const record = (program: Program): Promise<RecordedProgram> =>
       const target = /write|sendfile/.test(call.name) ? 0 : /splice|copy/.test(call.name) ? 2 : -1
       if (parseDescriptorPath(call.args[target]) !== join(root, outputName) || !(Number(call.result) > 0))
         return
+      if (!call.name.includes('write')) recorder.replayer.unsupported ??= `prints with ${call.name}`
+      chunks.push(parseTracedBytes(call.args[1]).subarray(0, Number(call.result)))
       printed += Number(call.result)
       recorder.mark('acknowledgement', `${printed} bytes printed`)
       recorder.addPoint('printed', true)
     })
     requireSuccess('The workload', failure)
-    const [files, output] = [loadDisk(root, volatileFiles), readFileSync(join(root, outputName))]
+    const [files, output] = [loadDisk(root, volatileFiles), Buffer.concat(chunks)]
     const blindSpot = recorder.findBlindSpot(files)
     if (blindSpot !== undefined) throw new IncompleteError(blindSpot)
     if (recorder.replayer.disk.changeCount === disk.changeCount)

@@ -70,7 +70,8 @@ test.each([
   [store('exit'), [], 'the command exited with code 1: AssertionError: cannot append'],
   [store('hang'), [], ' s (last step: append('],
   ['sleep 600', ['--timeout', '1'], 'No reply to hello within 1 s'],
-])('explains broken adapter %#', (command, args, message) => {
+  [store(), ['--html', '/dev/null/report.html'], 'Cannot write to /dev/null'],
+])('explains broken adapter or option %#', (command, args, message) => {
   expect(crashTest(['--command', command, ...args])).toMatchObject({
     status: 2,
     output: expect.stringContaining(message),

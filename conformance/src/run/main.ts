@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /** Entry point of the `holdfast-conformance` command. */
-import { writeFileSync } from 'node:fs'
+import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, release } from 'node:os'
+import { dirname } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
 import { cases, listCases, supportsCases } from '../cases/index.ts'
@@ -37,6 +38,7 @@ async function main(args: readonly string[]): Promise<number> {
     return 0
   }
   if (options.timeout !== undefined) process.env['HOLDFAST_TIMEOUT_SECONDS'] = String(options.timeout)
+  createOutputDirectories(options)
   const known = readKnownFindings(options.known)
   const replayCommand = (token: string): string => formatReplayCommand(options, token)
   const tests = await listTests(options, { ...options, known, replayCommand, onProgress: progressPrinter() })
@@ -51,6 +53,18 @@ async function main(args: readonly string[]): Promise<number> {
     print(`warning     known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`)
   writeReports(results, options)
   return computeExitCode(results, options)
+}
+
+/** Runs before the tests, so that a mistyped path does not waste their results. */
+function createOutputDirectories({ junit, json, html, keep }: Options): void {
+  for (const directory of [...[junit, json, html].map((file) => file && dirname(file)), keep])
+    try {
+      if (directory === undefined) continue
+      mkdirSync(directory, { recursive: true })
+      accessSync(directory, constants.W_OK)
+    } catch (cause) {
+      throw new CommandLineError(`Cannot write to ${directory}: ${(cause as Error).message}`, { cause })
+    }
 }
 
 async function listTests(options: Options, jobOptions: JobOptions): Promise<(() => Promise<TestResult>)[]> {

@@ -38,4 +38,4 @@ export async function withTimeout<T>(
 }
 
 /** Checks whether the text of a violation or an error reports a timeout. */
-export const isHang = (text = ''): boolean => /HangError|timed out after \d+ s/.test(text)
+export const isHang = (text = ''): boolean => /HangError|timed out after [\d.]+ s/.test(text)

@@ -78,3 +78,10 @@ test.each([
   oracle.record({ kind: 'opened', observed })
   expect(oracle.violation?.rule).toBe(rule)
 })
+
+test('entries that are missing from the middle of a log count as lost', () => {
+  const subject = subjectOf({})
+  const oracle = new Oracle(subject, { first: 0, entries: ['a', 'b', 'c'] })
+  oracle.record({ kind: 'opened', observed: subject.observe({ first: 0, entries: ['a', 'c'] }) })
+  expect(oracle.violation).toEqual({ rule: 'lost', text: 'entry 1 is c, expected b' })
+})

@@ -284,9 +284,14 @@ export class Oracle {
       const actual = found[name]
       if (values.has(actual)) continue
       const existedBefore = seen.some((observed) => observed[name] === actual)
+      // When a log loses entries from its middle, the later ones move up.
+      const hasMovedUp =
+        typeof actual === 'string' &&
+        expected.some((observed) => Object.values(observed).includes(actual)) &&
+        Object.keys(found).length < Math.min(...expected.map((observed) => Object.keys(observed).length))
       const expectedText = [...values].map(formatObserved).join(' or ')
       this.#report(
-        actual === undefined ? 'lost' : existedBefore ? 'resurrected' : 'phantom-write',
+        actual === undefined || hasMovedUp ? 'lost' : existedBefore ? 'resurrected' : 'phantom-write',
         `${name} is ${formatObserved(actual)}, expected ${expectedText}`,
       )
     }

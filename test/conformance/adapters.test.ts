@@ -1,7 +1,7 @@
 /** Checks the error messages for invalid adapters. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { commandUrl, defineAdapter } from '../../conformance/src/adapters/index.ts'
-import { seeded } from '../../conformance/src/core/draw.ts'
+import { Draw, recorded, seeded } from '../../conformance/src/core/draw.ts'
 import { Oracle } from '../../conformance/src/core/oracle.ts'
 import { attempt, replayScript } from '../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
@@ -84,4 +84,8 @@ test('entries that are missing from the middle of a log count as lost', () => {
   const oracle = new Oracle(subject, { first: 0, entries: ['a', 'b', 'c'] })
   oracle.record({ kind: 'opened', observed: subject.observe({ first: 0, entries: ['a', 'c'] }) })
   expect(oracle.violation).toEqual({ rule: 'lost', text: 'entry 1 is c, expected b' })
+})
+
+test.each([1, 2, 500])('the ordinary choice %i does not reach an extreme after shrinking', (choice) => {
+  expect(new Draw(recorded([choice])).reaches('many entries')).toBe(false)
 })

@@ -23,7 +23,7 @@ export const writeHtml: ReportWriter = (results, host) => {
     values.map((value) => `<td>${escapeMarkup(value)}</td>`).join('')
   const lines = results.map(({ storage, id, outcome, reason, counts, warnings, seconds }) => {
     const details = [reason ?? formatCounts(counts), ...warnings].join('. Warning: ')
-    return `<tr><td class="${outcome}">${outcome}</td>${cells([storage, id, details, `${seconds.toFixed(1)} s`])}</tr>`
+    return `<tr><td class="${outcome}">${outcome}</td>${cells([storage, id, details, `${seconds.toFixed(1)}\u00a0s`])}</tr>`
   })
   const findings = distinctFindings(results).map(
     ({

@@ -121,9 +121,14 @@ async function* checkAftermath(
   const { violation } = run.oracle
   const { fault, baseline } = injection
   const operation = fault === 'short write' ? fault : `failed ${syscallEffects.get(hit.name)}`
-  const text =
-    fault === 'SIGKILL' ? undefined : `a ${operation} of ${pathPattern(hit.path)} during ${hit.phase}`
+  // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
+  const describeFault = ({ promises }: StorePoint): string | undefined => {
+    const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
+    const { path, phase } = repeated ?? hit
+    return fault === 'SIGKILL' ? undefined : `a ${operation} of ${pathPattern(path)} during ${phase}`
+  }
   const end = run.recorder.addPoint('end', false, finalDisk(run, injection))
+  const text = describeFault(end)
   if (violation !== undefined)
     return yield {
       ...recordedTrial(run),
@@ -143,10 +148,14 @@ async function* checkAftermath(
   // Lose only the failed writes first, so that an unrelated missing sync cannot hide their effect.
   for (const point of points)
     if (point === next || point.disk.pending().some(({ hasFailed }) => hasFailed))
-      yield await checkCrash(target, { point, seed: seedFor('failed writes lost', draw) }, text)
+      yield await checkCrash(
+        target,
+        { point, seed: seedFor('failed writes lost', draw) },
+        describeFault(point),
+      )
   for (const point of points)
     if (point.disk.pending().some(({ hasFailed }) => !hasFailed))
-      yield await checkCrash(target, { point, seed: seedFor('all lost', draw) }, text)
+      yield await checkCrash(target, { point, seed: seedFor('all lost', draw) }, describeFault(point))
 }
 
 /** Checks whether a file whose sync failed is still in use. Replacing it would mask an ignored error. */

@@ -17,7 +17,7 @@ const version = 1
 const maxLineBytes = 64 * 1024
 const maxConnections = 32
 const requestTimeoutMs = 5000
-/** The size of `sun_path` on macOS, less its terminator. Linux allows four bytes more. */
+/** The maximum length of a Unix socket path on macOS. Linux allows four bytes more. */
 const maxPathBytes = 103
 
 /** `status` is answered locally, whereas `list` first performs a linearizable read. */

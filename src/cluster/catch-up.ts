@@ -93,7 +93,7 @@ export class CatchUp {
         emit({ kind: 'snapshot-sent', peer, index })
       } catch (error) {
         emit({ kind: 'snapshot-sent', peer, index, error })
-        // The engine retries with the first heartbeat after the report.
+        // Delay the failure report, because the engine retries with the next heartbeat after it.
         await waits.until(() => this.#context.isClosing, { timeoutMs: transferRetryMs })
       }
     }

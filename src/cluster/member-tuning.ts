@@ -15,15 +15,19 @@ export interface MemberTuning extends ReplicaTuning {
   /**
    * Creates a missing store. Safe in a start script: the store stays inactive until all founders confirm that
    * the cluster is new, or until the cluster adds this id. If every founder's volume is empty, a total loss
-   * cannot be told from a first start.
+   * is indistinguishable from a first start.
    */
   readonly create?: 'if-cluster-is-new' | undefined
   /**
-   * A follower starts an election after one to two times this period without a leader. At least 300, and well
-   * above the slowest round trip and disk write. Use the same on every member. Default: 1,000.
+   * A follower starts an election after one to two times this period without a leader. It must be at least
+   * 300, and well above the slowest round trip and disk write. Use the same value on every member. Default:
+   * 1,000.
    */
   readonly electionTimeoutMs?: number | undefined
-  /** Log that a leader keeps for lagging followers, beyond two compaction intervals. Default: 1 GiB. */
+  /**
+   * Limit on the extra log that a leader retains for lagging followers, in addition to the usual two
+   * compaction intervals. Default: 1 GiB.
+   */
   readonly maxRetainedLogBytes?: number | undefined
   /**
    * Whether small log writes run on the event loop while they take under 2 ms, which lowers latency. A disk

@@ -201,7 +201,7 @@ function openStorage<C, R>(
     })
   } catch (error) {
     if (!(error instanceof LogNotFoundError)) throw error
-    // The store's advice names its own option, which members do not accept.
+    // The store's message recommends `create: true`, which is not a valid option for a member.
     throw new LogNotFoundError(name, error.message.replace('create: true', "create: 'if-cluster-is-new'"))
   }
 }

@@ -23,7 +23,7 @@ export function checkPeer(
   const { clusterId } = identity.current
   const peerClusterId = report.clusterId ?? report.proposedId
   if (peerClusterId === undefined) {
-    // A voter's report may have been delayed since bootstrap, so leave voters to the rollback check below.
+    // From a voter, this may be a delayed bootstrap report. The rollback check below decides that case.
     if (report.founders !== undefined && !isVoter(membership, from))
       return 'it is set up to found a new cluster. Delete its store, omit it from its `members` and set its `address`'
   } else if (peerClusterId !== clusterId) {

@@ -4,7 +4,7 @@
  * It is JSON, and unknown fields are ignored, so that a later release can extend it.
  */
 
-/** The newest and oldest versions of the messages between members that this release speaks. */
+/** The newest and oldest versions of the member protocol that this release supports. */
 export const reportVersions = { version: 1, minVersion: 1 } as const
 
 /** One run of a member, from a start to the next stop. */
@@ -45,10 +45,10 @@ export interface PeerReport extends MemberRun {
   readonly isAvailable: boolean
   /** A counter that the recipient returns as `pong`, which proves that the link works in both directions. */
   readonly ping: number
-  /** The last `ping` of the run in `record`, or 0 if the sender has not admitted that run. */
+  /** The last `ping` received from the recipient, or 0 if the sender has not admitted its run. */
   readonly pong: number
   readonly wantsReply: boolean
-  /** The recipient's place in the sender's membership. */
+  /** The recipient's status in the sender's membership. */
   readonly standing: 'voter' | 'learner' | 'removed' | 'unknown'
   /** The sender's record of the recipient. */
   readonly record: PeerRecord | undefined

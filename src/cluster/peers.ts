@@ -1,8 +1,8 @@
 /**
  * The identity check and failure detector between members, on top of any transport.
  *
- * Every message starts with its kind and the id of its sender's run. Apart from reports, it is dropped
- * unless a report of that run has passed the identity check.
+ * Every message starts with its kind and the sender's run id. A run is admitted once one of its reports
+ * passes the identity check. Until then, all its other messages are dropped.
  */
 import { Bootstrap } from './bootstrap.ts'
 import type { MemberContext } from './member-context.ts'
@@ -29,7 +29,7 @@ export class Peers {
   readonly #contacts = new Map<number, Contact>()
   readonly #reachable = new Set<number>()
   readonly #rejections = new Map<number, { readonly reason: string; readonly at: number }>()
-  /** Unadmitted peers answered in this tick. Each gets one reply per tick, to prevent a reply loop. */
+  /** The unadmitted peers that have received a reply in this tick. One reply per tick prevents a loop. */
   readonly #answered = new Set<number>()
   #ping = 0
 

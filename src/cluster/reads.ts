@@ -32,13 +32,16 @@ export class Reads {
   #sent: number
   #answered: number
   #retryAt = 0
-  /** Answers that wait for their index to be applied. They outlive their reads if the machine hangs. */
+  /**
+   * The number of ReadIndex responses whose index has not been applied yet. If the machine hangs, they remain
+   * after their reads have timed out.
+   */
   #unapplied = 0
 
   constructor(context: MemberContext, onDue: () => void) {
     this.#context = context
     this.#onDue = onDue
-    // Start at random, so that an answer meant for another member or an earlier run matches no request.
+    // Start at a random number, so that a response for another member or an earlier run matches no request.
     this.#sent = context.runtime.random()
     this.#wanted = this.#sent
     this.#answered = this.#sent

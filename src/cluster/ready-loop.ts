@@ -49,7 +49,7 @@ export class ReadyLoop {
     this.#durableTerm = context.raft.term
   }
 
-  /** The index up to which the engine no longer needs the log for itself. */
+  /** The index through which the engine has finished reading the log, except to replicate it. */
   get releasedIndex(): number {
     return Math.max(this.#engineApplied, this.#engineSnapshotIndex)
   }
@@ -109,7 +109,7 @@ export class ReadyLoop {
       await incoming.finish()
       input(() => {
         engine.step(from, message)
-        // Learn at once whether the engine took the snapshot's membership, before another change is applied.
+        // Check now whether the engine adopted the snapshot's membership, before another change is applied.
         this.process()
       })
     }

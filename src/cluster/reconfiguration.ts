@@ -97,7 +97,7 @@ export class Reconfiguration {
   ): Promise<void> {
     const context = this.#context
     const hasAnswered = this.#deps.peers.probe()
-    // A new address is unproven, so the cluster must be able to correct it without that member.
+    // Do not count a member that is moving: if its new address is wrong, the others must be able to fix it.
     const unproven = change.kind === 'update' && !hasSoleVoter(next) ? change.id : undefined
     const counts = (id: number): boolean =>
       id !== unproven && (id === context.id ? !context.isStalled : hasAnswered(id))

@@ -9,7 +9,7 @@ import { MalformedMessageError, type Packet, type PacketInit } from './packet.ts
 import { changeRoster, type Roster, rosterChangeCodec, sortedIds } from './roster.ts'
 import { storedPromise, storedStart } from './store.ts'
 
-/** Each such period without a leader adds the initial length to a heartbeat round. */
+/** The heartbeat round grows by its initial length for every period of this many ticks without a leader. */
 const backoffTicks = 20
 const maxBackoffs = 5
 /** Half the range of the engine's indexes, which restart with each configuration. */
@@ -36,7 +36,7 @@ interface PeerState {
 
 /** Construct it and call its methods inside `PaxosStorage.batch`. */
 export class Configuration {
-  /** The index up to which this member durably needs no entries. */
+  /** The index up to which this member's durable snapshot or checkpoint covers the log. */
   coveredIndex = 0
   readonly #deps: ConfigurationDeps
   readonly #id: number

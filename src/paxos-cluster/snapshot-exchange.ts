@@ -95,7 +95,8 @@ export class SnapshotExchange {
   async #send(to: number, isRemoved: boolean): Promise<void> {
     const { replica, storage, transport } = this.#deps
     const { configurationId, index } = storedStart(storage)
-    // After a trim, every member has joined. Any snapshot will do to tell a former member of its removal.
+    // A trimmed log means that every member has joined. A removed member only needs to learn of its removal,
+    // so it can receive any snapshot.
     const isNotice = isRemoved && storage.log.firstIndex > index
     const snapshot = replica.sendSnapshot(isNotice ? undefined : index)
     if (configurationId !== this.#configurationId) return

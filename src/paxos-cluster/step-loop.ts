@@ -154,7 +154,7 @@ export class StepLoop implements TransportReceiver {
       this.#handledTicks = this.#ticks
       this.#configuration?.tick()
       this.#snapshots.tick()
-      // A removed member may be the only one that knows the stop sign to be decided.
+      // Keep sending after removal, because no other member may know that the stop sign was decided.
       if (!isMember) for (const peer of roster().members.keys()) this.#hold(peer, { kind: 'status' })
     }
     this.#configuration?.finishStep()
@@ -214,7 +214,7 @@ export class StepLoop implements TransportReceiver {
     const { coveredIndex } = this.#deps.replica
     this.#coverAtTick = this.#ticks + coverTicks
     if (configuration === undefined || configuration.coveredIndex === coveredIndex) return
-    // Peers will trim on this report, but the checkpoint and the decided index are deferred writes.
+    // Flush the checkpoint and the decided index first, because the leader trims based on this report.
     await this.#deps.storage.log.write([])
     configuration.coveredIndex = coveredIndex
   }
@@ -261,7 +261,7 @@ export class StepLoop implements TransportReceiver {
     this.#deps.replica.leaderChanged(false)
   }
 
-  /** After a write without effect, the engine's cache is ahead of the store, so restart the engine. */
+  /** Restarts the engine after a rejected write, because its cache is then ahead of the store. */
   #recover(error: unknown): void {
     if (!(error instanceof WriteFailedError) || error.inDoubt) throw error
     this.#held.length = 0

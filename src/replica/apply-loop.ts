@@ -28,7 +28,7 @@ interface Job {
   readonly reject: (error: unknown) => void
 }
 
-/** A batch that the control state already includes. */
+/** A batch that has been applied to the control state, but not yet to the machine. */
 interface PreparedBatch {
   readonly effects: readonly EntryEffect[]
   readonly through: Position
@@ -170,7 +170,7 @@ export class ApplyLoop {
     const expected = through.revision - this.#applied.revision
     let results: readonly unknown[]
     try {
-      // Without the commit index, a restart would resume with an outdated membership or version.
+      // Persist the commit index first, or a restart would resume with an outdated membership or version.
       if (through.version !== this.#applied.version || effects.some(({ membership }) => membership))
         await log.flush(through.index)
       for (const { position } of effects) assertVersionSupported(this.#settings, position)

@@ -41,7 +41,8 @@ export const systemRuntime: ReplicaRuntime = {
 export interface ReplicaTuning {
   /**
    * Source of replicated time. `wall` follows the leader's Unix time, so TTLs also run during downtime.
-   * `uptime` advances only while the cluster has a leader. Use the same on every member. Default: `wall`.
+   * `uptime` advances only while the cluster has a leader. Use the same value on every member. Default:
+   * `wall`.
    */
   readonly clock?: 'wall' | 'uptime' | undefined
   /** Time limit for a proposal or read, in milliseconds. Default: 10,000. */

@@ -69,8 +69,8 @@ export async function recoverControlState(
 }
 
 /**
- * Deletes a checkpoint that is ahead of the machine, because it describes a state that was lost. Once replay
- * had reached its index, it would vouch for a rebuilt state that was never synced (rule R2).
+ * Deletes a checkpoint that is ahead of the machine, because it describes a state that was lost. If it were
+ * kept, the rebuilt state would count as durable on reaching that index, without a sync (rule R2).
  */
 export function discardLostCheckpoint({ log, name, machine }: ReplicaSettings, appliedIndex: number): void {
   const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)

@@ -46,7 +46,10 @@ import type { Position } from './state-machine.ts'
 /** Maximum encoded size of one command. */
 export const maxCommandBytes: number = 4 * 1024 * 1024
 
-/** The `uptime` clock is logged at this interval while a deadline is pending, so an election loses little. */
+/**
+ * Interval at which the leader writes the `uptime` clock to the log while a deadline is pending. It bounds
+ * the elapsed time that is lost when the leader changes.
+ */
 const uptimeIntervalMs = 1000
 
 /** Options for a proposal. */
@@ -354,7 +357,7 @@ export class Replica<C, R> {
     if (index <= this.applied.index)
       return { index, term, offset: bytes, write: async () => undefined, finish: async () => undefined }
     const incoming = this.#receiver.receive(info)
-    // The site is here, because some engines update the log themselves before they call `install`.
+    // Hit this failpoint here and not in `install`, because some engines update the log before calling that.
     const finish = () => incoming.finish().then(() => hitFailpoint('replica.install.before'))
     return { index, term, ...incoming, finish }
   }

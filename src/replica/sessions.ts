@@ -13,7 +13,9 @@ const maxSessions = 1024
 interface Session {
   readonly member: number
   readonly maxVersion: number
-  /** The eviction mark when this record was created. Earlier entries of the session are unknown. */
+  /**
+   * The table's `evictedThrough` when this record was created. Earlier entries of the session are unknown.
+   */
   readonly knownFrom: number
   lastIndex: number
   ackedBelow: number

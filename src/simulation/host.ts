@@ -9,7 +9,7 @@ import type { World } from './world.ts'
 
 const epochMs = Date.UTC(2030, 0, 1)
 
-/** A lasting fault of a host. */
+/** A fault that affects a host for a number of steps. */
 export type Ailment =
   | 'down'
   | 'pause'
@@ -116,7 +116,7 @@ export class Host {
     this.address = address
   }
 
-  /** Switches the host off for good. */
+  /** Shuts the host down permanently. */
   retire(): void {
     this.afflict('down', Number.POSITIVE_INFINITY)
     this.halt(false)

@@ -38,7 +38,7 @@ interface PendingCall {
 }
 
 const tickMs = stepMs * stepsPerTick
-/** Long enough for the member to move its writes off the event loop, where they can be delayed and hung. */
+/** A flush latency that makes the member switch to asynchronous writes, which faults can delay or suspend. */
 const slowFlushMs = 3
 const restartSteps = 20
 const logPrefix = resolve(storeDirectory, 'segment-')
@@ -65,7 +65,7 @@ export class MemberProcess {
     this.monitor = new LeaderMonitor(host.world, host.id)
     this.#hasFastDisk = host.dice.chance(0.5)
     this.#transport = host.world.network.transport()
-    // Send snapshots in pieces, so that transfers are interrupted and resumed.
+    // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
     this.#transport.sendSnapshot = (to, message, bytes, read) =>
       sendSnapshot(to, message, bytes, (from) => host.dice.split(read(from), 3))

@@ -12,7 +12,7 @@ import {
   type TransportReceiver,
 } from '../transport/index.ts'
 
-/** The services of the network to its transports. */
+/** The network operations that a transport uses. */
 export interface Wires {
   attach(transport: MemoryTransport): void
   detach(transport: MemoryTransport): void

@@ -16,7 +16,7 @@ import { emptyReport, findLeader, isSteady, type World } from './world.ts'
 
 type Action<K> = Extract<OperatorAction, { kind: K }>
 
-/** Enough for each member to store its records of the others. */
+/** The number of steps that each member needs to persist its peer records. */
 const settlingSteps = 12
 const refusals = [InvalidArgumentError, MemberTimeoutError, OutcomeUnknownError, QuorumLossError]
 

@@ -94,7 +94,7 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
     ({ add, target, other, dice }) => add(target, { kind: 'transfer', id: dice.pick([other, undefined]) }),
   ],
   'wrong volume': [3, wrongVolume],
-  // This one happens after the fault phase, while a minority stays broken.
+  // Never scheduled here: it runs after the fault phase, while a minority stays broken.
   'wrong removal': [0, () => undefined],
   'wrong address': [1, wrongAddress],
   'wrong member list': [1, (stage) => addMember(stage, { mistake: 'wrong member list' })],

@@ -28,9 +28,9 @@ export interface ScheduleResult {
 }
 
 const forever = Number.POSITIVE_INFINITY
-/** Less than the shortest election timeout. */
+/** Time limit of a planned leadership transfer, which is below the shortest election timeout. */
 const maxHandoverSteps = 32
-/** Two are retained, and two more may be waiting for their removal. */
+/** Limit on a member's snapshots: two are retained, and two more may be awaiting removal. */
 const maxSnapshots = 4
 
 /** The engines of the last run. The next one reuses them, because a WebAssembly instance is expensive. */
@@ -92,7 +92,8 @@ async function injectFaults(cluster: SimulatedCluster): Promise<void> {
 async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
   const { schedule, hosts, report } = cluster.world
   const { probes, removesHealthyMember, lastingFault } = schedule
-  // Founding a cluster takes all members. During a membership change, no majority is certain to be a quorum.
+  // Converge first if a majority might not be a quorum: during bootstrap, which needs every founder, or after
+  // a membership change.
   if (cluster.operator.hasIntervened || cluster.world.history.commands.length === 0)
     await converge(cluster, probes.settled)
   const quorum = breakMinority(cluster)

@@ -12,7 +12,7 @@ import {
 import { type Leaves, toLeaves } from './difference.ts'
 import type { NumberedCommand } from './history.ts'
 
-/** The surroundings of one state machine in a simulation. */
+/** The member id and storage location that a simulation passes to each state machine. */
 export interface MachineContext {
   /** Id of the member, or 0 for the reference machine. */
   readonly id: number

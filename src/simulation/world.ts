@@ -7,7 +7,7 @@ import type { MemoryNetwork } from './memory-network.ts'
 import type { Application } from './tested-machine.ts'
 import type { Timeline } from './timeline.ts'
 
-/** Totals of the things that actually happened, which show what a simulation has covered. */
+/** Event counters, which show how much a simulation has covered. */
 export interface SimulationReport {
   /** Messages and snapshot chunks delivered. */
   messages: number

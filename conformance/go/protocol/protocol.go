@@ -30,7 +30,7 @@ type Reply = map[string]any
 
 // Serve answers requests until standard input closes. Values are always binary.
 func Serve[E any](hello Reply, handle func(Request[E]) (Reply, error)) {
-	// Faults are aimed by counting the system calls of a thread.
+	// Stay on one thread, because strace selects the call to fail by counting calls per thread.
 	runtime.LockOSThread()
 	hello["binaryValues"] = true
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)

@@ -90,7 +90,7 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
   })
   const subject: AnySubject = {
     ...model,
-    // Unlike appends and truncations, these calls do not move the entries that were written after them.
+    // These calls may take effect late, because they do not change the indexes of later entries.
     mayApplyLate: (call) => /^(set\w*|delete|save|trim|purge)$/.test(call.kind),
     async open(directory) {
       if (!existsSync(directory)) mkdirSync(directory)

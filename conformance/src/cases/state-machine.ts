@@ -67,7 +67,7 @@ const swaps = [put('k', 'A'), cas('k', 'B', 'C'), cas('k', 'A', 'B'), cas('k', '
 export const stateMachineCases = defineCases<MachineCall>({
   'SM-PUT-002': ['A key keeps its createRevision until it is deleted.',
     apply(put('k', 'v'), put('k', 'w')), row('k', 'w', 1, 2), expectCodes('OK OK OK', remove('k'), remove('k'), put('k', 'x')), row('k', 'x', 5)],
-  'SM-PUT-003': ['An empty value is stored and overwrites like any other (d-engine lost it in recovery).',
+  'SM-PUT-003': ['An empty value is stored, and replaces an existing one (d-engine lost it in recovery).',
     apply(put('k', 'old'), put('k', ''), put('__proto__', '')), flush, 'crash', row('k', '', 1, 2), row('__proto__', '', 3), expectCodes('CAS_MISMATCH OK', cas('k', null, 'x'), cas('k', '', 'x'))],
   'SM-LIMIT-001': ['Keys are 1 to 1,024 bytes and values at most 8 MiB. Other sizes yield a result code, since the entry is already committed.',
     expectCodes('KEY_EMPTY OK OK KEY_TOO_LONG', ...[0, 1, 1024, 1025].map((length) => put('k'.repeat(length), 'v'))),

@@ -51,7 +51,7 @@ function send(message: ChildMessage): void {
   try {
     write()
   } catch {
-    // An error that was meant for the store is injected only once.
+    // An injected error can hit this write instead of the store's. It fires only once, so retry.
     write()
   }
 }
@@ -81,7 +81,7 @@ async function reportErrors<T>(body: () => T | PromiseLike<T>): Promise<T> {
     return await body()
   } catch (error) {
     const { name, message } = error as Error
-    // A line protocol program that strace has killed takes its host along, as a JavaScript store does.
+    // If strace killed a line protocol program, exit too, as this process would with a JavaScript store.
     if (request.hasExternalFaults && /exited with SIGKILL/.test(message)) kill()
     hasThrown = true
     send({ kind: 'threw', name, message })

@@ -1,4 +1,4 @@
-/** Chooses the crash states to check. Rare sites get as many as common ones. */
+/** Chooses the crash states to check. Rare sites are sampled as often as common ones. */
 import { crc32 } from 'node:zlib'
 import { type DiskChange, partialSurvivors, type Survivors } from 'holdfast/disk'
 import { type Source, seeded } from '../core/draw.ts'
@@ -60,8 +60,9 @@ export const shuffle = <T>(items: readonly T[], draw: Source): T[] =>
     .map(({ item }) => item)
 
 /**
- * Yields `count` samples. The first, and every fifth after it, loses all unsynced changes right after an
- * acknowledgement, which exposes a missing sync. Another fifth goes to large writes, which tear in many ways.
+ * Yields `count` samples. One in five, including the first, loses all unsynced changes right after an
+ * acknowledgement, which exposes a missing sync. Another one in five interrupts a large write, because those
+ * can tear in many ways.
  */
 export function* sampleCrashes<P extends CrashPoint<unknown>>(
   points: readonly P[],

@@ -23,7 +23,9 @@ export function describeSymptom({ rule, text }: Violation): string {
     .trim()}"`
 }
 
-/** A coarser symptom, for causes that name the fault. One torn write can produce many different errors. */
+/**
+ * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.
+ */
 export function describeEffect(violation: Violation): string {
   const symptom = describeSymptom(violation)
   if (/^"(open|read) failed|^"the process/.test(symptom)) return 'an unreadable store'
@@ -46,7 +48,7 @@ export async function diagnose(
   let survivors = chosen
   let verdict = await run(survivors)
   if (verdict.violation === undefined) return verdict
-  /** Adopts a state that loses less, if it still fails. */
+  /** Returns whether the store still fails with the changes in `kept`, and if so, keeps that crash state. */
   const failsWith = async (kept: Survivors): Promise<boolean> => {
     if (lostIn(kept).length === lostIn(survivors).length || isHang(verdict.violation?.text)) return true
     const next = await run(kept)
@@ -94,7 +96,7 @@ function describeCause(
   const symptom = describeSymptom(violation)
   if (fault !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
     return `${describeEffect(violation)} after ${fault}`
-  // An error message identifies a bug well enough. Wrong data does not, so the interrupted call is added.
+  // Name the interrupted call if the symptom has no error message that could identify the bug.
   const during = point.phase === 'creation' || !symptom.startsWith('"') ? ` during ${point.phase}` : ''
   if (first === undefined) return `${symptom} after a kill${during}`
   const phase = acknowledgedPhase(point.marks(), first)
@@ -107,7 +109,7 @@ const markOf = (marks: readonly TimelineMark[], { number }: DiskChange): Timelin
     ({ firstChange, kind }) => firstChange <= number && (kind === 'write' || kind === 'directory'),
   )
 
-/** Returns the phase that made a change, if the store has acknowledged something since. */
+/** Returns the phase in which `change` was made, or `undefined` if no acknowledgement followed it. */
 function acknowledgedPhase(marks: readonly TimelineMark[], change: DiskChange): string | undefined {
   const acknowledgement = marks.findLast(({ kind }) => kind === 'acknowledgement')
   return change.number < (acknowledgement?.firstChange ?? 0) ? markOf(marks, change)?.phase : undefined

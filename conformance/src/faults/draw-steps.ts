@@ -57,7 +57,10 @@ export function drawHistory(
   return { steps: drawSteps(subject, { ...shape, seed: draw(2 ** 32) }), share: shape.share }
 }
 
-/** Draws calls for a recovered store. It often reopens after the first, before others can mask damage. */
+/**
+ * Draws calls for a recovered store. The history often reopens the store after the first call, before later
+ * ones can mask corruption.
+ */
 export function drawContinuation(
   subject: AnySubject,
   seed: number,

@@ -29,7 +29,7 @@ import { childProcessSkipReason } from './storage-process.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 8 }
 
-/** Falls back to a kill where the store has promised nothing about a power failure. */
+/** Replaces the power failure with a kill at crash points where the store does not guarantee durability. */
 const permitted = ({ point, seed }: Sample<StorePoint>): Sample<StorePoint> => ({
   point,
   seed: point.promises.coversPowerLoss ? seed : seedFor('kill', seeded(seed)),
@@ -50,7 +50,8 @@ export function checkCrash(target: Target, sample: Sample<StorePoint>, fault?: s
   const check = (disk: DiskState, crash: string) =>
     checkRecovery(target, disk, oracleAfter(sample.point, crash), sample.seed)
   const chosen = survivorsOf(permitted(sample))
-  // Stores ignore a failure to open or sync a directory on purpose, because some file systems refuse it.
+  // After an injected fault, assume a journaling file system. Stores deliberately ignore a failure to open or
+  // sync a directory, because some file systems do not support that.
   const survivors = fault === undefined ? chosen : withJournal(sample.point, chosen)
   return diagnose(sample.point, survivors, check, fault)
 }
@@ -75,7 +76,7 @@ async function runCrash(recording: Recording, sample: Sample<StorePoint>): Promi
   return { ...verdict, ...locateCrash(recording, sample), counts: { 'crash states': 1 } }
 }
 
-/** Reports on a recorded run itself. */
+/** Returns the trial for the recorded run, without a simulated crash. */
 export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
   const { violation, events } = oracle
   const cause =

@@ -16,7 +16,7 @@ import { loadDisk, storeName } from '../trace/disk-image.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import type { Target } from './fault-mode.ts'
 
-/** A traced child writes its messages here. Unlike /dev/null, nothing else does. */
+/** The file to which a traced child writes its messages. Not /dev/null, because stores write there too. */
 export const messageSink = '/dev/zero'
 
 /** Implements {@link FaultMode.skipReason} for modes that need the data to outlive a process. */

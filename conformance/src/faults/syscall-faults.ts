@@ -164,7 +164,7 @@ function showsFailedWrite({ disk }: StorePoint): boolean {
   return failed !== undefined && [...disk.paths()].some(({ node }) => node === failed.node)
 }
 
-/** Does not blame an I/O error for a violation that the final kill also causes alone. */
+/** Attributes a violation to the final kill, not the I/O error, if it also occurs without that error. */
 async function compareWithBaseline(
   verdict: Verdict,
   kill: Sample<StorePoint>,

@@ -28,7 +28,7 @@ interface Program extends Guarantees {
 }
 
 interface RecordedProgram {
-  /** Each point promises the first so many bytes of `output`. */
+  /** The crash points, each with the number of bytes of `output` that the program had printed by then. */
   readonly points: readonly CrashPoint<number>[]
   readonly output: Buffer
 }

@@ -39,7 +39,7 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline' | 'isStrictPos
   readonly directory?: string | undefined
 }
 
-/** Lists each finding once, with the first test that made it. */
+/** Lists each finding once, with the first test that reported it. */
 export function distinctFindings(results: readonly TestResult[]): { result: TestResult; finding: Finding }[] {
   const all = results.flatMap((result) => result.findings.map((finding) => ({ result, finding })))
   return all.filter(({ finding }, at) => all.findIndex((other) => other.finding.id === finding.id) === at)

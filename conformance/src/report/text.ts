@@ -40,7 +40,7 @@ export function formatSummary(results: readonly TestResult[], host: HostInfo): s
   return [...findings, formatCounts(totals), advice, formatTotals(results, host)].filter(Boolean).join('\n')
 }
 
-/** Formats counters. Those of faults by system call, such as `at fsync`, come last. */
+/** Formats counters. Fault counts per system call, such as `at fsync`, come last. */
 export function formatCounts(counts: TestResult['counts']): string {
   const all = Object.entries(counts).map(([name, count]) => `${count.toLocaleString('en')} ${name}`)
   const bySyscall = all.filter((text) => text.includes(' at '))

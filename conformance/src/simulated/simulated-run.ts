@@ -216,7 +216,9 @@ class SimulatedRun {
     await this.#attempt(() => this.#store?.simulateCrash())
   }
 
-  /** Retries under faults a few times. Without them, opening must succeed, even on a full disk. */
+  /**
+   * Opens the store. The first three attempts may meet faults. The next must succeed, even on a full disk.
+   */
   async #open(): Promise<void> {
     this.#disk.onCall = (call) => this.#onCall(call)
     this.#store = undefined

@@ -87,7 +87,7 @@ export function saveDisk(disk: DiskState, root: string): void {
 function loadFile(path: string, { size, blocks }: fs.Stats): Content {
   const descriptor = fs.openSync(path, 'r')
   let content = new Content(size)
-  // Node cannot seek to data. A file without blocks has none, unless it is small enough to fit in its inode.
+  // Node has no SEEK_DATA, so skip only files without blocks. Read their start, which may be inline data.
   for (let offset = 0; offset < size && (offset === 0 || blocks > 0); offset += chunk.length) {
     const bytes = chunk.subarray(0, fs.readSync(descriptor, chunk, 0, chunk.length, offset))
     if (!bytes.equals(zeros)) content = content.write(offset, bytes)

@@ -14,7 +14,7 @@ export interface TimelineMark {
   readonly fate?: 'lost' | 'torn' | undefined
 }
 
-/** A moment at which the store can crash. `T` describes the promises that it has made until then. */
+/** A point at which the store can crash. `T` describes the writes that it has acknowledged by then. */
 export interface CrashPoint<T> {
   /** Shared by points that the same code probably produced. */
   readonly site: string
@@ -86,7 +86,7 @@ export class Recorder<T> {
 
   addPoint(name: string, isAcknowledgement: boolean, disk: DiskState = this.replayer.disk): CrashPoint<T> {
     const { journaledCount } = this.replayer
-    // Old names are left out, because a store that never syncs a directory accumulates them.
+    // Omit old directory changes, because they accumulate if a store never syncs its directory.
     const unsynced = disk
       .pending()
       .filter(({ kind, number }) => kind !== 'name' || number >= journaledCount || isAcknowledgement)

@@ -6,7 +6,7 @@ const traced = [...syscallEffects.keys(), 'io_uring_setup', 'epoll_create1']
 /** Returns a command prefix that writes a trace to file descriptor 4. */
 export const straceCommand = (extra: readonly string[] = []): string[] => [
   ...['strace', '-f', '-y', '-xx', '-qq', '-s', String(96 * 2 ** 20), '-e', 'signal=none'],
-  // The filter makes tracing much faster, but strace cannot inject a signal from its stops.
+  // The seccomp filter makes tracing much faster, but strace cannot inject signals with it.
   ...(extra.some((argument) => argument.includes(':signal=')) ? [] : ['--seccomp-bpf']),
   // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
   ...['-e', `trace=${traced.map((name) => `?${name}`)}`, '-o', '|exec cat >&4', ...extra],

@@ -231,7 +231,7 @@ function readCommitIndex(view: LogView, key: string, salvaged: CorruptLog | unde
 }
 
 const cbor = createCborCodec<unknown>()
-/** Every CBOR encoding of bytes starts at or above this, and a replica's entry starts below it. */
+/** The lowest first byte of a CBOR byte string. The first byte of a replica's entry is always lower. */
 const cborByteString = 0x40
 
 /** Returns a replica's entry, whether the storage uses `bytesCodec` or its default CBOR codec. */

@@ -229,7 +229,7 @@ export async function lmdbCreator(name: string): Promise<CreateLog> {
   const { LmdbEnvironment, openLmdbLogIn } = await import('../../log/lmdb/index.ts')
   return (directory) => {
     const environment = LmdbEnvironment.open(directory.absolute, { create: true })
-    // Closing the environment closes the log, and a copy defers nothing.
+    // Closing the environment also closes the log. A copy leaves no deferred writes to flush.
     return { log: openLmdbLogIn(environment, name, { create: true }), close: () => environment.close() }
   }
 }

@@ -102,7 +102,7 @@ export function findInconsistency(node: NodeStores): IntegrityError | undefined 
   const internal = raft && tryRead(() => assertRaftStateIntact(raft))
   if (internal) return internal
   if (!replica && !(node.isPaired && node.states[0]?.storeId)) return findStorageMismatch(node, positions)
-  // Without a state that is known to be its own, the node may also start with an empty one.
+  // If no state certainly belongs to this node, also try to recover from an empty state.
   const states = node.isPaired && node.states.length > 0 ? node.states : [undefined, ...node.states]
   const errors = states.map(
     (state) => tryRead(() => assertReplicaRecovers(node, positions, state)) ?? undefined,

@@ -1,4 +1,4 @@
-/** Plans the cut after which a damaged node can start. */
+/** Plans how to truncate a corrupt log so that its node can start again. */
 import { reduceMembership } from '../../cluster/internal.ts'
 import { type ControlRecord, ControlState, decodeControlRecord } from '../../replica/internal.ts'
 import type { CutRequest, LogPositions } from './engines.ts'

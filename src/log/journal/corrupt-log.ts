@@ -22,7 +22,7 @@ import { ValueFiles } from './value-files.ts'
 
 const log = 'log'
 
-/** The log's state when replay from the last intact segment checkpoint first reaches a lost commit. */
+/** The log's state just before the first lost commit that follows the last intact segment checkpoint. */
 interface LastCertainState {
   /** The index at which the log may be discontinuous, because the lost commit may have replaced entries. */
   readonly nextIndex: number

@@ -292,7 +292,10 @@ function malformed(key: Uint8Array): AuditFinding {
   return { kind: 'malformedKey', detail: `key ${Buffer.from(key).toString('hex')} is not a valid log key` }
 }
 
-/** Limits the metadata that may use the file's reserve: one share is for deferred changes, one for a vote. */
+/**
+ * Returns whether `meta` fits in `shares` shares of the file's reserve. The reserve has one share for
+ * deferred changes and one for a vote.
+ */
 function isSmallChange(meta: LogWrites['meta'], shares: number): boolean {
   let bytes = 0
   for (const value of meta.values()) bytes += value?.length ?? 0

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import type { Reporter } from 'vitest/node'
 import { isStraceMissing } from './disk/strace.ts'
 
-/** Ends a run that skipped tests with the missing tools, which the default reporter does not name. */
+/** Lists the missing tools after a run that skipped tests, because the default reporter gives no reasons. */
 export const skipReporter: Reporter = {
   onTestRunEnd(modules) {
     if (modules.every(({ children }) => children.allTests('skipped').next().done)) return

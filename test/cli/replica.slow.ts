@@ -68,7 +68,7 @@ engineTest(
       })
     openLog(directory, { create: true }).close()
     await using old = await open(directory, 'old')
-    // This many keys move the checkpoint into a file of its own.
+    // With 400 idempotency keys, the checkpoint is large enough to need a value file.
     await Promise.all(
       Array.from({ length: 400 }, (_, at) => old.put('a', `${at}`, { idempotencyKey: `${at}` })),
     )

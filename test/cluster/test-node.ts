@@ -78,7 +78,7 @@ export class TestNode {
     this.member?.tick()
   }
 
-  /** Cuts the power. The next start finds `disk`, by default the remains of the current one. */
+  /** Simulates a power failure. The next start uses `disk`, by default the current disk after a crash. */
   crash(disk: SimulatedDisk = this.disk.crash()): void {
     void this.#transport?.close()
     this.member.simulateCrash()

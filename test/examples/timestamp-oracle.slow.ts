@@ -118,7 +118,7 @@ test(`no timestamp repeats or goes backwards under SIGKILL, SIGSTOP and a replac
     const leader = await served()
     child(leader).kill('SIGSTOP')
     await served(leader)
-    // These requests reach the old leader while it still believes in its window.
+    // These requests reach the old leader before it learns that its window is outdated.
     const late = Promise.allSettled([take(leader), take(leader), take(leader)])
     await served(leader)
     child(leader).kill('SIGCONT')

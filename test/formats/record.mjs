@@ -140,7 +140,7 @@ try {
   const files = paths
     .sort()
     .map((path) => [path, statSync(path).isFile() ? readFileSync(path, 'base64') : null])
-  // Never overwrite a fixture: it stands for the data that users of that version have.
+  // Never overwrite a fixture: it represents the data that a released version wrote.
   writeFileSync(join(import.meta.dirname, `fixtures/${name}.json.gz`), gzipSync(JSON.stringify(files)), {
     flag: 'wx',
   })

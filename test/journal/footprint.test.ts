@@ -21,7 +21,7 @@ function append(log: LogStore, bytes: number, count = 1): void {
   log.commit([{ kind: 'append', entries }])
 }
 
-/** Returns a function that tells how many bytes have been read since this call. */
+/** Returns a function that reports the number of bytes read since this call. */
 function countReads(disk: SimulatedDisk): () => number {
   let bytes = 0
   disk.onCall = ({ syscall, range }) => {

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// SnapshotEntries approximates Holdfast's 64 MiB between snapshots, given the value size in the last argument.
+// SnapshotEntries approximates Holdfast's 64 MiB between snapshots. The last argument is the value size.
 var SnapshotEntries = uint64((64 << 20) / (Must(strconv.Atoi(os.Args[4])) + 32))
 
 func Must[T any](value T, err error) T {

@@ -25,7 +25,8 @@ export async function copy(
   const source = new Path(from)
   const owner = findOwner(source)
   if (owner !== undefined) throw new LogLockedError(from, owner)
-  const location = (await findStores(source, name)).locations.find(({ relativePath }) => relativePath === '.')
+  const { locations } = await findStores(source, name)
+  const location = locations.find(({ relativePath }) => relativePath === '.')
   const store = await location?.open()
   if (!(store instanceof LogOnDisk)) throw new CliUsageError(`No log found in ${from}`)
   const create = lmdb ? await lmdbCreator(location?.log ?? 'log') : createLog
@@ -39,7 +40,12 @@ export async function copy(
     )
     await writeLines([
       `Copied ${store.workUnits} entries from ${from} to ${to} (first index ${store.view.firstIndex}, next index ${store.view.nextIndex}).`,
-      `Do not use ${from} again: only one of the two copies may run.`,
+      ...locations
+        .filter(({ relativePath }) => relativePath !== '.')
+        .map(
+          ({ relativePath }) => `Not copied: ${relativePath}. Move it to ${to} before you start the node.`,
+        ),
+      `Do not use the log in ${from} again: only one of the two copies may run.`,
     ])
     return exitCodes.success
   } finally {

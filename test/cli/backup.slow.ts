@@ -162,6 +162,11 @@ test('copy migrates a log from LMDB and back, preserving its bounds and metadata
   }
 })
 
+test('copy names the stores that it leaves behind', async () => {
+  const { stdout } = await run(['copy', await stoppedNode(), newPath()])
+  expect(stdout.match(/(?<=^Not copied: )\w+/gm)?.sort()).toEqual(['snapshots', 'state'])
+})
+
 test('backup follows symbolic links, lists other files, and requires the state of a purged log', async () => {
   const [directory, elsewhere, to] = [await stoppedNode(), newPath(), newPath()]
   rmSync(join(directory, 'state'), { recursive: true })

@@ -149,6 +149,10 @@ test('all links point to existing files and headings', () => {
   }
 })
 
+test('both packages carry the license', () => {
+  expect(read('conformance/LICENSE')).toBe(read('LICENSE'))
+})
+
 test('docs/README.md links to every page', () => {
   const pages = documents
     .filter((name) => /^docs\/(?!README)/.test(name))

@@ -1,4 +1,4 @@
-/** Locates the files that a bundler leaves behind: native addons and WebAssembly modules. */
+/** Locates the files that a bundler does not include: native addons and WebAssembly modules. */
 import { createRequire } from 'node:module'
 import { FeatureDisabledError } from './errors.ts'
 

@@ -11,7 +11,7 @@ export class TimeSlice {
   static #suspensions = 0
   #startedAt = performance.now()
 
-  /** Makes slices endless until the result is called, because a simulation must not depend on real time. */
+  /** Disables yielding until the returned function is called, so that a simulation is deterministic. */
   static suspend(): () => void {
     TimeSlice.#suspensions += 1
     return () => {

@@ -30,9 +30,9 @@ export interface MemberTuning extends ReplicaTuning {
    */
   readonly maxRetainedLogBytes?: number | undefined
   /**
-   * Whether small log writes run on the event loop while they take under 2 ms, which lowers latency. A disk
-   * that hangs without slowing down first then freezes the process, and its peers elect a new leader as after
-   * a crash. Default: `true`.
+   * Whether small log writes run on the event loop while they take under 2 ms, which lowers latency. If the
+   * disk hangs without warning, the process freezes, and its peers elect a new leader as after a crash.
+   * Default: `true`.
    */
   readonly blockingWrites?: boolean | undefined
   /** Receives the member's events. Default: emits process warnings for rejected peers and failed tasks. */

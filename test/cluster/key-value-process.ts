@@ -72,7 +72,7 @@ export class KeyValueProcess {
 
   async #run(): Promise<string> {
     const program = new URL('children/key-value.mjs', import.meta.url)
-    // Short-lived processes spend more time optimizing the engine than they gain from it.
+    // Skip WebAssembly optimization, which costs a short-lived process more time than it saves.
     const child = fork(program, [JSON.stringify(this.options)], {
       silent: true,
       execArgv: ['--liftoff-only'],

@@ -1,6 +1,6 @@
 /**
  * The journal record of one batch: the applied state after it, the u64 index before it, and the effect record
- * of each command. The earlier index reveals a missing batch, because indexes may have gaps.
+ * of each command. Indexes may have gaps, so replay needs the earlier index to detect a missing batch.
  */
 import { readU64, writeU64 } from '../../codec/index.ts'
 import { decodeEffect, type Effect, effectBytes } from '../core/effects.ts'

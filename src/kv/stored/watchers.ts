@@ -11,7 +11,7 @@ export interface KeyValueEntry extends ReadValue {
   readonly value: Buffer
 }
 
-/** `revision` is that of the last command applied when the event occurred. An expiry has none of its own. */
+/** A watch event. `revision` is that of the latest applied command, because an expiry does not take one. */
 export type WatchEvent =
   /** All current entries under the prefix, in key order. They replace everything reported earlier. */
   | { readonly kind: 'reset'; readonly revision: number; readonly entries: readonly KeyValueEntry[] }

@@ -1,4 +1,7 @@
-/** Generates random logs. Few keys make commands conflict, and an advancing clock makes keys expire. */
+/**
+ * Generates random logs. The key set is small, so that commands conflict, and time advances, so that keys
+ * expire.
+ */
 import type { ModelCommand, ModelEntry } from '../../conformance/src/subjects/state-machine-model.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 

@@ -81,7 +81,7 @@ test('a replica recovers from any power failure and applies each command once', 
       await leader.commit()
       if (step === 'install') {
         const snapshot = await follower.receive(leader)
-        // An engine may move the log itself, with a write that is not durable yet.
+        // An engine may install the snapshot in the log itself, with a write that is not durable yet.
         await Promise.all([
           choice < 6 && follower.storage.save({ snapshot }),
           follower.replica.install(snapshot),

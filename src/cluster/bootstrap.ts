@@ -69,7 +69,7 @@ export class Bootstrap {
     if (clusterId !== identity.current.proposedId) {
       if (standing === 'removed') throw identity.retire({ kind: 'removed' })
       const evidence =
-        standing === 'voter' ? 'it had another store before' : findRollback(identity.run, record)
+        standing === 'voter' ? 'its peers know a different store' : findRollback(identity.run, record)
       if (evidence) throw identity.retire({ kind: 'stale', witness: from, evidence })
       if (this.founders !== undefined)
         return 'its cluster already exists, but this member is set up to found one. To join, delete this store, omit this member from `members` and set `address`'

@@ -11,11 +11,11 @@ const saveIntervalTicks = 100
 /** Compares `run` with the earlier state in `record`, and describes any evidence of a rollback. */
 export function findRollback(run: MemberRun, record: PeerRecord | undefined): string | undefined {
   if (record === undefined) return undefined
-  if (run.storageId !== record.storageId) return 'it had another store before'
+  if (run.storageId !== record.storageId) return 'its peers know a different store'
   const age = run.starts - record.starts
   // Compare ids as well as counts, because an old copy reaches any count if it is restarted often enough.
   if (age < 0 || (age < run.runIds.length && run.runIds[age] !== record.runId))
-    return `it is a copy from before its start number ${record.starts}`
+    return `it is a copy taken before the member's run ${record.starts}`
   if (age === 0) return undefined
   if (run.startTerm < record.ackedTerm)
     return `it reached term ${record.ackedTerm}, but is now at ${run.startTerm}`

@@ -24,7 +24,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly #host: Host
   readonly #machine: TestedMachine
   readonly #source: string
-  /** Absent once the process has died, because the code that still runs then has no effect on the world. */
+  /** Cleared when the process dies, so that its leftover asynchronous calls are not recorded. */
   #history: History | undefined
 
   constructor(host: Host) {

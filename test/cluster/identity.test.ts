@@ -72,7 +72,7 @@ engineTest('rejects a copy from before a restart for good, however often the cop
   await copied.restart()
   await witness.start()
   await cluster.ticks(10)
-  expect(String(copied.failure)).toContain('a copy from before its start number 2')
+  expect(String(copied.failure)).toContain("a copy taken before the member's run 2")
   witness.crash()
   expect(await caught(copied.restart())).toBeInstanceOf(StaleStoreError)
 })

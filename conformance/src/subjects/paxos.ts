@@ -187,12 +187,23 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
       if (call.kind === 'flush') return storage.flush()
       if (!('ops' in call)) return write(call)
       if (call.kind === 'writeAtomically') return storage.writeAtomically(call.ops.map(withBytes))
-      return new PendingResult(storage.batch(() => call.ops.forEach(write)))
+      let isComplete = false
+      const durable = storage.batch(() => {
+        call.ops.forEach(write)
+        isComplete = true
+      })
+      // An engine sees a rejected write at once, so it never continues as if the whole batch were pending.
+      return isComplete ? new PendingResult(durable) : durable.catch(throwInDoubt)
     },
     observe: () => ({ ...observeLog(storage.log), ...observePaxosState(storage) }),
     close: () => storage.close(),
     simulateCrash: () => storage.log.simulateCrash(),
   }
+}
+
+/** Drops `inDoubt: false`, because the writes before the rejected one in a batch do take effect. */
+function throwInDoubt(cause: Error & { readonly reason?: string }): never {
+  throw Object.assign(new Error(cause.message, { cause }), { name: cause.name, reason: cause.reason })
 }
 
 function withBytes(write: Write): PaxosOp<Uint8Array, Uint8Array> {

@@ -2,7 +2,8 @@
 import { buffer } from 'node:stream/consumers'
 import type { Subject } from '../../conformance/src/core/subject.ts'
 import { identifyValue, valueName, valueToBytes } from '../../conformance/src/subjects/values.ts'
-import { SnapshotStore } from '../../src/raft/index.ts'
+import { Path } from '../../src/files/index.ts'
+import { parseSnapshotId, SnapshotStore } from '../../src/snapshots/index.ts'
 
 interface Snapshot {
   readonly index: number
@@ -75,7 +76,7 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
     let hasFailed = false
     return {
       perform: (call) =>
-        perform(store, call).catch((error) => {
+        perform(store, new Path(directory, environment?.fileSystem), call).catch((error) => {
           hasFailed = true
           throw error
         }),
@@ -95,8 +96,14 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
   },
 }
 
-async function perform(store: SnapshotStore, call: Call): Promise<unknown> {
-  if (call.kind === 'retain') return await store.retain(call.count)
+async function perform(store: SnapshotStore, directory: Path, call: Call): Promise<unknown> {
+  if (call.kind === 'retain') {
+    const removed = await store.retain(call.count)
+    // `retain` keeps extra snapshots if it cannot read one. The oracle accepts this error only after a fault.
+    if (directory.entries().filter(({ name }) => parseSnapshotId(name)).length > call.count)
+      throw new Error('More snapshots remain than were requested')
+    return removed
+  }
   if (call.kind === 'latestUsable') {
     const { info, unusable } = await store.latestUsable()
     for (const { error } of unusable) throw error

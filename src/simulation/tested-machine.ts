@@ -44,6 +44,7 @@ export class TestedMachine {
     this.#application = application
     this.#date = new Proxy(Date, {
       get: (target, name) => (name === 'now' ? wallTime : Reflect.get(target, name)),
+      apply: (target) => new target(wallTime()).toString(),
       construct: (target, values) => Reflect.construct(target, values.length > 0 ? values : [wallTime()]),
     })
     this.#original = this.withClock(() => application.machine({ id, fileSystem, directory }))

@@ -45,6 +45,7 @@ const bugs: Record<string, readonly [Changes, RegExp, Partial<SimulateOptions<st
   ],
   'a result from Date.now()': [{ apply: () => Math.floor(Date.now() / 1e9) }, /another result/],
   'a result from new Date()': [{ apply: () => new Date().getFullYear() }, /another result/],
+  'a result from Date()': [{ apply: () => Date().split(' ')[3] }, /another result/],
   'a save that loses everything': [
     { save: () => [Buffer.from('[]')] },
     /after restoring a snapshot differs .*\n {2}state\.has\("€€€\d+"\): expected true, got nothing/,

@@ -95,8 +95,10 @@ export interface FaultSchedule {
   readonly lastingDelaySteps: number
   /** Whether the operator then tries to remove a healthy member instead of a broken one. */
   readonly removesHealthyMember: boolean
+  /** Whether a membership change is disturbed just before the minority breaks. */
+  readonly endsWithChange: boolean
   /** The requests that test for progress after the fault phase. */
-  readonly probes: Readonly<Record<'settled' | 'degraded' | 'repeated' | 'healed', ClientRequest>>
+  readonly probes: Readonly<Record<'settled' | 'degraded' | 'repeated' | 'healed' | 'changed', ClientRequest>>
 }
 
 export function formatEvent(event: FaultEvent): string {

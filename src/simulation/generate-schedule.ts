@@ -37,7 +37,8 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     ),
     lastingDelaySteps: faults.includes('slow links') ? 7 : 0,
     removesHealthyMember: faults.includes('wrong removal'),
-    probes: { settled: probe(), degraded: probe(), repeated: probe(), healed: probe() },
+    probes: { settled: probe(), degraded: probe(), repeated: probe(), healed: probe(), changed: probe() },
+    endsWithChange: faults.includes('membership'),
   }
   // Give the last armed crash time to fire.
   const armed = schedule.events.findLast((event) => event.kind === 'crash' && event.site !== undefined)

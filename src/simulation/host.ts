@@ -82,6 +82,12 @@ export class Host {
     return this.has('slow machine') ? this.world.timeline.sleep(this.dice.pick([2, 10, 30, 100])) : undefined
   }
 
+  /** A slow restore may also block the event loop, which looks like a partition to the other members. */
+  restoreDelay(): Promise<void> | undefined {
+    if (!this.has('slow machine') || this.dice.chance(0.5)) return this.machineDelay()
+    return this.world.timeline.sleep(100).then(this.world.network.isolate(this.id))
+  }
+
   step(): void {
     if (this.process) this.process.step()
     else if (!this.has('down')) {

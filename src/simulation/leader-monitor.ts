@@ -16,7 +16,7 @@ export class LeaderMonitor {
   #checkedIndex = 0
   readonly #corruptSends = new Set<string>()
   readonly #connected = new Set<number>()
-  /** The followers that have received a snapshot in this term, and have been connected ever since. */
+  /** The snapshots sent in this term, until the connection changes after the follower has loaded its own. */
   readonly #snapshotIndexes = new Map<number, number>()
 
   constructor(world: World, id: number) {
@@ -26,7 +26,7 @@ export class LeaderMonitor {
 
   record(event: MemberEvent, storage: RaftStorage): void {
     if (event.kind === 'leader') this.#recordLeader(event.leader, event.term)
-    if (event.kind === 'snapshot-sent' && !event.error) this.#checkRetention(event.peer, event.index, storage)
+    if (event.kind === 'snapshot-sent' && !event.error) this.#recordSnapshot(event.peer, event.index, storage)
     if (
       event.kind === 'snapshot-sent' &&
       event.error instanceof SnapshotError &&
@@ -34,7 +34,9 @@ export class LeaderMonitor {
     )
       this.#recordCorruptSend(event.peer, event.error)
     if (event.kind !== 'connection') return
-    this.#snapshotIndexes.delete(event.peer)
+    const matchIndex = this.#world.hosts.get(this.#id)?.status?.progress.get(event.peer)
+    if (matchIndex === undefined || matchIndex >= (this.#snapshotIndexes.get(event.peer) ?? 0))
+      this.#snapshotIndexes.delete(event.peer)
     if (event.isConnected) this.#connected.add(event.peer)
     else this.#connected.delete(event.peer)
   }
@@ -53,6 +55,16 @@ export class LeaderMonitor {
         this.#world.history.fail(`member ${this.#id} appended the same proposals twice in term ${term}`)
       this.#entries.add(key)
     }
+  }
+
+  /** Checks, before a snapshot is sent, that the leader has retained the log after the previous one. */
+  checkRetention(peer: number, { log }: RaftStorage): void {
+    const { history, schedule } = this.#world
+    const index = this.#snapshotIndexes.get(peer)
+    this.#snapshotIndexes.delete(peer)
+    if (schedule.tuning.maxRetainedLogBytes !== undefined || index === undefined) return
+    if (index < log.purgeBoundary.index)
+      history.fail(`member ${this.#id} purged the log that member ${peer} needed after its snapshot`)
   }
 
   #recordLeader(leader: number | undefined, term: number): void {
@@ -75,13 +87,8 @@ export class LeaderMonitor {
     this.#corruptSends.add(key)
   }
 
-  /** Checks that the leader retains the log after a snapshot, so that a slow follower needs only one. */
-  #checkRetention(peer: number, index: number, { log }: RaftStorage): void {
-    const { history, schedule } = this.#world
-    if (schedule.tuning.maxRetainedLogBytes !== undefined || this.leader !== this.#id) return
-    const purged = log.purgeBoundary.index
-    if ((this.#snapshotIndexes.get(peer) ?? purged) < purged)
-      history.fail(`member ${this.#id} purged the log that member ${peer} needed after its snapshot`)
-    if (this.#connected.has(peer) && index >= purged) this.#snapshotIndexes.set(peer, index)
+  #recordSnapshot(peer: number, index: number, { log }: RaftStorage): void {
+    if (this.leader === this.#id && this.#connected.has(peer) && index >= log.purgeBoundary.index)
+      this.#snapshotIndexes.set(peer, index)
   }
 }

@@ -67,8 +67,11 @@ export class MemberProcess {
     this.#transport = host.world.network.transport()
     // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
-    this.#transport.sendSnapshot = (to, message, bytes, read) =>
-      sendSnapshot(to, message, bytes, (from) => host.dice.split(read(from), 3))
+    this.#transport.sendSnapshot = (to, message, bytes, read) => {
+      if (this.#isAlive && this.storage && !this.hasSeenDiskError)
+        this.monitor.checkRetention(to, this.storage)
+      return sendSnapshot(to, message, bytes, (from) => host.dice.split(read(from), 3))
+    }
   }
 
   /** The member, from the end of its recovery until its shutdown. */
@@ -177,7 +180,8 @@ export class MemberProcess {
       id,
       cluster: 'simulated',
       members: host.members,
-      address: host.address,
+      // Like an operator, set the address only where it is required.
+      address: host.members.get(id) === host.address ? undefined : host.address,
       storage: this.storage,
       machine: this.machine,
       transport: this.#transport,

@@ -139,12 +139,17 @@ export class Operator {
       this.#world.history.fail(`member ${id} was added a second time, at another address`)
   }
 
-  async #move(via: Host, host: Host): Promise<void> {
-    const { id } = host
-    if (this.#moved.has(id)) return
+  /** Restarts the member at its new address before or after the update. Returns whether it has moved. */
+  async #move(via: Host, host: Host): Promise<boolean> {
+    const { id, address: previous } = host
+    if (this.#moved.has(id)) return false
     this.#moved.add(id)
     const address = movedAddressOf(id)
-    if (await this.#change(via, { kind: 'update', id, address })) host.moveTo(address)
+    if (host !== via && host.dice.chance(0.5)) host.moveTo(address)
+    const isDone = await this.#change(via, { kind: 'update', id, address })
+    const final = isDone ? address : previous
+    if (host.address !== final) host.moveTo(final)
+    return isDone
   }
 
   async #remove(via: Host, host: Host): Promise<void> {

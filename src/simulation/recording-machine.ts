@@ -79,7 +79,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   async restore(data: AsyncIterable<Uint8Array>, at: Position): Promise<void> {
     this.#beginChange()
     this.#history?.recordPosition(this.#source, at)
-    await this.#host.machineDelay()
+    await this.#host.restoreDelay()
     // Time stops during the calls of an in-memory machine, so they must not wait for the simulated disk.
     const chunks = this.disk ? data : [await concatChunks(data)]
     await this.#call(() => this.#machine.inner.restore(this.#host.dice.split(chunks, 16), at))

@@ -96,6 +96,7 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
   // a membership change.
   if (cluster.operator.hasIntervened || cluster.world.history.commands.length === 0)
     await converge(cluster, probes.settled)
+  if (schedule.endsWithChange) await disturbChange(cluster)
   const quorum = breakMinority(cluster)
   await probeQuorum(cluster, quorum, probes.degraded)
   if (quorum.length < hosts.size) {
@@ -111,6 +112,35 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
     report.livenessChecks += 1
   }
   await converge(cluster, probes.healed)
+}
+
+/**
+ * Aims a fault at a membership change, which is too brief for independent faults to hit often. An
+ * acknowledged move must survive the loss of any minority, so the cluster then gets no time to settle.
+ */
+async function disturbChange(cluster: SimulatedCluster): Promise<void> {
+  const { schedule, hosts, timeline } = cluster.world
+  const dice = new Dice(schedule.seed, 'last change')
+  const leader = findLeader(cluster.world)
+  const followers = [...hosts.keys()].filter((id) => id !== leader?.id)
+  if (leader === undefined || followers.length === 0) return
+  const id = dice.pick(followers)
+  const other = dice.pick(followers.filter((follower) => follower !== id)) ?? leader.id
+  const kind = dice.pick(['move', 'remove'])
+  const cut = { kind: 'link', fault: { kind: 'drop', from: leader.id, to: other } } as const
+  const crash = { kind: 'crash', site: 'replica.apply.after', diskCalls: 0, isPowerLost: true } as const
+  const fault = dice.pick([
+    { ...cut, member: other, at: dice.integer(4, 9) },
+    { ...crash, member: dice.pick([id, id, other, leader.id]), at: 0 },
+  ])
+  let hasMoved = false
+  cluster.note({ at: 0, member: leader.id, kind, id })
+  const changing = cluster.operator.perform(leader, { kind, id }).then((outcome) => {
+    hasMoved = outcome === true
+  })
+  const disturbing = timeline.sleep(fault.at).then(() => cluster.perform({ ...fault, durationSteps: 40 }))
+  await cluster.finish('the change did not end', Promise.all([changing, disturbing]))
+  if (!hasMoved) await converge(cluster, schedule.probes.changed)
 }
 
 async function removeHealthyMember(cluster: SimulatedCluster, quorum: readonly Host[]): Promise<void> {

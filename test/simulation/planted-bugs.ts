@@ -116,7 +116,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'a slow follower loops on snapshots': {
     edits: [['cluster/running-member.ts', 'catchUp.limitPurge(index, logBytes)', 'index']],
     violation: /needed after its snapshot/,
-    search: { members: 3, faults: ['slow install'], seed: 153 },
+    search: { members: 3, faults: ['slow install'], seed: 178 },
   },
   'a leader with a hung disk stays in office': {
     edits: [['cluster/handover.ts', "this.stepDown('stalled')", ';']],
@@ -148,7 +148,21 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /change did not complete/,
     search: { members: 3, faults: ['membership'], seed: 2 },
   },
-
+  'a founder stops listening once it has applied its removal': {
+    edits: [['cluster/start-member.ts', ' ?? members.get(id)', '']],
+    violation: /change did not complete|did not recover/,
+    search: { members: 2, faults: ['membership'], seed: 30 },
+  },
+  'a moved member does not announce its new address': {
+    edits: [['transport/transport.ts', 'next.get(id) === address', 'false']],
+    violation: /healthy quorum/,
+    search: { members: 3, faults: ['membership'], seed: 20 },
+  },
+  'the log is purged while a follower is silent after its snapshot': {
+    edits: [['cluster/catch-up.ts', ' || this.#sentIndexes.has(id)', '']],
+    violation: /needed after its snapshot/,
+    search: { members: 3, faults: ['slow install'], seed: 65 },
+  },
   'a rolled-back member is accepted': {
     edits: [['cluster/peer-records.ts', 'const age =', 'return undefined; const age =']],
     violation: /rolled-back store|stopped/,

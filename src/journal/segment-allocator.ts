@@ -124,7 +124,11 @@ export class SegmentAllocator {
         // Without locks, assume that the previous owner may still be writing to its tail.
         if (!(tryLockIfSupported(file, 'exclusive') ?? sequence > this.#options.sequence)) return false
         if (isForReserve) this.reserve.adopt(path, file)
-        else this.#install(path, stats.size)
+        else {
+          // An interrupted adoption may have shrunk the file without making its new size durable.
+          if (stats.size <= this.reserve.fileBytes) file.flushSync()
+          this.#install(path, stats.size)
+        }
         return true
       })
       if (isRecycled || isForReserve) return isRecycled

@@ -111,3 +111,30 @@ test('a snapshot that is not installed yet does not allow a purge', async () => 
   await publish(raft, { index: 2, term: 1 })
   expect(() => raft.log.purge({ index: 1, term: 1 })).toThrow(PurgeRefusedError)
 })
+
+test('a recycled segment has a durable size before its first write', () => {
+  const disk = new SimulatedDisk()
+  const open = (fileSystem: SimulatedDisk) =>
+    openLog('/log', { fileSystem, create: true, segmentBytes: 16_384 })
+  const log = open(disk)
+  const oversized = '/log/segment-0000000002'
+  log.commit([append('small')])
+  log.commit([append('large'.repeat(8000))])
+  const inode = disk.statSync(oversized)?.inode
+  // This commit takes a reserve file. The oversized segment is shrunk to replace it, but that flush fails.
+  disk.capacityBytes = 0
+  log.commit([{ kind: 'setMeta', key: 'vote', value: Buffer.alloc(200) }])
+  disk.onCall = ({ syscall, path }) =>
+    syscall === 'fsync' && path === oversized ? { kind: 'error', code: 'EIO' } : undefined
+  log.commit([{ kind: 'trim', upTo: 2 }])
+  disk.capacityBytes = Number.POSITIVE_INFINITY
+
+  const crashes: SimulatedDisk[] = []
+  disk.onCall = ({ syscall }) => {
+    if (syscall === 'fsync') crashes.push(...Array.from({ length: 20 }, () => disk.crash()))
+    return undefined
+  }
+  for (let count = 0; count < 20; count++) log.commit([append('x'.repeat(1000))])
+  expect(disk.statSync('/log/segment-0000000004')?.inode).toBe(inode)
+  for (const crashed of crashes) open(crashed).close()
+})

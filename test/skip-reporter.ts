@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import type { Reporter } from 'vitest/node'
 import { isStraceMissing } from './disk/strace.ts'
+import { isOpensslMissing } from './transport/openssl.ts'
 
 /** Lists the missing tools after a run that skipped tests, because the default reporter gives no reasons. */
 export const skipReporter: Reporter = {
@@ -10,6 +11,7 @@ export const skipReporter: Reporter = {
       !existsSync('dist/engines/etcd-raft.wasm') && 'Skipped the tests of the Raft engine, which need Go.',
       !existsSync('dist/engines/omnipaxos.wasm') && 'Skipped the tests of the Paxos engine, which need Rust.',
       isStraceMissing && 'Skipped the tests of system calls, which need strace.',
+      isOpensslMissing && 'Skipped the tests of TLS, which need openssl.',
       process.getuid?.() !== 0 && 'Skipped the tests that need root privileges.',
     ]
     for (const note of notes) if (note) process.stdout.write(`${note}\n`)

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { type TlsIdentity, tcpTransport } from '../../src/cluster/index.ts'
 import { parseReply } from '../../src/transport/handshake.ts'
 import { Authority } from './certificates.ts'
+import { isOpensslMissing } from './openssl.ts'
 import {
   eventually,
   expectToReach,
@@ -19,9 +20,12 @@ async function addresses(count: number): Promise<Map<number, string>> {
   return members
 }
 
-test.each(['plain TCP', 'TLS'])(
+const tlsTest = test.skipIf(isOpensslMissing)
+
+test.for(['plain TCP', 'TLS'])(
   'delivers messages in order and connects both ways over %s',
-  async (protocol) => {
+  async (protocol, { skip }) => {
+    skip(protocol === 'TLS' && isOpensslMissing)
     const tls = protocol === 'TLS' ? { tls: new Authority().identity('127.0.0.1') } : {}
     const members = await addresses(2)
     const member1 = await startMember({ id: 1, members, ...tls })
@@ -88,7 +92,7 @@ const rejections: Record<
   },
 }
 
-test.each(Object.entries(rejections))('rejects %s and warns on both sides', async (_, rejection) => {
+tlsTest.each(Object.entries(rejections))('rejects %s and warns on both sides', async (_, rejection) => {
   const { options, serverWarning, clientWarning = serverWarning } = rejection
   const warnings = recordedWarnings()
   const members = await addresses(3)
@@ -177,18 +181,21 @@ test('binds the listen address once its name resolves', async () => {
   expect(warnings.join()).toMatch(/Cannot listen on pod-0.*Retrying/)
 })
 
-test('uses reloaded credentials in both directions, and keeps them if the next ones are invalid', async () => {
-  recordedWarnings()
-  const members = await addresses(2)
-  const [old, tls] = [new Authority().identity('127.0.0.1'), new Authority().identity('127.0.0.1')]
-  const member1 = await startMember({ id: 1, members, tls: old })
-  member1.transport.setTls(tls)
-  for (const wrong of [{ key: old.key }, { key: '' }, { ca: '' }])
-    expect(() => member1.transport.setTls({ ...tls, ...wrong })).toThrow('Invalid TLS credentials')
-  const member2 = await startMember({ id: 2, members, tls })
-  await expectToReach(member1, member2, 2)
-  await expectToReach(member2, member1, 1)
-})
+tlsTest(
+  'uses reloaded credentials in both directions, and keeps them if the next ones are invalid',
+  async () => {
+    recordedWarnings()
+    const members = await addresses(2)
+    const [old, tls] = [new Authority().identity('127.0.0.1'), new Authority().identity('127.0.0.1')]
+    const member1 = await startMember({ id: 1, members, tls: old })
+    member1.transport.setTls(tls)
+    for (const wrong of [{ key: old.key }, { key: '' }, { ca: '' }])
+      expect(() => member1.transport.setTls({ ...tls, ...wrong })).toThrow('Invalid TLS credentials')
+    const member2 = await startMember({ id: 2, members, tls })
+    await expectToReach(member1, member2, 2)
+    await expectToReach(member2, member1, 1)
+  },
+)
 
 test('accepts a newer peer only if the protocol ranges overlap', () => {
   const reply = (minProtocol: number) =>

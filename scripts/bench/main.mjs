@@ -259,8 +259,17 @@ async function length() {
 }
 
 const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
+/** Names of the magic numbers in statfs(2). */
+const fileSystems = {
+  ef53: 'ext4',
+  58465342: 'XFS',
+  '9123683e': 'Btrfs',
+  '2fc12fc1': 'ZFS',
+  1021994: 'tmpfs',
+}
+const magic = statfsSync(root).type.toString(16)
 const setup =
-  `holdfast ${version}, Node ${process.version}, ${availableParallelism()} cores (${cpus()[0]?.model}), file system 0x${statfsSync(root).type.toString(16)}` +
+  `holdfast ${version}, Node ${process.version}, ${availableParallelism()} cores (${cpus()[0]?.model}), ${fileSystems[magic] ?? `file system 0x${magic}`}` +
   `${slowerBy > 0 ? `, ${slowerBy} µs added per flush` : ''}`
 print(`${setup}\n`)
 try {

@@ -82,6 +82,8 @@ export async function newScenario(target: Target, steps: readonly StepChoices[])
   }
 }
 
+const maxAttempts = 3
+
 export class Recording {
   readonly scenario: Scenario
   readonly oracle: Oracle
@@ -107,6 +109,15 @@ export class Recording {
 
   /** @throws {IncompleteError} If no fault is injected and the trace does not explain the store's files. */
   static async of(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
+    // Try again, because strace reports no result for a call that a kill interrupts on a background thread.
+    for (let attempt = 1; ; attempt++) {
+      const recording = await Recording.#attempt(scenario, tampering)
+      if (!recording.blindSpot || tampering?.request || recording.oracle.violation) return recording
+      if (attempt === maxAttempts) throw new IncompleteError(recording.blindSpot)
+    }
+  }
+
+  static async #attempt(scenario: Scenario, tampering: Tampering | undefined): Promise<Recording> {
     const adapter = await loadAdapter(scenario.target.adapterUrl)
     return await withScratchDirectory(async (root) => {
       const recording = new Recording(scenario, adapter, root, tampering)
@@ -114,8 +125,6 @@ export class Recording {
       await recording.#run(root)
       recording.files = loadDisk(root, adapter.volatileFiles, adapter.needsJournal)
       recording.blindSpot = recording.recorder.findBlindSpot(recording.files)
-      if (recording.blindSpot && !tampering?.request && !recording.oracle.violation)
-        throw new IncompleteError(recording.blindSpot)
       return recording
     })
   }

@@ -163,7 +163,8 @@ export class SyscallReplayer {
       const isAll = name === 'sync' || name === 'syncfs'
       return { covers: ({ node, number }) => number < changeCount && (isAll || node === file?.node) }
     }
-    if (effect !== 'write' || file === undefined) return undefined
+    // A filtered trace can omit an open, so the descriptor may still be mapped to a directory.
+    if (effect !== 'write' || file === undefined || !this.#disk.contentOf(file.node)) return undefined
     const bytes = parseTracedBytes(args[1])
     if (args[1]?.includes('"...')) this.unsupported ??= `makes a ${name} call that is too large to record`
     const flags = args[4] ?? ''
@@ -292,7 +293,8 @@ export class SyscallReplayer {
       this.#disk = this.#disk.create(location.directory, location.name, new Content(), text)
       node = this.#nodeAt(path)
     }
-    if (node === undefined) return
+    // The file is unknown if a kill hid the result of its creation. The descriptor's last use must not apply.
+    if (node === undefined) return void this.#files.delete(`${descriptor}`)
     if (flags.includes('O_TRUNC')) this.#resize(node, 0, text)
     const isSynced = /O_D?SYNC/.test(flags)
     this.#register(descriptor, { node, isSynced, isAppending: flags.includes('O_APPEND'), position: 0 })
@@ -313,7 +315,7 @@ export class SyscallReplayer {
   }
 
   #resize(node: Inode | undefined, size: number, text: string): void {
-    if (node !== undefined) this.#disk = this.#disk.resize(node, size, text)
+    if (node !== undefined && this.#disk.contentOf(node)) this.#disk = this.#disk.resize(node, size, text)
   }
 
   #allocate({ args }: TracedCall, text: string): void {

@@ -11,9 +11,11 @@ import {
 } from '../replica/index.ts'
 import type { ClientRequest } from './fault-schedule.ts'
 import type { Host } from './host.ts'
-import type { World } from './world.ts'
+import { findLeader, type World } from './world.ts'
 
 const retrySteps = 8
+/** Later retries go to the leader, because most hosts may be waiting for the operator to add them. */
+const maxRandomRetries = 8
 
 export class Clients {
   /** Number of tasks in progress. */
@@ -41,13 +43,12 @@ export class Clients {
     const { observed } = history
     let outcome = await this.#attempt(first, request)
     if (outcome === 'rejected') return history.recordRejected(request.number)
-    while (outcome !== 'applied') {
+    for (let retries = 0; outcome !== 'applied'; retries++) {
       if (!request.hasKey) return
       await timeline.sleep(retrySteps)
-      outcome = await this.#attempt(first.dice.pick([...hosts.values()]), {
-        ...request,
-        abortSteps: undefined,
-      })
+      const leader = retries < maxRandomRetries ? undefined : findLeader(this.#world)
+      const host = leader ?? first.dice.pick([...hosts.values()])
+      outcome = await this.#attempt(host, { ...request, abortSteps: undefined })
     }
     history.recordAcknowledged(request.number, observed)
   }

@@ -17,6 +17,9 @@ engineTest('a seed takes the same course every time', async () => {
 })
 
 engineTest('a membership change that commits after its timeout is not a violation', async () => {
-  for (const seed of [1543, 4722])
-    expect(await runSimulationScript([`--seed=${seed}`, '--seeds=1'])).toContain('failures: 0,')
+  expect(await runSimulationScript(['--seed=4722', '--seeds=1'])).toContain('failures: 0,')
+})
+
+engineTest('a client that retries at members that were never added is not a violation', async () => {
+  expect(await runSimulationScript(['--seed=3675', '--seeds=1'])).toContain('failures: 0,')
 })

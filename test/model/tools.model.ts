@@ -52,13 +52,15 @@ function filesIn(directory: Path): Path[] {
 
 /** A file system on which the nodes make progress whenever the tool performs I/O. */
 function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: Source): FileSystem {
+  const purges = random(2) === 0
   let budget = 8
   let working = Promise.resolve()
+  // A purge would hide a checkpoint that is ahead of the copied state, so some races have none.
+  const round = (): readonly Action[] =>
+    purges ? ['append', pick(actions, random), 'apply', 'purge'] : ['append', 'append', 'append', 'apply']
   const work = async (): Promise<void> => {
     if (budget-- <= 0) return
-    for (const node of nodes)
-      for (const action of ['append', pick(actions, random), 'apply', 'purge'] as const)
-        await node.act(action)
+    for (const node of nodes) for (const action of round()) await node.act(action)
   }
   return decorate<FileSystem>(disk, {
     openSync(path, mode) {
@@ -87,8 +89,13 @@ test('a backup of busy nodes restores everything that was committed before it be
       makeDirectoryDurable(at(disk, `${root}/lost+found`))
     mountVolumes()
     const nodes: TestedNode[] = []
+    // Random steps rarely purge behind a checkpoint without also taking a snapshot.
+    const prelude = pick<readonly Action[]>(
+      [[], ['append', 'append', 'append', 'apply', 'purge']],
+      seeded(seed + 1),
+    )
     for (const [group, [shape, steps]] of groups.entries())
-      nodes.push(await buildNode(disk, `/node/${group}`, shape, steps))
+      nodes.push(await buildNode(disk, `/node/${group}`, shape, [...prelude, ...steps]))
     const committed = nodes.map(({ count }) => count)
     await createBackup(at(racingWith(nodes, disk, seeded(seed)), '/node'), at(disk, '/backup'))
     const afterBackup = disk.crash()

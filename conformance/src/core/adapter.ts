@@ -26,7 +26,10 @@ export interface Guarantees {
    * Btrfs. Default: `false`, so the store must fsync the parent directory after creating or renaming a file.
    */
   readonly needsJournal?: boolean | undefined
-  /** Whether the store skips data that it fails to read. Default: `false`. `true` injects no read errors. */
+  /**
+   * Whether the store skips data that it fails to read. Default: `false`. `true` injects no errors into reads
+   * or read-only opens.
+   */
   readonly ignoresReadErrors?: boolean | undefined
   /** Names of files that need not survive a power failure, such as lock files. Default: none. */
   readonly volatileFiles?: readonly string[] | undefined

@@ -223,8 +223,9 @@ export class Recording {
       pathOrdinal: this.#count({ name: `${name} ${path}`, thread }).ordinal,
       middle: written && replayer.lastWriteEnd - Math.floor(written / 2),
     }
+    const isReading = effect === 'read' || (effect === 'open' && /O_RDONLY/.test(`${args}`))
     // Failing a read at the end of a file would hide a store that takes every read error for the end.
-    const isSpared = effect === 'read' && (result === '0' || this.#adapter.ignoresReadErrors)
+    const isSpared = isReading && (result === '0' || this.#adapter.ignoresReadErrors)
     if (!this.#isClosing && !isSpared) this.syscalls.push(syscall)
     const isKilled = result.startsWith('?') && name === this.#tampering?.killsAt
     const isShort =

@@ -1,6 +1,7 @@
 /**
  * Compiles each engine to dist/engines/NAME.wasm, and writes the licenses of the bundled code next to it. A
- * missing toolchain disables only the entry point that needs it, unless `--require` is passed.
+ * missing toolchain disables only the entry point that needs it, and costs one line of output. With
+ * `--require`, it fails the build, and the compiler's output is printed.
  */
 import { execFileSync } from 'node:child_process'
 import {
@@ -20,11 +21,31 @@ const folder = join(root, 'dist/engines')
 function tool(command, cwd, variables) {
   const env = { ...process.env, ...variables }
   return (...args) =>
-    execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
+    execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
+}
+
+/** Throws unless `output` names version 1.`minor` or later. */
+function checkVersion(output, minor) {
+  if (Number(/1\.(\d+)/.exec(output)?.[1]) < minor) throw new Error(`${output.trim()} is too old`)
+}
+
+/** Makes sure that the standard library for `target` is installed, before the compiler complains about it. */
+function ensureRustTarget(source, target) {
+  const rustc = tool('rustc', source)
+  checkVersion(rustc('--version'), 85)
+  const isInstalled = () => existsSync(rustc('--print', 'target-libdir', '--target', target).trim())
+  if (isInstalled()) return
+  try {
+    tool('rustup', source)('target', 'add', target)
+  } catch (error) {
+    if (error.code !== 'ENOENT') throw error
+  }
+  if (!isInstalled()) throw new Error(`the ${target} target is not installed`)
 }
 
 /** Returns the license texts. Go downloads the toolchain named in go.mod. */
 function buildWithGo(source, built) {
+  checkVersion(tool('go', root)('version'), 21)
   const go = tool('go', source, { GOOS: 'wasip1', GOARCH: 'wasm', GOFLAGS: '-mod=readonly' })
   // Omit local paths, symbols and version control data, so that the build is reproducible.
   go('build', '-buildmode=c-shared', '-buildvcs=false', '-trimpath', '-ldflags=-s -w -buildid=', '-o', built)
@@ -42,6 +63,7 @@ function buildWithGo(source, built) {
 /** Returns the license texts. */
 function buildWithCargo(source, built) {
   const target = 'wasm32-unknown-unknown'
+  ensureRustTarget(source, target)
   const cache = process.env.CARGO_TARGET_DIR ?? join(root, 'node_modules/.cache/omnipaxos')
   const metadata = tool('cargo', source)(
     'metadata',
@@ -71,13 +93,27 @@ function isUpToDate(source, outputs) {
   return outputs.every((file) => existsSync(file) && statSync(file).mtimeMs > Math.max(...times))
 }
 
+/** Describes a failed build in one line. */
+function summarize(error) {
+  if (error.code === 'ENOENT') return `${error.path} was not found`
+  if (!error.stderr) return error.message.split('\n')[0]
+  const lines = error.stderr.trim().split('\n')
+  const cause = lines.find((line) => line.startsWith('error')) ?? lines.at(-1)
+  return `${cause} (\`npm run build:engines -- --require\` prints the full output)`
+}
+
 const engines = [
-  { name: 'etcd-raft', build: buildWithGo, user: 'holdfast/cluster', advice: 'Install Go 1.21 or later' },
+  {
+    name: 'etcd-raft',
+    build: buildWithGo,
+    user: 'holdfast/cluster',
+    advice: 'Install Go 1.26, or Go 1.21 or later if it may download toolchains',
+  },
   {
     name: 'omnipaxos',
     build: buildWithCargo,
     user: 'holdfast/paxos-cluster',
-    advice: 'Install Rust 1.85 or later and run `rustup target add wasm32-unknown-unknown`',
+    advice: 'Install Rust 1.85 or later with rustup, or add the wasm32-unknown-unknown target',
   },
 ]
 
@@ -88,8 +124,10 @@ for (const { name, build, user, advice } of engines) {
   try {
     if (!isUpToDate(source, [built, licenses])) writeFileSync(licenses, build(source, built).join('\n\n'))
   } catch (error) {
-    const reason = error.code === 'ENOENT' ? `${error.path} was not found` : error.message
-    process.stderr.write(`Built without ${name}, which ${user} needs: ${reason}. ${advice}\n`)
-    if (process.argv.includes('--require')) process.exitCode = 1
+    process.stderr.write(`Built without ${name}, which ${user} needs: ${summarize(error)}. ${advice}\n`)
+    if (process.argv.includes('--require')) {
+      process.stderr.write(error.stderr ?? '')
+      process.exitCode = 1
+    }
   }
 }

@@ -1,6 +1,6 @@
 module holdfast/conformance
 
-go 1.24
+go 1.24.0
 
 require github.com/hashicorp/raft v1.6.0
 

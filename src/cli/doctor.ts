@@ -3,6 +3,7 @@
 import { closeSync, constants, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
 import { Path } from '../files/index.ts'
 import { maxAddressSpace, maxFileSize } from '../lmdb/index.ts'
 import {
@@ -27,6 +28,8 @@ export async function doctor(directory: string | undefined, { json }: DoctorOpti
   const diagnoses = [
     diagnoseNode(),
     await diagnoseLmdb(),
+    await diagnoseEngine('etcd-raft', EtcdRaftFactory.preload),
+    await diagnoseEngine('omnipaxos', loadOmniPaxos),
     ...(directory === undefined ? [] : await diagnoseDirectory(directory)),
     diagnoseFileSystem(location),
     ...(await diagnoseWrites(location)),
@@ -73,6 +76,16 @@ async function diagnoseLmdb(): Promise<Diagnosis> {
       outcome: 'warn',
       message: `native module failed to load: ${adviseOnLmdb(String(error))}`,
     }
+  }
+}
+
+/** Checks that an engine was built. A failure is a warning, because only cluster members need one. */
+async function diagnoseEngine(subject: string, load: () => Promise<unknown>): Promise<Diagnosis> {
+  try {
+    await load()
+    return { subject, outcome: 'ok', message: 'engine loads' }
+  } catch (error) {
+    return { subject, outcome: 'warn', message: (error as Error).message }
   }
 }
 

@@ -22,7 +22,7 @@ test('checks the machine, the disk and the stores without changing the directory
   const { diagnoses } = JSON.parse(stdout) as { diagnoses: Diagnosis[] }
   expect(diagnoses.filter(({ outcome }) => outcome === 'fail')).toEqual([])
   expect(diagnoses.map(({ subject }) => subject)).toEqual([
-    ...['node', 'lmdb', 'store', 'store', 'store'],
+    ...['node', 'lmdb', 'etcd-raft', 'omnipaxos', 'store', 'store', 'store'],
     ...['file system', 'lock', 'sync', 'limits'],
   ])
   expect(diagnoses.find(({ subject }) => subject === 'store')?.message).toContain('contains Raft storage')

@@ -1,0 +1,52 @@
+/** Runs the engine build in a copy of its script, with stand-ins for the toolchains. */
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+
+/** Builds with only `tools` on the PATH. Each is the body of a shell script. */
+function build(tools: Record<string, string>) {
+  const root = mkdtempSync(join(tmpdir(), 'holdfast-build-'))
+  onTestFinished(() => rmSync(root, { recursive: true }))
+  for (const name of ['bin', 'engines/etcd-raft', 'engines/omnipaxos'])
+    mkdirSync(join(root, name), { recursive: true })
+  for (const [name, body] of Object.entries(tools))
+    writeFileSync(join(root, 'bin', name), `#!/bin/sh\n${body}\n`, { mode: 0o755 })
+  const script = join(root, 'scripts/build-engines.mjs')
+  cpSync('scripts/build-engines.mjs', script)
+  const env = { PATH: join(root, 'bin'), ROOT: root }
+  const { status, stderr } = spawnSync(process.execPath, [script], { env, encoding: 'utf8' })
+  expect(status).toBe(0)
+  return { root, lines: stderr.trimEnd().split('\n') }
+}
+
+const rustc = (version: string) => `[ "$1" = --version ] && echo rustc ${version} || echo "$ROOT/target"`
+const cargo = 'printf "error: the compiler ran\\nmore\\n" >&2; exit 1'
+
+test.each([
+  ['missing toolchains', {}, 'go was not found', 'rustc was not found'],
+  ['old toolchains', { go: 'echo go1.19.8', rustc: rustc('1.63.0'), cargo }, 'too old', 'too old'],
+  [
+    'a failed download and a missing target',
+    {
+      go: '[ "$1" = version ] && echo go1.22.2 || { printf "downloading\\nnot available\\n" >&2; exit 1; }',
+      rustc: rustc('1.85.0'),
+      cargo,
+    },
+    'not available',
+    'target is not installed',
+  ],
+])('%s cost one line each', (_, tools, goReason, rustReason) => {
+  expect(build(tools).lines).toEqual([expect.stringContaining(goReason), expect.stringContaining(rustReason)])
+})
+
+test('adds the WebAssembly target with rustup before it compiles', () => {
+  const { root, lines } = build({ rustc: rustc('1.85.0'), cargo, rustup: 'echo "$@" >"$ROOT/target"' })
+  expect(readFileSync(join(root, 'target'), 'utf8')).toBe('target add wasm32-unknown-unknown\n')
+  expect(lines[1]).toContain('the compiler ran')
+})
+
+test('the Raft engine names a Go release, which an older Go can download', () => {
+  expect(readFileSync('engines/etcd-raft/go.mod', 'utf8')).toMatch(/^go 1\.\d+\.\d+$/m)
+})

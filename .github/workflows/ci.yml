@@ -7,7 +7,7 @@ on:
   workflow_call:
     inputs:
       seed:
-        description: Seed of the generated tests. By default, .ci/run uses a fixed one.
+        description: Seed of the generated tests. By default, they use a fixed one.
         type: string
 
 permissions:

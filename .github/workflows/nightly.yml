@@ -28,3 +28,21 @@ jobs:
     uses: ./.github/workflows/ci.yml
     with:
       seed: ${{ format('{0}', matrix.seed) }}
+
+  random:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: engines/etcd-raft/go.mod
+          cache-dependency-path: "**/go.sum"
+      - run: npm ci
+      - run: npm run test:random -- 30

@@ -10,13 +10,14 @@ import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
-import { maxSeed, SeededRandom } from '../seeded-random.ts'
+import { testSeed } from '../property-parameters.ts'
+import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { freeAddress } from '../transport/transports.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 import { MemberProcess, type MemberReply } from './member-process.ts'
 
-const { HOLDFAST_SECONDS = '60', HOLDFAST_SEED = `${Math.floor(Math.random() * maxSeed)}` } = process.env
+const { HOLDFAST_SECONDS = '60' } = process.env
 const clients = 8
 
 interface State {
@@ -25,7 +26,7 @@ interface State {
 }
 
 class ChaosCluster {
-  readonly random = new SeededRandom(Number(HOLDFAST_SEED), 'killed members')
+  readonly random = new SeededRandom(testSeed, 'killed members')
   readonly history: Operation[] = []
   /** Numbers of the commands that were acknowledged. */
   readonly acked: number[] = []
@@ -224,10 +225,10 @@ async function runUnderLoad(injectFaults: (cluster: ChaosCluster) => Promise<voi
   await Promise.all(load)
   const [first, ...others] = await cluster.states()
   process.stdout.write(
-    `seed ${HOLDFAST_SEED}: ${cluster.acked.length} writes, ${JSON.stringify(cluster.counters)}\n`,
+    `seed ${testSeed}: ${cluster.acked.length} writes, ${JSON.stringify(cluster.counters)}\n`,
   )
 
-  const seed = `HOLDFAST_SEED=${HOLDFAST_SEED}`
+  const seed = `HOLDFAST_SEED=${testSeed}`
   const applied = new Set(first?.applied)
   expect(cluster.acked.length, seed).toBeGreaterThan(0)
   expect(

@@ -15,13 +15,14 @@ import {
 } from '../../src/base/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
-import { maxSeed, SeededRandom } from '../seeded-random.ts'
+import { testSeed } from '../property-parameters.ts'
+import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { freeAddress } from '../transport/transports.ts'
 import { KeyValueProcess } from './key-value-process.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 
-const seed = Number(process.env['HOLDFAST_SEED'] ?? Math.floor(Math.random() * maxSeed))
+const seed = testSeed
 const registers = ['a', 'b', 'c'] as const
 const leaseMs = 150
 /** Allows for the difference between the leader's wall clock and this process's monotonic clock. */

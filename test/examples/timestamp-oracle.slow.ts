@@ -84,7 +84,7 @@ test('one command starts the oracle, and the failpoint in its README raises the 
   expect(Number(await eventually(() => call(1, '/timestamp')))).toBeGreaterThan(first)
 })
 
-const { seed = randomInt(2 ** 31), numRuns: kills } = propertyParameters(4)
+const { seed, numRuns: kills } = propertyParameters(4)
 
 test(`no timestamp repeats or goes backwards under SIGKILL, SIGSTOP and a replacement (seed ${seed})`, async ({
   annotate,

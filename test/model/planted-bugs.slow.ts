@@ -6,7 +6,7 @@ test.for(Object.entries(plantedBugs))(
   'the generated tests find: %s',
   async ([bug, [[file, name]]], { annotate }) => {
     const { HOLDFAST_TEST_REPORT: _, ...inherited } = process.env
-    const env = { HOLDFAST_SEED: '20', ...inherited, HOLDFAST_BUG: bug, HOLDFAST_RUNS: '2000', NO_COLOR: '1' }
+    const env = { ...inherited, HOLDFAST_BUG: bug, HOLDFAST_RUNS: '2000', NO_COLOR: '1' }
     const args = ['node_modules/vitest/vitest.mjs', 'run', `test/model/${file}.model.ts`, '-t', name]
     const output = await new Promise<string>((resolve) =>
       execFile(process.execPath, args, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),

@@ -5,7 +5,7 @@ import { propertyParameters } from '../property-parameters.ts'
 import { runSimulationScript } from './run-script.ts'
 
 engineTest('clusters stay safe and live under random faults', async () => {
-  const { numRuns, seed = 1 } = propertyParameters(24)
+  const { numRuns, seed } = propertyParameters(24)
   const output = await runSimulationScript([`--seed=${seed >>> 0}`, `--seeds=${numRuns}`])
   expect(output).toContain('failures: 0,')
   // Every other total must be positive, or the runs have not covered that kind of event.

@@ -1,10 +1,10 @@
 /** Checks that a crash during writing, publishing or removal leaves only complete snapshots. */
 
 import assert from 'node:assert/strict'
-import { randomInt } from 'node:crypto'
 import { readdirSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { createRandom } from '../../failpoints/index.ts'
+import { testSeed } from '../property-parameters.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { assertRecovered, runAndKill, runToEnd } from './child.ts'
 import { openStore } from './fixtures.ts'
@@ -48,7 +48,7 @@ describe('killed at a failpoint', () => {
 })
 
 describe('killed at a random time', () => {
-  const seed = Number(process.env['HOLDFAST_SEED'] ?? randomInt(2 ** 31))
+  const seed = testSeed
 
   test('recovers all acknowledged snapshots and no partial ones across repeated crashes', async () => {
     const directory = temporaryDirectory()

@@ -1,0 +1,22 @@
+/** Runs the property and model tests on random seeds: `npm run test:random -- [COUNT] [FILE...]`. */
+import { spawnSync } from 'node:child_process'
+import { randomInt } from 'node:crypto'
+
+const [count = '1', ...files] = process.argv.slice(2)
+if (!/^[1-9]\d*$/.test(count)) {
+  process.stderr.write(`Invalid count "${count}". Usage: npm run test:random -- [COUNT] [FILE...]\n`)
+  process.exit(2)
+}
+
+const command = ['vitest', 'run', '--project', 'property', '--project', 'model', ...files]
+const replay = (seed) => `HOLDFAST_SEED=${seed} npx ${command.join(' ')}`
+const failed = []
+for (let run = 1; run <= Number(count); run++) {
+  const seed = randomInt(2 ** 31)
+  process.stdout.write(`Seed ${run} of ${count}: ${replay(seed)}\n`)
+  const env = { ...process.env, HOLDFAST_SEED: String(seed) }
+  if (spawnSync('npx', command, { env, stdio: 'inherit' }).status !== 0) failed.push(seed)
+}
+for (const seed of failed) process.stdout.write(`FAILED. Replay: ${replay(seed)}\n`)
+process.stdout.write(`${count - failed.length} of ${count} seeds passed\n`)
+process.exitCode = failed.length === 0 ? 0 : 1

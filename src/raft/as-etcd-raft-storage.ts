@@ -99,7 +99,7 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
     firstIndex: () => log.firstIndex,
     lastIndex: () => log.lastIndex,
     snapshot() {
-      const [newest] = snapshots.list()
+      const [newest] = snapshots.usable()
       const { index = 0, term = 0, membership } = newest ?? {}
       if (index < membershipIndex()) throw staleSnapshotError(index, membershipIndex())
       const metadata = { index, term, confState: confState(membership) }

@@ -96,6 +96,8 @@ export class RaftStorage<T = Uint8Array> {
     this.snapshots = deps.snapshots
     this.snapshots.attachLog({
       isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
+      needsSnapshot: () =>
+        this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
     })
   }
 
@@ -257,7 +259,10 @@ export class RaftStorage<T = Uint8Array> {
   /** Returns the highest index that a snapshot or the state machine durably covers, which limits purging. */
   #coveredIndex(state: RaftState): number {
     // Ignore snapshots that are not installed yet, because they may still conflict with the log.
-    const newest = this.snapshots.list().find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
+    const newest = this.snapshots
+      .list()
+      .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))
+      .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
     return Math.max(newest?.index ?? 0, this.#stateMachine?.durableApplied().index ?? 0)
   }
 

@@ -15,7 +15,6 @@ import {
   listSnapshotDirectories,
   metadataName,
   removedSuffix,
-  snapshotFileNames,
   stripStateSuffix,
 } from './directory-names.ts'
 import { isAbsent, isDataLoss, snapshotNotFound, unusableSnapshotError } from './snapshot-errors.ts'
@@ -62,11 +61,6 @@ export class DirectoryBackend {
 
   inspect(id: string, operation: string): SnapshotInfo {
     const path = this.#resolve(id, operation)
-    const unexpected = path.entries().find(({ name }) => !snapshotFileNames.includes(name))
-    if (unexpected !== undefined) {
-      const detail = `its directory contains the unexpected entry ${JSON.stringify(unexpected.name)}`
-      throw unusableSnapshotError(id, 'corrupt', detail)
-    }
     const info = decodeSnapshotMetadata(this.#name, id, readMetadata(path, id))
     const { size } = statRegularFile(path, id, dataName)
     if (size < info.bytes)
@@ -85,21 +79,20 @@ export class DirectoryBackend {
   }
 
   /**
-   * Removes snapshots. Their directories are durably renamed before any file is deleted, so that a power
-   * failure cannot leave a published snapshot without data. After an error, the next open deletes the renamed
-   * directories.
+   * Removes snapshots one at a time, so that a failure leaves a suffix of `ids`. Each directory is durably
+   * renamed before its files are deleted, so that a power failure cannot leave a published snapshot without
+   * data. After an error, the next open deletes the renamed directory.
    */
   async remove(ids: readonly string[], beforeEach: () => void): Promise<void> {
-    if (ids.length === 0) return
-    const removed = ids.map((id) => {
+    for (const id of ids) {
       beforeEach()
-      const path = this.#resolve(id, 'remove')
+      // A concurrent call may have removed it during the previous flush.
+      if (!this.ids().includes(id)) continue
       const renamed = this.#directory.join(id + removedSuffix)
-      path.renameTo(renamed)
-      return renamed
-    })
-    await flushDirectory(this.#directory)
-    for (const path of removed) discard(path)
+      this.#directory.join(id).renameTo(renamed)
+      await flushDirectory(this.#directory)
+      discard(renamed)
+    }
   }
 
   /** Pins the data, so that it stays readable if the snapshot is removed. */

@@ -9,7 +9,7 @@ import { parseSnapshotId } from './snapshot-id.ts'
 
 export const dataName = 'data'
 export const metadataName = 'metadata'
-export const snapshotFileNames: readonly string[] = [dataName, metadataName]
+const snapshotFileNames: readonly string[] = [dataName, metadataName]
 export const stagingSuffix = '.staging'
 export const removedSuffix = '.removed'
 

@@ -66,6 +66,8 @@ export interface LatestSnapshot {
 export interface SnapshotLog {
   /** Returns whether the node could recover from `snapshot` together with the current log. */
   isCompatible(snapshot: SnapshotInfo): boolean
+  /** Returns whether the log has purged entries that only a snapshot covers. */
+  needsSnapshot(): boolean
 }
 
 /** The snapshots of one node. After `close()`, operations throw a {@link SnapshotError} of kind `closed`. */
@@ -80,7 +82,7 @@ export class SnapshotStore {
   readonly #corruptIds = new Set<string>()
   /** Minimum timestamp of the next ID, so that timestamps increase even if the clock moves backward. */
   #nextTimestamp: number
-  #log: SnapshotLog = { isCompatible: () => true }
+  #log: SnapshotLog = { isCompatible: () => true, needsSnapshot: () => false }
   #isClosed = false
 
   /** Internal. Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
@@ -172,6 +174,11 @@ export class SnapshotStore {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [] : [found]))
   }
 
+  /** Like {@link list}, without the snapshots known to be corrupt or incompatible with the attached log. */
+  usable(): readonly SnapshotInfo[] {
+    return this.list().filter((snapshot) => this.#isUsable(snapshot))
+  }
+
   /** Lists the snapshots whose metadata or files are invalid, newest first, without reading their data. */
   unusable(): readonly UnusableSnapshot[] {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
@@ -259,10 +266,11 @@ export class SnapshotStore {
   }
 
   /**
-   * Keeps the newest `count` usable snapshots and removes all older ones. Snapshots known to be unusable or
-   * incompatible with the attached log are not counted, so that they cannot displace the last good one.
+   * Keeps the newest `count` usable snapshots and removes all older ones. Snapshots that are corrupt or
+   * incompatible with the attached log are not counted. They are removed once a newer snapshot is usable,
+   * which is verified first.
    *
-   * Removal is visible immediately and durable when the promise resolves. Open readers are unaffected.
+   * Removal proceeds from the oldest and is durable when the promise resolves. Open readers are unaffected.
    *
    * @param count At least 1.
    * @returns The number of snapshots removed.
@@ -276,13 +284,23 @@ export class SnapshotStore {
         'Cannot retain 0 snapshots: count must be at least 1 so that the node can recover. Use remove() to delete the last snapshot',
       )
     }
-    let kept = 0
-    const older = this.#inspectAll().filter((found) => {
-      if (kept === count) return true
-      if (!('error' in found) && !this.#corruptIds.has(found.id) && this.#log.isCompatible(found)) kept += 1
-      return false
-    })
-    await this.#remove(older.map(({ id }) => id))
+    const findObsolete = (): string[] => {
+      let kept = 0
+      const obsolete = this.#inspectAll().filter((found) => {
+        if (kept === count) return true
+        // The failure to inspect it may be transient.
+        if ('error' in found) return false
+        // Keep the newest ones, because a leader's snapshot is incompatible until its term is saved.
+        if (!this.#isUsable(found)) return kept > 0
+        kept += 1
+        return false
+      })
+      return obsolete.map(({ id }) => id).reverse()
+    }
+    if (findObsolete().length === 0) return 0
+    if ((await this.latestUsable()).info === undefined) return 0
+    const older = findObsolete()
+    await this.#remove(older)
     return older.length
   }
 
@@ -290,13 +308,18 @@ export class SnapshotStore {
    * Removes snapshot `id`, even if it is unusable. Removal is visible immediately and durable when the
    * promise resolves. Open readers are unaffected.
    *
-   * If the log was purged up to this snapshot, make sure that a newer one exists for recovery.
-   *
+   * @throws {InvalidArgumentError} If it is the last usable snapshot and the attached log depends on it.
    * @throws {SnapshotError} With kind `notFound` if the snapshot does not exist.
    * @throws {WriteFailedError} If removal fails.
    */
   async remove(id: string): Promise<void> {
     this.#assertOpen('remove a snapshot')
+    const usable = this.#log.needsSnapshot() ? this.usable() : []
+    if (usable.length === 1 && usable[0]?.id === id)
+      throw new InvalidArgumentError(
+        'id',
+        `Cannot remove snapshot ${id}: no other usable snapshot covers the purged entries. Create a newer one first`,
+      )
     await this.#remove([id])
   }
 
@@ -318,6 +341,10 @@ export class SnapshotStore {
 
   #assertOpen(operation: string): void {
     if (this.#isClosed) throw snapshotsClosed(this.#context.name, operation)
+  }
+
+  #isUsable(snapshot: SnapshotInfo): boolean {
+    return !this.#corruptIds.has(snapshot.id) && this.#log.isCompatible(snapshot)
   }
 
   #track<T extends SnapshotWriter | SnapshotReader>(stream: T): T {

@@ -59,15 +59,11 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
         )
     }
   },
-  // A failed call may have taken effect, and a failed `retain` may have removed any subset.
+  // A failed call may have taken effect. `retain` removes the oldest snapshot first, and may stop at any.
   partialStates(snapshots, call) {
     if (call.kind !== 'retain') return [snapshots]
-    return snapshots
-      .slice(call.count)
-      .reduce(
-        (subsets, old) => subsets.flatMap((kept) => [kept, [...kept, old]]),
-        [snapshots.slice(0, call.count)],
-      )
+    const older = snapshots.slice(call.count)
+    return [snapshots, ...older.map((_, at) => snapshots.slice(0, call.count + at))]
   },
   observe: (snapshots) =>
     Object.fromEntries(snapshots.map(({ index, value }) => [`snapshot ${index}`, value])),

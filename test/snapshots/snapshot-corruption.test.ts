@@ -222,11 +222,11 @@ describe('snapshot directory', () => {
     await expectListedUnusable(fixture, 'incomplete')
   })
 
-  test('reports an unexpected file as corruption, and preserves it on remove()', async () => {
+  test('ignores a stray file, and preserves it on remove()', async () => {
     const fixture = await twoSnapshots()
     const { store, directory, info } = fixture
     writeFileSync(join(directory, info.id, 'data.bak'), 'mine')
-    await expectListedUnusable(fixture, 'corrupt')
+    expect(await store.verify(info.id)).toStrictEqual(info)
     await store.remove(info.id)
     expect(readFileSync(join(directory, `${info.id}.removed`, 'data.bak'), 'utf8')).toBe('mine')
     expect(store.unusable()).toStrictEqual([])

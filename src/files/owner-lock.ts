@@ -63,6 +63,11 @@ export class OwnerLock {
     return this.#content.store
   }
 
+  /** @throws {DiskChangedError} If the lock file was deleted, moved or replaced, and so excludes nobody. */
+  assertHeld(): void {
+    this.#path.assertNames(this.#file)
+  }
+
   /** Durably records the store's id. */
   recordStoreId(store: string): void {
     this.#update({ store })

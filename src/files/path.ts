@@ -1,5 +1,5 @@
 import { dirname, join, resolve } from 'node:path'
-import { InvalidArgumentError } from '../base/index.ts'
+import { DiskChangedError, InvalidArgumentError } from '../base/index.ts'
 import {
   type DirectoryEntry,
   type DiskSpace,
@@ -61,6 +61,14 @@ export class Path {
 
   exists(): boolean {
     return this.stat() !== undefined
+  }
+
+  /** @throws {DiskChangedError} If this path no longer names `file`, so that writes to it would be lost. */
+  assertNames(file: OpenFile): void {
+    const opened = file.statSync()
+    const found = this.stat()
+    if (found?.inode !== opened.inode || found.device !== opened.device)
+      throw new DiskChangedError(`${this} was removed or replaced after it was opened`)
   }
 
   /** Lists the directory. A missing directory is empty. */

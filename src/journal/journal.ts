@@ -404,6 +404,7 @@ export class Journal {
     if (nowMs - this.#linksCheckedAtMs < linkCheckIntervalMs) return
     this.#linksCheckedAtMs = nowMs
     for (const { file } of this.#open) file.assertLinked()
+    this.#options.lock.assertHeld()
   }
 
   #takeWaiting(): Batch {

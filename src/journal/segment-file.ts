@@ -1,6 +1,5 @@
 /** Segment files are preallocated, so that a commit changes neither their size nor their block allocation. */
 import { randomUUID } from 'node:crypto'
-import { DiskChangedError } from '../base/index.ts'
 import {
   assertSpace,
   bestEffort,
@@ -49,9 +48,9 @@ export class SegmentFile {
     )
   }
 
-  /** @throws {DiskChangedError} If the file was deleted, so that writes to it would be lost. */
+  /** @throws {DiskChangedError} If the file was deleted, moved or replaced, so that writes to it would be lost. */
   assertLinked(): void {
-    if (this.#forSyncWrites.statSync().links === 0) throw new DiskChangedError(`${this.path} was removed`)
+    this.path.assertNames(this.#forSyncWrites)
   }
 
   /** Prevents the next owner from recycling the file until it is closed. */

@@ -17,16 +17,12 @@ Inspect a log, Raft or Paxos storage, snapshots, a state machine, or an entire n
 
 Copy
   backup DIR TO        create a verified backup of a running or stopped node
-                         --external-state: the application manages its own state (also salvage, truncate)
+                         --external-state: the application manages its own state (also salvage)
   restore BACKUP TO    create the first node of a new cluster from a backup
                          --new-cluster: confirm that the old cluster is permanently stopped
-  copy DIR TO          migrate a log from LMDB to segment files
-                         --lmdb: migrate to LMDB instead
 
 Repair
-  salvage DIR TO       copy the readable data of a corrupt store, and list the losses
-  truncate DIR         truncate a log at its first corrupt entry
-                         --from INDEX: the first entry to remove;  --yes: skip the confirmation
+  salvage DIR TO       copy the readable data of a corrupt store, and list the losses; then restore TO
 
 Manage a running cluster member
   status DIR           show the member's state; exits with 0 only if it is ready
@@ -39,7 +35,7 @@ Set up
 
 Options
   --json               print JSON (inspect, verify, doctor, status, members; dump prints one object per line)
-  --log NAME           select one log of an LMDB environment (inspect, verify, dump, copy)
+  --log NAME           select one log of an LMDB environment (inspect, verify, dump)
   --decode MODULE      decode payloads with MODULE (inspect, dump): export default (data, item) => ...
 
 inspect, verify, dump, backup and salvage never write to DIR. Any user with read access can run them,
@@ -60,8 +56,6 @@ const options = {
   from: { type: 'string' },
   to: { type: 'string' },
   timeout: { type: 'string' },
-  lmdb: { type: 'boolean' },
-  yes: { type: 'boolean' },
   'new-cluster': { type: 'boolean' },
   'external-state': { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
@@ -106,25 +100,11 @@ const commands: Readonly<Record<string, Command>> = {
     run: async ([from = '', to = ''], flags) =>
       (await import('./backup.ts')).restore(from, to, flags['new-cluster'] ?? false),
   },
-  copy: {
-    arity: [2, 2],
-    allowedOptions: ['log', 'lmdb'],
-    run: async ([from = '', to = ''], flags) => (await import('./copy.ts')).copy(from, to, flags),
-  },
   salvage: {
     arity: [2, 2],
     allowedOptions: ['external-state'],
     run: async ([from = '', to = ''], flags) =>
       (await import('./backup.ts')).salvage(from, to, flags['external-state']),
-  },
-  truncate: {
-    arity: [1, 1],
-    allowedOptions: ['from', 'yes', 'external-state'],
-    run: async ([directory = ''], flags) =>
-      (await import('./truncate.ts')).truncate(directory, {
-        ...flags,
-        hasExternalState: flags['external-state'],
-      }),
   },
   status: {
     arity: [1, 1],

@@ -12,10 +12,8 @@ import {
   makeDirectoryDurable,
   OwnerLock,
   type Path,
-  readFileSync,
-  readLockFile,
 } from '../files/index.ts'
-import { encodeSegmentCheckpoint, listSegments, type SegmentCheckpoint } from './find-journal.ts'
+import { encodeSegmentCheckpoint, listSegments } from './find-journal.ts'
 import { recordBytes, recordHeaderBytes, sealRecord, wrapSegment } from './record.ts'
 import { defaultReserveBytes, Reserve } from './reserve.ts'
 import { identifyJournal } from './salvage.ts'
@@ -98,7 +96,7 @@ export function assertJournalExists(
   }
   if (allowMissing && !isLmdb) return
   const advice = isLmdb
-    ? 'the directory holds an LMDB file. Open it with `openLmdbLog` from `holdfast/lmdb`, or convert it with `holdfast copy`'
+    ? 'the directory holds an LMDB file. Open it with `openLmdbLog` from `holdfast/lmdb`'
     : 'check that the volume is mounted. On the first start, create the store with `holdfast init` or `create: true`'
   throw new LogNotFoundError(log, `No log "${log}" found in ${directory}: ${advice}`)
 }
@@ -111,35 +109,6 @@ function createFirstSegment(directory: Path, { kind, segmentBytes, segmentCheckp
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
   const body = encodeSegmentCheckpoint({ sealed: new Map(), body: segmentCheckpoint() })
   createSegment(directory, { ...identity, kind, fileBytes, reserveBytes: reserve.fileBytes }, body)
-}
-
-/**
- * Durably appends a segment whose checkpoint supersedes all earlier commits. The caller must hold the owner
- * lock, and the journal must be closed.
- */
-export function appendSegment(
-  directory: Path,
-  { kind, segmentCheckpoint }: { kind: JournalKind; segmentCheckpoint: SegmentCheckpoint },
-): void {
-  const { journalId } = identifyJournal(directory) as SegmentHeader
-  // Skip past the recorded durable end, whose segment may be lost, so that recovery accepts the new one.
-  const [durableSequence = 0] = readLockFile(directory).durableEnd ?? []
-  const sequence = Math.max(durableSequence, ...listSegments(directory)) + 1
-  createSegment(
-    directory,
-    { journalId, sequence, kind, fileBytes: defaultSegmentBytes(directory, sequence) },
-    encodeSegmentCheckpoint(segmentCheckpoint),
-  )
-}
-
-/**
- * Atomically and durably replaces a segment's file with a copy, which occupies other disk blocks. The caller
- * must hold the owner lock, and the journal must be closed.
- */
-export function relocateSegment(path: Path): void {
-  const bytes = readFileSync(path)
-  allocateFileSync(path, bytes.length, bytes)
-  flushDirectorySync(path.parent)
 }
 
 /** Creates a segment atomically: the file is renamed into place once its content is durable. */

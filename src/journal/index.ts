@@ -1,9 +1,7 @@
 /** The write-ahead log underlying the log store and the file state machine. A commit costs one flush. */
 export {
-  appendSegment,
   assertJournalExists,
   claimJournal,
-  relocateSegment,
 } from './claim-journal.ts'
 export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 export { commitsSince, type JournalPosition } from './commits-since.ts'

@@ -1,7 +1,7 @@
 export { logSites } from '../base/index.ts'
 export { maxLogValueBytes, maxMetaKeyBytes } from './check-arguments.ts'
 export { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from './engine-log.ts'
-export { type CorruptLog, cutLog, type LogCut, openCorruptLog } from './journal/corrupt-log.ts'
+export { type CorruptLog, type LogCut, openCorruptLog } from './journal/corrupt-log.ts'
 export { LostEntriesError } from './journal/entry-index.ts'
 export { type LogView, type LogViewOptions, openLogView } from './journal/log-view.ts'
 export { type OpenLogOptions, openLog } from './journal/open-log.ts'

@@ -8,10 +8,8 @@ import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { LmdbStateMachine } from '../../src/kv/index.ts'
-import { openLog } from '../../src/log/index.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, openLmdbLogView } from '../../src/log/lmdb/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
-import { commands, publish } from '../raft/fixtures.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'
 import { main, run, start } from './command.ts'
@@ -110,63 +108,6 @@ test.each([undefined, LmdbStateMachine])(
   },
 )
 
-test('truncate cuts a log before the corruption after confirmation, and the log reopens', async () => {
-  const directory = await stoppedNode()
-  for (const name of ['state', 'snapshots']) rmSync(join(directory, name), { recursive: true })
-  // Without these keys it is the log of an application that uses no replica.
-  const log = openLog(directory)
-  log.commit(['replica.store_id', 'replica.checkpoint'].map((key) => ({ kind: 'deleteMeta', key })))
-  log.close()
-  corruptText(directory, 'value 25.')
-  expect(await run(['truncate', directory, '--yes'])).toMatchObject({ code: 3 })
-  expect(await run(['truncate', directory, '--external-state'])).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining('--yes'),
-  })
-  expect(errorOf(() => RaftStorage.open(directory))).toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
-  expect(await run(['truncate', directory, '--yes', '--external-state'])).toMatchObject(success)
-  expect(await run(['truncate', directory, '--from', '19', '--yes', '--external-state'])).toMatchObject(
-    success,
-  )
-  using storage = RaftStorage.open(directory)
-  expect(storage.log.lastLogId).toEqual({ index: 18, term: 2 })
-  expect(storage.hardState.load()?.commit).toBe(18)
-})
-
-test('truncate --from lowers the commit index, and refuses to remove applied entries', async () => {
-  const directory = await stoppedNode()
-  const args = ['truncate', directory, '--from', '25', '--yes']
-  expect(await run(args)).toMatchObject({ code: 2, stderr: expect.stringContaining('applied') })
-  rmSync(join(directory, 'state'), { recursive: true })
-  expect(await run(args)).toMatchObject(success)
-  using storage = RaftStorage.open(directory)
-  expect(storage.hardState.load()?.commit).toBe(24)
-})
-
-test('copy migrates a log from LMDB and back, preserving its bounds and metadata', async () => {
-  const home = temporaryDirectory()
-  const source = openLmdbLog(join(home, 'lmdb'), { create: true })
-  source.commit([
-    { kind: 'append', entries: ['a', 'b', 'c', 'd', 'e', 'f'].map((text) => Buffer.from(text)) },
-    { kind: 'setMeta', key: 'color', value: Buffer.from('blue') },
-    { kind: 'trim', upTo: 2 },
-    { kind: 'compact', index: 1 },
-  ])
-  source.close()
-  expect(await run(['copy', join(home, 'lmdb'), join(home, 'files')])).toMatchObject(success)
-  expect(await run(['copy', join(home, 'files'), join(home, 'back'), '--lmdb'])).toMatchObject(success)
-  for (const log of [openLog(join(home, 'files')), openLmdbLog(join(home, 'back'))]) {
-    expect([log.firstIndex, log.nextIndex, log.compactedIndex]).toEqual([2, 6, 1])
-    expect(Buffer.from(log.getMeta('color') ?? []).toString()).toBe('blue')
-    log.close()
-  }
-})
-
-test('copy names the stores that it leaves behind', async () => {
-  const { stdout } = await run(['copy', await stoppedNode(), newPath()])
-  expect(stdout.match(/(?<=^Not copied: )\w+/gm)?.sort()).toEqual(['snapshots', 'state'])
-})
-
 test('backup follows symbolic links, lists other files, and requires the state of a purged log', async () => {
   const [directory, elsewhere, to] = [await stoppedNode(), newPath(), newPath()]
   rmSync(join(directory, 'state'), { recursive: true })
@@ -209,15 +150,13 @@ test('backup and verify succeed while an LMDB log commits and trims continuously
 })
 
 test('every long command shows progress on a terminal', async () => {
-  const [directory, to, log] = [await stoppedNode(), newPath(), newPath()]
-  openLog(log, { create: true }).close()
+  const [directory, to] = [await stoppedNode(), newPath()]
   const asTerminal = '--import=data:text/javascript,process.stderr.isTTY=true'
   for (const args of [
     ['verify', directory],
     ['backup', directory, to],
     ['restore', to, newPath(), '--new-cluster'],
     ['salvage', directory, newPath()],
-    ['truncate', log, '--from', '0', '--yes'],
   ])
     expect(spawnSync(process.execPath, [asTerminal, main, ...args], { encoding: 'utf8' })).toMatchObject({
       status: 0,
@@ -252,27 +191,6 @@ test('restore recreates a symbolic link within the node', async () => {
   symlinkSync('volume', join(directory, 'snapshots'))
   using storage = RaftStorage.open(await roundTrip(directory))
   expect(storage.snapshots.list()).toHaveLength(1)
-})
-
-test("truncate never advances a log to a snapshot that may be another group's", async () => {
-  const directory = newPath()
-  for (const [name, count] of [
-    ['.', 5],
-    ['other', 15],
-  ] as const) {
-    using storage = RaftStorage.open(join(directory, name), { create: true })
-    storage.saveSync({
-      hardState: { currentTerm: 1, votedFor: 1 },
-      entries: commands(1, Array(count).fill(1)),
-    })
-    storage.log.append([{ index: count + 1, term: 1, kind: 'command', data: Buffer.from('victim') }])
-    if (name === 'other') await publish(storage, { index: count, term: 1 })
-  }
-  renameSync(join(directory, 'other/snapshots'), join(directory, 'other-snapshots'))
-  corruptText(directory, 'victim')
-  expect(await run(['truncate', directory, '--yes'])).toMatchObject(success)
-  using storage = RaftStorage.open(directory)
-  expect([storage.log.firstIndex, storage.log.lastIndex]).toEqual([1, 5])
 })
 
 test('backup refuses a salvaged copy, and a node without its log', async () => {

@@ -106,8 +106,6 @@ testAsNobody(
     expect(results.map(({ code }) => code)).toEqual([0, 0, 0])
     expect(results[0]?.stdout).toMatch(new RegExp(`Raft storage, open in process ${process.pid} .*on host`))
     expect(readFiles(directory)).toEqual(before)
-    // Unlike the read-only commands, copy requires a closed log.
-    expect(await run(['copy', directory, join(directory, 'copy')])).toMatchObject({ code: 3, stdout: '' })
     await close()
   },
 )

@@ -98,7 +98,16 @@ test('a running node with its own database is backed up only after a snapshot', 
   await expectComplete({ directory: await restored(backup), state: newPath() })
 })
 
-test('a stopped node with its own database is verified, backed up and truncated', async () => {
+/** Salvages a corrupt node, and returns the restored node with the output of `restore`. */
+async function repaired(source: string, ...flags: string[]) {
+  const [salvaged, directory] = [newPath(), newPath()]
+  expect(await run(['salvage', source, salvaged, ...flags])).toMatchObject({ code: 1 })
+  const result = await run(['restore', salvaged, directory, '--new-cluster'])
+  expect(result).toMatchObject(success)
+  return { directory, stdout: result.stdout }
+}
+
+test('a stopped node with its own database is verified, backed up and salvaged', async () => {
   const [state, stateCopy, backup] = [newPath(), newPath(), newPath()]
   const { directory, close } = await purgedNode({ state })
   await close()
@@ -110,8 +119,7 @@ test('a stopped node with its own database is verified, backed up and truncated'
     expect(await run(args)).toMatchObject({ ...success, stdout: expect.stringContaining('from 30 to 30') })
   await expectComplete({ directory: await restored(backup), state: stateCopy })
   corruptText(directory, 'value 25.')
-  expect(await run(['truncate', directory, '--yes', '--external-state'])).toMatchObject(success)
-  await expectComplete({ directory, state })
+  await expectComplete({ directory: (await repaired(directory, '--external-state')).directory, state })
 })
 
 test('verify and backup reject a state that is older than the only checkpoint', async () => {
@@ -129,7 +137,7 @@ test('verify and backup reject a state that is older than the only checkpoint', 
   expect(await run(['backup', node.directory, newPath()])).toMatchObject({ code: 1, stderr: message })
 })
 
-test("verify and truncate reject another node's state", async () => {
+test("verify and backup reject another node's state", async () => {
   const [node, other] = [await purgedNode(), await purgedNode()]
   await other.add(5)
   await Promise.all([node.close(), other.close()])
@@ -137,28 +145,25 @@ test("verify and truncate reject another node's state", async () => {
   renameSync(join(other.directory, 'state'), join(node.directory, 'state'))
   const message = expect.stringContaining('Use the state directory of this node')
   expect(await run(['verify', node.directory])).toMatchObject({ code: 1, stdout: message })
-  expect(await run(['truncate', node.directory, '--yes'])).toMatchObject({ code: 1, stderr: message })
+  expect(await run(['backup', node.directory, newPath()])).toMatchObject({ code: 1, stderr: message })
 })
 
-test('truncate rebuilds the checkpoint if the state covers a later loss, and says what is unknown', async () => {
+test('restore rebuilds the checkpoint if the state covers a later loss, and says what is unknown', async () => {
   const { directory, replica, machine, storage } = await purgedNode()
   replica.simulateCrash()
   await machine.close()
   storage.close()
   corruptText(directory, 'value 25.')
-  expect(await run(['truncate', directory, '--yes'])).toMatchObject({
-    ...success,
-    stdout: expect.stringMatching(/entries 21 to 30, but .* idempotency keys/),
-  })
-  await expectComplete({ directory })
+  const node = await repaired(directory)
+  expect(node.stdout).toMatch(/entries 21 to 30, but .* idempotency keys/)
+  await expectComplete({ directory: node.directory })
 })
 
-test('truncate takes a lost store ID from the state', async () => {
+test('restore takes a lost store ID from the state', async () => {
   const { directory, close } = await purgedNode()
   await close()
   corruptText(directory, 'replica.store_id')
-  expect(await run(['truncate', directory, '--yes'])).toMatchObject(success)
-  await expectComplete({ directory })
+  await expectComplete({ directory: (await repaired(directory)).directory })
 })
 
 test.each([{}, { entryCodec: bytesCodec }])(

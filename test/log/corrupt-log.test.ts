@@ -1,4 +1,4 @@
-/** Salvaging entries from a corrupt log, and cutting it down to an intact range. */
+/** Salvaging entries from a corrupt log. */
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { CorruptionError } from '../../src/base/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
-import { cutLog, openCorruptLog } from '../../src/log/journal/corrupt-log.ts'
+import { openCorruptLog } from '../../src/log/journal/corrupt-log.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf, thrownBy } from '../thrown-by.ts'
 
@@ -64,40 +64,4 @@ test('openCorruptLog() reads past a missing segment', () => {
   expect(readableIndexes(openCorruptLog(new Path(directory)).view)).toEqual(
     all.filter((index) => index !== 50 && !bytes.includes(`entry ${index}.`)),
   )
-})
-
-test('cutLog() removes a corrupt suffix, so that the log can be opened and written again', () => {
-  const directory = writtenLog()
-  corruptEntry(directory, 97)
-  cutLog(new Path(directory), {
-    from: 3,
-    to: 97,
-    compactedIndex: 0,
-    meta: new Map([['term', Buffer.from('8')]]),
-  })
-  for (let opening = 0; opening < 2; opening++) {
-    using log = openLog(directory)
-    expect(readableIndexes(log)).toEqual(all.filter((index) => index < 97 + opening))
-    expect(log.nextIndex).toBe(97 + opening)
-    expect(log.audit()).toEqual([])
-    expect(log.getMeta('term')).toEqual(new Uint8Array(Buffer.from('8')))
-    log.commit([{ kind: 'append', entries: [entry(97)] }])
-  }
-})
-
-test('cutLog() rejects a range with lost entries and changes nothing', () => {
-  const directory = writtenLog()
-  corruptEntry(directory, 97)
-  const before = readdirSync(directory)
-  expect(
-    errorOf(() => cutLog(new Path(directory), { from: 3, to: 99, compactedIndex: 0, meta: new Map() })),
-  ).toMatchObject({ index: 97 })
-  expect(readdirSync(directory)).toEqual(before)
-})
-
-test('cutLog() preserves firstIndex when it removes all entries', () => {
-  const directory = writtenLog()
-  cutLog(new Path(directory), { from: 3, to: 3, compactedIndex: 0, meta: new Map() })
-  using log = openLog(directory)
-  expect([log.firstIndex, log.nextIndex, readableIndexes(log).length]).toEqual([3, 3, 0])
 })

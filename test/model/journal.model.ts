@@ -14,7 +14,7 @@ import {
   WriteFailedError,
 } from '../../src/index.ts'
 import { recordHeaderBytes, salvageJournal, segmentName } from '../../src/journal/index.ts'
-import { cutLog, openCorruptLog } from '../../src/log/index.ts'
+import { openCorruptLog } from '../../src/log/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { thrownBy } from '../thrown-by.ts'
 
@@ -78,7 +78,7 @@ test('a read returns the latest write, regardless of earlier reads', () => {
 
 test('corruption in an old segment never brings back a replaced entry', () => {
   const step = fc.record({ removed: fc.nat(2), added: fc.nat(2), isAtomic: fc.boolean() })
-  const property = fc.property(fc.nat(), steps(step, 12), fc.boolean(), (seed, history, isRepaired) => {
+  const property = fc.property(fc.nat(), steps(step, 12), (seed, history) => {
     const disk = new SimulatedDisk()
     const directory = new Path('/log', disk)
     const model: string[] = []
@@ -93,13 +93,8 @@ test('corruption in an old segment never brings back a replaced entry', () => {
     fc.pre(model.length > 0)
     const [{ records = [] } = {}] = salvageJournal(directory, { log: 'log', kind: 'log' })
     // Start a new segment, because recovery verifies all of the last one.
-    log.commit([isRepaired ? append(10) : setMeta('filler', 4000)])
-    const { usedBytes } = log.stats()
+    log.commit([setMeta('filler', 4000)])
     log.close()
-    if (isRepaired) {
-      disk.flipBit(`/log/${segmentName(1)}`, usedBytes - 8)
-      cutLog(directory, { from: 0, to: model.length, compactedIndex: 0, meta: new Map() })
-    }
     const random = seeded(seed)
     for (const { offset, body } of records) {
       // Reads parse the start of a body before they verify it: the change length, first index and count.

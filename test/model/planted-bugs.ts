@@ -45,12 +45,6 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'sparseIndex.interrupt()',
     '{}',
   ],
-  'repaired segments skip new corruption': [
-    replaced,
-    'log/journal/corrupt-log.ts',
-    '!interrupted.has(range.sequence)',
-    'false',
-  ],
   'shared descriptor': [
     log,
     'journal/segment-file.ts',
@@ -131,12 +125,6 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'cli/stores/engines.ts',
     'meta.set(paxosKeys.decidedIdx,',
     'void (0,',
-  ],
-  'truncate ignores the durable end': [
-    repair,
-    'journal/claim-journal.ts',
-    'Math.max(durableSequence,',
-    'Math.max(',
   ],
 
   'synchronous writes not durable': [

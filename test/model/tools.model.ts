@@ -1,11 +1,10 @@
-/** Backup, restore, verify, salvage and truncate, on generated nodes on a simulated disk. */
+/** Backup, restore, verify and salvage, on generated nodes on a simulated disk. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../conformance/src/core/draw.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
 import { createBackup, restoreBackup, salvageStores } from '../../src/cli/copy-stores.ts'
 import { exitCodeForError, exitCodes } from '../../src/cli/exit-codes.ts'
-import { truncateLog } from '../../src/cli/truncate.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { decorate, type FileSystem, makeDirectoryDurable, Path, readFileSync } from '../../src/files/index.ts'
 import { openLogView } from '../../src/index.ts'
@@ -180,7 +179,7 @@ test('restore rejects a backup with any missing, truncated or altered file', asy
   await fc.assert(property, propertyParameters(20))
 })
 
-test('salvage accounts for every entry of a corrupt log, and restore and truncate yield a node that starts', async () => {
+test('salvage accounts for every entry of a corrupt log, and restore yields a node that starts', async () => {
   const corruptions = fc.constantFrom(
     'record',
     'record',
@@ -251,10 +250,7 @@ test('salvage accounts for every entry of a corrupt log, and restore and truncat
       }
 
       await restoreBackup(at(disk, '/salvaged'), at(disk, '/new'))
-      const restored = await start(disk.crash(), '/new', shape)
-      if (!isCorrupt) return
-      await truncateLog(at(disk, '/node'))
-      expect(await start(disk.crash(), '/node', shape)).toBe(restored)
+      await start(disk.crash(), '/new', shape)
     },
   )
   await fc.assert(property, propertyParameters(60))

@@ -50,11 +50,6 @@ export class BadSectors {
     this.root = new Path(absolute, tolerant)
   }
 
-  /** Returns whether an unreadable page of the file has been encountered. */
-  affects({ absolute }: Path): boolean {
-    return this.#pages.has(absolute)
-  }
-
   /** Returns one error for each unreadable region encountered so far. */
   errors(): CorruptionError[] {
     const regions = [...this.#pages].flatMap(([file, pages]) =>

@@ -45,16 +45,13 @@ export class LogOnDisk implements Store {
   readonly view: LogView
   readonly engine: EngineAdapter
   readonly openErrors: readonly IntegrityError[]
-  /** The regions that held commits with unknown effects. */
-  readonly lostCommits: readonly CorruptionError[]
   readonly #create: CreateLog
   readonly #salvaged: CorruptLog | undefined
 
   constructor(view: LogView, create: CreateLog, salvaged?: CorruptLog & { readonly error: IntegrityError }) {
     this.view = view
     this.engine = detectEngine(view, salvaged)
-    this.lostCommits = salvaged?.lostCommits ?? []
-    this.openErrors = salvaged ? [salvaged.error, ...this.lostCommits] : []
+    this.openErrors = salvaged ? [salvaged.error, ...salvaged.lostCommits] : []
     this.#create = create
     this.#salvaged = salvaged
   }
@@ -133,12 +130,9 @@ export class LogOnDisk implements Store {
   async copyTo(
     directory: Path,
     progress: Progress,
-    {
-      cut = this.#defaultCut(),
-      create = this.#create,
-    }: { readonly cut?: LogCut; readonly create?: CreateLog } = {},
+    { cut = this.#defaultCut() }: { readonly cut?: LogCut } = {},
   ): Promise<IntegrityError[]> {
-    const { log, close } = create(directory)
+    const { log, close } = this.#create(directory)
     try {
       assert(log.nextIndex === 0, 'a log is copied into a new one')
       const lost = this.#copyEntries(log, cut, progress)
@@ -214,7 +208,7 @@ export function openFileLog(directory: Path): LogOnDisk {
   }
 }
 
-export const createLog: CreateLog = ({ absolute, fileSystem }) => {
+const createLog: CreateLog = ({ absolute, fileSystem }) => {
   const log = openLog(absolute, { create: true, fileSystem })
   return { log, close: () => log.close() }
 }
@@ -225,7 +219,7 @@ export async function openLogInLmdb(directory: Path, name: string): Promise<LogO
 }
 
 /** Returns a function that adds the log to an LMDB environment, which may already hold others. */
-export async function lmdbCreator(name: string): Promise<CreateLog> {
+async function lmdbCreator(name: string): Promise<CreateLog> {
   const { LmdbEnvironment, openLmdbLogIn } = await import('../../log/lmdb/index.ts')
   return (directory) => {
     const environment = LmdbEnvironment.open(directory.absolute, { create: true })

@@ -187,7 +187,7 @@ export function assertSelfContained(node: NodeStores): void {
   throw new InconclusiveError(
     `The log in "${node.location.relativePath}" starts at entry ${node.log.view.firstIndex}, and no state machine or ` +
       "snapshot in the directory is known to cover the earlier entries. Specify a directory with all of the node's " +
-      `stores. ${advice} pass --external-state to backup, salvage or truncate`,
+      `stores. ${advice} pass --external-state to backup or salvage`,
   )
 }
 

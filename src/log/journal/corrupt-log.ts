@@ -1,11 +1,9 @@
-/** Reads a log that recovery rejects, and cuts it down to an intact range. */
+/** Reads a log that recovery rejects. */
 import { CorruptionError } from '../../base/index.ts'
 import { type Path, readLockFile } from '../../files/index.ts'
 import {
-  appendSegment,
   type JournalRecord,
   readSegmentRange,
-  recordBytes,
   type SealedSegment,
   salvageJournal,
   segmentCorruption,
@@ -61,43 +59,6 @@ export function openCorruptLog(directory: Path): CorruptLog {
     lostCommits,
     lastCertain,
   }
-}
-
-/**
- * Applies `cut` atomically and durably, by starting a new segment. The caller holds the owner lock.
- * @throws {CorruptionError} If an entry in the range is lost. Nothing has changed.
- */
-export function cutLog(directory: Path, { from, to, compactedIndex, meta }: LogCut): void {
-  const { content } = replaySalvaged(directory)
-  const denseFrom = Math.min(Math.max(content.cursor.denseFrom, from), to)
-  content.change({
-    cursor: { first: from, denseFrom, end: to, floor: compactedIndex },
-    truncateFrom: to,
-    meta,
-  })
-  const { ranges, sequences } = content.entries
-  for (const range of ranges) for (let index = range.from; index < range.to; index++) content.entry(index)
-  const sealed = new Map<number, SealedSegment>()
-  const interrupted = new Set<number>()
-  for (const { sequence, fileBytes, records, gaps } of salvageJournal(directory, { log, kind: 'log' })) {
-    const needed = records.filter(({ body }) => {
-      const part = readPart(body)
-      return Math.max(part.from, from) < Math.min(part.from + part.count, to)
-    })
-    const [first, last] = [needed[0], needed.at(-1)]
-    if (!first || !last || !sequences.has(sequence)) continue
-    // End each segment at its last needed record, so that later reads do not touch a bad sector after it.
-    sealed.set(sequence, { end: last.offset + recordBytes(last.body.length), fileBytes })
-    if (gaps.some((gap) => first.offset < gap.from && gap.from < last.offset)) interrupted.add(sequence)
-  }
-  // Reads skip unreadable records in a salvaged segment, so later corruption could expose replaced entries.
-  const kept = ranges.map((range) =>
-    range.replacements === 'salvaged' && !interrupted.has(range.sequence)
-      ? { ...range, replacements: 'some' as const }
-      : range,
-  )
-  const body = encodeLogCheckpoint(content.cursor, content.meta, kept)
-  appendSegment(directory, { kind: 'log', segmentCheckpoint: { sealed, body } })
 }
 
 function replaySalvaged(directory: Path) {

@@ -45,6 +45,7 @@ export {
   LogLockedError,
   LogNotFoundError,
   PoisonedError,
+  ReadFailedError,
   SnapshotError,
   type SnapshotErrorKind,
   type TermAndVote,

@@ -335,6 +335,26 @@ const remedies: Partial<Record<FailureReason, string>> = {
   read_only: '. Make the directory writable, then reopen the store',
 }
 
+/**
+ * The operating system failed a read. The store is unchanged and remains usable. Unlike
+ * {@link CorruptionError}, this does not prove that the data is lost.
+ */
+export class ReadFailedError extends HoldfastError {
+  readonly code = 'HOLDFAST_READ_FAILED'
+  readonly reason: FailureReason
+  readonly log: string
+
+  constructor(context: { log: string; reason: FailureReason; cause: unknown }) {
+    super(
+      `Cannot read from log "${context.log}" (${context.reason}: ${messageOf(context.cause)}). ` +
+        'Fix the cause and retry. If the error persists, check the disk and run "holdfast verify"',
+      { cause: context.cause },
+    )
+    this.reason = context.reason
+    this.log = context.log
+  }
+}
+
 /** An earlier write failed and may or may not be on disk. Every call fails until the store is reopened. */
 export class PoisonedError extends HoldfastError {
   readonly code = 'HOLDFAST_POISONED'

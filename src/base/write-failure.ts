@@ -7,7 +7,7 @@
 import { constants } from 'node:os'
 import { isNativeError } from 'node:util/types'
 import { FailpointError, type FailpointRegistry, type FailpointReturn } from '../../failpoints/index.ts'
-import { type FailureReason, HoldfastError, WriteFailedError } from './errors.ts'
+import { type FailureReason, HoldfastError, ReadFailedError, WriteFailedError } from './errors.ts'
 
 interface WriteFailure {
   readonly reason: FailureReason
@@ -136,4 +136,10 @@ export function toRecoverableError(
 ): unknown {
   const failure = cause instanceof HoldfastError ? undefined : classifyWriteFailure(cause)
   return failure ? new WriteFailedError({ ...context, cause, reason: failure.reason, inDoubt: false }) : cause
+}
+
+/** Wraps a storage error in a `ReadFailedError`, and returns other errors unchanged. */
+export function toReadError(log: string, cause: unknown): unknown {
+  const failure = cause instanceof HoldfastError ? undefined : classifyWriteFailure(cause)
+  return failure ? new ReadFailedError({ log, cause, reason: failure.reason }) : cause
 }

@@ -3,12 +3,12 @@ import {
   CorruptionError,
   notify,
   type OpenEvent,
+  ReadFailedError,
   reasonOf,
   type StoreObserver,
-  toRecoverableError,
+  toReadError,
   type WriteClass,
   type WriteEvent,
-  WriteFailedError,
 } from '../base/index.ts'
 import type { PlanCounts } from './plan.ts'
 
@@ -77,8 +77,8 @@ export class LogReporter {
       return read()
     } catch (cause) {
       // Include system errors, because a failed read is often the first sign of a failing disk.
-      const error = toRecoverableError({ log: this.#log, operation: 'read' }, cause)
-      if (error instanceof CorruptionError || error instanceof WriteFailedError)
+      const error = toReadError(this.#log, cause)
+      if (error instanceof CorruptionError || error instanceof ReadFailedError)
         notify(() => this.#observer.onReadFailure?.({ log: this.#log, error }))
       throw error
     }

@@ -7,6 +7,7 @@ export { type LogId, type RaftOperation, raftOperations, raftSites } from '../ba
 export {
   type CreateSnapshotOptions,
   type LatestSnapshot,
+  type LogTermView,
   MemorySnapshotStore,
   maxMembershipBytes,
   type ReadSnapshotOptions,
@@ -43,5 +44,4 @@ export {
   type RaftStorageOptions,
 } from './raft-storage.ts'
 export type { HardState, ServerId } from './records.ts'
-export { assertConsistent, isInstallPending, type LogTermView } from './recovery.ts'
 export type { RaftSave } from './save.ts'

@@ -11,4 +11,4 @@ export {
   noLogId,
   raftMetaKeys,
 } from './records.ts'
-export { assertRaftStateIntact, classifySnapshot } from './recovery.ts'
+export { assertRaftStateIntact, toRecoveryLog } from './recovery.ts'

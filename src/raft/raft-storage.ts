@@ -17,6 +17,7 @@ import type { StoreOptions } from '../journal/index.ts'
 import { type LogStore, openLog } from '../log/index.ts'
 import {
   checkMeta,
+  planVerifiedRecovery,
   type ReadSnapshotOptions,
   type SnapshotInfo,
   type SnapshotMeta,
@@ -29,7 +30,7 @@ import type { HardStateStore } from './hard-state-store.ts'
 import { RaftLog } from './raft-log.ts'
 import { committedIndex, planInstall, type RaftState, withCommitIndex } from './raft-state.ts'
 import { type HardState, noLogId } from './records.ts'
-import { assertConsistent, assertRaftStateIntact, classifySnapshot, isInstallPending } from './recovery.ts'
+import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
 import { checkSave, planSave, type RaftSave } from './save.ts'
 
 /** Options of {@link RaftStorage.open}. */
@@ -175,22 +176,20 @@ export class RaftStorage<T = Uint8Array> {
    * Checks that the log, snapshots and state machine are consistent, completes any snapshot installation
    * interrupted by a crash, and returns the state to start from.
    *
-   * Reads the newest usable snapshot, unless an attached state machine has reached the purge boundary.
+   * Reads the newest usable snapshot, unless an attached state machine can resume from the log alone.
    *
    * @throws {ReplicaMismatchError} If they conflict or leave a gap. Nothing is modified.
    * @throws {CorruptionError} If the log store has lost a vote or committed entries. Rebuild the node.
    */
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
     assertRaftStateIntact(this.#core.state)
-    const { snapshot, unusable } = await this.#findSnapshot(options)
-    const applied = snapshot ?? this.#stateMachine?.durableApplied() ?? noLogId
-    const needsInstall =
-      snapshot === undefined
-        ? isInstallPending(this.log.lastIndex, applied, this.snapshots.list())
-        : classifySnapshot(this.#core.state, snapshot) === 'pending'
-    if (!needsInstall) assertConsistent(this.log, applied, unusable)
+    const stored = this.#stateMachine?.durableApplied()
+    const log = toRecoveryLog(this.#core.state)
+    const { plan, unusable } = await planVerifiedRecovery(log, this.snapshots, stored, options)
+    const snapshot = plan.kind === 'restore' ? plan.snapshot : undefined
+    const applied = snapshot ?? stored ?? noLogId
     this.#core.write('save_hard_state', (state) => {
-      const { state: installed, suffix } = needsInstall ? planInstall(state, applied) : { state }
+      const { state: installed, suffix } = plan.needsInstall ? planInstall(state, applied) : { state }
       const committed = Math.max(committedIndex(installed), applied.index)
       return { state: committed === 0 ? installed : withCommitIndex(installed, committed), suffix }
     })
@@ -201,7 +200,7 @@ export class RaftStorage<T = Uint8Array> {
       applied: { index: applied.index, term: applied.term },
       membership: snapshot === undefined ? this.#stateMachine?.membership?.()?.bytes : snapshot.membership,
       snapshot,
-      unusable,
+      unusable: unusable.filter(({ id }) => id > (snapshot?.id ?? '')),
       discardedTail: this.logStore.discardedTail,
     }
   }
@@ -264,14 +263,5 @@ export class RaftStorage<T = Uint8Array> {
       .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))
       .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
     return Math.max(newest?.index ?? 0, this.#stateMachine?.durableApplied().index ?? 0)
-  }
-
-  /** Finds the newest usable snapshot, unless the state machine can catch up from the log alone. */
-  async #findSnapshot(options: ReadSnapshotOptions): Promise<Pick<RaftRecovery, 'snapshot' | 'unusable'>> {
-    const { state } = this.#core
-    if (this.#stateMachine !== undefined && this.#stateMachine.durableApplied().index >= state.boundary.index)
-      return { snapshot: undefined, unusable: [] }
-    const { info, unusable } = await this.snapshots.latestUsable(options)
-    return { snapshot: info, unusable }
   }
 }

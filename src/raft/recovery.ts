@@ -1,51 +1,8 @@
-/** Consistency checks between a node's log, hard state, snapshots and state machine. */
+/** Checks a log against its hard state, and relates snapshots to it. */
 
-import type { LogId } from '../base/index.ts'
-import { CorruptionError, ReplicaMismatchError } from '../base/index.ts'
-import type { SnapshotInfo, UnusableSnapshot } from '../snapshots/index.ts'
+import { CorruptionError, type LogId } from '../base/index.ts'
+import type { RecoveryLog } from '../snapshots/index.ts'
 import { committedIndex, type RaftState, termAt } from './raft-state.ts'
-
-/** Read-only view of a log's index range and terms. */
-export interface LogTermView {
-  readonly name: string
-  readonly purgeBoundary: LogId
-  readonly lastIndex: number
-  /** Returns the term at `index`, which must be in `[purgeBoundary.index, lastIndex]`. */
-  term(index: number): number
-}
-
-/**
- * Checks that a state machine can resume from `log`, given the ID of its last applied entry.
- *
- * @param unusable Unusable snapshots to list in the error message if there is a gap.
- * @throws {ReplicaMismatchError} If that entry is outside the log or has a different term.
- */
-export function assertConsistent(
-  log: LogTermView,
-  { index, term }: LogId,
-  unusable: readonly UnusableSnapshot[] = [],
-): void {
-  const { name, purgeBoundary, lastIndex } = log
-  if (index < purgeBoundary.index) {
-    const reasons = unusable.map(({ id, error }) => `; snapshot ${id} cannot be used: ${error.message}`)
-    const detail =
-      `the state machine has applied index ${index}, the log begins after ${purgeBoundary.index}, and no local snapshot covers ` +
-      `the gap${reasons.join('')}. Restore the missing state or snapshot, or rebuild this node`
-    throw new ReplicaMismatchError('gap', name, index + 1, detail)
-  }
-  if (index > lastIndex) {
-    const detail =
-      `the state machine has applied index ${index}, but the log ends at ${lastIndex}. The log has lost committed entries ` +
-      'or belongs to another node. Restore the correct log, or rebuild this node'
-    throw new ReplicaMismatchError('ahead', name, index, detail)
-  }
-  const logTerm = log.term(index)
-  if (logTerm === term) return
-  const detail =
-    `at index ${index} the state machine has term ${term}, but the log has term ${logTerm}. Their histories differ. ` +
-    'Rebuild the one that does not belong to this node'
-  throw new ReplicaMismatchError('term', name, index, detail)
-}
 
 /**
  * Checks the hard state against the entries, because a third-party log store may lose acknowledged writes.
@@ -78,7 +35,7 @@ type SnapshotRelation =
    */
   | 'incompatible'
 
-export function classifySnapshot(state: RaftState, { index, term }: SnapshotInfo): SnapshotRelation {
+export function classifySnapshot(state: RaftState, { index, term }: LogId): SnapshotRelation {
   const { boundary, lastIndex, hardState } = state
   if (index < boundary.index || term < boundary.term || term > (hardState?.currentTerm ?? 0))
     return 'incompatible'
@@ -86,11 +43,17 @@ export function classifySnapshot(state: RaftState, { index, term }: SnapshotInfo
   return index > committedIndex(state) ? 'pending' : 'incompatible'
 }
 
-/**
- * Detects an interrupted snapshot installation: the state machine was restored from a snapshot past the end
- * of the log, and the node crashed before updating the log.
- */
-export function isInstallPending(lastIndex: number, applied: LogId, snapshots: readonly LogId[]): boolean {
-  const matchesApplied = ({ index, term }: LogId): boolean => index === applied.index && term === applied.term
-  return applied.index > lastIndex && snapshots.some(matchesApplied)
+/** Describes Raft storage without a replica to `planRecovery`. */
+export function toRecoveryLog(state: RaftState): RecoveryLog {
+  return {
+    kind: 'storage',
+    view: {
+      name: state.log,
+      purgeBoundary: state.boundary,
+      lastIndex: state.lastIndex,
+      term: (index) => termAt(state, index),
+      contains: (id) => classifySnapshot(state, id) === 'matching',
+    },
+    canInstall: (id) => classifySnapshot(state, id) === 'pending',
+  }
 }

@@ -7,4 +7,4 @@ export {
   replicaCheckpointKey,
 } from './control-state.ts'
 export { decodeEnvelope } from './envelope.ts'
-export { replicaStoreIdKey, staleStateError } from './recovery.ts'
+export { replayControlState, replicaStoreIdKey } from './recovery.ts'

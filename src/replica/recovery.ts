@@ -1,11 +1,17 @@
 /** Reconciles the machine, the control state and the log after a restart or a snapshot install. */
 import assert from 'node:assert/strict'
-import { ReplicaMismatchError, SnapshotError } from '../base/index.ts'
-import { assertConsistent } from '../raft/index.ts'
-import type { SnapshotInfo, UnusableSnapshot } from '../snapshots/index.ts'
-import { ControlState, decodeControlRecord, replicaCheckpointKey } from './control-state.ts'
+import { ReplicaMismatchError } from '../base/index.ts'
+import { canReplay, type LogTermView, planVerifiedRecovery, type SnapshotInfo } from '../snapshots/index.ts'
+import {
+  type ControlRecord,
+  type ControlSettings,
+  ControlState,
+  decodeControlRecord,
+  replicaCheckpointKey,
+} from './control-state.ts'
 import { MachineVersionError, toMachineFailure } from './errors.ts'
 import type { ReplicaSettings } from './options.ts'
+import type { ReplicaEntry } from './replica-log.ts'
 import type { Position, StoredPosition } from './state-machine.ts'
 
 /** A snapshot that a replica wrote. */
@@ -45,27 +51,25 @@ export async function recoverControlState(
   settings: ReplicaSettings,
   stored: StoredPosition | undefined,
 ): Promise<ControlState> {
-  const { log, snapshots } = settings
-  if (stored !== undefined && stored.index >= log.purgeBoundary.index) {
-    assertConsistent(log, stored)
-    const control = replayControlState(settings, stored)
-    if (control !== undefined) return control
-  }
-  const unusable: UnusableSnapshot[] = [...snapshots.unusable()]
-  for (const snapshot of matchingSnapshots(settings)) {
-    try {
-      // Verify first, so that the machine never sees corrupt data and an older snapshot can still be used.
-      await snapshots.verify(snapshot.id)
-    } catch (error) {
-      if (!(error instanceof SnapshotError)) throw error
-      unusable.push({ id: snapshot.id, error })
-      continue
-    }
-    return await restoreSnapshot(settings, snapshot)
-  }
-  assertConsistent(log, stored ?? { index: 0, term: 0 }, unusable)
+  const { log, snapshots, name } = settings
+  const bytes = stored && log.metadata.getMeta(replicaCheckpointKey)
+  const checkpoint = bytes && decodeControlRecord(bytes, name)
+  const { plan } = await planVerifiedRecovery(
+    { kind: 'replica', view: log, checkpoint: checkpoint?.position },
+    snapshots,
+    stored,
+  )
+  if (plan.kind === 'restore') return await restoreSnapshot(settings, plan.snapshot as ReplicaSnapshot)
   if (stored === undefined) return new ControlState(settings)
-  throw staleStateError(log.name, stored.index)
+  const control = replayControlState(settings, {
+    log,
+    checkpoint,
+    snapshot: plan.snapshot,
+    stored,
+    entries: (from, to) => log.entries(from, to, replayBytes),
+  })
+  assertVersionSupported(settings, control.position)
+  return control
 }
 
 /**
@@ -78,35 +82,41 @@ export function discardLostCheckpoint({ log, name, machine }: ReplicaSettings, a
     log.metadata.defer([{ kind: 'deleteMeta', key: replicaCheckpointKey }])
 }
 
-export function staleStateError(log: string, index: number): ReplicaMismatchError {
-  const detail = `the state at index ${index} is older than the last checkpoint, and no snapshot covers the gap. Restore the current state directory, or rebuild this node`
-  return new ReplicaMismatchError('gap', log, index + 1, detail)
+interface Replay {
+  readonly log: LogTermView
+  readonly checkpoint: ControlRecord | undefined
+  /** The snapshot of the recovery plan, if it has one. */
+  readonly snapshot: SnapshotInfo | undefined
+  readonly stored: StoredPosition
+  /** Returns a non-empty prefix of the entries in `[from, to)`. */
+  entries(from: number, to: number): Iterable<ReplicaEntry>
 }
 
-/** Replays entries from the newest control record up to `stored`, without calling the machine. */
-function replayControlState(settings: ReplicaSettings, stored: StoredPosition): ControlState | undefined {
-  const { log, name } = settings
-  const boundary = log.purgeBoundary.index
-  const [record] = [
-    log.metadata.getMeta(replicaCheckpointKey),
-    ...matchingSnapshots(settings).map(({ control }) => control),
-  ]
-    .flatMap((bytes) => (bytes === undefined ? [] : [decodeControlRecord(bytes, name)]))
-    .filter(({ position }) => boundary <= position.index && position.index <= stored.index)
-    .sort((a, b) => b.position.index - a.position.index)
-  if (record === undefined && boundary > 0) return undefined
-  const control = new ControlState(settings, record)
+/**
+ * Carries out a `resume` plan: replays entries from a control record up to `stored`, without calling the machine.
+ *
+ * @throws {ReplicaMismatchError} If the replay ends at another time than the machine has recorded.
+ */
+export function replayControlState(
+  settings: ControlSettings,
+  { log, checkpoint, snapshot, stored, entries }: Replay,
+): ControlState {
+  const { name } = settings
+  const records = [checkpoint, snapshot?.control && decodeControlRecord(snapshot.control, name)]
+  const control = new ControlState(
+    settings,
+    records.find((record) => canReplay(log, record?.position, stored)),
+  )
   while (control.position.index < stored.index) {
-    const entries = log.entries(control.position.index + 1, stored.index + 1, replayBytes)
-    assert(entries.length > 0, 'the log must contain every entry after its purge boundary')
-    for (const entry of entries) control.advance(entry)
+    const from = control.position.index + 1
+    for (const entry of entries(from, stored.index + 1)) control.advance(entry)
+    assert(control.position.index >= from, 'the log must contain every entry after its purge boundary')
   }
   // Unrelated clusters often agree on an index and term, but hardly ever on the time as well.
   if (control.position.time !== stored.time) {
     const detail = `at index ${stored.index} the state machine has time ${stored.time}, but the log has time ${control.position.time}. Use the state directory of this node`
     throw new ReplicaMismatchError('cluster', name, undefined, detail)
   }
-  assertVersionSupported(settings, control.position)
   return control
 }
 

@@ -2,7 +2,8 @@
 import type { LogId } from '../base/index.ts'
 import type { LogStore } from '../log/index.ts'
 import type { PaxosStorage } from '../paxos/index.ts'
-import type { LogTermView, RaftStorage } from '../raft/index.ts'
+import type { RaftStorage } from '../raft/index.ts'
+import type { LogTermView } from '../snapshots/index.ts'
 
 /** A log entry. `data` came from `Replica.admit`, or is empty for an entry that the engine created. */
 export interface ReplicaEntry extends LogId {
@@ -19,8 +20,6 @@ export interface ReplicaLog extends LogTermView {
   readonly committedIndex: number
   /** Returns a non-empty prefix of the entries in `[from, to)`, of about `maxBytes` at most. */
   entries(from: number, to: number, maxBytes: number): readonly ReplicaEntry[]
-  /** Returns whether the log is known to hold the committed entry `id`, or to start right after it. */
-  contains(id: LogId): boolean
   /** Raises the saved commit index to `committedIndex`, and makes it and all earlier writes durable. */
   flush(committedIndex: number): Promise<void>
   /** Makes the log start after a received snapshot. Durable after the next flush. */

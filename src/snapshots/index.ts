@@ -1,6 +1,13 @@
 /** Snapshot storage with atomic publication and checksummed reads. See `docs/snapshots.md`. */
 export { type SnapshotSite, snapshotSites } from '../base/index.ts'
 export { listSnapshotDirectories, stripStateSuffix } from './directory-names.ts'
+export {
+  canReplay,
+  type LogTermView,
+  planRecovery,
+  planVerifiedRecovery,
+  type RecoveryLog,
+} from './recovery.ts'
 export type { SnapshotFile } from './snapshot-file.ts'
 export { parseSnapshotId } from './snapshot-id.ts'
 export {

@@ -236,8 +236,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'backup ignores a concurrent checkpoint': [
     backup,
-    'cli/stores/nodes.ts',
-    '&& checkpoint.index <= applied.index',
+    'snapshots/recovery.ts',
+    '&& record.index <= state.index',
     '',
   ],
   'control record not copied': [

@@ -300,6 +300,16 @@ describe('recover()', () => {
     await expect(node.recover()).rejects.toMatchObject({ kind })
   })
 
+  test('does not install a corrupt snapshot to match a state machine that is ahead of the log', async () => {
+    const directory = temporaryDirectory()
+    const node = openStorage(directory)
+    node.saveSync({ hardState: first, entries: commands(1, [1, 1]) })
+    corruptSnapshot(join(directory, 'snapshots', (await publish(node, { index: 9, term: 1 })).id))
+    node.attachStateMachine({ durableApplied: () => ({ index: 9, term: 1 }) })
+    await expect(node.recover()).rejects.toMatchObject({ kind: 'ahead' })
+    expect(node.log.lastIndex).toBe(2)
+  })
+
   test('completes an installation interrupted after the state machine was restored', async () => {
     const node = nodeWith([1, 1])
     await publish(node, { index: 9, term: 1 })

@@ -18,7 +18,6 @@ import type { CutRequest } from './engines.ts'
 import { type DiscoveredStores, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
 import { LogOnDisk } from './log-store.ts'
 import {
-  canReplay,
   coveredPosition,
   findInconsistency,
   groupIntoNodes,
@@ -117,15 +116,9 @@ function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][numbe
 }
 
 function reconcileReplica(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][number] {
-  const { view, engine } = node.log
+  const { view } = node.log
   const { positions, replica } = earlier.engine
-  const [state] = node.states
-  if (
-    state &&
-    replica?.checkpoint &&
-    engine.positions &&
-    canReplay(engine.positions, replica.checkpoint.position, state)
-  )
+  if (replica?.checkpoint && !findInconsistency(node, replica.checkpoint))
     return {
       ...node,
       rebase: { from: view.firstIndex, to: view.nextIndex, checkpoint: replica.checkpoint.bytes },

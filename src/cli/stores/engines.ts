@@ -7,7 +7,7 @@ import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
 import { paxosOwnerKey } from '../../paxos-cluster/internal.ts'
-import type { LogId, LogTermView } from '../../raft/index.ts'
+import type { LogId } from '../../raft/index.ts'
 import {
   committedIndex,
   decodeEntryHeader,
@@ -23,6 +23,7 @@ import {
   raftMetaKeys,
 } from '../../raft/internal.ts'
 import type { ReplicaEntry } from '../../replica/index.ts'
+import type { LogTermView } from '../../snapshots/index.ts'
 import { readMeta } from './read-meta.ts'
 import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
 import { type Item, isIntegrityError } from './store.ts'
@@ -46,8 +47,6 @@ export interface CutRequest {
 export interface LogPositions extends LogTermView {
   /** Returns the log's own index of the entry that follows `applied`. */
   indexAfter(applied: LogId): number
-  /** Returns whether the log is known to hold the committed entry `id`, or to start right after it. */
-  contains(id: LogId): boolean
   toEntry(entry: LogEntry): ReplicaEntry
 }
 

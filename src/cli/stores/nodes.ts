@@ -1,15 +1,19 @@
 /** Matches logs with their state machines and snapshots, and checks that each node can start. */
 
 import { join, sep } from 'node:path'
-import { ReplicaMismatchError } from '../../base/index.ts'
-import { assertConsistent, isInstallPending, type LogId, type SnapshotInfo } from '../../raft/index.ts'
-import { assertRaftStateIntact, classifySnapshot, noLogId } from '../../raft/internal.ts'
-import { staleStateError } from '../../replica/internal.ts'
+import { CorruptionError, ReplicaMismatchError } from '../../base/index.ts'
+import type { LogId, SnapshotInfo } from '../../raft/index.ts'
+import { assertRaftStateIntact, toRecoveryLog } from '../../raft/internal.ts'
+import type { ReplicaEntry } from '../../replica/index.ts'
+import { decodeControlRecord, replayControlState } from '../../replica/internal.ts'
+import { planRecovery } from '../../snapshots/index.ts'
 import { InconclusiveError } from '../usage-error.ts'
 import type { CutRequest, LogPositions } from './engines.ts'
+import { scanEntries } from './entries.ts'
 import type { StoreLocation } from './find-stores.ts'
 import { type Gap, LogOnDisk } from './log-store.ts'
-import { type InspectedState, type IntegrityError, type Store, tryRead } from './store.ts'
+import type { ReplicaRecords } from './replica-records.ts'
+import { type InspectedState, type IntegrityError, isIntegrityError, type Store, tryRead } from './store.ts'
 
 export interface OpenStore {
   readonly location: StoreLocation
@@ -95,73 +99,77 @@ function positionsOf({ store }: OpenStore): LogPositions | undefined {
   return store instanceof LogOnDisk ? store.engine.positions : undefined
 }
 
-/** Returns the error that the node would fail to start with, if any. */
-export function findInconsistency(node: NodeStores): IntegrityError | undefined {
-  const { raft, positions, replica } = node.log.engine
-  if (positions === undefined) return undefined
-  const internal = raft && tryRead(() => assertRaftStateIntact(raft))
-  if (internal) return internal
-  if (!replica && !(node.isPaired && node.states[0]?.storeId)) return findStorageMismatch(node, positions)
+/**
+ * Returns the error that the node would fail to start with, if any.
+ *
+ * @param checkpoint Replaces the replica's checkpoint.
+ */
+export function findInconsistency(
+  node: NodeStores,
+  checkpoint: ReplicaRecords['checkpoint'] = node.log.engine.replica?.checkpoint,
+): IntegrityError | undefined {
   // If no state certainly belongs to this node, also try to recover from an empty state.
   const states = node.isPaired && node.states.length > 0 ? node.states : [undefined, ...node.states]
-  const errors = states.map(
-    (state) => tryRead(() => assertReplicaRecovers(node, positions, state)) ?? undefined,
-  )
+  const errors = states.map((state) => tryRead(() => assertRecovers(node, state, checkpoint)) ?? undefined)
   return errors.includes(undefined) ? undefined : errors[0]
 }
 
-/** Follows the decisions of `Replica.open`, without replaying entries or restoring a snapshot. */
-function assertReplicaRecovers(
-  { log, snapshots }: NodeStores,
-  positions: LogPositions,
+function assertRecovers(
+  { log, snapshots: candidates }: NodeStores,
   state: InspectedState | undefined,
+  checkpoint: ReplicaRecords['checkpoint'],
 ): void {
+  const { raft, positions: view, replica, hasOwnSnapshot } = log.engine
+  if (view === undefined) return
+  if (raft) assertRaftStateIntact(raft)
   assertOwnState(log, state)
-  const checkpoint = log.engine.replica?.checkpoint
-  const applied = state ?? noLogId
-  const hasSnapshot = snapshots.some((info) => info.control !== undefined && positions.contains(info))
-  if (applied.index >= positions.purgeBoundary.index || !hasSnapshot) assertConsistent(positions, applied)
-  if (!hasSnapshot && !canReplay(positions, checkpoint?.position ?? noLogId, applied))
-    throw staleStateError(positions.name, applied.index)
-}
-
-/** @throws {ReplicaMismatchError} If the state has recorded the ID of another log. */
-export function assertOwnState({ view, engine }: LogOnDisk, state: InspectedState | undefined): void {
-  const storeId = engine.replica?.storeId
-  if (!state?.storeId || state.storeId === storeId) return
-  const detail = `the state belongs to store ${state.storeId}, but the log has ${storeId ? `ID ${storeId}` : 'no ID'}. Use the state directory of this node`
-  throw new ReplicaMismatchError('cluster', view.name, undefined, detail)
-}
-
-/** Returns whether the control state at `applied` follows from the log and the record at `checkpoint`. */
-export function canReplay({ purgeBoundary }: LogPositions, checkpoint: LogId, applied: LogId): boolean {
-  return (
-    purgeBoundary.index === 0 ||
-    (purgeBoundary.index <= checkpoint.index && checkpoint.index <= applied.index)
-  )
-}
-
-/** Checks a node that uses Raft or Paxos storage without a replica. */
-function findStorageMismatch(
-  { log, states, snapshots, isPaired }: NodeStores,
-  positions: LogPositions,
-): IntegrityError | undefined {
-  const { raft, hasOwnSnapshot } = log.engine
-  if (!raft && states.length === 0 && (hasOwnSnapshot || snapshots.length > 0)) return undefined
-  const mismatchAt = (at: LogId): IntegrityError | undefined =>
-    tryRead(() => assertConsistent(positions, at)) ?? undefined
-  const [applied] = states
-  if (applied === undefined || !isPaired) {
-    const canStart =
-      states.some((at) => !mismatchAt(at)) ||
-      snapshots.some((at) =>
-        raft && isPaired ? classifySnapshot(raft, at) !== 'incompatible' : !mismatchAt(at),
-      )
-    return canStart ? undefined : mismatchAt(noLogId)
+  if (replica === undefined) {
+    // The snapshot in a Paxos log's metadata stands for a state at the start of the log.
+    const applied = state ?? (hasOwnSnapshot ? view.purgeBoundary : undefined)
+    const storage = raft ? toRecoveryLog(raft) : ({ kind: 'storage', view, canInstall: () => false } as const)
+    planRecovery(storage, { candidates }, applied)
+    return
   }
-  const mismatch = mismatchAt(applied)
-  const canCatchUp = isGap(mismatch) && snapshots.some((at) => !mismatchAt(at))
-  return canCatchUp || isInstallPending(positions.lastIndex, applied, snapshots) ? undefined : mismatch
+  const plan = planRecovery(
+    { kind: 'replica', view, checkpoint: checkpoint?.position },
+    { candidates },
+    state,
+  )
+  if (plan.kind === 'restore' || state === undefined) return
+  // Only the position matters here, so membership changes are ignored.
+  const settings = {
+    name: view.name,
+    clusterId: '',
+    initialMembership: undefined,
+    reduceMembership: () => undefined,
+  }
+  replayControlState(settings, {
+    log: view,
+    // Decode a copy, because the replay changes the record.
+    checkpoint: checkpoint && decodeControlRecord(checkpoint.bytes, view.name),
+    snapshot: plan.snapshot,
+    stored: state,
+    entries: (index) => [readEntry(log, view, index)],
+  })
+}
+
+/** @throws {CorruptionError} If the entry at a state machine's `index` is missing or corrupt. */
+function readEntry({ view, engine }: LogOnDisk, positions: LogPositions, index: number): ReplicaEntry {
+  const from = positions.indexAfter({ index: index - 1, term: 0 })
+  const [found] = scanEntries(view, engine, { from, to: from + 1 })
+  if (isIntegrityError(found)) throw found
+  if (found === undefined)
+    throw new CorruptionError({ log: view.name, index: from }, `entry ${from} is missing`)
+  return positions.toEntry(found)
+}
+
+/** @throws {ReplicaMismatchError} If the state was not created by this log's replica. */
+export function assertOwnState({ view, engine }: LogOnDisk, state: InspectedState | undefined): void {
+  const storeId = engine.replica?.storeId ?? ''
+  if (state?.storeId === undefined || state.storeId === storeId) return
+  const origin = state.storeId ? `belongs to store ${state.storeId}` : 'was created without a replica'
+  const detail = `the state ${origin}, but the log has ${storeId ? `ID ${storeId}` : 'no ID'}. Use the state directory of this node`
+  throw new ReplicaMismatchError('cluster', view.name, undefined, detail)
 }
 
 export function isGap(error: IntegrityError | undefined): boolean {

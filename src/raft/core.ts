@@ -166,8 +166,6 @@ export class RaftCore<T> {
   /** Converts a state change to log operations. Returns `undefined` if there is nothing to write. */
   #translate(operation: RaftOperation, { state, suffix }: RaftChange<T>): EngineWrite | undefined {
     const before = this.state
-    // Invalidate the cache, because an observer of this write may start a nested write.
-    this.#state = undefined
     const { hardState, boundary, terms } = state
     if (boundary.index > before.boundary.index) this.#assertCovered(state)
     const ops: LogOp[] = []
@@ -188,6 +186,9 @@ export class RaftCore<T> {
       const entries = suffix.entries.map((entry, position) => this.#encode(entry, position))
       ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })
     }
+    // Invalidate the cache, because an observer of this write may start a nested write. Do it after the calls
+    // to the state machine and the codec, which would refill it with the old state if they read the log.
+    this.#state = undefined
     // A repeated write must still flush if the original may not be durable, because the caller is about to
     // acknowledge it. Purges are exempt because they are never acknowledged.
     const canSkipFlush =

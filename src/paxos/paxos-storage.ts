@@ -111,6 +111,13 @@ export class PaxosStorage<T, S = unknown> {
         observer,
         fileSystem,
       })
+      // A snapshot's index counts the entries that it covers, as in `paxosLog`.
+      storage.#snapshots.attachLog({
+        isCompatible: ({ index }) => index >= log.firstIndex,
+        needsSnapshot: () => log.firstIndex > 0,
+        purgedIndex: () => log.firstIndex,
+        sync: () => log.write([]),
+      })
       return storage
     } catch (error) {
       log.simulateCrash()

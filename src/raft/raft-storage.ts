@@ -99,6 +99,8 @@ export class RaftStorage<T = Uint8Array> {
       isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
       needsSnapshot: () =>
         this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
+      purgedIndex: () => this.#core.state.boundary.index,
+      sync: () => this.logStore.write([]),
     })
   }
 

@@ -2,6 +2,7 @@
 import {
   type CompactionFailureEvent,
   HoldfastError,
+  InvalidArgumentError,
   notify,
   PurgeRefusedError,
   reasonOf,
@@ -9,7 +10,7 @@ import {
   WriteFailedError,
 } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
-import { type SnapshotInfo, writeChunk } from '../snapshots/index.ts'
+import { parseSnapshotId, type SnapshotInfo, writeChunk } from '../snapshots/index.ts'
 import { type ControlState, decodeControlRecord, replicaCheckpointKey } from './control-state.ts'
 import { ReplicaClosedError, toMachineFailure } from './errors.ts'
 import { checkSnapshotData } from './machine-output.ts'
@@ -122,7 +123,7 @@ export class Compactor {
     if (log.purge === undefined || index <= log.purgeBoundary.index) return
     if (index > this.coveredIndex) throw new PurgeRefusedError(name, index, this.coveredIndex)
     hitFailpoint('replica.purge.before')
-    log.purge({ index, term: log.term(index) })
+    log.purge({ index, term: log.term(index) }, index <= this.#checkpointIndex ? 'checkpoint' : 'snapshot')
     hitFailpoint('replica.purge.after')
   }
 
@@ -218,18 +219,27 @@ export class Compactor {
 
   async #removeObsoleteSnapshots(): Promise<void> {
     const { snapshots, log } = this.#settings
-    const retained = this.#intactSnapshots()
-      .filter(({ index }, age) => age < retainedSnapshots || index === this.#settings.pinnedSnapshotIndex())
-      .map(({ id }) => id)
+    const intact = this.#intactSnapshots()
     const { coveredIndex } = this
-    // Keep newer snapshots, because they were just received and may be about to be installed.
-    const obsolete = snapshots
-      .list()
-      .filter(({ id, index }) => index <= coveredIndex && !retained.includes(id))
+    // Judge by age, because a snapshot may be missing from `intact` only through a transient read error.
+    const isObsolete = (id: string): boolean => {
+      const index = parseSnapshotId(id)?.index ?? 0
+      // Keep newer snapshots, because they were just received and may be about to be installed.
+      if (index > coveredIndex) return false
+      if (index < log.purgeBoundary.index) return true
+      const successor = intact[snapshots.isKnownCorrupt(id) ? 0 : retainedSnapshots - 1]
+      return successor !== undefined && id < successor.id && index !== this.#settings.pinnedSnapshotIndex()
+    }
+    const ids = new Set([...snapshots.list(), ...snapshots.unusable()].map(({ id }) => id))
+    const obsolete = [...ids].filter(isObsolete)
     if (obsolete.length === 0) return
     // The checkpoint and purge that made them obsolete may still be deferred.
     await log.flush(0)
-    for (const { id } of obsolete) await snapshots.remove(id)
+    for (const id of obsolete)
+      await snapshots.remove(id).catch((error) => {
+        // The store keeps it if all its successors turn out to be corrupt.
+        if (!(error instanceof InvalidArgumentError)) throw error
+      })
   }
 }
 

@@ -24,8 +24,11 @@ export interface ReplicaLog extends LogTermView {
   flush(committedIndex: number): Promise<void>
   /** Makes the log start after a received snapshot. Durable after the next flush. */
   install(id: LogId): void
-  /** Removes the entries through `id`. Absent if only the engine may trim the log. */
-  purge?(id: LogId): void
+  /**
+   * Removes the entries through `id`, which a checkpoint or a snapshot covers. Absent if only the engine may
+   * trim the log.
+   */
+  purge?(id: LogId, coveredBy: 'checkpoint' | 'snapshot'): void
 }
 
 /** Adapts Raft storage. The data of `noop` entries is ignored. */
@@ -59,9 +62,9 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
       await Promise.all([saving, storage.logStore.write([])])
     },
     install: (id) => log.installSnapshot(id),
-    purge(id) {
-      // The replica has verified that a checkpoint or snapshot covers `id`.
-      storage.attachStateMachine({ durableApplied: () => id })
+    purge(id, coveredBy) {
+      // The storage knows its snapshots, but not the replica's checkpoint.
+      if (coveredBy === 'checkpoint') storage.attachStateMachine({ durableApplied: () => id })
       log.purge(id)
     },
   }

@@ -86,8 +86,6 @@ export class DirectoryBackend {
   async remove(ids: readonly string[], beforeEach: () => void): Promise<void> {
     for (const id of ids) {
       beforeEach()
-      // A concurrent call may have removed it during the previous flush.
-      if (!this.ids().includes(id)) continue
       const renamed = this.#directory.join(id + removedSuffix)
       this.#directory.join(id).renameTo(renamed)
       await flushDirectory(this.#directory)

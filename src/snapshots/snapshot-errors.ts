@@ -36,6 +36,15 @@ export function isUnusableSnapshotError(error: unknown): error is UnusableSnapsh
   return error instanceof SnapshotError && (error.kind === 'corrupt' || error.kind === 'incomplete')
 }
 
+/** Returns whether a retry or a newer version of Holdfast might read the snapshot despite `error`. */
+export function mayBeIntact(error: UnusableSnapshot['error']): boolean {
+  return error instanceof FormatVersionError || isDataLoss(error.cause)
+}
+
+export function isNotFound(error: unknown): boolean {
+  return error instanceof SnapshotError && error.kind === 'notFound'
+}
+
 /** Returns whether `error` indicates data loss. Errors such as EMFILE do not imply a bad snapshot. */
 export function isDataLoss(error: unknown): boolean {
   return hasCode(error, 'EIO')

@@ -13,7 +13,6 @@ import {
   checkIndex,
   InvalidArgumentError,
   resolveFailpoints,
-  SnapshotError,
   type SnapshotOperation,
   type StoreObserver,
   silentObserver,
@@ -23,9 +22,15 @@ import { SimulatedDisk } from '../disk/index.ts'
 import { type FileSystemOptions, Path } from '../files/index.ts'
 import { DirectoryBackend } from './directory-backend.ts'
 import { SnapshotContext } from './snapshot-context.ts'
-import { isUnusableSnapshotError, snapshotNotFound, snapshotsClosed } from './snapshot-errors.ts'
+import {
+  isNotFound,
+  isUnusableSnapshotError,
+  mayBeIntact,
+  snapshotNotFound,
+  snapshotsClosed,
+} from './snapshot-errors.ts'
 import { SnapshotFile } from './snapshot-file.ts'
-import { createSnapshotId } from './snapshot-id.ts'
+import { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot } from './snapshot-info.ts'
 import { createReader, type SnapshotReader } from './snapshot-reader.ts'
 import { SnapshotWriter } from './snapshot-writer.ts'
@@ -68,21 +73,32 @@ export interface SnapshotLog {
   isCompatible(snapshot: SnapshotInfo): boolean
   /** Returns whether the log has purged entries that only a snapshot covers. */
   needsSnapshot(): boolean
+  /** Returns the index of the last purged entry. A snapshot below it can never be used again. */
+  purgedIndex(): number
+  /** Makes the state that the other methods report durable. */
+  sync(): Promise<void>
 }
 
-/** The snapshots of one node. After `close()`, operations throw a {@link SnapshotError} of kind `closed`. */
+const noLog: SnapshotLog = {
+  isCompatible: () => true,
+  needsSnapshot: () => false,
+  purgedIndex: () => 0,
+  sync: () => Promise.resolve(),
+}
+
+/** The snapshots of one node. After `close()`, operations throw a `SnapshotError` of kind `closed`. */
 export class SnapshotStore {
   readonly #backend: DirectoryBackend
   readonly #context: SnapshotContext
   /** Open writers and readers. */
   readonly #streams = new Set<SnapshotWriter | SnapshotReader>()
-  /** IDs of snapshots whose publication is not known to be durable. */
+  /** IDs of snapshots that are being removed, or whose publication is not known to be durable. */
   readonly #hiddenIds = new Set<string>()
   /** IDs of snapshots that a read found to be unusable. */
   readonly #corruptIds = new Set<string>()
   /** Minimum timestamp of the next ID, so that timestamps increase even if the clock moves backward. */
   #nextTimestamp: number
-  #log: SnapshotLog = { isCompatible: () => true, needsSnapshot: () => false }
+  #log = noLog
   #isClosed = false
 
   /** Internal. Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
@@ -130,7 +146,7 @@ export class SnapshotStore {
   /**
    * Makes {@link latestUsable} and {@link retain} consider only snapshots that are compatible with `log`. A
    * leader's snapshot may be published before the log can accept it, and must not displace an older snapshot
-   * until then. `RaftStorage` attaches its log automatically.
+   * until then. `RaftStorage` and `PaxosStorage` attach their logs automatically.
    */
   attachLog(log: SnapshotLog): void {
     this.#log = log
@@ -259,16 +275,17 @@ export class SnapshotStore {
           return { info: await this.verify(id, options), unusable }
       } catch (error) {
         if (isUnusableSnapshotError(error)) unusable.push({ id, error })
-        else if (!(error instanceof SnapshotError && error.kind === 'notFound')) throw error
+        else if (!isNotFound(error)) throw error
       }
     }
     return { info: undefined, unusable }
   }
 
   /**
-   * Keeps the newest `count` usable snapshots and removes all older ones. Snapshots that are corrupt or
-   * incompatible with the attached log are not counted. They are removed once a newer snapshot is usable,
-   * which is verified first.
+   * Keeps the newest `count` usable snapshots and removes all older ones, after verifying the newest.
+   * Snapshots that are corrupt or incompatible with the attached log are not counted. They are removed once a
+   * newer snapshot is usable or the log is purged past them. Nothing is removed while the log depends on a
+   * snapshot and none is usable.
    *
    * Removal proceeds from the oldest and is durable when the promise resolves. Open readers are unaffected.
    *
@@ -284,29 +301,21 @@ export class SnapshotStore {
         'Cannot retain 0 snapshots: count must be at least 1 so that the node can recover. Use remove() to delete the last snapshot',
       )
     }
-    const findObsolete = (): string[] => {
-      let kept = 0
-      const obsolete = this.#inspectAll().filter((found) => {
-        if (kept === count) return true
-        // The failure to inspect it may be transient.
-        if ('error' in found) return false
-        // Keep the newest ones, because a leader's snapshot is incompatible until its term is saved.
-        if (!this.#isUsable(found)) return kept > 0
-        kept += 1
-        return false
-      })
-      return obsolete.map(({ id }) => id).reverse()
+    // Plan again after each verification, because the log and the snapshots may have changed meanwhile.
+    for (let verified: string | undefined; ; ) {
+      const { obsolete, survivor } = this.#planRetention(count)
+      if (obsolete.length === 0 || (survivor === undefined && this.#log.needsSnapshot())) return 0
+      if (survivor === undefined || survivor === verified) {
+        await this.#remove(obsolete)
+        return obsolete.length
+      }
+      verified = await this.#tryToVerify(survivor)
     }
-    if (findObsolete().length === 0) return 0
-    if ((await this.latestUsable()).info === undefined) return 0
-    const older = findObsolete()
-    await this.#remove(older)
-    return older.length
   }
 
   /**
-   * Removes snapshot `id`, even if it is unusable. Removal is visible immediately and durable when the
-   * promise resolves. Open readers are unaffected.
+   * Removes snapshot `id`, even if it is unusable. If the attached log depends on a snapshot, another one is
+   * verified first. Removal is durable when the promise resolves. Open readers are unaffected.
    *
    * @throws {InvalidArgumentError} If it is the last usable snapshot and the attached log depends on it.
    * @throws {SnapshotError} With kind `notFound` if the snapshot does not exist.
@@ -314,12 +323,18 @@ export class SnapshotStore {
    */
   async remove(id: string): Promise<void> {
     this.#assertOpen('remove a snapshot')
-    const usable = this.#log.needsSnapshot() ? this.usable() : []
-    if (usable.length === 1 && usable[0]?.id === id)
-      throw new InvalidArgumentError(
-        'id',
-        `Cannot remove snapshot ${id}: no other usable snapshot covers the purged entries. Create a newer one first`,
-      )
+    for (let verified: string | undefined; this.#log.needsSnapshot(); ) {
+      const found = this.#inspectAll().find((snapshot) => snapshot.id === id)
+      if (found === undefined || !('error' in found ? mayBeIntact(found.error) : this.#isUsable(found))) break
+      const survivor = this.usable().find((snapshot) => snapshot.id !== id)?.id
+      if (survivor === undefined)
+        throw new InvalidArgumentError(
+          'id',
+          `Cannot remove snapshot ${id}: no other usable snapshot covers the purged entries. Create a newer one first`,
+        )
+      if (survivor === verified) break
+      verified = await this.#tryToVerify(survivor)
+    }
     await this.#remove([id])
   }
 
@@ -379,18 +394,51 @@ export class SnapshotStore {
     return info
   }
 
+  /** Returns the snapshots to remove, oldest first, and the newest usable one. */
+  #planRetention(count: number): { obsolete: string[]; survivor: string | undefined } {
+    const kept: string[] = []
+    const obsolete: string[] = []
+    for (const found of this.#inspectAll()) {
+      const isPurged = (parseSnapshotId(found.id)?.index ?? 0) < this.#log.purgedIndex()
+      if (isPurged || kept.length === count) obsolete.unshift(found.id)
+      else if (!('error' in found) && this.#isUsable(found)) kept.push(found.id)
+      // Spare the newest ones, because a leader's snapshot is incompatible until its term is saved.
+      else if (kept.length > 0 && !('error' in found && mayBeIntact(found.error))) obsolete.unshift(found.id)
+    }
+    return { obsolete, survivor: kept[0] }
+  }
+
+  /** Returns `id` if the snapshot is intact. Otherwise it no longer counts as usable. */
+  async #tryToVerify(id: string): Promise<string | undefined> {
+    try {
+      return (await this.verify(id)).id
+    } catch (error) {
+      if (isUnusableSnapshotError(error) || isNotFound(error)) return undefined
+      throw error
+    }
+  }
+
+  /** Call it in the same tick as the decision to remove `ids`. */
   async #remove(ids: readonly string[]): Promise<void> {
     const operation = 'remove'
     const startedAt = performance.now()
     const sizes = ids.map((id) => this.#sizeOf(id))
+    // Hide them at once, so that neither a purge nor an overlapping removal relies on them.
+    for (const id of ids) this.#hiddenIds.add(id)
     try {
-      await this.#backend.remove(ids, () =>
-        this.#context.hitFailpoint('snapshot.remove', 'remove a snapshot'),
-      )
+      // The decision rests on the visible log. A crash could revert it to a state that needs these snapshots.
+      await this.#log.sync()
+      await this.#backend.remove(ids, () => {
+        // Once the store is closed, the directory may have a new owner.
+        this.#assertOpen('remove a snapshot')
+        this.#context.hitFailpoint('snapshot.remove', 'remove a snapshot')
+      })
     } catch (error) {
       const failure = this.#context.asWriteFailure('remove a snapshot', error)
       this.#context.reportFailure({ operation, snapshot: ids[0], startedAt }, failure)
       throw failure
+    } finally {
+      for (const id of ids) this.#hiddenIds.delete(id)
     }
     ids.forEach((snapshot, position) => {
       this.#context.reportDone({ operation, snapshot, startedAt }, sizes[position] ?? 0)

@@ -12,6 +12,7 @@ type Bug = readonly [test: readonly [file: string, name: string], file: string, 
 
 const log = ['stores', 'the log matches'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
+const retention = ['retention', 'removal spares'] as const
 const replica = ['replica', 'a replica recovers'] as const
 const reads = ['journal', 'a read returns'] as const
 const replaced = ['journal', 'corruption in an old segment'] as const
@@ -181,6 +182,31 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     log,
     'files/make-directory-durable.ts',
     'flushDirectorySync(directory.parent)',
+    '',
+  ],
+  'snapshots removed before the log is flushed': [
+    retention,
+    'snapshots/snapshot-store.ts',
+    'await this.#log.sync()',
+    '',
+  ],
+  'snapshots below the purge boundary kept': [retention, 'snapshots/snapshot-store.ts', 'isPurged || ', ''],
+  'retain trusts the newest snapshot': [
+    retention,
+    'snapshots/snapshot-store.ts',
+    'survivor === undefined || survivor === verified',
+    'true',
+  ],
+  'remove trusts the surviving snapshot': [
+    retention,
+    'snapshots/snapshot-store.ts',
+    'if (survivor === verified) break',
+    'break',
+  ],
+  'overlapping removals rely on each other': [
+    retention,
+    'snapshots/snapshot-store.ts',
+    'for (const id of ids) this.#hiddenIds.add(id)',
     '',
   ],
   'asynchronous directory flush skipped': [snapshots, 'files/flush.ts', 'await directory.flush()', ''],

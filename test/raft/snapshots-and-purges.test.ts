@@ -2,6 +2,8 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError, PurgeRefusedError } from '../../src/base/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
 import { asEtcdRaftStorage, RaftStorage } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
@@ -38,4 +40,55 @@ test('a corrupt snapshot replaces nothing and covers nothing', async () => {
   expect(await storage.snapshots.retain(1)).toBe(0)
   expect(() => storage.log.purge(newest)).toThrow(PurgeRefusedError)
   expect(asEtcdRaftStorage(storage, await storage.recover()).snapshot().metadata.index).toBe(1)
+})
+
+test('removes snapshots that a durable state machine has let the purge pass', async () => {
+  using storage = RaftStorage.open('/node', { create: true, fileSystem: new SimulatedDisk() })
+  storage.attachStateMachine({ durableApplied: () => storage.log.lastLogId })
+  for (let round = 0; round < 3; round++) {
+    const { index } = await appendAndSnapshot(storage)
+    storage.log.append([{ index: index + 1, term: 1, kind: 'command', data: Buffer.from('x') }])
+    storage.hardState.save({ currentTerm: 1, votedFor: 'a', commit: index + 1 })
+    storage.log.purge(storage.log.lastLogId)
+    expect(await storage.snapshots.retain(2)).toBe(1)
+  }
+})
+
+test('removes a snapshot with corrupt metadata once a newer one is usable', async () => {
+  const directory = temporaryDirectory()
+  using storage = RaftStorage.open(directory, { create: true })
+  const first = await appendAndSnapshot(storage)
+  writeFileSync(join(directory, 'snapshots', first.id, 'metadata'), '')
+  expect(await storage.snapshots.retain(2)).toBe(0)
+  await appendAndSnapshot(storage)
+  expect(await storage.snapshots.retain(2)).toBe(1)
+})
+
+test('remove() verifies the surviving snapshot', async () => {
+  const directory = temporaryDirectory()
+  using storage = RaftStorage.open(directory, { create: true })
+  const first = await appendAndSnapshot(storage)
+  storage.log.purge(first)
+  writeFileSync(join(directory, 'snapshots', (await appendAndSnapshot(storage)).id, 'data'), 'STATE')
+  await expect(storage.snapshots.remove(first.id)).rejects.toThrow(InvalidArgumentError)
+})
+
+test('a snapshot that is being removed covers no purge', async () => {
+  using storage = RaftStorage.open('/node', { create: true, fileSystem: new SimulatedDisk() })
+  const snapshot = await appendAndSnapshot(storage)
+  const removing = storage.snapshots.remove(snapshot.id)
+  expect(() => storage.log.purge(snapshot)).toThrow(PurgeRefusedError)
+  await removing
+})
+
+test('a Paxos trim makes older snapshots obsolete and protects the last one', async () => {
+  using storage = PaxosStorage.open('/node', { create: true, fileSystem: new SimulatedDisk() })
+  storage.appendEntries(['a', 'b'])
+  storage.setDecidedIdx(2)
+  await storage.snapshots.create({ index: 1, term: 0 }).finish()
+  const { id } = await storage.snapshots.create({ index: 2, term: 0 }).finish()
+  storage.setCompactedIdx(2)
+  storage.trim(2)
+  expect(await storage.snapshots.retain(2)).toBe(1)
+  await expect(storage.snapshots.remove(id)).rejects.toThrow(InvalidArgumentError)
 })

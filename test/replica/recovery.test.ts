@@ -74,6 +74,25 @@ test('falls back to the older snapshot if the newest is corrupt, and does not se
   expect(replica.sendSnapshot()?.info.id).toBe(older.id)
 })
 
+test('removes an old snapshot whose metadata is corrupt', async () => {
+  const { logDisk, replica, storage, run } = await populated({ snapshotAfterBytes: 1e6 })
+  logDisk.flipBit(`/node/snapshots/${(await replica.takeSnapshot()).id}/metadata`, 20, 0)
+  for (const command of 'de') {
+    expect(storage.snapshots.unusable()).toHaveLength(1)
+    await run(command)
+    await replica.takeSnapshot()
+  }
+  expect(storage.snapshots.unusable()).toEqual([])
+})
+
+test('protects the snapshot that covers the purged entries of an in-memory machine', async () => {
+  const { replica, storage, run } = await openLeader({ snapshotAfterBytes: 1e6 })
+  await run('a')
+  const { id, index } = await replica.takeSnapshot()
+  replica.purge(index)
+  await expect(storage.snapshots.remove(id)).rejects.toThrow('no other usable snapshot')
+})
+
 test('does not purge uncovered entries, even after a failed checkpoint', async () => {
   const { replica, failpoints, run } = await populated({ checkpointAfterEntries: 4 })
   failpoints.arm('replica.checkpoint.captured', 'return(ENOSPC)')

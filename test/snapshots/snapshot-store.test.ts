@@ -40,7 +40,7 @@ test('view() omits a snapshot that the owner removes concurrently', async () => 
   disk.onCall = ({ path }) => {
     if (!path.includes(id)) return
     disk.onCall = undefined
-    void owner.remove(id)
+    disk.renameSync(`/snapshots/${id}`, `/snapshots/${id}.removed`)
   }
   expect(SnapshotStore.view('/snapshots', { fileSystem: disk }).list()).toEqual([])
 })

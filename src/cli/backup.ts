@@ -48,12 +48,13 @@ export async function restore(from: string, to: string, isNewCluster: boolean): 
   return exitCodes.success
 }
 
-function render({ lost, others, externalStates }: CopyReport): string[] {
+function render({ lost, others, externalStates, warnings }: CopyReport): string[] {
   const section = (title: string, lines: readonly string[]): string[] =>
     lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)]
   return [
     ...section('Lost:', lost),
     ...section('Not part of a store, and not copied:', others),
     ...section('State kept by the application:', externalStates),
+    ...section('Warnings:', warnings),
   ]
 }

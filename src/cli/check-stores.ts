@@ -1,5 +1,5 @@
 import type { DiscardedTail } from '../base/index.ts'
-import { findOwner, type Path, readLockFile } from '../files/index.ts'
+import { bestEffort, DirectReads, findOwner, type Path, readLockFile } from '../files/index.ts'
 import { verifyBackupManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
@@ -31,7 +31,8 @@ export async function verifyStores(
   progress: Progress = noProgress,
   log?: string,
 ): Promise<StoreCheck[]> {
-  const badSectors = new BadSectors(root)
+  const direct = new DirectReads()
+  const badSectors = new BadSectors(direct.of(root))
   const checks = await withCapture(badSectors.root, { log, allowsRaces: true }, (capture) =>
     checkStores(capture, progress),
   )
@@ -44,7 +45,22 @@ export async function verifyStores(
   checks[0]?.errors.push(...[manifest].filter(isIntegrityError), ...badSectors.errors())
   if (manifest && !isIntegrityError(manifest))
     checks[0]?.warnings.push(...manifest.lost.map((loss) => `salvaged: ${loss}`))
+  const directories = checks.map(({ directory }) => badSectors.root.join(directory))
+  checks[0]?.warnings.push(...describeCachedReads(direct, directories, root.absolute))
   return checks
+}
+
+/** Returns a warning about `subject` if `direct` could not read the stores in `directories` from the device. */
+export function describeCachedReads(
+  direct: DirectReads,
+  directories: readonly Path[],
+  subject: string,
+): string[] {
+  // An LMDB view makes its own direct copy, so the lock file stands in for the data file.
+  for (const directory of directories) bestEffort(() => readLockFile(directory))
+  return direct.isComplete
+    ? []
+    : [`direct I/O is not available for ${subject}, so the page cache was checked instead of the device`]
 }
 
 export async function checkStores({ stores, nodes }: Capture, progress: Progress): Promise<StoreCheck[]> {

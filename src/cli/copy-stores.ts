@@ -2,8 +2,15 @@
 import assert from 'node:assert/strict'
 import { symlinkSync } from 'node:fs'
 import { dirname, relative, sep } from 'node:path'
-import { findOwner, flushDirectorySync, makeDirectoryDurable, markBackup, type Path } from '../files/index.ts'
-import { checkStores } from './check-stores.ts'
+import {
+  DirectReads,
+  findOwner,
+  flushDirectorySync,
+  makeDirectoryDurable,
+  markBackup,
+  type Path,
+} from '../files/index.ts'
+import { checkStores, describeCachedReads } from './check-stores.ts'
 import { type BackupInfo, verifyBackupManifest, writeManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { withStaging } from './staging.ts'
@@ -38,6 +45,8 @@ export interface CopyReport {
   readonly others: readonly string[]
   /** Instructions for each node whose machine keeps a state that the copy does not include. */
   readonly externalStates: readonly string[]
+  /** Limits of the verification. */
+  readonly warnings: readonly string[]
 }
 
 /**
@@ -53,7 +62,8 @@ export async function createBackup(
     throw new CliUsageError(
       `${source} is already a backup: copy its files with any tool, then verify the copy`,
     )
-  return await withCapture(source, {}, async (capture) => {
+  const direct = new DirectReads()
+  return await withCapture(direct.of(source), {}, async (capture) => {
     throwFirst(capture.stores.flatMap(({ store }) => store.openErrors))
     if (capture.nodes.length === 0 && capture.stores.every(({ location }) => location.relativePath !== '.'))
       throw new InconclusiveError(
@@ -61,17 +71,20 @@ export async function createBackup(
       )
     assertStartable(capture, hasExternalState)
     capture.nodes.forEach(assertExternalStateIsStill)
-    await withStaging(source, target, async (staging) => {
+    const copyWarnings = await withStaging(source, target, async (staging) => {
       throwFirst([...(await copyAll(capture, staging, progress)).values()].flat())
-      await verifyCopy(capture, staging, hasExternalState, progress)
+      const warnings = await verifyCopy(capture, staging, hasExternalState, progress)
       finishBackup(
         capture,
         staging,
         { hasExternalState, lost: [], gaps: {}, aliases: capture.aliases },
         progress,
       )
+      return warnings
     })
-    return { lost: [], ...describeUncopied(capture) }
+    const directories = capture.stores.map(({ location }) => location.directory)
+    const warnings = [...describeCachedReads(direct, directories, source.absolute), ...copyWarnings]
+    return { lost: [], warnings, ...describeUncopied(capture) }
   })
 }
 
@@ -111,7 +124,7 @@ export async function salvageStores(
         { hasExternalState, lost, gaps, aliases: [...capture.aliases, ...(inherited?.aliases ?? [])] },
         progress,
       )
-      return { lost, ...describeUncopied(capture) }
+      return { lost, warnings: [], ...describeUncopied(capture) }
     }),
   )
 }
@@ -144,9 +157,9 @@ export async function restoreBackup(
         return { ...range, newClusterAfterTerm }
       })
       throwFirst([...errors.values()].flat())
-      await verifyCopy(capture, staging, info.hasExternalState, progress)
+      const warnings = await verifyCopy(capture, staging, info.hasExternalState, progress)
       for (const alias of info.aliases) restoreAlias(staging, alias)
-      return { lost, ...describeUncopied(capture) }
+      return { lost, warnings, ...describeUncopied(capture) }
     }),
   )
 }
@@ -173,17 +186,21 @@ async function copyAll(
   return errors
 }
 
+/** Reads the copy back from the device. Returns a warning if that is not possible. */
 async function verifyCopy(
   source: Capture,
   staging: Path,
   hasExternalState: boolean,
   progress: Progress,
-): Promise<void> {
-  await withCapture(staging, {}, async (capture) => {
+): Promise<string[]> {
+  const direct = new DirectReads()
+  return await withCapture(direct.of(staging), {}, async (capture) => {
     const names = ({ stores }: Capture): string[] => stores.map(({ location }) => storeKey(location)).sort()
     assert.deepEqual(names(capture), names(source), 'the copy has the same stores as its source')
     throwFirst((await checkStores(capture, progress)).flatMap(({ errors }) => errors))
     assertStartable(capture, hasExternalState)
+    const directories = capture.stores.map(({ location }) => location.directory)
+    return describeCachedReads(direct, directories, 'the copy')
   })
 }
 
@@ -205,7 +222,7 @@ function assertExternalStateIsStill(node: NodeStores): void {
   )
 }
 
-function describeUncopied({ nodes, others }: Capture): Omit<CopyReport, 'lost'> {
+function describeUncopied({ nodes, others }: Capture): Omit<CopyReport, 'lost' | 'warnings'> {
   const externalStates = nodes.flatMap((node) => {
     const name = formatLocation(node.location)
     if (!node.rebase && needsExternalState(node)) return [`${name}: ${describeExternalState(node)}`]

@@ -13,7 +13,14 @@ import type {
 import { Content } from './content.ts'
 import { DiskState, type Inode, type Link, rootInode } from './disk-state.ts'
 import { Scheduler } from './scheduler.ts'
-import { type DiskCall, type DiskFault, type Kernel, SimulatedFile, systemError } from './simulated-file.ts'
+import {
+  type DiskCall,
+  type DiskFault,
+  isReadOnly,
+  type Kernel,
+  SimulatedFile,
+  systemError,
+} from './simulated-file.ts'
 import { randomSurvivors } from './survivors.ts'
 
 /** Options of {@link SimulatedDisk}. */
@@ -146,7 +153,7 @@ export class SimulatedDisk implements FileSystem {
     const inode = this.#existing('open', path)
     const isDirectory = this.#kindOf(inode) === 'directory'
     if (mode === 'directory' && !isDirectory) throw systemError('ENOTDIR', 'open', path)
-    if (mode !== 'directory' && mode !== 'read' && isDirectory) throw systemError('EISDIR', 'open', path)
+    if (!isReadOnly(mode) && isDirectory) throw systemError('EISDIR', 'open', path)
     return new SimulatedFile(this.#kernel, inode, path, mode)
   }
 

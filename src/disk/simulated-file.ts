@@ -50,6 +50,10 @@ export function systemError(code: string, syscall: string, path: string): Error 
   return Object.assign(new Error(`${code}: simulated failure, ${syscall} '${path}'`), { code, syscall, path })
 }
 
+export function isReadOnly(mode: OpenMode): boolean {
+  return mode === 'read' || mode === 'read-direct' || mode === 'directory'
+}
+
 export class SimulatedFile implements OpenFile {
   readonly inode: Inode
   readonly #kernel: Kernel
@@ -133,8 +137,7 @@ export class SimulatedFile implements OpenFile {
   }
 
   #checkAccess(syscall: string, needsWrite: boolean): void {
-    const isReadOnly = this.#mode === 'read' || this.#mode === 'directory'
-    if (!this.#kernel.files.has(this) || (needsWrite && isReadOnly))
+    if (!this.#kernel.files.has(this) || (needsWrite && isReadOnly(this.#mode)))
       throw systemError('EBADF', syscall, this.#path)
   }
 

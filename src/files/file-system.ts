@@ -26,13 +26,22 @@ export interface FileSystem {
 
 /**
  * - `read`: an existing file, read-only.
+ * - `read-direct`: like `read`, and bypasses the page cache (`O_DIRECT`). Reads need no alignment, and always
+ *   block. Opening or reading fails with `EINVAL` where this is not supported.
  * - `write`: an existing file, read-write.
  * - `write-durable`: like `write`, and each write is durable when it completes (`O_DSYNC`).
  * - `create`: like `write`, and creates the file if it is missing.
  * - `create-new`: like `create`, and fails with `EEXIST` if the file exists.
  * - `directory`: a directory, in order to flush it.
  */
-export type OpenMode = 'read' | 'write' | 'write-durable' | 'create' | 'create-new' | 'directory'
+export type OpenMode =
+  | 'read'
+  | 'read-direct'
+  | 'write'
+  | 'write-durable'
+  | 'create'
+  | 'create-new'
+  | 'directory'
 
 /** An open file description. Close it exactly once, after its asynchronous calls have settled. */
 export interface OpenFile {

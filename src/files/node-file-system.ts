@@ -10,7 +10,7 @@ import {
 } from './file-system.ts'
 import { loadLocks, locksUnavailable } from './native-locks.ts'
 
-const { O_CREAT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
+const { O_CREAT, O_DIRECT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
 const isWindows = process.platform === 'win32'
 // On macOS, O_DSYNC leaves the data in the drive's cache. Only fsync, which Node maps to F_FULLFSYNC, is
 // durable.
@@ -18,6 +18,7 @@ const hasDsync = process.platform === 'linux'
 
 const openFlags: Readonly<Record<OpenMode, number>> = {
   read: O_RDONLY,
+  'read-direct': O_RDONLY | O_DIRECT,
   write: O_RDWR,
   'write-durable': O_RDWR | (hasDsync ? O_DSYNC : 0),
   create: O_RDWR | O_CREAT,
@@ -40,7 +41,7 @@ export const nodeFileSystem: FileSystem = {
       return () => clearTimeout(timer)
     },
   },
-  openSync: (path, mode) => new NodeFile(path, mode),
+  openSync: (path, mode) => (mode === 'read-direct' ? new DirectFile(path) : new NodeFile(path, mode)),
   statSync(path) {
     const stats = fs.statSync(path, { throwIfNoEntry: false })
     return stats && toFileStats(stats)
@@ -127,6 +128,50 @@ class NodeFile implements OpenFile {
 
   closeSync(): void {
     fs.closeSync(this.#descriptor)
+  }
+}
+
+/** Direct I/O transfers whole blocks of the device, to an address that is aligned to them. */
+const directBlockBytes = 4096
+let directBuffer: Uint8Array | undefined
+
+/** Node has this global, but only the browser's type declarations include it. */
+declare const WebAssembly: {
+  Memory: new (pages: { initial: number; maximum: number }) => { buffer: ArrayBuffer }
+}
+
+/** WebAssembly memory is the only page-aligned memory in Node. It reserves gigabytes of address space. */
+function allocateDirectBuffer(): Uint8Array | undefined {
+  try {
+    return new Uint8Array(new WebAssembly.Memory({ initial: 16, maximum: 16 }).buffer)
+  } catch {
+    return undefined
+  }
+}
+
+/** All direct files share one buffer, so their reads are synchronous. */
+class DirectFile extends NodeFile {
+  readonly #blocks: Uint8Array
+
+  constructor(path: string) {
+    directBuffer ??= allocateDirectBuffer()
+    if (O_DIRECT === undefined || directBuffer === undefined)
+      throw Object.assign(new Error('this host has no direct I/O'), { code: 'EINVAL', syscall: 'open' })
+    super(path, 'read-direct')
+    this.#blocks = directBuffer
+  }
+
+  override async read(buffer: Uint8Array, position: number): Promise<number> {
+    return this.readSync(buffer, position)
+  }
+
+  override readSync(buffer: Uint8Array, position: number): number {
+    const skipped = position % directBlockBytes
+    const end = skipped + buffer.length
+    const blocks = this.#blocks.subarray(0, Math.ceil(end / directBlockBytes) * directBlockBytes)
+    const wanted = blocks.subarray(skipped, Math.min(end, super.readSync(blocks, position - skipped)))
+    buffer.set(wanted)
+    return wanted.length
   }
 }
 

@@ -4,8 +4,8 @@
  *
  * The offsets match lmdb 3.5.6 on 64-bit little-endian machines (`MDB_page` and `MDB_meta` in mdb.c).
  */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { CorruptionError, FormatVersionError } from '../base/index.ts'
+import { type Path, readFullySync } from '../files/index.ts'
 
 const minPageSize = 512
 const maxPageSize = 65_536
@@ -28,16 +28,17 @@ export interface DataFile {
  * @throws {CorruptionError} If the file is truncated, overwritten or not an LMDB file. It is unsafe to map.
  * @throws {FormatVersionError} If the LMDB format version is unsupported.
  */
-export function readDataFile(path: string): DataFile {
-  return readMetaPages(path) ?? readMetaPages(path) ?? throwCorruptMeta(path)
+export function readDataFile(path: Path): DataFile {
+  return readMetaPages(path) ?? readMetaPages(path) ?? throwCorruptMeta(path.absolute)
 }
 
 /**
  * Returns `undefined` if the two meta pages are inconsistent. The caller should retry, because a running
  * owner may have rewritten them during the read.
  */
-function readMetaPages(path: string): DataFile | undefined {
-  const { header, actualBytes } = readHeader(path)
+function readMetaPages(file: Path): DataFile | undefined {
+  const path = file.absolute
+  const { header, actualBytes } = readHeader(file)
   const pageSize = header.readUInt32LE(48)
   const metas = [header, header.subarray(pageSize)]
   if (
@@ -73,13 +74,10 @@ function throwCorruptMeta(path: string): never {
 }
 
 /** Reads enough bytes for two meta pages of the maximum size, padding a shorter file with zeros. */
-function readHeader(path: string): { readonly header: Buffer; readonly actualBytes: number } {
-  const descriptor = openSync(path, 'r')
-  try {
+function readHeader(path: Path): { readonly header: Buffer; readonly actualBytes: number } {
+  return path.withFile('read', (file) => {
     const header = Buffer.alloc(2 * maxPageSize)
-    readSync(descriptor, header, 0, header.length, 0)
-    return { header, actualBytes: fstatSync(descriptor).size }
-  } finally {
-    closeSync(descriptor)
-  }
+    readFullySync(file, header, 0)
+    return { header, actualBytes: file.statSync().size }
+  })
 }

@@ -326,7 +326,7 @@ export class LmdbEnvironment {
    */
   image(pin: LmdbPin): AsyncGenerator<Uint8Array, void, undefined> {
     this.assertUsable(this.directory, 'copy')
-    const file = readDataFile(this.#dataFile)
+    const file = readDataFile(new Path(this.#dataFile))
     assert(file.transaction === this.#lastTransactionId, 'the pin must refer to the last commit')
     return readImage(this.#dataFile, file, () => {
       if (pin.isReleased) throw new LogClosedError(this.directory, 'copy')

@@ -45,7 +45,7 @@ export function prepareDataFile(directory: string, create: boolean): void {
   }
   // The previous owner may have crashed between renaming the file and flushing the directory.
   flushDirectorySync(new Path(directory))
-  readDataFile(dataFilePath(directory))
+  readDataFile(new Path(dataFilePath(directory)))
   resetReaderTable(directory)
 }
 

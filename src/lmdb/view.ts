@@ -1,13 +1,13 @@
 /**
  * A read-only, point-in-time view of an environment, for tools. It copies the data file to the system's
  * temporary directory, which must have enough space. A view therefore needs neither the owner lock nor write
- * access, and never blocks the owner.
+ * access, and never blocks the owner. The copy bypasses the page cache, so it shows what the device holds.
  *
  * LMDB's own reader table (`lock.mdb`) is unsuitable: it needs write access, and it identifies readers by
  * PID, which is ambiguous across containers.
  */
 
-import { constants, copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -19,7 +19,15 @@ import {
   WriteFailedError,
   withOpenErrors,
 } from '../base/index.ts'
-import { findOwner, Path, readLockFile, tryLockIfSupported } from '../files/index.ts'
+import {
+  DirectReads,
+  findOwner,
+  Path,
+  readFullySync,
+  readLockFile,
+  tryLockIfSupported,
+  writeFullySync,
+} from '../files/index.ts'
 import { readDataFile } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
 import type { Transaction } from './environment.ts'
@@ -30,6 +38,7 @@ import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
 /** Number of attempts to obtain a consistent copy while the owner is writing. */
 const maxCopyAttempts = 20
+const copyChunkBytes = 1024 * 1024
 
 /** A read-only copy of an environment in the temporary directory. It never blocks the owner. */
 export class LmdbView {
@@ -119,14 +128,18 @@ function openCopy(directory: string): NativeRoot {
  * it, but an owner that sees the pin suspends reuse from its next transaction on.
  */
 function copyDataFile(from: string, to: string): boolean {
-  const source = new Path(from)
+  const source = new DirectReads().of(new Path(from))
   return source.withFile('read', (file) => {
     const isPinned = tryLockIfSupported(file, 'shared') === true
     const before = readLockFile(source.parent)
-    const { metaPages, transaction } = readDataFile(from)
-    copyFileSync(from, to, constants.COPYFILE_FICLONE)
-    writeFileSync(to, metaPages, { flag: 'r+' })
+    const { metaPages, transaction } = readDataFile(source)
+    const { size } = file.statSync()
+    const chunk = Buffer.allocUnsafeSlow(copyChunkBytes)
+    new Path(to).withFile('create', (copy) => {
+      for (let at = 0; at < size; at += chunk.length) writeFullySync(copy, readFullySync(file, chunk, at), at)
+      writeFullySync(copy, metaPages, 0)
+    })
     const isHonoured = before.owner !== undefined && isDeepStrictEqual(before, readLockFile(source.parent))
-    return (isPinned && isHonoured) || readDataFile(from).transaction <= transaction + 1
+    return (isPinned && isHonoured) || readDataFile(source).transaction <= transaction + 1
   })
 }

@@ -4,7 +4,7 @@ import { verifyBackupManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
-import { describeExternalState, findInconsistency, needsExternalState } from './stores/nodes.ts'
+import { describeExternalState, findInconsistency, lacksLog, needsExternalState } from './stores/nodes.ts'
 import { type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
 import { manifestName } from './stores/walk-tree.ts'
 
@@ -74,8 +74,7 @@ export async function checkStores({ stores, nodes }: Capture, progress: Progress
       if (!isIntegrityError(item)) items += 1
       else if (errors.push(item) >= maxErrorsPerStore) break
     }
-    if (nodes.length === 0 && checks.length === 0 && location.relativePath !== '.')
-      warnings.push('no readable log is in this directory')
+    if (lacksLog(location, stores)) warnings.push("the node's log is missing")
     const node = nodes.find(({ log }) => log === store)
     if (node?.isRacing)
       warnings.push('the log was trimmed during the check, so it was not compared with its state')

@@ -23,6 +23,7 @@ import {
   assertSelfContained,
   describeExternalState,
   findInconsistency,
+  lacksLog,
   type NodeStores,
   needsExternalState,
   withExternalState,
@@ -65,9 +66,10 @@ export async function createBackup(
   const direct = new DirectReads()
   return await withCapture(direct.of(source), {}, async (capture) => {
     throwFirst(capture.stores.flatMap(({ store }) => store.openErrors))
-    if (capture.nodes.length === 0 && capture.stores.every(({ location }) => location.relativePath !== '.'))
+    const orphan = capture.stores.find(({ location }) => lacksLog(location, capture.stores))
+    if (orphan)
       throw new InconclusiveError(
-        `No log found in ${source}: check that its volume is mounted. To back up a store without a log, specify its own directory`,
+        `No log found in ${orphan.location.directory.parent}: check that its volume is mounted. To back up a store without a log, specify its own directory`,
       )
     assertStartable(capture, hasExternalState)
     capture.nodes.forEach(assertExternalStateIsStill)
@@ -144,9 +146,7 @@ export async function restoreBackup(
       const errors = await copyAll(capture, staging, progress, (node) => {
         const newClusterAfterTerm = Math.max(0, ...node.snapshots.map(({ term }) => term))
         if (info.lost.length === 0) return { newClusterAfterTerm }
-        // If a log is lost entirely, its state and snapshots must not be attributed to another log.
-        const isPaired = node.isPaired && Object.keys(info.gaps).length === capture.nodes.length
-        const stores = { ...(info.hasExternalState ? withExternalState(node) : node), isPaired }
+        const stores = info.hasExternalState ? withExternalState(node) : node
         const { request: range, lost: losses } = planRepair(stores, info.gaps[storeKey(node.location)] ?? [])
         lost.push(...losses.map((loss) => `${formatLocation(node.location)}: ${loss}`))
         const last = node.log.view.nextIndex - 1
@@ -226,7 +226,7 @@ function describeUncopied({ nodes, others }: Capture): Omit<CopyReport, 'lost' |
   const externalStates = nodes.flatMap((node) => {
     const name = formatLocation(node.location)
     if (!node.rebase && needsExternalState(node)) return [`${name}: ${describeExternalState(node)}`]
-    if (node.states.length > 0 || !node.log.engine.replica?.checkpoint) return []
+    if (node.state || !node.log.engine.replica?.checkpoint) return []
     return [`${name}: start the restored node with an empty database, which it rebuilds from this copy`]
   })
   return { others, externalStates }

@@ -141,7 +141,7 @@ test("verify and backup reject another node's state", async () => {
   const [node, other] = [await purgedNode(), await purgedNode()]
   await other.add(5)
   await Promise.all([node.close(), other.close()])
-  renameSync(join(node.directory, 'state'), join(other.directory, 'own'))
+  rmSync(join(node.directory, 'state'), { recursive: true })
   renameSync(join(other.directory, 'state'), join(node.directory, 'state'))
   const message = expect.stringContaining('Use the state directory of this node')
   expect(await run(['verify', node.directory])).toMatchObject({ code: 1, stdout: message })

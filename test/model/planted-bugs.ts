@@ -112,10 +112,10 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'logs paired with the first state': [
     backup,
     'cli/stores/nodes.ts',
-    'const own = exclusive(log, role)',
-    'const own = companions.filter(({ location }) => location.role === role).slice(0, 1)',
+    '&& other.relativePath === join(location.relativePath, role)',
+    '',
   ],
-  'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "&& entry.name !== 'lost+found'", ''],
+  'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "|| entry.name === 'lost+found'", ''],
   'mount point replaced': [backup, 'cli/staging.ts', 'if (existing) moveContent', 'if (false) moveContent'],
   'backup checksums ignored': [manifest, 'cli/manifest.ts', '!== sha256', "=== ''"],
   'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],

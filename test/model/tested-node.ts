@@ -1,4 +1,4 @@
-/** Test nodes of every kind and layout, for the backup and repair tools. Each log entry puts two new keys. */
+/** Test nodes of every kind, for the backup and repair tools. Each log entry puts two new keys. */
 import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
@@ -16,11 +16,6 @@ export const nodeShape = fc.record({
    * `none` uses the storage without a replica. `database` is an on-disk machine that the tools cannot copy.
    */
   machine: fc.noBias(fc.constantFrom('keyValue', 'keyValue', 'memory', 'database', 'none')),
-  layout: fc.constantFrom(
-    { log: '.', state: 'state', snapshots: 'snapshots' },
-    { log: 'wal', state: 'data', snapshots: 'data/snapshots' },
-    { log: '.holdfast/a/b/log', state: '.', snapshots: 'holdfast-snapshots' },
-  ),
 })
 
 export type NodeShape = typeof nodeShape extends fc.Arbitrary<infer Shape> ? Shape : never
@@ -64,16 +59,16 @@ export class TestedNode {
   #term = 0
   #snapshotIndex = 0
 
-  constructor(fileSystem: FileSystem, root: string, { engine, machine, layout }: NodeShape, create: boolean) {
+  constructor(fileSystem: FileSystem, root: string, { engine, machine }: NodeShape, create: boolean) {
     const options = { fileSystem, segmentBytes: 4096 }
-    this.log = openLog(`${root}/${layout.log}`, { ...options, create })
-    this.#snapshots = SnapshotStore.open(`${root}/${layout.snapshots}`, { fileSystem })
+    this.log = openLog(root, { ...options, create })
+    this.#snapshots = SnapshotStore.open(`${root}/snapshots`, { fileSystem })
     this.#storage =
       engine === 'raft'
         ? new RaftStorage({ log: this.log, snapshots: this.#snapshots })
         : new PaxosStorage(this.log, { entryCodec: bytesCodec })
     this.#replicaLog = this.#storage instanceof RaftStorage ? raftLog(this.#storage) : paxosLog(this.#storage)
-    if (machine === 'keyValue') this.#machine = new FileStateMachine(`${root}/${layout.state}`, options)
+    if (machine === 'keyValue') this.#machine = new FileStateMachine(`${root}/state`, options)
     else if (machine !== 'none') this.#machine = countingMachine(machine === 'database')
   }
 

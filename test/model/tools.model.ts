@@ -206,7 +206,7 @@ test('salvage accounts for every entry of a corrupt log, and restore yields a no
       const entries = [...node.log.entries()]
       await node.close()
       await disk.idle()
-      const directory = at(disk, `/node/${shape.layout.log}`)
+      const directory = at(disk, '/node')
       const segments = directory
         .names()
         .filter((name) => name.startsWith('segment-'))
@@ -239,7 +239,7 @@ test('salvage accounts for every entry of a corrupt log, and restore yields a no
       const ranges = [...report.matchAll(/entr(?:y|ies) (\d+)(?: to (\d+))? (?:is|are) lost/g)].map(
         ([, from, to = from]) => [Number(from), Number(to)] as const,
       )
-      using copy = openLogView(`/salvaged/${shape.layout.log}`, { fileSystem: disk })
+      using copy = openLogView('/salvaged', { fileSystem: disk })
       const uncertainFrom = Number(/from entry (\d+) on/.exec(report)?.[1] ?? Number.POSITIVE_INFINITY)
       for (const { index, value } of entries) {
         const found = copy.get(index)

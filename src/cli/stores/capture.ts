@@ -20,7 +20,7 @@ import { LogOnDisk } from './log-store.ts'
 import {
   coveredPosition,
   findInconsistency,
-  groupIntoNodes,
+  findNodes,
   isGap,
   type NodeStores,
   type OpenStore,
@@ -66,7 +66,7 @@ export async function withCapture<T>(
     }
   }
   throw new InconclusiveError(
-    `A log in ${root} is trimmed continuously, and its state or snapshots cannot be identified. Give each node a directory of its own, or retry when it is less busy`,
+    `A log in ${root} is trimmed continuously, so no view of it matches its state or snapshots. Retry when it is less busy`,
   )
 }
 
@@ -88,7 +88,7 @@ async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStor
   // Search again, because the node may have taken its first snapshot since.
   const companions = [...(log === undefined ? await open(findSnapshotStores(root)) : []), ...states]
   const after = companions.length === 0 ? before : await open(logLocations)
-  const nodes = groupIntoNodes([...after, ...companions]).map((node) => {
+  const nodes = findNodes([...after, ...companions]).map((node) => {
     const earlier = before.find(({ location }) => location === node.location)?.store
     return earlier instanceof LogOnDisk ? reconcile(node, earlier) : node
   })
@@ -103,13 +103,13 @@ function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][numbe
   const checkpointIndex = ({ engine }: LogOnDisk) => engine.replica?.checkpoint?.position.index
   const isSameStart = earlier.view.firstIndex === node.log.view.firstIndex
   if (isSameStart && checkpointIndex(earlier) === checkpointIndex(node.log)) return node
-  if (node.states.length + node.snapshots.length === 0) return { ...node, log: earlier }
-  if (!node.isPaired) return { ...node, isRacing: true }
+  if (!node.state && node.snapshots.length === 0) return { ...node, log: earlier }
+  // The indexes of a plain log have no known relation to its state or snapshots.
+  const start = earlier.engine.positions?.purgeBoundary.index
+  if (start === undefined) return { ...node, isRacing: true }
   if (!isGap(findInconsistency(node))) return node
   if (node.log.engine.replica) return reconcileReplica(node, earlier)
   const older = { ...node, log: earlier }
-  const start = earlier.engine.positions?.purgeBoundary.index
-  if (start === undefined) return { ...node, isRacing: true }
   return (coveredPosition(older)?.index ?? -1) < start
     ? node
     : { ...older, rebase: usableRange(older, [], true) }

@@ -1,13 +1,13 @@
-/** Matches logs with their state machines and snapshots, and checks that each node can start. */
+/** Finds the state machine and snapshots of each log, and checks that the node can start. */
 
-import { join, sep } from 'node:path'
+import { basename, dirname, join, sep } from 'node:path'
 import { CorruptionError, ReplicaMismatchError } from '../../base/index.ts'
 import type { LogId, SnapshotInfo } from '../../raft/index.ts'
 import { assertRaftStateIntact, toRecoveryLog } from '../../raft/internal.ts'
 import type { ReplicaEntry } from '../../replica/index.ts'
 import { decodeControlRecord, replayControlState } from '../../replica/internal.ts'
 import { planRecovery } from '../../snapshots/index.ts'
-import { InconclusiveError } from '../usage-error.ts'
+import { CliUsageError, InconclusiveError } from '../usage-error.ts'
 import type { CutRequest, LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { StoreLocation } from './find-stores.ts'
@@ -23,80 +23,60 @@ export interface OpenStore {
 export interface NodeStores {
   readonly location: StoreLocation
   readonly log: LogOnDisk
-  /** The applied positions of the state machines that may belong to the log. */
-  readonly states: readonly InspectedState[]
+  /** The applied position of the state machine in `state/`, if there is a readable one. */
+  readonly state: InspectedState | undefined
+  /** The snapshots in `snapshots/`, newest first. */
   readonly snapshots: readonly SnapshotInfo[]
-  /** Whether `states` and `snapshots` certainly belong to this log. Only then may it be cut to match. */
-  readonly isPaired: boolean
 }
 
+const layout =
+  'A node keeps its log in DIR, its snapshots in DIR/snapshots and its state machine in DIR/state'
+
 /**
- * Assigns state machines and snapshot stores to logs. A replica's state records the ID of its log. For other
- * stores, only the directory tree can decide. Where it does not, a store is shared among the candidates,
- * which are left unpaired.
+ * Returns a node for each readable log.
+ *
+ * @throws {CliUsageError} If the stores are not in the node layout. A single store may be anywhere.
  */
-export function groupIntoNodes(stores: readonly OpenStore[]): NodeStores[] {
-  const logs = stores.filter(({ location }) => location.role === 'log')
-  const companions = stores
-    .filter(({ location }) => location.role !== 'log')
-    .map((open) => ({ ...open, owners: candidateOwners(open.location, recordedOwners(open, logs)) }))
-  const exclusive = (log: OpenStore, role: StoreLocation['role']) =>
-    companions.filter(
-      ({ location, owners }) => location.role === role && owners.length === 1 && owners[0] === log,
-    )
-  const assign = (log: OpenStore, role: StoreLocation['role']) => {
-    const own = exclusive(log, role)
-    if (own.length > 0) return { stores: own, isCertain: own.length === 1 }
-    const shared = companions.filter(({ location, owners }) => location.role === role && owners.includes(log))
-    const claimants = logs.filter(
-      (other) =>
-        shared.some(({ owners }) => owners.includes(other)) &&
-        exclusive(other, role).length === 0 &&
-        (positionsOf(other)?.purgeBoundary.index ?? 0) > 0,
-    )
-    // If purged logs outnumber the shared stores, assign none, because any of the logs may lack a store.
-    return { stores: claimants.length > shared.length ? [] : shared, isCertain: shared.length === 0 }
-  }
-  return logs.flatMap((open) => {
-    const { location, store: log } = open
+export function findNodes(stores: readonly OpenStore[]): NodeStores[] {
+  const locations = stores.map(({ location }) => location)
+  for (const location of locations) assertLayout(location, locations)
+  return stores.flatMap(({ location, store: log }) => {
     if (!(log instanceof LogOnDisk)) return []
-    const [state, snapshot] = [assign(open, 'state'), assign(open, 'snapshots')]
-    const states = state.stores.flatMap(({ store }) => store.applied ?? [])
-    const snapshots = snapshot.stores.flatMap(({ store }) => store.snapshots ?? [])
-    // Snapshot indexes have a known meaning only under Raft, a replica or a state machine.
-    const isUnderstood =
-      (log.engine.raft ?? log.engine.replica) !== undefined ||
-      (log.engine.positions !== undefined && states.length > 0)
-    return [
-      { location, log, states, snapshots, isPaired: isUnderstood && state.isCertain && snapshot.isCertain },
-    ]
+    const find = (role: StoreLocation['role']): Store | undefined =>
+      stores.find(
+        ({ location: other }) =>
+          other.role === role && other.relativePath === join(location.relativePath, role),
+      )?.store
+    const snapshots = find('snapshots')?.snapshots ?? []
+    return {
+      location,
+      log,
+      state: find('state')?.applied,
+      // Paxos entries have no terms, so only the index of a snapshot relates it to the log.
+      snapshots: log.engine.raft ? snapshots : snapshots.map((info) => ({ ...info, term: 0 })),
+    }
   })
 }
 
-/** Returns the logs with the ID that a state has recorded, or all logs if there are none. */
-function recordedOwners({ store: { applied } }: OpenStore, logs: readonly OpenStore[]): readonly OpenStore[] {
-  const owners = logs.filter(
-    ({ store }) =>
-      applied?.storeId && store instanceof LogOnDisk && store.engine.replica?.storeId === applied.storeId,
+function assertLayout({ directory, relativePath, role }: StoreLocation, all: readonly StoreLocation[]): void {
+  if (role === 'log' || (relativePath === '.' && all.length === 1)) return
+  const parent = dirname(relativePath)
+  const logs = all.filter((other) => other.role === 'log').map((log) => log.relativePath)
+  const owners = logs.filter((path) => path === parent).length
+  // No log at all is not a matter of layout: the log is lost, and the rest can still be salvaged.
+  const isLogLost = !logs.some((path) => parent === '.' || `${path}${sep}`.startsWith(`${parent}${sep}`))
+  if (basename(relativePath) === role && (owners === 1 || isLogLost)) return
+  const problem = owners > 1 ? `could belong to any of ${owners} logs` : 'is not part of a node'
+  throw new CliUsageError(
+    `The ${role === 'state' ? 'state machine' : 'snapshot store'} in ${directory} ${problem}. ${layout}, with one log per DIR. Move the store, or link it into place`,
   )
-  return owners.length > 0 ? owners : logs
 }
 
-/** Returns the Raft or Paxos logs closest in the directory tree, and any plain log at least as close. */
-function candidateOwners({ relativePath, role }: StoreLocation, logs: readonly OpenStore[]): OpenStore[] {
-  const standard = logs.filter(
-    ({ location }) => role === 'snapshots' && relativePath === join(location.relativePath, 'snapshots'),
-  )
-  if (standard.length > 0) return standard
-  const components = relativePath.split(sep)
-  const sharedComponents = ({ location }: OpenStore): number =>
-    [...location.relativePath.split(sep), ''].findIndex((name, at) => name !== components[at])
-  const nearest = Math.max(0, ...logs.filter(positionsOf).map(sharedComponents))
-  return logs.filter((log) => sharedComponents(log) >= nearest)
-}
-
-function positionsOf({ store }: OpenStore): LogPositions | undefined {
-  return store instanceof LogOnDisk ? store.engine.positions : undefined
+/** Returns whether `location` is part of a node whose log is missing. */
+export function lacksLog({ relativePath, role }: StoreLocation, stores: readonly OpenStore[]): boolean {
+  const isOwner = ({ location }: OpenStore) =>
+    location.role === 'log' && location.relativePath === dirname(relativePath)
+  return role !== 'log' && relativePath !== '.' && !stores.some(isOwner)
 }
 
 /**
@@ -108,15 +88,11 @@ export function findInconsistency(
   node: NodeStores,
   checkpoint: ReplicaRecords['checkpoint'] = node.log.engine.replica?.checkpoint,
 ): IntegrityError | undefined {
-  // If no state certainly belongs to this node, also try to recover from an empty state.
-  const states = node.isPaired && node.states.length > 0 ? node.states : [undefined, ...node.states]
-  const errors = states.map((state) => tryRead(() => assertRecovers(node, state, checkpoint)) ?? undefined)
-  return errors.includes(undefined) ? undefined : errors[0]
+  return tryRead(() => assertRecovers(node, checkpoint)) ?? undefined
 }
 
 function assertRecovers(
-  { log, snapshots: candidates }: NodeStores,
-  state: InspectedState | undefined,
+  { log, state, snapshots: candidates }: NodeStores,
   checkpoint: ReplicaRecords['checkpoint'],
 ): void {
   const { raft, positions: view, replica, hasOwnSnapshot } = log.engine
@@ -180,7 +156,7 @@ export function isGap(error: IntegrityError | undefined): boolean {
 export function needsExternalState(node: NodeStores): boolean {
   const { replica } = node.log.engine
   return (
-    (node.states.length === 0 || !node.isPaired) &&
+    node.state === undefined &&
     (replica === undefined || replica.checkpoint !== undefined) &&
     isGap(findInconsistency(node))
   )
@@ -194,8 +170,7 @@ export function assertSelfContained(node: NodeStores): void {
     : 'If the application manages its own state,'
   throw new InconclusiveError(
     `The log in "${node.location.relativePath}" starts at entry ${node.log.view.firstIndex}, and no state machine or ` +
-      "snapshot in the directory is known to cover the earlier entries. Specify a directory with all of the node's " +
-      `stores. ${advice} pass --external-state to backup or salvage`,
+      `snapshot covers the earlier entries. ${layout}. ${advice} pass --external-state to backup or salvage`,
   )
 }
 
@@ -208,12 +183,12 @@ export function describeExternalState({ log: { engine } }: NodeStores): string {
 /** Represents a replica's own database by the last checkpoint, which the database is known to include. */
 export function withExternalState(node: NodeStores): NodeStores {
   const checkpoint = node.log.engine.replica?.checkpoint
-  return checkpoint && node.states.length === 0 ? { ...node, states: [checkpoint.position] } : node
+  return checkpoint && !node.state ? { ...node, state: checkpoint.position } : node
 }
 
 /** Returns the highest position covered by the node's state machine or snapshots. */
-export function coveredPosition({ states, snapshots, isPaired }: NodeStores): LogId | undefined {
-  return isPaired ? [...states, ...snapshots].sort((a, b) => b.index - a.index)[0] : undefined
+export function coveredPosition({ state, snapshots: [newest] }: NodeStores): LogId | undefined {
+  return newest && newest.index > (state?.index ?? -1) ? newest : state
 }
 
 /**
@@ -230,14 +205,8 @@ export function usableRange(node: NodeStores, gaps: readonly Gap[], mustRebase =
   const isBelowFloor = (gaps[0]?.from ?? view.compactedIndex) < view.compactedIndex
   const prefix = isBelowFloor ? runFrom(Math.max(first, view.compactedIndex), true) : runFrom(first, false)
   const base = coveredPosition(node)
-  if (engine.positions === undefined) return prefix
+  if (engine.positions === undefined || base === undefined) return prefix
   const { indexAfter, term } = engine.positions
-  if (base === undefined) {
-    if (gaps.length === 0 || node.states.every((applied) => indexAfter(applied) <= prefix.to)) return prefix
-    throw new InconclusiveError(
-      `Cannot determine which state machine belongs to the log in ${node.location.directory}. Move that node's stores into a directory of their own`,
-    )
-  }
   const from = indexAfter(base)
   const isMatch = term(base.index) === base.term
   if (from < prefix.from || (from <= prefix.to && isMatch && !mustRebase)) return prefix

@@ -19,7 +19,7 @@ interface RepairPlan {
  */
 export function planRepair(node: NodeStores, gaps: readonly Gap[]): RepairPlan {
   const { replica, positions } = node.log.engine
-  const state = node.isPaired ? node.states[0] : undefined
+  const { state } = node
   if (replica?.storeId) assertOwnState(node.log, state)
   const request = {
     ...usableRange(node, gaps),

@@ -57,14 +57,16 @@ export function walkTree(root: Path): Tree {
       continue
     }
     visited.set(id, relativePath)
-    tree.listings.push({
-      directory,
-      relativePath,
-      names: entries.filter(isStoreEntry).map(({ name }) => name),
-    })
-    for (const entry of entries)
-      if (!isStoreEntry(entry) && entry.name !== 'lost+found')
-        queues[entry.kind].push(join(relativePath, entry.name))
+    const names = entries.filter(isStoreEntry).map(({ name }) => name)
+    tree.listings.push({ directory, relativePath, names })
+    for (const entry of entries) {
+      if (isStoreEntry(entry) || entry.name === 'lost+found') continue
+      const path = join(relativePath, entry.name)
+      // These names identify the parts of a node, so they take precedence even as links.
+      if (entry.kind === 'other' && names.length > 0 && ['snapshots', 'state'].includes(entry.name))
+        queues.directory.unshift(path)
+      else queues[entry.kind].push(path)
+    }
   }
   // An unreadable directory may hide a store. Ignore it only if its owner owns none of the stores found.
   for (const { userId, error } of denied) {

@@ -118,7 +118,13 @@ function createSegment(directory: Path, header: SegmentHeader, body: Uint8Array)
   const segment = wrapSegment(Buffer.alloc(used), segmentSeed(header))
   encodeSegmentHeader(segment.bytes, { ...header, fileBytes })
   segment.bytes.set(body, segmentHeaderBytes + recordHeaderBytes)
-  sealRecord(segment, { offset: segmentHeaderBytes, bodyBytes: body.length, durableBefore: 0, role: 'last' })
+  sealRecord(segment, {
+    offset: segmentHeaderBytes,
+    bodyBytes: body.length,
+    durableBefore: 0,
+    role: 'last',
+    startsCommit: true,
+  })
   allocateFileSync(directory.join(segmentName(header.sequence)), fileBytes, segment.bytes)
   flushDirectorySync(directory)
 }

@@ -128,7 +128,7 @@ export function findJournal(
 }
 
 /** Returns whether the segment's first commit is valid. A recycled file still has its previous header. */
-function hasFirstCommit({ sequence, bytes, header }: LoadedSegment): boolean {
+export function hasFirstCommit({ sequence, bytes, header }: LoadedSegment): boolean {
   if (header?.sequence !== sequence) return false
   const { done } = commitsFrom(wrapSegment(bytes, segmentSeed(header)), segmentHeaderBytes).next()
   return done !== true

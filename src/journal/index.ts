@@ -15,6 +15,7 @@ export {
   readRecordHeader,
   recordBytes,
   recordHeaderBytes,
+  recordHeadersIn,
   type SegmentBytes,
   uncheckedBodyBytes,
 } from './record.ts'

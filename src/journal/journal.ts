@@ -101,6 +101,7 @@ export class Journal {
   readonly #undisposed: number[] = []
   #linksCheckedAtMs = Number.NEGATIVE_INFINITY
   #hasCloseMarker: boolean
+  #isInCommit = false
   #isEnded = false
   #failure: { readonly cause: unknown } | undefined
 
@@ -206,7 +207,9 @@ export class Journal {
     assert(!this.#isEnded, 'the journal is open')
     assert(offset + recordBytes(bodyBytes) + recordHeaderBytes <= fileBytes, 'the record and a seal fit')
     fill(image, offset + recordHeaderBytes)
-    this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role })
+    const startsCommit = !this.#isInCommit
+    this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role, startsCommit })
+    this.#isInCommit = role === 'part'
     this.#hasCloseMarker = false
     return offset
   }
@@ -442,7 +445,13 @@ export class Journal {
    */
   #seal({ file, image, end: offset, durableEnd }: OpenSegment): void {
     assert(durableEnd === offset, 'a segment is durable before it is sealed')
-    const end = sealRecord(image, { offset, bodyBytes: 0, durableBefore: offset, role: 'seal' })
+    const end = sealRecord(image, {
+      offset,
+      bodyBytes: 0,
+      durableBefore: offset,
+      role: 'seal',
+      startsCommit: false,
+    })
     file.close()
     this.#tryTo(() =>
       file.path.withFile('write', (buffered) =>

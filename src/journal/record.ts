@@ -7,7 +7,8 @@
  *      8  u32  body length
  *     12  u32  tag: the record's offset in units of 8 bytes, XOR the seed, with the top bit set
  *     16  u32  offset up to which the segment was durable when the record was created, in units of 8 bytes
- *     20  u32  role: an index into `recordRoles`
+ *     20  u16  role: an index into `recordRoles`
+ *     22  u16  1 in the first record of a commit, otherwise 0
  *
  * Both checksums start from the segment's seed, and the tag encodes the offset. A record is therefore valid
  * only at its original position, which rules out misdirected writes and stale records in a recycled file.
@@ -39,6 +40,8 @@ export interface RecordHeader {
   readonly bodyBytes: number
   readonly durableBefore: number
   readonly role: RecordRole
+  /** Lets salvage tell a whole commit from the remainder of one whose first records are lost. */
+  readonly startsCommit: boolean
   /** Offset of the next record. */
   readonly end: number
 }
@@ -55,7 +58,7 @@ export function recordBytes(bodyBytes: number): number {
 /** Writes the header and padding around a body that is already in the buffer. Returns the end offset. */
 export function sealRecord(
   segment: SegmentBytes,
-  { offset, bodyBytes, durableBefore, role }: Omit<RecordHeader, 'end'>,
+  { offset, bodyBytes, durableBefore, role, startsCommit }: Omit<RecordHeader, 'end'>,
 ): number {
   const { bytes, view, base } = segment
   const at = offset - base
@@ -66,7 +69,8 @@ export function sealRecord(
   view.setUint32(at + 8, bodyBytes, true)
   view.setInt32(at + 12, tagOf(segment, offset), true)
   view.setUint32(at + 16, durableBefore / unit, true)
-  view.setUint32(at + 20, recordRoles.indexOf(role), true)
+  view.setUint16(at + 20, recordRoles.indexOf(role), true)
+  view.setUint16(at + 22, startsCommit ? 1 : 0, true)
   view.setUint32(at, checksumOf(segment, at + 4, body), true)
   return end + base
 }
@@ -87,7 +91,8 @@ export function readRecordHeader(segment: SegmentBytes, offset: number): RecordH
     offset,
     bodyBytes,
     durableBefore: view.getUint32(at + 16, true) * unit,
-    role: recordRoles[view.getUint32(at + 20, true)] ?? 'last',
+    role: recordRoles[view.getUint16(at + 20, true)] ?? 'last',
+    startsCommit: view.getUint16(at + 22, true) === 1,
     end: offset + recordBytes(bodyBytes),
   }
 }
@@ -117,6 +122,16 @@ export function findRecordHeader(segment: SegmentBytes, offset: number): RecordH
     if (header !== undefined) return header
   }
   return undefined
+}
+
+/** Yields the valid headers that start in `[from, to)`, skipping any corruption between them. */
+export function* recordHeadersIn(segment: SegmentBytes, from: number, to: number): Generator<RecordHeader> {
+  for (let at = from; at < to; ) {
+    const header = findRecordHeader(segment, at)
+    if (header === undefined || header.offset >= to) return
+    yield header
+    at = header.end
+  }
 }
 
 /** Returns the first offset from `offset` on that has a header, whether valid, torn or erased. */

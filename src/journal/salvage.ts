@@ -1,11 +1,16 @@
-/** Salvages every intact record of a corrupt journal, including those after the corruption. */
+/** Salvages every whole, intact commit of a corrupt journal, including those after the corruption. */
 
 import { CorruptionError } from '../base/index.ts'
 import { type Path, readFileSync, readLockFile } from '../files/index.ts'
-import type { JournalRecord } from './commits.ts'
-import { decodeSegmentCheckpoint, listSegments, type SegmentCheckpoint } from './find-journal.ts'
+import { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
+import {
+  decodeSegmentCheckpoint,
+  hasFirstCommit,
+  listSegments,
+  type SegmentCheckpoint,
+} from './find-journal.ts'
 import { loadSegment } from './read-segment.ts'
-import { findRecordHeader, readRecordBody, wrapSegment } from './record.ts'
+import { type RecordHeader, recordHeadersIn, type SegmentBytes, wrapSegment } from './record.ts'
 import {
   decodeIdentity,
   decodeSegmentHeader,
@@ -20,14 +25,16 @@ interface SalvagedSegment {
   readonly journalId: Buffer
   readonly sequence: number
   readonly fileBytes: number
-  /** The end offset of the last intact record. */
+  /** The end offset of the last intact commit. */
   readonly end: number
   /** The segment's first record, or `undefined` if it is corrupt. */
   readonly segmentCheckpoint: SegmentCheckpoint | undefined
-  /** The other intact records, in order. Valid until the next segment is requested. */
-  readonly records: readonly JournalRecord[]
-  /** The unreadable byte ranges before `end`. */
+  /** The other intact commits in order, without close markers. */
+  readonly commits: readonly Commit[]
+  /** The byte ranges before `end` that hold no intact commit. */
   readonly gaps: readonly { readonly from: number; readonly to: number }[]
+  /** Whether the journal was durable beyond `end`, in this segment or a later one. */
+  readonly isContinued: boolean
 }
 
 /** Reads the journal's identity from the lock file, or else from the first valid segment header. */
@@ -45,7 +52,8 @@ export function identifyJournal(directory: Path): JournalIdentity | undefined {
 }
 
 /**
- * Yields the segments that have at least one intact record, in ascending order.
+ * Yields the segments that have at least one intact record header, in ascending order. Discards a torn tail
+ * as recovery does: from the first hole that is not known to have been durable.
  * @throws {CorruptionError} If the journal is of another kind, or its id is lost. Record checksums cannot be
  *   verified without the id.
  */
@@ -59,34 +67,53 @@ export function* salvageJournal(
       identity === undefined ? 'no segment has an intact header' : `its segments belong to a ${identity.kind}`
     throw new CorruptionError({ log }, `${problem}, so no records can be salvaged`)
   }
-  for (const sequence of listSegments(directory)) {
-    const { bytes } = loadSegment(directory, log, sequence)
-    const segment = wrapSegment(bytes, segmentSeed({ journalId: identity.journalId, sequence }))
-    let segmentCheckpoint: SegmentCheckpoint | undefined
-    let end = segmentHeaderBytes
-    const gaps = []
-    const records: JournalRecord[] = []
-    for (
-      let header = findRecordHeader(segment, segmentHeaderBytes);
-      header !== undefined;
-      header = findRecordHeader(segment, header.end)
-    ) {
-      const body = readRecordBody(segment, header)
-      if (body === undefined) continue
-      if (header.offset > end) gaps.push({ from: end, to: header.offset })
-      end = header.end
-      if (header.offset === segmentHeaderBytes) segmentCheckpoint = decodeSegmentCheckpoint(body)
-      else if (body.length > 0) records.push({ offset: header.offset, body })
-    }
-    if (end > segmentHeaderBytes)
-      yield {
-        journalId: identity.journalId,
-        sequence,
-        fileBytes: bytes.length,
-        end,
-        segmentCheckpoint,
-        records,
-        gaps,
-      }
+  const { journalId } = identity
+  const [lockSequence, lockOffset] = readLockFile(directory).durableEnd ?? [0, 0]
+  const scan = (sequence: number) => {
+    const loaded = loadSegment(directory, log, sequence)
+    const segment = wrapSegment(loaded.bytes, segmentSeed({ journalId, sequence }))
+    const headers = [...recordHeadersIn(segment, segmentHeaderBytes, loaded.bytes.length)]
+    const durableEnd = headers.reduce(
+      (end, { durableBefore }) => Math.max(end, durableBefore),
+      sequence === lockSequence ? lockOffset : 0,
+    )
+    return { segment, headers, durableEnd, isUsed: durableEnd > 0 || hasFirstCommit(loaded) }
   }
+  const sequences = listSegments(directory)
+  // Later files were preallocated, or their first write was torn.
+  const lastUsed = sequences.findLast((sequence, at) => at === 0 || scan(sequence).isUsed) ?? 0
+  const tail = Math.max(lastUsed, lockSequence)
+  for (const sequence of sequences.filter((candidate) => candidate <= tail)) {
+    const { segment, headers, durableEnd } = scan(sequence)
+    if (headers.length === 0) continue
+    const hasSuccessor = sequence < tail || headers.at(-1)?.role === 'seal'
+    const found = intactCommits(segment, headers, hasSuccessor ? Number.POSITIVE_INFINITY : durableEnd)
+    const isContinued = hasSuccessor || found.end < durableEnd
+    yield { ...found, journalId, sequence, fileBytes: segment.bytes.length, isContinued }
+  }
+}
+
+function intactCommits(
+  segment: SegmentBytes,
+  headers: readonly RecordHeader[],
+  durableEnd: number,
+): Pick<SalvagedSegment, 'end' | 'segmentCheckpoint' | 'commits' | 'gaps'> {
+  let segmentCheckpoint: SegmentCheckpoint | undefined
+  let end = segmentHeaderBytes
+  const gaps = []
+  const commits: Commit[] = []
+  for (const { offset, startsCommit } of headers) {
+    if (!startsCommit) continue
+    const [commit] = commitsFrom(segment, offset)
+    if (commit === undefined) continue
+    if (offset > end) {
+      if (offset > durableEnd) break
+      gaps.push({ from: end, to: offset })
+    }
+    end = commit.last.end
+    const { body } = commit.records[0] as JournalRecord
+    if (offset === segmentHeaderBytes) segmentCheckpoint = decodeSegmentCheckpoint(body)
+    else if (body.length > 0) commits.push(commit)
+  }
+  return { end, segmentCheckpoint, commits, gaps }
 }

@@ -19,7 +19,7 @@ import { numberedName } from '../files/index.ts'
 export const segmentHeaderBytes = 64
 export const journalIdBytes = 16
 const magic = Buffer.from('HOLDFAST')
-const version = 2
+const version = 3
 
 const journalKinds = ['log', 'state machine'] as const
 export type JournalKind = (typeof journalKinds)[number]

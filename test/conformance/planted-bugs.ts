@@ -89,8 +89,8 @@ const files: Bugs = {
   },
   'truncation across segments affects only the last segment': {
     file: 'log/journal/entry-index.ts',
-    find: 'to: Math.min(range.to, to)',
-    replace: 'to: range === last ? Math.min(range.to, to) : range.to',
+    find: 'while ((ranges.at(-1)?.from ?? -1) >= to)',
+    replace: 'if ((ranges.at(-1)?.from ?? -1) >= to)',
   },
 }
 

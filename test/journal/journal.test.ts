@@ -208,7 +208,7 @@ describe('torn writes and corruption', () => {
     expect(() => [...openLogView(directory).entries()]).toThrow(CorruptionError)
   })
 
-  test('loses only one record to a corrupt header in a segment without replacements', () => {
+  test('loses only one record to a corrupt header', () => {
     const directory = createLog(200)
     const file = fileWith(directory, 'entry 50 ')
     modifyByte(file, offsetOf(file, 'entry 50 ') - 40, (byte) => byte ^ 1)

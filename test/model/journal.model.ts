@@ -13,7 +13,12 @@ import {
   type SetMetaOp,
   WriteFailedError,
 } from '../../src/index.ts'
-import { recordHeaderBytes, salvageJournal, segmentName } from '../../src/journal/index.ts'
+import {
+  type JournalRecord,
+  recordHeaderBytes,
+  salvageJournal,
+  segmentName,
+} from '../../src/journal/index.ts'
 import { openCorruptLog } from '../../src/log/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { thrownBy } from '../thrown-by.ts'
@@ -24,6 +29,16 @@ const setMeta = (key: string, bytes: number): SetMetaOp => ({
   value: Buffer.alloc(bytes, 1),
 })
 const append = (bytes: number): LogOp => ({ kind: 'append', entries: [Buffer.alloc(bytes, 1)] })
+const textOf = (values: readonly Uint8Array[]): string => String(Buffer.concat(values)).trim()
+/** Returns the text of an entry, or `undefined` if it is reported as corrupt. */
+function readIfIntact(log: LogStore, index: number): string | undefined {
+  try {
+    return textOf(log.read(index, index + 1))
+  } catch (error) {
+    if (error instanceof CorruptionError) return undefined
+    throw error
+  }
+}
 const segmentSize = fc.constantFrom(4096, 16_384, 65_536)
 const steps = <T>(step: fc.Arbitrary<T>, maxLength: number) => fc.array(step, { maxLength, size: 'max' })
 
@@ -76,42 +91,141 @@ test('a read returns the latest write, regardless of earlier reads', () => {
   fc.assert(property, propertyParameters(150))
 })
 
-test('corruption in an old segment never brings back a replaced entry', () => {
+test('corruption in an old segment loses only the entries of its record, and brings back none', () => {
   const step = fc.record({ removed: fc.nat(2), added: fc.nat(2), isAtomic: fc.boolean() })
   const property = fc.property(fc.nat(), steps(step, 12), (seed, history) => {
     const disk = new SimulatedDisk()
-    const directory = new Path('/log', disk)
     const model: string[] = []
-    const log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
+    using log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     for (const [at, { removed, added, isAtomic }] of history.entries()) {
       const from = Math.max(0, model.length - removed)
-      const texts = Array.from({ length: added }, (_, entry) => `${at}.${entry}`)
-      if (!isAtomic) log.commit([{ kind: 'replaceSuffix', from, entries: [] }])
+      const texts = Array.from({ length: added }, (_, entry) => `<${at}.${entry}>`)
+      if (!isAtomic) log.commit([{ kind: 'replaceSuffix', from, entries: [] }, setMeta('vote', 10)])
       log.commit([{ kind: 'replaceSuffix', from, entries: texts.map((text) => Buffer.from(text)) }])
       model.splice(from, model.length, ...texts)
     }
     fc.pre(model.length > 0)
-    const [{ records = [] } = {}] = salvageJournal(directory, { log: 'log', kind: 'log' })
+    const [{ commits = [] } = {}] = salvageJournal(new Path('/log', disk), { log: 'log', kind: 'log' })
     // Start a new segment, because recovery verifies all of the last one.
     log.commit([setMeta('filler', 4000)])
-    log.close()
     const random = seeded(seed)
-    for (const { offset, body } of records) {
-      // Reads parse the start of a body before they verify it: the change length, first index and count.
-      for (const field of [0, 4, 12].map((at) => recordHeaderBytes + at).concat(random(body.length))) {
-        const corrupt = disk.kill()
-        corrupt.flipBit(`/log/${segmentName(1)}`, offset + field, random(2))
-        using reopened = openLog('/log', { fileSystem: corrupt, segmentBytes: 4096 })
-        for (const [index, text] of model.entries()) {
-          const error = thrownBy(() =>
-            expect(String(Buffer.concat(reopened.read(index, index + 1)))).toBe(text),
-          )
-          if (error !== undefined && !(error instanceof CorruptionError)) throw error
-        }
+    for (const { offset, body } of commits.flatMap(({ records }) => records)) {
+      const expected = model.map((text) => (body.includes(text) ? undefined : text))
+      // Reads parse some fields before they verify them: the body length, change length, first index and count.
+      const fields = [8, ...[0, 4, 12].map((at) => recordHeaderBytes + at)]
+      for (const field of [...fields, random(recordHeaderBytes + body.length)]) {
+        const flip = [`/log/${segmentName(1)}`, offset + field, random(8)] as const
+        disk.flipBit(...flip)
+        // The owner indexed the segment before the corruption, and a new reader does so afterwards.
+        using reopened = openLog('/log', { fileSystem: disk.kill(), segmentBytes: 4096 })
+        for (const reader of [log, reopened])
+          expect(model.map((_, index) => readIfIntact(reader, index))).toEqual(expected)
+        disk.flipBit(...flip)
       }
     }
   })
   fc.assert(property, propertyParameters(30))
+})
+
+test('salvage applies exactly the whole commits that are intact and not part of a torn tail', async () => {
+  const commit = fc.record({
+    removed: fc.constantFrom(0, 0, 1, 3),
+    // Two large entries do not fit into one record.
+    sizes: fc.array(fc.constantFrom(20, 33_000, 33_000), { maxLength: 3 }),
+    hasVote: fc.boolean(),
+  })
+  const batches = fc.array(fc.array(commit, { minLength: 1, maxLength: 3 }), { minLength: 1, maxLength: 6 })
+  const segmentBytes = fc.constantFrom(256 * 1024, 1024 * 1024)
+  const property = fc.asyncProperty(fc.nat(), segmentBytes, batches, async (seed, segmentBytes, batches) => {
+    const running = new SimulatedDisk()
+    using log = openLog('/log', { fileSystem: running, segmentBytes, create: true })
+    const history: { batch: number; from: number; texts: string[]; vote: string | undefined }[] = []
+    for (const [batch, commits] of batches.entries()) {
+      const writes = commits.map(({ removed, sizes, hasVote }) => {
+        const from = Math.max(0, log.nextIndex - removed)
+        const texts = sizes.map((_, entry) => `<${history.length}.${entry}>`)
+        const vote = hasVote || sizes.length === 0 ? `vote ${history.length}` : undefined
+        history.push({ batch, from, texts, vote })
+        const entries = texts.map((text, entry) => Buffer.from(text.padEnd(sizes[entry] as number)))
+        const ops: LogOp[] = [{ kind: 'replaceSuffix', from, entries }]
+        if (vote !== undefined) ops.push({ kind: 'setMeta', key: 'vote', value: Buffer.from(vote) })
+        return log.write(ops)
+      })
+      await Promise.all(writes)
+    }
+
+    // In the last batch, a flipped bit is indistinguishable from a torn write.
+    const disk = running.kill()
+    const directory = new Path('/log', disk)
+    const segments = [...salvageJournal(directory, { log: 'log', kind: 'log' })]
+    const random = seeded(seed)
+    const damaged = new Map<JournalRecord, 'header' | 'body'>()
+    for (const { sequence, commits } of segments) {
+      for (const record of commits.flatMap(({ records }) => records)) {
+        if (random(5) > 0) continue
+        const part = random(2) === 0 ? 'header' : 'body'
+        const at =
+          part === 'header' ? random(recordHeaderBytes) : recordHeaderBytes + random(record.body.length)
+        disk.flipBit(`/log/${segmentName(sequence)}`, record.offset + at, random(8))
+        damaged.set(record, part)
+      }
+    }
+
+    // The tail's checkpoint stands for the commits of earlier segments.
+    const tail = segments.at(-1)?.commits ?? []
+    const recordsOf = (at: number) => tail[at - history.length + tail.length]?.records ?? []
+    const lastProvingBatch = history.findLast((_, at) =>
+      recordsOf(at).some((record) => damaged.get(record) !== 'header'),
+    )?.batch
+    // A replaced entry may also be lost because its segment was deleted.
+    const intact = segments
+      .flatMap(({ commits }) => commits.flatMap(({ records }) => records))
+      .filter((record) => !damaged.has(record))
+    const isReadable = (text: string) => intact.some(({ body }) => body.includes(text))
+    const expected = { entries: [] as (string | undefined)[], vote: '', hasLostCommits: false }
+    for (const [at, { batch, from, texts, vote }] of history.entries()) {
+      if (recordsOf(at).some((record) => damaged.has(record))) {
+        if (batch >= (lastProvingBatch ?? 0)) break
+        expected.hasLostCommits = true
+        continue
+      }
+      expected.entries = Array.from({ length: from }, (_, index) => expected.entries[index])
+      expected.entries.push(...texts.map((text) => (isReadable(text) ? text : undefined)))
+      expected.vote = vote ?? expected.vote
+    }
+    const { view, lostCommits } = openCorruptLog(directory)
+    expect({
+      entries: Array.from({ length: view.nextIndex }, (_, index) => readIfIntact(view, index)),
+      vote: textOf([view.getMeta('vote') ?? new Uint8Array()]),
+      hasLostCommits: lostCommits.length > 0,
+    }).toEqual(expected)
+  })
+  await fc.assert(property, propertyParameters(100))
+})
+
+test('replacements that split the log into many ranges never block a vote on a full disk', () => {
+  const property = fc.property(
+    segmentSize,
+    fc.nat(20),
+    fc.integer({ min: 2, max: 3 }),
+    (segmentBytes, keys, added) => {
+      const disk = new SimulatedDisk()
+      using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
+      const empty = (length: number) => Array.from({ length }, () => new Uint8Array())
+      for (let key = 0; key < keys; key++) log.commit([setMeta(`${key}`, 1000)])
+      log.commit([{ kind: 'append', entries: empty(3000) }])
+      disk.capacityBytes = 0
+      // Each replacement leaves a part of the previous one, and all of them may use the reserve.
+      const error = thrownBy(() => {
+        for (let from = 0; from < 1000; from += added - 1)
+          log.commit([{ kind: 'replaceSuffix', from, entries: empty(added) }])
+      })
+      if (error !== undefined) expect(error).toMatchObject({ reason: 'no_space', inDoubt: false })
+      expect(log.nextIndex).toBeLessThan(3000)
+      for (let round = 0; round < 200; round++) log.commit([setMeta('vote', 300)])
+    },
+  )
+  fc.assert(property, propertyParameters(10))
 })
 
 test('a full disk never blocks votes, trims, close or reopen', async () => {

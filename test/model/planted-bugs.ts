@@ -16,6 +16,8 @@ const retention = ['retention', 'removal spares'] as const
 const replica = ['replica', 'a replica recovers'] as const
 const reads = ['journal', 'a read returns'] as const
 const replaced = ['journal', 'corruption in an old segment'] as const
+const wholeCommits = ['journal', 'salvage applies exactly'] as const
+const manyRanges = ['journal', 'replacements that split'] as const
 const fullDisk = ['journal', 'a full disk'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
@@ -27,24 +29,37 @@ const repair = ['tools', 'salvage accounts'] as const
 
 export const plantedBugs: Readonly<Record<string, Bug>> = {
   // Each of these reverts the fix of a real bug.
-  'stale read cursor': [
-    reads,
-    'log/journal/entry-reader.ts',
-    'if (from !== sparseIndex.next) this.resetReadCursor()',
-    '',
-  ],
+  'stale read cursor': [reads, 'log/journal/entry-reader.ts', ' || cursor.region.range !== range', ''],
   'binary search among replaced entries': [
     reads,
-    'log/journal/entry-reader.ts',
-    "replacements !== 'none' ||",
-    '',
+    'log/journal/bisect-segment.ts',
+    '[range.startOffset, range.endOffset, range.startOffset]',
+    '[128, range.endOffset, 128]',
   ],
-  'salvage forgets replaced entries': [reads, 'log/journal/corrupt-log.ts', "'salvaged' as", "'none' as"],
-  'append after a truncation not verified': [
+  'a corrupt length hides later records': [
     replaced,
     'log/journal/entry-reader.ts',
-    'sparseIndex.interrupt()',
+    ' ?? searchPastCorruption(region, from, index)',
+    '',
+  ],
+  'salvage applies the rest of a commit': [
+    wholeCommits,
+    'journal/salvage.ts',
+    'if (!startsCommit) continue',
+    'if (offset < end) continue',
+  ],
+  'salvage keeps a torn tail': [wholeCommits, 'journal/salvage.ts', 'if (offset > durableEnd) break', ''],
+  'salvage reads records of a damaged commit': [
+    wholeCommits,
+    'log/journal/corrupt-log.ts',
+    'content.entries.endRange()',
     '{}',
+  ],
+  'replacements outgrow the reserve': [
+    manyRanges,
+    'log/journal/checkpoint-budget.ts',
+    "priority === 'replacement'",
+    'false',
   ],
   'shared descriptor': [
     log,
@@ -254,12 +269,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'journal.whenDurable(() => values.remove(file))',
     'values.remove(file)',
   ],
-  'no sparse index entry after a truncation': [
-    log,
-    'log/journal/sparse-index.ts',
-    'from !== this.#next ||',
-    '',
-  ],
+  'a replacement extends the truncated range': [log, 'log/journal/entry-index.ts', 'this.endRange()', '{}'],
   'backup ignores a concurrent checkpoint': [
     backup,
     'snapshots/recovery.ts',

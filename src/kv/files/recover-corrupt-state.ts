@@ -19,15 +19,16 @@ export async function recoverCorruptState({
   const identity = { log, kind: 'state machine' } as const
   let recoveryPoint: RecoveryPoint | undefined
   for (const segment of salvageJournal(directory, identity)) {
-    for (const body of [segment.segmentCheckpoint?.body, ...segment.records.map((record) => record.body)])
+    const bodies = segment.commits.flatMap(({ records }) => records.map(({ body }) => body))
+    for (const body of [segment.segmentCheckpoint?.body, ...bodies])
       recoveryPoint = (body && decodeRecoveryPoint(log, body)) ?? recoveryPoint
   }
   if (recoveryPoint === undefined)
     throw new CorruptionError({ log }, 'the journal has no readable recovery point')
   const { checkpoint, from } = recoveryPoint
   const state = checkpoint === undefined ? new MemoryState() : await checkpoints.read(checkpoint, true)
-  for (const { sequence, records } of salvageJournal(directory, identity)) {
-    for (const { offset, body } of records) {
+  for (const { sequence, commits } of salvageJournal(directory, identity)) {
+    for (const { offset, body } of commits.flatMap(({ records }) => records)) {
       const isNeeded = sequence > from.sequence || (sequence === from.sequence && offset >= from.offset)
       if (isNeeded && decodeRecoveryPoint(log, body) === undefined && !replayBatch(state, body))
         return { recoveryPoint, state }

@@ -1,13 +1,9 @@
 /**
- * Finds one record in a segment that has no sparse index yet. A header is valid only at its own offset, so a
+ * Finds one record in a range that has no sparse index yet. A header is valid only at its own offset, so a
  * search can start anywhere in the file.
  */
-import {
-  findRecordHeader,
-  recordHeaderBytes,
-  type SegmentBytes,
-  segmentHeaderBytes,
-} from '../../journal/index.ts'
+import { findRecordHeader, recordHeaderBytes, type SegmentBytes } from '../../journal/index.ts'
+import type { EntryRange } from './entry-index.ts'
 import { uncheckedPart } from './entry-records.ts'
 
 type ReadRange = (from: number, to: number) => SegmentBytes
@@ -23,11 +19,15 @@ interface LocatedRecord {
 const windowBytes = 8 * 1024
 
 /**
- * Returns the record that claims entry `index`, in a segment that ends at `end` and has no replaced entries.
- * Corruption can mislead the search, so the caller verifies the record and otherwise scans the segment.
+ * Returns the record of `range` that claims entry `index`. Corruption can mislead the search, so the caller
+ * verifies the record and otherwise scans the range.
  */
-export function bisectSegment(read: ReadRange, end: number, index: number): LocatedRecord | undefined {
-  let [low, high, probe] = [segmentHeaderBytes, end, segmentHeaderBytes]
+export function bisectSegment(
+  read: ReadRange,
+  range: Readonly<EntryRange>,
+  index: number,
+): LocatedRecord | undefined {
+  let [low, high, probe] = [range.startOffset, range.endOffset, range.startOffset]
   while (low < high) {
     const record = firstRecordIn(read, probe, high)
     if (record === undefined || record.from > index) high = probe
@@ -51,8 +51,6 @@ function firstRecordIn(read: ReadRange, from: number, to: number): LocatedRecord
     for (; header !== undefined && header.offset < to; header = findRecordHeader(window, header.end)) {
       const { offset, end } = header
       start = Math.max(start, end)
-      // The first record is the segment checkpoint, which has no entries.
-      if (offset === segmentHeaderBytes) continue
       const part = partIn(window, offset, end) ?? partIn(read(offset, end), offset, end)
       if (part !== undefined && part.count > 0)
         return { offset, end, from: part.from, to: part.from + part.count }

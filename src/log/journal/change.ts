@@ -93,11 +93,6 @@ export function decodeChange(bytes: Buffer): LogChange & { readonly end: number 
   return { cursor: { first, denseFrom, end, floor }, truncateFrom, meta, end: at }
 }
 
-/** Returns the truncation index of an encoded change, without decoding its metadata. */
-export function readTruncateFrom(bytes: Buffer): number {
-  return readIndex(bytes, 32)
-}
-
 export function isFile(value: MetaValue | undefined): value is ValueFile {
   return value !== undefined && 'checksum' in value
 }

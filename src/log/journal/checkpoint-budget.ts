@@ -1,8 +1,10 @@
 /**
  * Keeps the segment checkpoint small enough for the journal's reserve files, so that votes still succeed on a
  * full disk. A commit that adds entries or large metadata may grow the checkpoint to half the size of a
- * reserve file. A commit that adds only small keys may grow it to three quarters.
+ * reserve file. One that replaces entries may grow it to five eighths, and one that adds only small keys to
+ * three quarters.
  */
+import type { WritePriority } from '../../journal/index.ts'
 import { isFile, type MetaValue } from './change.ts'
 
 /**
@@ -10,6 +12,9 @@ import { isFile, type MetaValue } from './change.ts'
  * growth.
  */
 const smallValueBytes = 320
+
+/** The bytes that an entry range occupies in the checkpoint, with its segment's row in the journal's table. */
+export const rangeBudget = 64
 
 interface Budgeted {
   readonly checkpointBudget: number
@@ -23,11 +28,15 @@ export function budgetOf(key: string, value: MetaValue | undefined): number {
   return value === undefined ? 0 : 8 + 3 * key.length + Math.max(smallValueBytes, inlineBytes(value))
 }
 
-/** Returns the size of reserve file that must exist before a commit is accepted. */
+/**
+ * Returns the size of reserve file that must exist before a commit is accepted.
+ * @param runs The number of runs of entries in the commit. Each may start a new range.
+ */
 export function requiredReserveBytes(
   content: Budgeted,
   changes: MetaChanges | undefined,
-  addsEntries: boolean,
+  runs: number,
+  priority: WritePriority,
 ): number {
   let growth = 0
   let bulkGrowth = 0
@@ -36,12 +45,12 @@ export function requiredReserveBytes(
     growth += added
     if (value !== undefined && inlineBytes(value) > smallValueBytes) bulkGrowth += added
   }
-  const { checkpointBudget } = content
-  if (addsEntries) return 2 * (checkpointBudget + growth)
-  if (growth <= 0) return 0
+  const checkpointBudget = content.checkpointBudget + runs * rangeBudget
+  if (priority === 'normal') return 2 * (checkpointBudget + growth)
   return Math.max(
-    (4 / 3) * (checkpointBudget + growth),
-    bulkGrowth > 0 ? 2 * (checkpointBudget + bulkGrowth) : 0,
+    priority === 'replacement' ? (8 / 5) * (checkpointBudget + growth) : 0,
+    growth > 0 ? (4 / 3) * (checkpointBudget + growth) : 0,
+    growth > 0 && bulkGrowth > 0 ? 2 * (checkpointBudget + bulkGrowth) : 0,
   )
 }
 

@@ -1,7 +1,8 @@
 /** Reads a log that recovery rejects. */
 import { CorruptionError } from '../../base/index.ts'
-import { type Path, readLockFile } from '../../files/index.ts'
+import type { Path } from '../../files/index.ts'
 import {
+  type Commit,
   type JournalRecord,
   readSegmentRange,
   type SealedSegment,
@@ -13,6 +14,7 @@ import { StoredLog } from '../stored-log.ts'
 import { decodeChange, isFile, type MetaValue } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
 import { type EntryRange, lostSequence } from './entry-index.ts'
+import type { ReadSegment } from './entry-reader.ts'
 import { readPart } from './entry-records.ts'
 import { emptyLogCheckpoint, encodeLogCheckpoint, LogContent } from './log-content.ts'
 import type { LogView } from './log-view.ts'
@@ -45,7 +47,10 @@ export interface LogCut {
 }
 
 /**
- * Opens a view of every intact record, including those after corrupt ones. Changes nothing.
+ * Opens a view of every whole, intact commit, including those after corrupt ones. Changes nothing.
+ *
+ * An intact segment checkpoint stands for all commits before it, so it also vouches for the intact records of
+ * one that was damaged later.
  * @throws {CorruptionError} If the journal cannot be identified.
  */
 export function openCorruptLog(directory: Path): CorruptLog {
@@ -64,13 +69,10 @@ export function openCorruptLog(directory: Path): CorruptLog {
 function replaySalvaged(directory: Path) {
   const segments = new Map<number, SealedSegment>()
   let journalId: Buffer = Buffer.alloc(0)
-  const source = {
-    endOf: (sequence: number) => segments.get(sequence)?.end ?? 0,
-    read: (sequence: number, from: number, to: number) =>
-      readSegmentRange(directory, { journalId, sequence, from, to }),
-  }
-  let content = new LogContent(log, source, emptyLogCheckpoint)
-  let checkpointSequence = 0
+  const readSegment: ReadSegment = (sequence, from, to) =>
+    readSegmentRange(directory, { journalId, sequence, from, to })
+  let content = new LogContent(log, readSegment, emptyLogCheckpoint)
+  let isEndLost = true
   let lostCommits: CorruptionError[] = []
   let lastCertain: LastCertainState | undefined
   const currentState = (): LastCertainState => ({
@@ -78,14 +80,12 @@ function replaySalvaged(directory: Path) {
     meta: inlineValues(content.meta),
   })
   for (const found of salvageJournal(directory, { log, kind: 'log' })) {
-    const { sequence, end, fileBytes, segmentCheckpoint, records, gaps } = found
+    const { sequence, end, fileBytes, segmentCheckpoint, commits, gaps } = found
     journalId = found.journalId
+    isEndLost = found.isContinued
     segments.set(sequence, { end, fileBytes })
     if (segmentCheckpoint !== undefined) {
-      content = new LogContent(log, source, segmentCheckpoint.body)
-      for (const [number, sealed] of segmentCheckpoint.sealed)
-        if (segments.has(number)) segments.set(number, sealed)
-      checkpointSequence = sequence
+      content = new LogContent(log, readSegment, segmentCheckpoint.body)
       lostCommits = []
       lastCertain = undefined
     }
@@ -93,14 +93,14 @@ function replaySalvaged(directory: Path) {
       const problem = `has lost the commits in bytes ${from} to ${to - 1}, with any votes, metadata and truncations in them`
       lostCommits.push(segmentCorruption(log, sequence, problem, from))
     }
-    for (const record of records) {
-      if (record.offset > (gaps[0]?.from ?? end)) lastCertain ??= currentState()
-      const truncatedFrom = replay(
-        content,
-        sequence,
-        record,
-        gaps.some(({ to }) => to === record.offset),
-      )
+    let previousEnd = 0
+    for (const commit of commits) {
+      const { offset } = commit.records[0] as JournalRecord
+      if (offset > (gaps[0]?.from ?? end)) lastCertain ??= currentState()
+      // A gap may hold intact records of a damaged commit, which no range may include.
+      if (offset > previousEnd) content.entries.endRange()
+      previousEnd = commit.last.end
+      const truncatedFrom = replay(content, sequence, commit)
       if (lastCertain && truncatedFrom < lastCertain.nextIndex)
         lastCertain = { ...lastCertain, nextIndex: truncatedFrom }
     }
@@ -113,8 +113,7 @@ function replaySalvaged(directory: Path) {
         `from entry ${lastCertain.nextIndex} on the log may be discontinuous, and earlier uncommitted entries may be stale`,
       ),
     )
-  const [durableSequence = 0, durableOffset = 0] = readLockFile(directory).durableEnd ?? []
-  if (durableSequence >= checkpointSequence && source.endOf(durableSequence) < durableOffset)
+  if (isEndLost)
     lostCommits.push(
       new CorruptionError(
         { log },
@@ -124,41 +123,38 @@ function replaySalvaged(directory: Path) {
   const ranges = content.entries.ranges.map((range) => ({
     ...range,
     sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
-    // After the last checkpoint, `lastCertain` accounts for lost replacements.
-    replacements:
-      range.sequence >= checkpointSequence && range.replacements === 'some'
-        ? ('salvaged' as const)
-        : range.replacements,
   }))
   const body = encodeLogCheckpoint(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
-  return { content: new LogContent(log, source, body), segments, lostCommits, lastCertain }
+  return { content: new LogContent(log, readSegment, body), segments, lostCommits, lastCertain }
 }
 
 /**
- * Applies a record whose predecessors may be lost. Returns the index from which it supersedes earlier
+ * Applies a commit whose predecessors may be lost. Returns the index from which it supersedes earlier
  * entries.
  */
-function replay(
-  content: LogContent,
-  sequence: number,
-  { offset, body }: JournalRecord,
-  followsGap: boolean,
-): number {
-  const { change: encoded, from, count } = readPart(body)
+function replay(content: LogContent, sequence: number, { records }: Commit): number {
+  const { change: encoded, from } = readPart((records[0] as JournalRecord).body)
+  const count = records.reduce((sum, { body }) => sum + readPart(body).count, 0)
   const change = encoded && decodeChange(encoded)
-  let cursor = change?.cursor ?? content.cursor
-  if (change === undefined && from === nextIndex(cursor)) cursor = afterAppend(cursor, count)
-  else if (change === undefined && (followsGap || from + count > cursor.end))
-    cursor = {
-      ...cursor,
-      first: Math.min(cursor.first, from),
-      denseFrom: Math.min(cursor.denseFrom, from),
-      end: from + count,
-    }
+  const cursor = change?.cursor ?? afterAppendAt(content.cursor, from, count)
   const truncateFrom = Math.min(change?.truncateFrom ?? cursor.end, count > 0 ? from : cursor.end)
   content.change({ cursor, truncateFrom, meta: change?.meta ?? new Map() })
-  content.addEntries(sequence, offset, from, count)
+  for (const { offset, body } of records) {
+    const part = readPart(body)
+    content.addEntries(sequence, offset, body.length, part.from, part.count)
+  }
   return truncateFrom
+}
+
+/** Like `afterAppend`, but lost commits may have moved the end of the log to `from`. */
+function afterAppendAt(cursor: Cursor, from: number, count: number): Cursor {
+  if (from === nextIndex(cursor)) return afterAppend(cursor, count)
+  return {
+    ...cursor,
+    first: Math.min(cursor.first, from),
+    denseFrom: Math.min(cursor.denseFrom, from),
+    end: from + count,
+  }
 }
 
 /** Adds a placeholder for each run of entries that is within the log's bounds but has no record. */
@@ -166,7 +162,7 @@ function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Curso
   const all: EntryRange[] = []
   const fillUpTo = (to: number): void => {
     const from = Math.max(denseFrom, all.at(-1)?.to ?? 0)
-    if (from < to) all.push({ sequence: lostSequence, from, to, replacements: 'none' })
+    if (from < to) all.push({ sequence: lostSequence, from, to, startOffset: 0, endOffset: 0 })
   }
   for (const range of ranges) {
     fillUpTo(range.from)

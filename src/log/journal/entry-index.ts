@@ -1,21 +1,23 @@
-/** Maps entry indexes to segments, as a sorted list of ranges. There is typically one range per segment. */
+/**
+ * Maps entry indexes to parts of segments, as a sorted list of ranges. There is one range per segment, and
+ * one more for each hole or replaced suffix.
+ */
 
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 
 /**
- * Whether a segment also holds superseded entries. If it does, the last record written for an index wins.
- * `salvaged` is like `some`, except that a repair has already accounted for the unreadable records. The array
- * index is stored on disk, so the order must not change.
+ * Consecutive entries `[from, to)`, whose records lie at offsets `[startOffset, endOffset)` of one segment.
+ *
+ * No index occurs twice between those offsets, because a replacement starts a new range. A reader can
+ * therefore trust any intact record there, whatever has happened to the others.
  */
-export const replacementStates = ['none', 'some', 'salvaged'] as const
-
-/** Consecutive entries `[from, to)` in one segment. */
 export interface EntryRange {
   readonly sequence: number
-  readonly from: number
+  from: number
   to: number
-  replacements: (typeof replacementStates)[number]
+  readonly startOffset: number
+  endOffset: number
 }
 
 /** In a view of a corrupt log, the segment number of entries whose records are lost. */
@@ -37,10 +39,11 @@ export class LostEntriesError extends CorruptionError {
   }
 }
 
+/** Ranges are updated in place, so that the reader can use their identity to cache positions. */
 export class EntryIndex {
-  #ranges: EntryRange[]
-  /** The newest segment whose entries were truncated. */
-  #truncatedSequence = 0
+  readonly #ranges: EntryRange[]
+  /** The last range, while the next record may extend it. */
+  #growing: EntryRange | undefined
 
   constructor(ranges: readonly EntryRange[] = []) {
     this.#ranges = ranges.map((range) => ({ ...range }))
@@ -55,28 +58,39 @@ export class EntryIndex {
     return new Set(this.#ranges.map(({ sequence }) => sequence))
   }
 
-  /** Adds `count` entries starting at `from`, which must be above all existing indexes. */
-  add(sequence: number, from: number, count: number): void {
+  /** Adds the entries of one record, which must be above all existing indexes. Returns their range. */
+  add(record: EntryRange): Readonly<EntryRange> {
+    const { sequence, from } = record
     const last = this.#ranges.at(-1)
     assert(last === undefined || (last.to <= from && last.sequence <= sequence), 'entries are added in order')
-    if (last?.sequence === sequence && last.to === from) last.to += count
-    else if (count > 0) this.#ranges.push({ sequence, from, to: from + count, replacements: 'none' })
-    if (sequence !== this.#truncatedSequence || this.#ranges.at(-1)?.replacements === 'some') return
-    for (const range of this.#ranges) if (range.sequence === sequence) range.replacements = 'some'
+    if (last !== undefined && last === this.#growing && last.sequence === sequence && last.to === from) {
+      last.to = record.to
+      last.endOffset = record.endOffset
+      return last
+    }
+    this.#growing = record
+    this.#ranges.push(record)
+    return record
+  }
+
+  /** Makes the next record start a new range, because the records before it may repeat an index. */
+  endRange(): void {
+    this.#growing = undefined
   }
 
   /** Removes the entries outside of `[from, to)`. Returns the segments that have none left. */
   cut(from: number, to: number): number[] {
-    const before = this.#ranges
-    const first = before[0]
-    const last = before.at(-1)
-    if (first === undefined || last === undefined || (from <= first.from && to >= last.to)) return []
-    if (to < last.to) this.#truncatedSequence = Math.max(this.#truncatedSequence, last.sequence)
-    this.#ranges = before
-      .map((range) => ({ ...range, from: Math.max(range.from, from), to: Math.min(range.to, to) }))
-      .filter((range) => range.from < range.to)
-    const left = this.sequences
-    return [...new Set(before.map(({ sequence }) => sequence))].filter((sequence) => !left.has(sequence))
+    const ranges = this.#ranges
+    if (from <= (ranges[0]?.from ?? from) && to >= (ranges.at(-1)?.to ?? to)) return []
+    if (to < (ranges.at(-1) as EntryRange).to) this.endRange()
+    const removed = ranges.splice(0, from < to ? this.#positionOf(from) : ranges.length)
+    while ((ranges.at(-1)?.from ?? -1) >= to) removed.push(ranges.pop() as EntryRange)
+    const [first, last] = [ranges[0], ranges.at(-1)]
+    if (first !== undefined) first.from = Math.max(first.from, from)
+    if (last !== undefined) last.to = Math.min(last.to, to)
+    return [...new Set(removed.map(({ sequence }) => sequence))]
+      .filter((sequence) => sequence !== first?.sequence && sequence !== last?.sequence)
+      .sort((a, b) => a - b)
   }
 
   /** Returns the range that contains `index`, if any. */

@@ -1,87 +1,72 @@
-/** Reads entries from segments, using a sparse index per segment and a read cursor for sequential access. */
+/** Reads entries from segments, using a sparse index per range and a read cursor for sequential access. */
 import assert from 'node:assert/strict'
 import {
-  findRecordHeader,
   readRecordBody,
   readRecordHeader,
   recordBytes,
   recordHeaderBytes,
+  recordHeadersIn,
   type SegmentBytes,
   segmentCorruption,
-  segmentHeaderBytes,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
 import { bisectSegment } from './bisect-segment.ts'
-import { readTruncateFrom } from './change.ts'
 import { type EntryRange, LostEntriesError, lostSequence } from './entry-index.ts'
 import { uncheckedPart } from './entry-records.ts'
 import { SparseIndex } from './sparse-index.ts'
 
-export interface SegmentSource {
-  /** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. */
-  read(sequence: number, from: number, to: number): SegmentBytes
-  /** Returns the end offset of a segment's last commit. */
-  endOf(sequence: number): number
-}
+/** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. */
+export type ReadSegment = (sequence: number, from: number, to: number) => SegmentBytes
 
-/** Consecutive records in which no entry below `toIndex` has been replaced. */
+/** Consecutive records of one range. */
 interface Region {
-  readonly sequence: number
+  readonly range: Readonly<EntryRange>
   readonly segment: SegmentBytes
-  /** The end offset, or `undefined` if the region extends to the end of the segment as that grows. */
+  /** The end offset, or `undefined` if the region extends to the end of the range as that grows. */
   readonly toOffset: number | undefined
-  readonly toIndex: number
 }
 
 /** The position of entry `index` in a verified record. */
 interface ReadCursor {
   readonly region: Region
   readonly recordEnd: number
-  /** The index after the record's last live entry. */
+  /** The index after the record's last entry. */
   readonly to: number
   index: number
   /** The offset of the entry's length prefix in the region's buffer. */
   at: number
 }
 
-/** After this many lookups in a segment, one scan that builds its index is cheaper than further searches. */
+/** After this many lookups in a range, one scan that builds its index is cheaper than further searches. */
 const maxBisections = 4
 
 export class EntryReader {
   readonly #log: string
-  readonly #source: SegmentSource
-  readonly #sparseIndexes = new Map<number, SparseIndex>()
-  /** The number of lookups in each segment before it was indexed. */
-  readonly #bisections = new Map<number, number>()
+  readonly #readSegment: ReadSegment
+  readonly #sparseIndexes = new WeakMap<Readonly<EntryRange>, SparseIndex>()
+  /** The number of lookups in each range before it was indexed. */
+  readonly #bisections = new WeakMap<Readonly<EntryRange>, number>()
   /** The position after the last entry read, so that sequential reads need no search. */
   #cursor: ReadCursor | undefined
 
-  constructor(log: string, source: SegmentSource) {
+  constructor(log: string, readSegment: ReadSegment) {
     this.#log = log
-    this.#source = source
+    this.#readSegment = readSegment
   }
 
   /**
-   * Indexes a record with `count` entries starting at `from`. A segment's records must be added in order,
+   * Indexes the record at `offset`, whose first entry is `from`. A range's records must be added in order,
    * beginning with the first.
    */
-  addRecord(sequence: number, offset: number, from: number, count: number): void {
-    const cached = this.#sparseIndexes.get(sequence)
+  addRecord(range: Readonly<EntryRange>, offset: number, from: number): void {
+    const cached = this.#sparseIndexes.get(range)
     const sparseIndex = cached ?? new SparseIndex()
-    if (cached === undefined) this.#sparseIndexes.set(sequence, sparseIndex)
-    // After a truncation, the read cursor's region still covers the records that this one supersedes.
-    if (from !== sparseIndex.next) this.resetReadCursor()
-    sparseIndex.add(from, count, offset)
+    if (cached === undefined) this.#sparseIndexes.set(range, sparseIndex)
+    sparseIndex.add(from, offset)
   }
 
-  /** Invalidates the read cursor. Required after a truncation, and before a segment's buffer is reused. */
+  /** Invalidates the read cursor. Required before a segment's buffer is reused. */
   resetReadCursor(): void {
-    this.#cursor = undefined
-  }
-
-  evictSegment(sequence: number): void {
-    this.#sparseIndexes.delete(sequence)
-    this.#bisections.delete(sequence)
     this.#cursor = undefined
   }
 
@@ -90,7 +75,7 @@ export class EntryReader {
    * @throws {CorruptionError} If its record is corrupt or missing.
    */
   read(range: Readonly<EntryRange>, index: number): Uint8Array {
-    const cursor = this.#next(range.sequence, index) ?? this.#find(range, index)
+    const cursor = this.#next(range, index) ?? this.#find(range, index)
     this.#cursor = cursor
     const { bytes, view, base } = cursor.region.segment
     const start = cursor.at + 4
@@ -102,11 +87,10 @@ export class EntryReader {
   }
 
   /** Locates entry `index` from the read cursor, if it directly follows the last entry read. */
-  #next(sequence: number, index: number): ReadCursor | undefined {
+  #next(range: Readonly<EntryRange>, index: number): ReadCursor | undefined {
     const cursor = this.#cursor
-    if (cursor?.index !== index || cursor.region.sequence !== sequence || index === cursor.region.toIndex)
-      return undefined
-    return index < cursor.to ? cursor : this.#search(cursor.region, cursor.recordEnd, index)
+    if (cursor?.index !== index || cursor.region.range !== range) return undefined
+    return index < cursor.to ? cursor : search(cursor.region, cursor.recordEnd, index)
   }
 
   #find(range: Readonly<EntryRange>, index: number): ReadCursor {
@@ -115,98 +99,93 @@ export class EntryReader {
     return this.#bisect(range, index) ?? this.#lookUp(range, index)
   }
 
-  /** Locates an entry in a segment without an index, so that an isolated read does not load all of it. */
-  #bisect({ sequence, replacements }: Readonly<EntryRange>, index: number): ReadCursor | undefined {
-    const count = this.#bisections.get(sequence) ?? 0
-    if (replacements !== 'none' || count === maxBisections || this.#sparseIndexes.has(sequence))
-      return undefined
-    this.#bisections.set(sequence, count + 1)
-    const read = (from: number, to: number): SegmentBytes => this.#source.read(sequence, from, to)
-    const record = bisectSegment(read, this.#source.endOf(sequence), index)
+  /** Locates an entry in a range without an index, so that an isolated read does not load all of it. */
+  #bisect(range: Readonly<EntryRange>, index: number): ReadCursor | undefined {
+    const count = this.#bisections.get(range) ?? 0
+    if (count === maxBisections || this.#sparseIndexes.has(range)) return undefined
+    this.#bisections.set(range, count + 1)
+    const read = (from: number, to: number): SegmentBytes => this.#readSegment(range.sequence, from, to)
+    const record = bisectSegment(read, range, index)
     if (record === undefined) return undefined
-    const { offset, end, to } = record
-    return this.#search({ sequence, segment: read(offset, end), toOffset: end, toIndex: to }, offset, index)
+    const { offset, end } = record
+    return search({ range, segment: read(offset, end), toOffset: end }, offset, index)
   }
 
   #lookUp(range: Readonly<EntryRange>, index: number): ReadCursor {
-    const { sequence } = range
+    const { sequence, startOffset, endOffset } = range
     const [before, after] = this.#loadSparseIndex(range).around(index)
-    const from = before?.offset
-    const cursor =
-      from &&
-      this.#search(
-        {
-          sequence,
-          segment: this.#source.read(sequence, from, after?.offset ?? this.#source.endOf(sequence)),
-          toOffset: after?.offset,
-          toIndex: after?.index ?? Number.POSITIVE_INFINITY,
-        },
-        from,
-        index,
-      )
-    if (cursor) return cursor
-    const location = from === undefined ? '' : ` at or after offset ${from}`
-    throw segmentCorruption(
-      this.#log,
-      sequence,
-      `is corrupt${location}: entry ${index} cannot be read`,
-      from,
-      index,
-    )
+    const from = before?.offset ?? startOffset
+    const segment = this.#readSegment(sequence, from, after?.offset ?? endOffset)
+    const region = { range, segment, toOffset: after?.offset }
+    const cursor = search(region, from, index) ?? searchPastCorruption(region, from, index)
+    if (cursor !== undefined) return cursor
+    const problem = `is corrupt at or after offset ${from}: entry ${index} cannot be read`
+    throw segmentCorruption(this.#log, sequence, problem, from, index)
   }
 
-  /** Scans from offset `from` for the record that holds entry `index`. Only that record is verified. */
-  #search(region: Region, from: number, index: number): ReadCursor | undefined {
-    const { sequence, segment, toOffset = this.#source.endOf(sequence), toIndex } = region
-    for (let offset = from; offset < toOffset; ) {
-      const bodyBytes = uncheckedBodyBytes(segment, offset)
-      const start = offset - segment.base + recordHeaderBytes
-      if (bodyBytes === undefined || start + bodyBytes > segment.bytes.length) return undefined
-      const recordEnd = offset + recordBytes(bodyBytes)
-      const part = uncheckedPart(segment.bytes.subarray(start, start + bodyBytes))
-      if (part !== undefined && part.from <= index && index < part.from + part.count) {
-        const header = readRecordHeader(segment, offset)
-        if (header === undefined || readRecordBody(segment, header) === undefined) return undefined
-        let at = start + part.entriesAt
-        for (let before = part.from; before < index; before++) at += 4 + segment.view.getUint32(at, true)
-        return { region, recordEnd, to: Math.min(part.from + part.count, toIndex), index, at }
-      }
-      offset = recordEnd
-    }
-    return undefined
-  }
-
-  /** Returns a segment's sparse index. For a sealed segment, the first call builds it with a full scan. */
-  #loadSparseIndex({ sequence, replacements }: Readonly<EntryRange>): SparseIndex {
-    const cached = this.#sparseIndexes.get(sequence)
+  /** Returns a range's sparse index. In a sealed segment, the first call builds it with a full scan. */
+  #loadSparseIndex(range: Readonly<EntryRange>): SparseIndex {
+    const cached = this.#sparseIndexes.get(range)
     if (cached !== undefined) return cached
-    const end = this.#source.endOf(sequence)
-    const segment = this.#source.read(sequence, segmentHeaderBytes, end)
+    const { sequence, startOffset, endOffset } = range
+    const segment = this.#readSegment(sequence, startOffset, endOffset)
     const sparseIndex = new SparseIndex()
-    const hasReplaced = replacements === 'some'
-    let at = segmentHeaderBytes
-    for (
-      let header = findRecordHeader(segment, at);
-      header !== undefined;
-      header = findRecordHeader(segment, at)
-    ) {
-      if (header.offset !== at) sparseIndex.skip(hasReplaced)
-      const start = header.offset - segment.base + recordHeaderBytes
-      const part = uncheckedPart(segment.bytes.subarray(start, start + header.bodyBytes))
-      const isAppend = part?.change === undefined && part?.from === sparseIndex.next
-      if (!isAppend && readRecordBody(segment, header) === undefined) sparseIndex.skip(hasReplaced)
-      // The first record is the segment checkpoint, which has no entries.
-      else if (part !== undefined && header.offset !== segmentHeaderBytes) {
-        // Verify the append that follows a truncation, because a corrupt index could hide what it replaces.
-        if (part.change && readTruncateFrom(part.change) < sparseIndex.next) sparseIndex.interrupt()
-        sparseIndex.add(part.from, part.count, header.offset)
-      }
-      at = header.end
+    let next: number | undefined
+    for (const header of recordHeadersIn(segment, startOffset, endOffset)) {
+      const part = partAt(segment, header.offset, header.bodyBytes)
+      if (part === undefined || part.count === 0) continue
+      // An index that follows from the previous record needs no checksum to confirm it.
+      if (part.from !== next && readRecordBody(segment, header) === undefined) continue
+      sparseIndex.add(part.from, header.offset)
+      next = part.from + part.count
     }
-    if (at < end) sparseIndex.skip(hasReplaced)
-    this.#sparseIndexes.set(sequence, sparseIndex)
+    this.#sparseIndexes.set(range, sparseIndex)
     return sparseIndex
   }
+}
+
+/** Scans from offset `from` for the record that holds entry `index`. Only that record is verified. */
+function search(region: Region, from: number, index: number): ReadCursor | undefined {
+  const { segment, toOffset = region.range.endOffset } = region
+  for (let offset = from; offset < toOffset; ) {
+    const bodyBytes = uncheckedBodyBytes(segment, offset)
+    if (bodyBytes === undefined) return undefined
+    const cursor = locate(region, offset, bodyBytes, index)
+    if (cursor !== undefined) return cursor
+    offset += recordBytes(bodyBytes)
+  }
+  return undefined
+}
+
+/** Like {@link search}, but verifies each header, so that a corrupt length cannot hide later records. */
+function searchPastCorruption(region: Region, from: number, index: number): ReadCursor | undefined {
+  const { segment, toOffset = region.range.endOffset } = region
+  for (const { offset, bodyBytes } of recordHeadersIn(segment, from, toOffset)) {
+    const cursor = locate(region, offset, bodyBytes, index)
+    if (cursor !== undefined) return cursor
+  }
+  return undefined
+}
+
+/** Returns the position of entry `index`, if the record at `offset` holds it and is intact. */
+function locate(region: Region, offset: number, bodyBytes: number, index: number): ReadCursor | undefined {
+  const { segment } = region
+  const part = partAt(segment, offset, bodyBytes)
+  if (part === undefined || index < part.from || index >= part.from + part.count) return undefined
+  const header = readRecordHeader(segment, offset)
+  if (header === undefined || readRecordBody(segment, header) === undefined) return undefined
+  let at = offset - segment.base + recordHeaderBytes + part.entriesAt
+  for (let before = part.from; before < index; before++) at += 4 + segment.view.getUint32(at, true)
+  return { region, recordEnd: header.end, to: part.from + part.count, index, at }
+}
+
+function partAt(
+  { bytes, base }: SegmentBytes,
+  offset: number,
+  bodyBytes: number,
+): ReturnType<typeof uncheckedPart> {
+  const start = offset - base + recordHeaderBytes
+  return uncheckedPart(bytes.subarray(start, start + bodyBytes))
 }
 
 /**

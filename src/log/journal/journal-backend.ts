@@ -73,7 +73,7 @@ export class JournalBackend extends ContentBackend {
       const offset = journal.add(part.bodyBytes, role, (image, at) =>
         writePart(image, at, part, position === 0 ? encoded : undefined),
       )
-      content.addEntries(journal.sequence, offset, part.from, part.end - part.start)
+      content.addEntries(journal.sequence, offset, part.bodyBytes, part.from, part.end - part.start)
     }
     assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.cursor.end, 'no entry lies beyond the end')
     journal.trackIndex(Math.min(writes.truncateFrom, writes.runs[0]?.from ?? writes.truncateFrom))
@@ -164,7 +164,7 @@ export class JournalBackend extends ContentBackend {
       journal.reserveSpace(
         bytes,
         priority,
-        requiredReserveBytes(content, change?.meta, priority === 'normal'),
+        requiredReserveBytes(content, change?.meta, runs.length, priority),
       )
     } catch (cause) {
       throw this.isPoisoned

@@ -3,7 +3,7 @@
  * tail segment on open, and updated by each commit.
  */
 
-import { type Commit, commitsFrom, type FoundJournal } from '../../journal/index.ts'
+import { type Commit, commitsFrom, type FoundJournal, recordBytes } from '../../journal/index.ts'
 import type { LogWrites } from '../backend.ts'
 import { afterAppend, type Cursor, cursorsEqual, emptyCursor } from '../cursor.ts'
 import {
@@ -14,12 +14,12 @@ import {
   type MetaValue,
   type ValueFile,
 } from './change.ts'
-import { budgetOf } from './checkpoint-budget.ts'
-import { EntryIndex, type EntryRange, replacementStates } from './entry-index.ts'
-import { EntryReader, type SegmentSource } from './entry-reader.ts'
+import { budgetOf, rangeBudget } from './checkpoint-budget.ts'
+import { EntryIndex, type EntryRange } from './entry-index.ts'
+import { EntryReader, type ReadSegment } from './entry-reader.ts'
 import { readIndex, readPart, writeIndex } from './entry-records.ts'
 
-const rangeBytes = 32
+const rangeBytes = 40
 /** The `truncateFrom` of a commit without a truncation. It is above every entry index. */
 const nothingTruncated: number = Number.MAX_SAFE_INTEGER
 
@@ -40,7 +40,7 @@ export class LogContent {
   #cursor: Cursor
 
   /** @param body The body of the segment checkpoint to start from. */
-  constructor(log: string, source: SegmentSource, body: Uint8Array) {
+  constructor(log: string, readSegment: ReadSegment, body: Uint8Array) {
     const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
     const { cursor, meta, end } = decodeChange(bytes)
     const ranges: EntryRange[] = []
@@ -49,13 +49,14 @@ export class LogContent {
         sequence: readIndex(bytes, at),
         from: readIndex(bytes, at + 8),
         to: readIndex(bytes, at + 16),
-        replacements: replacementStates[readIndex(bytes, at + 24)] ?? 'some',
+        startOffset: readIndex(bytes, at + 24),
+        endOffset: readIndex(bytes, at + 32),
       })
     this.#cursor = cursor
     this.#meta = meta as Map<string, MetaValue>
     for (const [key, value] of meta) this.#metaBudget += budgetOf(key, value)
     this.#entries = new EntryIndex(ranges)
-    this.#reader = new EntryReader(log, source)
+    this.#reader = new EntryReader(log, readSegment)
   }
 
   get cursor(): Cursor {
@@ -72,7 +73,7 @@ export class LogContent {
 
   /** An upper bound on the size of the next checkpoint, including the journal's headers and segment table. */
   get checkpointBudget(): number {
-    return 512 + this.#metaBudget + 2 * rangeBytes * this.#entries.ranges.length
+    return 512 + this.#metaBudget + rangeBudget * this.#entries.ranges.length
   }
 
   /** Encodes the cursor, metadata and entry ranges for the next segment's checkpoint. */
@@ -91,7 +92,7 @@ export class LogContent {
         this.change(decodeChange(change))
       }
       if (onlyAppends) this.#cursor = afterAppend(this.#cursor, count)
-      this.addEntries(sequence, offset, from, count)
+      this.addEntries(sequence, offset, body.length, from, count)
     }
   }
 
@@ -122,10 +123,7 @@ export class LogContent {
       else this.#meta.set(key, value)
     }
     this.#cursor = cursor
-    const sequences = this.#entries.cut(cursor.first, truncateFrom)
-    for (const sequence of sequences) this.#reader.evictSegment(sequence)
-    if (truncateFrom < nothingTruncated) this.#reader.resetReadCursor()
-    return { sequences, files }
+    return { sequences: this.#entries.cut(cursor.first, truncateFrom), files }
   }
 
   /** Invalidates the read cursor, so that an older segment's buffer can be reused. */
@@ -134,12 +132,18 @@ export class LogContent {
   }
 
   /** Indexes the record at `offset` of segment `sequence`, which holds `count` entries starting at `from`. */
-  addEntries(sequence: number, offset: number, from: number, count: number): void {
+  addEntries(sequence: number, offset: number, bodyBytes: number, from: number, count: number): void {
     // The commit that appended these entries may also have trimmed some of them.
     const trimmed = Math.max(0, this.#cursor.first - from)
     if (count <= trimmed) return
-    this.#entries.add(sequence, from + trimmed, count - trimmed)
-    this.#reader.addRecord(sequence, offset, from, count)
+    const range = this.#entries.add({
+      sequence,
+      from: from + trimmed,
+      to: from + count,
+      startOffset: offset,
+      endOffset: offset + recordBytes(bodyBytes),
+    })
+    this.#reader.addRecord(range, offset, from)
   }
 
   /**
@@ -153,8 +157,8 @@ export class LogContent {
 }
 
 /** Rebuilds the content by replaying the tail segment's commits on top of its checkpoint. */
-export function recoverLogContent(log: string, source: SegmentSource, found: FoundJournal): LogContent {
-  const content = new LogContent(log, source, found.segmentCheckpoint.body)
+export function recoverLogContent(log: string, readSegment: ReadSegment, found: FoundJournal): LogContent {
+  const content = new LogContent(log, readSegment, found.segmentCheckpoint.body)
   for (const commit of commitsFrom(found.segment, found.segmentCheckpoint.end))
     content.replay(found.sequence, commit)
   return content
@@ -168,8 +172,7 @@ export function encodeLogCheckpoint(
   const change = encodeChange({ cursor, truncateFrom: nothingTruncated, meta })
   const bytes = Buffer.alloc(change.length + ranges.length * rangeBytes)
   let at = change.copy(bytes)
-  for (const { sequence, from, to, replacements } of ranges)
-    for (const number of [sequence, from, to, replacementStates.indexOf(replacements)])
-      at = writeIndex(bytes, number, at)
+  for (const { sequence, from, to, startOffset, endOffset } of ranges)
+    for (const number of [sequence, from, to, startOffset, endOffset]) at = writeIndex(bytes, number, at)
   return bytes
 }

@@ -12,7 +12,7 @@ import type { LogStore } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { isFile } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
-import type { SegmentSource } from './entry-reader.ts'
+import type { ReadSegment } from './entry-reader.ts'
 import { recoverLogContent } from './log-content.ts'
 import { ValueFiles, valueFileName } from './value-files.ts'
 
@@ -48,12 +48,9 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   assertJournalExists(directory, { log, kind: 'log' })
   const found = findJournal(directory, { log, kind: 'log' })
   const { journalId, sequence: tail, segment, end, segmentCheckpoint, discardedTail } = found
-  const source: SegmentSource = {
-    endOf: (sequence) => (sequence === tail ? end : (segmentCheckpoint.sealed.get(sequence)?.end ?? 0)),
-    read: (sequence, from, to) =>
-      sequence === tail ? segment : readSegmentRange(directory, { journalId, sequence, from, to }),
-  }
-  const content = recoverLogContent(log, source, found)
+  const readSegment: ReadSegment = (sequence, from, to) =>
+    sequence === tail ? segment : readSegmentRange(directory, { journalId, sequence, from, to })
+  const content = recoverLogContent(log, readSegment, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   for (const sequence of needed)
     if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')

@@ -77,11 +77,7 @@ function recover(path: Path, options: BackendOptions): JournalBackend {
   try {
     const values = new ValueFiles(path, name)
     const found = findJournal(path, { log: name, kind: 'log' })
-    const source = {
-      read: (...args: Parameters<Journal['read']>) => journal.read(...args),
-      endOf: (sequence: number) => journal.endOf(sequence),
-    }
-    const content = recoverLogContent(name, source, found)
+    const content = recoverLogContent(name, (...range) => journal.read(...range), found)
     const journal: Journal = new Journal(found, {
       directory: path,
       log: name,

@@ -206,7 +206,7 @@ export class Compactor {
         if (this.#isStopped) throw new ReplicaClosedError(name)
         if (!(chunk instanceof Uint8Array))
           throw new TypeError('snapshot data must consist of Uint8Array chunks')
-        await writeChunk(writer, Buffer.from(chunk))
+        await writeChunk(writer, chunk)
       }
       // A Paxos log recognizes the snapshot only if the decided index has reached it.
       await log.flush(index)

@@ -1,4 +1,5 @@
 /** File system operations on a snapshot store's directory. */
+import { toReadError } from '../base/index.ts'
 import {
   type FileStats,
   flushDirectory,
@@ -46,32 +47,28 @@ export class DirectoryBackend {
   }
 
   ids(): string[] {
-    return listSnapshotDirectories(this.#directory)
+    return this.#names()
       .filter((name) => stripStateSuffix(name) === name)
       .sort()
       .reverse()
   }
 
   lastTimestamp(): number {
-    const timestamps = listSnapshotDirectories(this.#directory).map(
-      (name) => parseSnapshotId(stripStateSuffix(name))?.timestamp ?? 0,
-    )
+    const timestamps = this.#names().map((name) => parseSnapshotId(stripStateSuffix(name))?.timestamp ?? 0)
     return timestamps.reduce((left, right) => Math.max(left, right), 0)
   }
 
   inspect(id: string, operation: string): SnapshotInfo {
     const path = this.#resolve(id, operation)
-    const info = decodeSnapshotMetadata(this.#name, id, readMetadata(path, id))
-    const { size } = statRegularFile(path, id, dataName)
-    if (size < info.bytes)
-      throw unusableSnapshotError(
-        id,
-        'incomplete',
-        `its data file has only ${size} bytes, expected ${info.bytes}`,
-      )
-    if (size > info.bytes)
-      throw unusableSnapshotError(id, 'corrupt', `its data file has ${size} bytes, expected ${info.bytes}`)
-    return info
+    try {
+      const info = decodeSnapshotMetadata(this.#name, id, readMetadata(path, id))
+      checkDataSize(path, info)
+      return info
+    } catch (error) {
+      // Another process removed it during the call.
+      if (isAbsent(error)) throw snapshotNotFound(id, operation)
+      throw toReadError(this.#name, error)
+    }
   }
 
   stage(metadata: StagedSnapshotInfo): StagedDirectory {
@@ -99,7 +96,17 @@ export class DirectoryBackend {
       return openPinned(this.#directory.join(id, dataName))
     } catch (error) {
       if (isAbsent(error)) throw snapshotNotFound(id, 'open')
-      throw isDataLoss(error) ? unusableSnapshotError(id, 'corrupt', 'its data cannot be read', error) : error
+      throw isDataLoss(error)
+        ? unusableSnapshotError(id, 'corrupt', 'its data cannot be read', error)
+        : toReadError(this.#name, error)
+    }
+  }
+
+  #names(): string[] {
+    try {
+      return listSnapshotDirectories(this.#directory)
+    } catch (error) {
+      throw toReadError(this.#name, error)
     }
   }
 
@@ -107,6 +114,14 @@ export class DirectoryBackend {
     if (this.ids().includes(id)) return this.#directory.join(id)
     throw snapshotNotFound(id, operation)
   }
+}
+
+function checkDataSize(path: Path, { id, bytes }: SnapshotInfo): void {
+  const { size } = statRegularFile(path, id, dataName)
+  if (size < bytes)
+    throw unusableSnapshotError(id, 'incomplete', `its data file has only ${size} bytes, expected ${bytes}`)
+  if (size > bytes)
+    throw unusableSnapshotError(id, 'corrupt', `its data file has ${size} bytes, expected ${bytes}`)
 }
 
 function readMetadata(path: Path, id: string): Uint8Array {

@@ -16,7 +16,7 @@ export function unusableSnapshotError(
 }
 
 export function snapshotNotFound(id: string, operation: string): SnapshotError {
-  const message = `Cannot ${operation} snapshot "${String(id)}": not found. Use an ID returned by list()`
+  const message = `Cannot ${operation} snapshot "${id}": not found. Use an ID returned by list()`
   return new SnapshotError({ snapshot: id, kind: 'notFound' }, message)
 }
 

@@ -1,6 +1,7 @@
 /** Snapshot metadata types and validation. */
 import {
   checkIndex,
+  checkOptions,
   type FormatVersionError,
   formatValue,
   InvalidArgumentError,
@@ -44,7 +45,10 @@ export interface UnusableSnapshot {
   readonly error: SnapshotError | FormatVersionError
 }
 
-/** @throws {InvalidArgumentError} If the index, term or membership is invalid. */
+const metaFields = ['index', 'term', 'membership', 'control']
+const computedFields = ['id', 'bytes', 'sha256', 'createdAt']
+
+/** @throws {InvalidArgumentError} If a field is invalid or unknown. A {@link SnapshotInfo} is valid. */
 export function checkMeta(meta: SnapshotMeta): void {
   const value: unknown = meta
   if (typeof value !== 'object' || value === null) {
@@ -53,6 +57,9 @@ export function checkMeta(meta: SnapshotMeta): void {
       `Invalid snapshot metadata ${formatValue(value)}: expected { index, term, membership? }`,
     )
   }
+  // The store computes these itself. Without the others, one of them is probably a misplaced option.
+  const isInfo = computedFields.every((name) => name in value)
+  checkOptions(meta, isInfo ? [...metaFields, ...computedFields] : metaFields)
   checkIndex('index', meta.index)
   checkIndex('term', meta.term)
   checkOptionalBytes('membership', meta.membership, maxMembershipBytes)

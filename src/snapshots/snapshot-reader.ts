@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
+import { toReadError } from '../base/index.ts'
 import { type OpenFile, readFully } from '../files/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import { isDataLoss, isUnusableSnapshotError, unusableSnapshotError } from './snapshot-errors.ts'
@@ -29,6 +30,7 @@ interface SnapshotReaderDeps {
  * The stream buffers only a few chunks, and stays readable if the snapshot is removed.
  */
 export interface SnapshotReader extends Readable {
+  /** A copy of the snapshot's metadata. */
   readonly info: SnapshotInfo
 }
 
@@ -45,7 +47,7 @@ export function createReader(deps: SnapshotReaderDeps): SnapshotReader {
   // A generator that never started does not run its `finally`. A failed close of an unread file loses
   // nothing.
   reader.once('close', () => hasStarted || deps.data.close().catch(() => undefined))
-  return Object.assign(reader, { info })
+  return Object.defineProperty(reader, 'info', { get: () => structuredClone(info) }) as SnapshotReader
 }
 
 /** Yields the data and verifies it. Errors after the stream is destroyed are not reported as corruption. */
@@ -75,7 +77,7 @@ async function* readVerified(
     if (isDestroyed()) throw error
     const failure = isDataLoss(error)
       ? unusableSnapshotError(info.id, 'corrupt', 'its data cannot be read', error)
-      : error
+      : toReadError(context.name, error)
     if (isUnusableSnapshotError(failure)) onVerified(false)
     context.reportFailure(reported, failure)
     throw failure

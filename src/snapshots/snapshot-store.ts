@@ -10,8 +10,12 @@
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   checkDirectory,
+  checkFunction,
   checkIndex,
+  checkObject,
+  checkOptions,
   InvalidArgumentError,
+  invalidArgument,
   resolveFailpoints,
   type SnapshotOperation,
   type StoreObserver,
@@ -86,7 +90,12 @@ const noLog: SnapshotLog = {
   sync: () => Promise.resolve(),
 }
 
-/** The snapshots of one node. After `close()`, operations throw a `SnapshotError` of kind `closed`. */
+/**
+ * The snapshots of one node. Arguments are copied, and results belong to the caller. Any method may throw:
+ * - `InvalidArgumentError` if an argument is mistyped or has an unknown field.
+ * - `ReadFailedError` if a read fails for a reason other than corruption.
+ * - `SnapshotError` of kind `closed` after `close()`.
+ */
 export class SnapshotStore {
   readonly #backend: DirectoryBackend
   readonly #context: SnapshotContext
@@ -102,10 +111,9 @@ export class SnapshotStore {
   #isClosed = false
 
   /** Internal. Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
-  protected constructor(
-    openBackend: (name: string) => DirectoryBackend,
-    { name = 'log', observer = silentObserver, ...options }: SnapshotStoreOptions,
-  ) {
+  protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions) {
+    checkStoreOptions(options)
+    const { name = 'log', observer = silentObserver } = options
     const failpoints = resolveFailpoints(options.failpoints)
     failpoints.declare(snapshotSites)
     this.#context = new SnapshotContext(name, failpoints, observer)
@@ -122,7 +130,7 @@ export class SnapshotStore {
    * crash. Unrelated files are left untouched. Every snapshot listed afterward is durable.
    *
    * @throws {WriteFailedError} If the directory cannot be created, flushed or cleaned up.
-   * @throws {InvalidArgumentError} If `directory` is a file.
+   * @throws {InvalidArgumentError} If `directory` is a file, or an option is invalid or unknown.
    */
   static open(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     checkDirectory(directory)
@@ -137,6 +145,7 @@ export class SnapshotStore {
    * process owns the store. The caller must not write through the returned store.
    */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
+    checkDirectory(directory)
     return new SnapshotStore(
       (name) => new DirectoryBackend(new Path(directory, options.fileSystem), name),
       options,
@@ -149,6 +158,8 @@ export class SnapshotStore {
    * until then. `RaftStorage` and `PaxosStorage` attach their logs automatically.
    */
   attachLog(log: SnapshotLog): void {
+    checkObject('log', log, 'a `SnapshotLog`')
+    for (const method of Object.keys(noLog)) checkFunction(`log.${method}`, Reflect.get(log, method))
     this.#log = log
   }
 
@@ -156,12 +167,13 @@ export class SnapshotStore {
    * Starts a snapshot. Write the data to the returned stream, then call its `finish()` method. Multiple
    * snapshots may be written concurrently.
    *
-   * @throws {InvalidArgumentError} If `meta` is invalid.
+   * @throws {InvalidArgumentError} If a field of `meta` or an option is invalid or unknown.
    * @throws {WriteFailedError} If the staging files cannot be created.
    */
   create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
     this.#assertOpen('create a snapshot')
     checkMeta(meta)
+    checkCreateOptions(options)
     const { operation = 'create', sha256 } = options
     const startedAt = performance.now()
     const { index, term, membership, control } = meta
@@ -170,7 +182,7 @@ export class SnapshotStore {
     this.#nextTimestamp = timestamp + 1
     const id = createSnapshotId({ index, term, timestamp })
     const members = membership && { membership: new Uint8Array(membership) }
-    const record = control && { control: new Uint8Array(control) }
+    const record = control?.length ? { control: new Uint8Array(control) } : {}
     const stage = () => this.#backend.stage({ id, index, term, createdAt, ...members, ...record })
     try {
       const deps = { context: this.#context, id, operation, sha256, stage, hiddenIds: this.#hiddenIds }
@@ -202,6 +214,7 @@ export class SnapshotStore {
 
   /** Returns whether a read has found snapshot `id` to be corrupt since the store was opened. */
   isKnownCorrupt(id: string): boolean {
+    checkId(id)
     return this.#corruptIds.has(id)
   }
 
@@ -212,8 +225,9 @@ export class SnapshotStore {
    *   reported later, by the stream.
    * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
    */
-  open(id: string, { signal }: ReadSnapshotOptions = {}): SnapshotReader {
+  open(id: string, options: ReadSnapshotOptions = {}): SnapshotReader {
     this.#assertOpen('open a snapshot')
+    const signal = signalOf(options)
     signal?.throwIfAborted()
     const context = this.#context
     const startedAt = performance.now()
@@ -245,7 +259,9 @@ export class SnapshotStore {
   openFile(id: string): SnapshotFile {
     this.#assertOpen('open a snapshot')
     const info = this.#inspectToRead(id)
-    return new SnapshotFile(info, this.#backend.openData(id), () => this.#corruptIds.add(id))
+    return new SnapshotFile(this.#context.name, info, this.#backend.openData(id), () =>
+      this.#corruptIds.add(id),
+    )
   }
 
   /**
@@ -264,15 +280,16 @@ export class SnapshotStore {
    * Verifies snapshots from newest to oldest and returns the first intact one. Skips snapshots that are
    * incompatible with the attached log.
    *
-   * @throws Errors that do not indicate a bad snapshot, such as EMFILE. The snapshot is not marked unusable.
+   * @throws {ReadFailedError} If an error such as EMFILE does not indicate a bad snapshot.
    */
   async latestUsable(options: ReadSnapshotOptions = {}): Promise<LatestSnapshot> {
     this.#assertOpen('look for a usable snapshot')
+    const signal = signalOf(options)
     const unusable: UnusableSnapshot[] = []
     for (const id of this.#ids()) {
       try {
         if (this.#log.isCompatible(this.#backend.inspect(id, 'open')))
-          return { info: await this.verify(id, options), unusable }
+          return { info: await this.verify(id, { signal }), unusable }
       } catch (error) {
         if (isUnusableSnapshotError(error)) unusable.push({ id, error })
         else if (!isNotFound(error)) throw error
@@ -323,6 +340,7 @@ export class SnapshotStore {
    */
   async remove(id: string): Promise<void> {
     this.#assertOpen('remove a snapshot')
+    checkId(id)
     for (let verified: string | undefined; this.#log.needsSnapshot(); ) {
       const found = this.#inspectAll().find((snapshot) => snapshot.id === id)
       if (found === undefined || !('error' in found ? mayBeIntact(found.error) : this.#isUsable(found))) break
@@ -388,6 +406,7 @@ export class SnapshotStore {
   }
 
   #inspectToRead(id: string): SnapshotInfo {
+    checkId(id)
     if (this.#hiddenIds.has(id)) throw snapshotNotFound(id, 'open')
     const info = this.#backend.inspect(id, 'open')
     this.#context.hitReadFailpoint('snapshot.open', id)
@@ -468,7 +487,8 @@ export class MemorySnapshotStore extends SnapshotStore {
   ) {
     super((name) => new DirectoryBackend(new Path('/snapshots', disk), name).prepare(), options)
     this.#disk = disk
-    this.#options = options
+    checkOptions(options, ['name', 'observer', 'failpoints'])
+    this.#options = { ...options }
   }
 
   /** Simulates a power failure, closes this store, and returns the recovered one. */
@@ -477,4 +497,36 @@ export class MemorySnapshotStore extends SnapshotStore {
     this.close()
     return new MemorySnapshotStore(this.#options, disk)
   }
+}
+
+function checkStoreOptions(options: SnapshotStoreOptions): void {
+  checkOptions(options, ['name', 'observer', 'failpoints', 'fileSystem'])
+  const { name, observer, failpoints, fileSystem } = options
+  if (name !== undefined && typeof name !== 'string') throw invalidArgument('name', 'a string', name)
+  if (observer !== undefined) checkObject('observer', observer, 'a `StoreObserver`')
+  if (failpoints !== undefined && typeof failpoints?.declare !== 'function')
+    throw invalidArgument('failpoints', 'a `FailpointRegistry`', failpoints)
+  if (fileSystem !== undefined && typeof fileSystem?.readdirSync !== 'function')
+    throw invalidArgument('fileSystem', 'a `FileSystem`', fileSystem)
+}
+
+function checkCreateOptions(options: CreateSnapshotOptions): void {
+  checkOptions(options, ['operation', 'sha256'])
+  const { operation, sha256 } = options
+  if (operation !== undefined && operation !== 'create' && operation !== 'install')
+    throw invalidArgument('operation', '"create" or "install"', operation)
+  if (sha256 !== undefined && !(typeof sha256 === 'string' && /^[0-9a-f]{64}$/.test(sha256)))
+    throw invalidArgument('sha256', '64 lowercase hexadecimal digits', sha256)
+}
+
+/** Validates `options` and returns its signal. */
+function signalOf(options: ReadSnapshotOptions): AbortSignal | undefined {
+  checkOptions(options, ['signal'])
+  const { signal } = options
+  if (signal === undefined || signal instanceof AbortSignal) return signal
+  throw invalidArgument('signal', 'an `AbortSignal`', signal)
+}
+
+function checkId(id: unknown): void {
+  if (typeof id !== 'string') throw invalidArgument('id', 'the `id` of a snapshot', id)
 }

@@ -11,6 +11,8 @@ import type { StagedDirectory } from './staged-directory.ts'
 /** Buffered bytes at which the stream applies backpressure. */
 const maxBufferedBytes = 1024 * 1024
 
+type WriteCallback = (error: Error | null | undefined) => void
+
 interface SnapshotWriterDeps {
   readonly context: SnapshotContext
   readonly id: string
@@ -25,13 +27,11 @@ interface SnapshotWriterDeps {
  * A writable stream for snapshot data. Write or pipe the data into it, then call {@link finish} to publish
  * the snapshot. A crash never leaves a partial snapshot visible.
  *
- * Do not modify a chunk until its `write` callback has run. If a disk write fails, the stream fails with a
+ * Chunks are copied, so the caller may reuse its buffers at once. If a disk write fails, the stream fails with a
  * `WriteFailedError` and the snapshot is discarded; the store remains usable. An `error` listener is
  * optional, because `finish` rejects with the same error.
  */
 export class SnapshotWriter extends Writable {
-  /** ID under which the snapshot will be published. */
-  readonly id: string
   readonly #deps: SnapshotWriterDeps
   readonly #staged: StagedDirectory
   readonly #startedAt = performance.now()
@@ -46,7 +46,6 @@ export class SnapshotWriter extends Writable {
     // Disable autoDestroy, because `finish` needs the staged files after the stream ends. On an error,
     // `#fail` destroys the stream.
     super({ autoDestroy: false, highWaterMark: maxBufferedBytes })
-    this.id = deps.id
     this.#deps = deps
     this.#hitFailpoint('snapshot.create')
     this.#staged = deps.stage()
@@ -54,6 +53,21 @@ export class SnapshotWriter extends Writable {
       this.#end = resolve
     })
     this.on('error', () => undefined)
+  }
+
+  /** ID under which the snapshot will be published. */
+  get id(): string {
+    return this.#deps.id
+  }
+
+  /** @hidden */
+  override write(chunk: unknown, encoding?: BufferEncoding | WriteCallback, done?: WriteCallback): boolean {
+    return super.write(copyChunk(chunk), encoding as BufferEncoding, done)
+  }
+
+  /** @hidden */
+  override end(chunk?: unknown, encoding?: BufferEncoding | (() => void), done?: () => void): this {
+    return super.end(copyChunk(chunk), encoding as BufferEncoding, done)
   }
 
   /**
@@ -69,7 +83,7 @@ export class SnapshotWriter extends Writable {
    */
   finish(): Promise<SnapshotInfo> {
     this.#finishing ??= this.#finish()
-    return this.#finishing
+    return this.#finishing.then((info) => structuredClone(info))
   }
 
   /**
@@ -211,4 +225,10 @@ export class SnapshotWriter extends Writable {
   get #operation(): ReportedOperation {
     return { operation: this.#deps.operation, snapshot: this.id, startedAt: this.#startedAt }
   }
+}
+
+/** Copies bytes before the stream buffers them. Leaves strings, callbacks and invalid values to the stream. */
+function copyChunk(chunk: unknown): unknown {
+  if (!ArrayBuffer.isView(chunk)) return chunk
+  return Buffer.from(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength))
 }

@@ -23,20 +23,21 @@ export interface OutgoingSnapshot {
 export interface IncomingSnapshot {
   /** Number of bytes already received. The sender resumes there. */
   readonly offset: number
-  /** Appends a chunk and takes ownership of it. Await each call, because it applies backpressure. */
+  /** Appends a copy of `chunk`. Await each call, because it applies backpressure. */
   write(chunk: Uint8Array): Promise<void>
   /** Verifies and publishes the snapshot. It is durable when the promise resolves. */
   finish(): Promise<void>
 }
 
 export function offerSnapshot(store: SnapshotStore, info: SnapshotInfo): OutgoingSnapshot {
+  const { id } = info
   return {
     info,
     offer: Buffer.concat([Uint8Array.of(info.id.length), Buffer.from(info.id), encodeSnapshotMetadata(info)]),
     async *read(offset) {
       // Read from the start even when resuming, so that the sender detects corruption of its own copy.
       let position = 0
-      for await (const chunk of store.open(info.id)) {
+      for await (const chunk of store.open(id)) {
         if (position + chunk.length > offset) yield chunk.subarray(Math.max(0, offset - position))
         position += chunk.length
       }

@@ -224,6 +224,42 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'for (const id of ids) this.#hiddenIds.add(id)',
     '',
   ],
+  'snapshot chunk not copied': [
+    snapshots,
+    'snapshots/snapshot-writer.ts',
+    'super.write(copyChunk(chunk)',
+    'super.write(chunk',
+  ],
+  'last snapshot chunk not copied': [
+    snapshots,
+    'snapshots/snapshot-writer.ts',
+    'super.end(copyChunk(chunk)',
+    'super.end(chunk',
+  ],
+  'snapshot membership not copied': [
+    snapshots,
+    'snapshots/snapshot-store.ts',
+    'new Uint8Array(membership)',
+    'membership',
+  ],
+  'snapshot writer shares its metadata': [
+    snapshots,
+    'snapshots/snapshot-writer.ts',
+    'structuredClone(info)',
+    'info',
+  ],
+  'snapshot reader shares its metadata': [
+    snapshots,
+    'snapshots/snapshot-reader.ts',
+    'structuredClone(info)',
+    'info',
+  ],
+  'snapshot file shares its metadata': [
+    snapshots,
+    'snapshots/snapshot-file.ts',
+    'structuredClone(this.#info)',
+    'this.#info',
+  ],
   'asynchronous directory flush skipped': [snapshots, 'files/flush.ts', 'await directory.flush()', ''],
   'R1: entries applied before they are durable': [
     replica,

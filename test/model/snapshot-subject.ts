@@ -1,9 +1,12 @@
-/** A model of the snapshot store: a list of snapshots, newest first. */
-import { buffer } from 'node:stream/consumers'
+/**
+ * A model of the snapshot store: a list of snapshots, newest first. Every argument is overwritten after the
+ * call, and every returned value after use.
+ */
+import assert from 'node:assert/strict'
 import type { Subject } from '../../conformance/src/core/subject.ts'
 import { identifyValue, valueName, valueToBytes } from '../../conformance/src/subjects/values.ts'
 import { Path } from '../../src/files/index.ts'
-import { parseSnapshotId, SnapshotStore } from '../../src/snapshots/index.ts'
+import { parseSnapshotId, type SnapshotInfo, SnapshotStore } from '../../src/snapshots/index.ts'
 
 interface Snapshot {
   readonly index: number
@@ -16,6 +19,49 @@ type Call =
   | { readonly kind: 'latestUsable' }
 
 const secondHalf = (bytes: Uint8Array): string => Buffer.from(bytes.subarray(bytes.length >> 1)).toString()
+
+/** Overwrites the bytes and fields of `value`, recursively. */
+function overwrite(value: unknown): void {
+  if (value instanceof Uint8Array) value.fill(0x3f)
+  else if (typeof value === 'object' && value !== null)
+    for (const [name, field] of Object.entries(value)) {
+      overwrite(field)
+      Reflect.set(value, name, typeof field === 'number' ? field + 1 : 'overwritten')
+    }
+}
+
+/** Passes `value` to `use`, and then overwrites it. */
+function lend<T, R>(value: T, use: (value: T) => R): R {
+  try {
+    return use(value)
+  } finally {
+    overwrite(value)
+  }
+}
+
+const metaAt = (index: number) => ({
+  index,
+  term: 1,
+  membership: Uint8Array.of(1, index),
+  control: Uint8Array.of(2, index),
+})
+
+/** Checks the metadata, overwrites it, and returns the fields that identify the snapshot. */
+function consume(info: SnapshotInfo): { id: string; index: number } {
+  return lend(info, ({ id, index, term, membership, control }) => {
+    assert.deepEqual({ index, term, membership, control }, metaAt(parseSnapshotId(id)?.index ?? -1))
+    return { id, index }
+  })
+}
+
+async function readAll(store: SnapshotStore, id: string): Promise<Uint8Array> {
+  const reader = store.open(id)
+  consume(reader.info)
+  const chunks: Uint8Array[] = []
+  for await (const chunk of reader) chunks.push(lend(chunk, (bytes) => Buffer.from(bytes)))
+  consume(reader.info)
+  return Buffer.concat(chunks)
+}
 
 export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
   initial: [],
@@ -68,7 +114,9 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
   observe: (snapshots) =>
     Object.fromEntries(snapshots.map(({ index, value }) => [`snapshot ${index}`, value])),
   open(directory, failpoints, environment) {
-    const store = SnapshotStore.open(directory, { failpoints, fileSystem: environment?.fileSystem })
+    const options = { failpoints, fileSystem: environment?.fileSystem }
+    const store = SnapshotStore.open(directory, options)
+    Object.assign(options, { failpoints: undefined, fileSystem: undefined })
     let hasFailed = false
     return {
       perform: (call) =>
@@ -82,8 +130,8 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
         if (hasFailed) throw new Error('The store must be reopened')
         for (const { error } of store.unusable()) throw error
         const observed: Record<string, string> = {}
-        for (const { id, index } of store.list())
-          observed[`snapshot ${index}`] = identifyValue(await buffer(store.open(id)))
+        for (const { id, index } of store.list().map(consume))
+          observed[`snapshot ${index}`] = identifyValue(await readAll(store, id))
         return observed
       },
       close: () => store.close(),
@@ -103,19 +151,32 @@ async function perform(store: SnapshotStore, directory: Path, call: Call): Promi
   if (call.kind === 'latestUsable') {
     const { info, unusable } = await store.latestUsable()
     for (const { error } of unusable) throw error
-    return info?.index
+    return info && consume(info).index
   }
   const bytes = valueToBytes(call.value)
   const half = bytes.length >> 1
   if (call.kind === 'create' || call.kind === 'abort') {
-    const writer = store.create({ index: call.index, term: 1 })
-    for (const chunk of [bytes.subarray(0, half), bytes.subarray(half)]) writer.write(chunk)
-    return void (await (call.kind === 'create' ? writer.finish() : writer.abort()))
+    const writer = lend({ meta: metaAt(call.index), options: { operation: 'create' } as const }, (given) =>
+      store.create(given.meta, given.options),
+    )
+    Reflect.set(writer, 'id', 'overwritten')
+    lend(Buffer.from(bytes.subarray(0, half)), (chunk) => writer.write(chunk))
+    lend(Buffer.from(bytes.subarray(half)), (chunk) => writer.end(chunk))
+    if (call.kind === 'abort') return await writer.abort()
+    consume(await writer.finish())
+    assert.equal(consume(await writer.finish()).id, writer.id)
+    return undefined
   }
-  const id = store.list().find(({ index }) => index === call.index)?.id ?? ''
+  const id =
+    store
+      .list()
+      .map(consume)
+      .find(({ index }) => index === call.index)?.id ?? ''
   if (call.kind === 'remove') return await store.remove(id)
   await using file = store.openFile(id)
-  if (call.kind === 'readPart') return Buffer.from(await file.read(half, bytes.length - half)).toString()
+  consume(file.info)
+  if (call.kind === 'readPart')
+    return lend(await file.read(half, bytes.length - half), (part) => Buffer.from(part).toString())
   await store.remove(id)
-  return identifyValue(await file.read(0, bytes.length))
+  return lend(await file.read(0, bytes.length), identifyValue)
 }

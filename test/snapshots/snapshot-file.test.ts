@@ -1,13 +1,16 @@
+import { truncateSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { SnapshotStore } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 async function storeWith(data: string) {
-  const store = SnapshotStore.open(temporaryDirectory())
+  const directory = temporaryDirectory()
+  const store = SnapshotStore.open(directory)
   onTestFinished(() => store.close())
   const writer = store.create({ index: 1, term: 1 })
   writer.end(data)
-  return { store, info: await writer.finish() }
+  return { store, directory, info: await writer.finish() }
 }
 
 test('openFile() supports random access even after the snapshot is removed', async () => {
@@ -21,10 +24,11 @@ test('openFile() supports random access even after the snapshot is removed', asy
   await expect(file.read(0, 1)).rejects.toMatchObject({ kind: 'closed' })
 })
 
-test('openFile() reports a read past the end as incomplete', async () => {
-  const { store, info } = await storeWith('abc')
+test('openFile() reports a truncated file as incomplete', async () => {
+  const { store, info, directory } = await storeWith('abc')
   const file = store.openFile(info.id)
-  await expect(file.read(2, 5)).rejects.toMatchObject({ kind: 'incomplete', snapshot: info.id })
+  truncateSync(join(directory, info.id, 'data'), 2)
+  await expect(file.read(2, 1)).rejects.toMatchObject({ kind: 'incomplete', snapshot: info.id })
   await file.close()
   const writer = store.create({ index: 2, term: 1 })
   writer.end('d')

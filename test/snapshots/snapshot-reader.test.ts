@@ -189,13 +189,16 @@ describe('latestUsable()', () => {
     expect(unusable).toHaveLength(2)
   })
 
-  test('rethrows EMFILE instead of reporting corruption', async () => {
+  test('reports EMFILE as a failed read, not as corruption', async () => {
     const { store, failpoints } = createFixture()
     await writeSnapshot(store)
     failpoints.arm('snapshot.read', () => {
       throw Object.assign(new Error('too many open files'), { code: 'EMFILE' })
     })
-    await expect(store.latestUsable()).rejects.toMatchObject({ code: 'EMFILE' })
+    await expect(store.latestUsable()).rejects.toMatchObject({
+      code: 'HOLDFAST_READ_FAILED',
+      cause: { code: 'EMFILE' },
+    })
   })
 
   test('skips a snapshot that is removed concurrently', async () => {

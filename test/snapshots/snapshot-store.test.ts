@@ -293,13 +293,6 @@ describe('an unknown snapshot ID', () => {
       await expect(later).rejects.toMatchObject(notFound)
   })
 
-  test.each([undefined, null, 5, {}])('%j (not a string) is not found', async (id) => {
-    const store = openStore()
-    const notFound = { code: 'HOLDFAST_SNAPSHOT', kind: 'notFound' }
-    expect(errorOf(() => store.open(id as string))).toMatchObject(notFound)
-    await expect(store.remove(id as string)).rejects.toMatchObject(notFound)
-  })
-
   test('cannot escape the store directory by path traversal', async () => {
     const { store, directory } = createFixture()
     const { id } = await writeSnapshot(store)

@@ -108,8 +108,8 @@ describe('finish()', () => {
     const store = openStore()
     const writer = store.create(first)
     const [info, repeated] = await Promise.all([writer.finish(), writer.finish()])
-    expect(repeated).toBe(info)
-    expect(await writer.finish()).toBe(info)
+    expect(repeated).toStrictEqual(info)
+    expect(await writer.finish()).toStrictEqual(info)
     expect(store.list()).toHaveLength(1)
   })
 

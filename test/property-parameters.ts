@@ -5,6 +5,9 @@
  *     HOLDFAST_SEED=-12345 HOLDFAST_PATH=17:2:0 npx vitest run test/codec/frame.property.ts -t 'test name'
  *     HOLDFAST_RUNS=100000 npx vitest run --project property
  */
+import fc from 'fast-check'
+import { expect } from 'vitest'
+
 interface PropertyParameters {
   readonly numRuns: number
   readonly seed: number
@@ -25,4 +28,24 @@ export function propertyParameters(numRuns: number): PropertyParameters {
     seed: testSeed,
     ...(HOLDFAST_PATH && { path: HOLDFAST_PATH }),
   }
+}
+
+/** Generous, because it only ends the search for a state that no history reaches. */
+const maxExtraRounds = 30
+
+/**
+ * Asserts `property`, and that its histories reach rare states. While `unreached()` names any, the property
+ * runs again on the following seeds, so that an unlucky seed cannot fail the test.
+ */
+export async function assertReaching<T>(
+  property: fc.IAsyncProperty<T>,
+  parameters: PropertyParameters & { readonly examples?: T[] },
+  unreached: () => readonly string[],
+): Promise<void> {
+  await fc.assert(property, parameters)
+  // A path replays a single history.
+  if (parameters.path !== undefined) return
+  for (let round = 1; round <= maxExtraRounds && unreached().length > 0; round++)
+    await fc.assert(property, { ...parameters, seed: parameters.seed + round })
+  expect(unreached(), 'states that no history reached').toEqual([])
 }

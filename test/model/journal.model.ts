@@ -20,7 +20,7 @@ import {
   segmentName,
 } from '../../src/journal/index.ts'
 import { openCorruptLog } from '../../src/log/index.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { thrownBy } from '../thrown-by.ts'
 
 const setMeta = (key: string, bytes: number): SetMetaOp => ({
@@ -312,8 +312,11 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       ['vote', 33],
     ] as const
   ).map(([kind, repeats]) => ({ kind, repeats, bytes: kind === 'newKeys' ? 400 : 10 }) as const)
-  await fc.assert(property, { ...propertyParameters(60), examples: [[942895292, 4096, emptyReserve]] })
-  expect(rejections).toBeGreaterThan(0)
+  await assertReaching(
+    property,
+    { ...propertyParameters(60), examples: [[942895292, 4096, emptyReserve]] },
+    () => (rejections > 0 ? [] : ['a rejected write']),
+  )
 })
 
 test('disk usage is proportional to the data, however much metadata there is', () => {

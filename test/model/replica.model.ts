@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { createRandom } from '../../failpoints/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../replica/test-replica.ts'
 
 const steps = [
@@ -116,6 +116,7 @@ test('a replica recovers from any power failure and applies each command once', 
       recovered.replica.simulateCrash()
     }
   })
-  await fc.assert(property, propertyParameters(50))
-  for (const [state, count] of Object.entries(reached)) expect(count, state).toBeGreaterThan(0)
+  await assertReaching(property, propertyParameters(50), () =>
+    Object.entries(reached).flatMap(([state, count]) => (count > 0 ? [] : [state])),
+  )
 })

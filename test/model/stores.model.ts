@@ -1,6 +1,6 @@
 /** Compares each store with its model under crashes, I/O errors, full disks and corruption. */
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { test } from 'vitest'
 import { seeded, withoutFault } from '../../conformance/src/core/draw.ts'
 import { drawScript } from '../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
@@ -9,7 +9,7 @@ import { runOnSimulatedDisk } from '../../conformance/src/simulated/simulated-ru
 import fileStateMachine from '../../conformance/src/stores/file-state-machine.ts'
 import lmdbLog from '../../conformance/src/stores/lmdb-log.ts'
 import log from '../../conformance/src/stores/log.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { snapshotSubject } from './snapshot-subject.ts'
 
 /** Each step is drawn from its own seed and the model's state, so any subsequence is a valid history. */
@@ -51,8 +51,9 @@ test.each(
     if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
     for (const [name, count] of Object.entries(coverage)) totals.set(name, (totals.get(name) ?? 0) + count)
   })
-  await fc.assert(property, { ...propertyParameters(runs), examples })
-  expect([...totals].filter(([name, count]) => count === 0 && !rare.includes(name))).toEqual([])
+  await assertReaching(property, { ...propertyParameters(runs), examples }, () =>
+    [...totals].flatMap(([name, count]) => (count > 0 || rare.includes(name) ? [] : [name])),
+  )
 })
 
 test.each(Object.entries(lmdbLog.subjects))('LMDB matches the %s model on real files', async (_, subject) => {

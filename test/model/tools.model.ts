@@ -8,7 +8,7 @@ import { exitCodeForError, exitCodes } from '../../src/cli/exit-codes.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { decorate, type FileSystem, makeDirectoryDurable, Path, readFileSync } from '../../src/files/index.ts'
 import { openLogView } from '../../src/index.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 
 const seed = fc.noBias(fc.nat())
@@ -148,8 +148,7 @@ test('a backup or restore that is interrupted is either complete or unusable', a
       }
     },
   )
-  await fc.assert(property, propertyParameters(25))
-  expect(completed).toBeGreaterThan(0)
+  await assertReaching(property, propertyParameters(25), () => (completed > 0 ? [] : ['a completed restore']))
 })
 
 test('restore rejects a backup with any missing, truncated or altered file', async () => {

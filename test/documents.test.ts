@@ -1,27 +1,9 @@
 /** Runs the code examples in the documentation and checks its links. */
 import { spawnSync } from 'node:child_process'
-import {
-  accessSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { accessSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { temporaryDirectory } from './temporary-directory.ts'
-
-const root = fileURLToPath(new URL('..', import.meta.url))
-const read = (name: string): string => readFileSync(join(root, name), 'utf8')
-
-/** Extracts the JavaScript blocks that import the package. */
-function snippets(name: string): string[] {
-  const blocks = read(name).matchAll(/^```(?:js|ts)\n(.*?)^```$/gms)
-  return Array.from(blocks, ([, code = '']) => code).filter((code) => /from 'holdfast['/]/.test(code))
-}
+import { newProject, read, root, run, snippets, userProject } from './document-examples.ts'
 
 /** Extracts the `npx holdfast` commands from shell blocks. */
 function commands(name: string): string[] {
@@ -29,29 +11,6 @@ function commands(name: string): string[] {
   return Array.from(blocks, ([, code = '']) => code.split('\n'))
     .flat()
     .filter((line) => line.startsWith('npx holdfast '))
-}
-
-/** Creates a project directory with the package installed. */
-function newProject(): string {
-  const directory = temporaryDirectory()
-  mkdirSync(join(directory, 'node_modules'))
-  symlinkSync(root, join(directory, 'node_modules', 'holdfast'))
-  for (const peer of ['prom-client']) {
-    symlinkSync(join(root, 'node_modules', peer), join(directory, 'node_modules', peer))
-  }
-  return directory
-}
-
-/** Creates a project with a store initialized as in the README. */
-function userProject(): string {
-  const directory = newProject()
-  spawnSync(process.execPath, [join(root, 'dist/src/cli/main.js'), 'init', 'node-1'], { cwd: directory })
-  return directory
-}
-
-function run(code: string, directory: string) {
-  writeFileSync(join(directory, 'snippet.mjs'), code)
-  return spawnSync(process.execPath, ['snippet.mjs'], { cwd: directory, encoding: 'utf8' })
 }
 
 const documents = [
@@ -73,6 +32,8 @@ const printed: Readonly<Record<string, string>> = {
   'docs/embed.md 1': 'starting in term 0 after entry 0\nsending ack for entry 1\n',
   'docs/key-value.md 1': 'fast\nreset\nput\nexpire\n',
   'docs/log.md 1': "[ 'a', 'b', 'c' ]\n",
+  'docs/paxos.md 1': '5\n',
+  'docs/paxos.md 3': '5\n',
   'docs/snapshots.md 1': 'true 4211 19\n19\n',
   'docs/state-machine.md 1': 'OK\nOK\nCAS_MISMATCH\n4\n',
 }

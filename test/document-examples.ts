@@ -1,0 +1,38 @@
+/** Extracts the programs from the documentation, and runs them as a user would. */
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { temporaryDirectory } from './temporary-directory.ts'
+
+export const root = fileURLToPath(new URL('..', import.meta.url))
+export const read = (name: string): string => readFileSync(join(root, name), 'utf8')
+
+/** Extracts the JavaScript blocks that import the package. */
+export function snippets(name: string): string[] {
+  const blocks = read(name).matchAll(/^```(?:js|ts)\n(.*?)^```$/gms)
+  return Array.from(blocks, ([, code = '']) => code).filter((code) => /from 'holdfast['/]/.test(code))
+}
+
+/** Creates a project directory with the package installed. */
+export function newProject(): string {
+  const directory = temporaryDirectory()
+  mkdirSync(join(directory, 'node_modules'))
+  symlinkSync(root, join(directory, 'node_modules', 'holdfast'))
+  for (const peer of ['prom-client']) {
+    symlinkSync(join(root, 'node_modules', peer), join(directory, 'node_modules', peer))
+  }
+  return directory
+}
+
+/** Creates a project with a store initialized as in the README. */
+export function userProject(): string {
+  const directory = newProject()
+  spawnSync(process.execPath, [join(root, 'dist/src/cli/main.js'), 'init', 'node-1'], { cwd: directory })
+  return directory
+}
+
+export function run(code: string, directory: string) {
+  writeFileSync(join(directory, 'snippet.mjs'), code)
+  return spawnSync(process.execPath, ['snippet.mjs'], { cwd: directory, encoding: 'utf8' })
+}

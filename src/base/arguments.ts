@@ -73,3 +73,51 @@ export function checkOptions(options: unknown, names: readonly string[]): void {
     if (value !== undefined && !names.includes(name))
       throw new InvalidArgumentError(name, `Unknown option "${name}": expected one of ${names.join(', ')}`)
 }
+
+/** The expected type of each option that several stores share. */
+const storeOptionTypes: Readonly<Record<string, readonly [string, (value: unknown) => boolean]>> = {
+  name: ['a non-empty string', (value) => typeof value === 'string' && value !== ''],
+  create: ['a boolean', (value) => typeof value === 'boolean'],
+  allowUnlocked: ['a boolean', (value) => typeof value === 'boolean'],
+  observer: ['a StoreObserver', (value) => typeof value === 'object' && value !== null],
+  failpoints: [
+    'a FailpointRegistry',
+    (value) => typeof (value as { hit?: unknown } | null)?.hit === 'function',
+  ],
+}
+
+/** Like {@link checkOptions}, and also checks the types of the options that stores share. */
+export function checkStoreOptions(options: unknown, names: readonly string[]): void {
+  checkOptions(options, names)
+  for (const [name, [expected, isValid]] of Object.entries(storeOptionTypes)) {
+    const value = (options as Record<string, unknown>)[name]
+    if (value !== undefined && !isValid(value)) throw invalidArgument(name, expected, value)
+  }
+}
+
+/** Returns the first property that `value` sets and `names` does not list. Allocates nothing. */
+export function findUnknownField(value: object, names: readonly string[]): string | undefined {
+  for (const name in value)
+    if (!names.includes(name) && (value as Record<string, unknown>)[name] !== undefined) return name
+  return undefined
+}
+
+/**
+ * Rejects unknown fields, because a misspelled one would otherwise be acknowledged without being stored.
+ *
+ * @throws {InvalidArgumentError} If `value` is not an object, or sets a property that is not in `names`.
+ */
+export function checkFields(
+  argument: string,
+  value: unknown,
+  names: readonly string[],
+): asserts value is object {
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || isThenable(value))
+    throw invalidArgument(argument, `{ ${names.join(', ')} }`, value)
+  const unknown = findUnknownField(value, names)
+  if (unknown === undefined) return
+  throw new InvalidArgumentError(
+    argument,
+    `Unknown field "${unknown}" in ${argument}: expected one of ${names.join(', ')}`,
+  )
+}

@@ -12,6 +12,11 @@ import { findCborError, type TextItem } from './cbor-well-formed.ts'
  * corruption.
  */
 export interface Codec<T> {
+  /**
+   * Identifies the encoding, in 1 to 255 bytes of UTF-8. Raft and Paxos storage record it with the first
+   * value, and from then on refuse a codec with another name. Default: `custom`.
+   */
+  readonly name?: string | undefined
   /** Returns the bytes that represent `value`. Throws if it cannot be encoded. */
   encode(value: T): Uint8Array
   /** Decodes one value. The codec takes ownership of `bytes` and may retain it. */
@@ -49,6 +54,7 @@ export function createCborCodec<T>(): Codec<T> {
   }
 
   return {
+    name: 'cbor',
     encode: (value) => {
       const found = findUnencodable(value)
       if (found !== undefined) throw new Error(`Cannot encode ${found} as CBOR`)
@@ -72,6 +78,7 @@ function assertValidCbor(bytes: Uint8Array, bomTexts?: TextItem[]): void {
 
 /** The identity codec, for values that are already bytes. It does not copy. */
 export const bytesCodec: Codec<Uint8Array> = {
+  name: 'bytes',
   encode: (value) => {
     if (!(value instanceof Uint8Array)) throw new TypeError('Invalid value: expected a Uint8Array')
     return value

@@ -11,7 +11,7 @@
  * range.
  */
 import assert from 'node:assert/strict'
-import { classifyWriteFailure } from '../base/index.ts'
+import { classifyWriteFailure, InvalidArgumentError } from '../base/index.ts'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../files/index.ts'
 import { Batch } from './batch.ts'
 import { DurableEndRecorder } from './durable-end.ts'
@@ -26,7 +26,7 @@ import {
   wrapSegment,
 } from './record.ts'
 import { defaultReserveBytes, type WritePriority } from './reserve.ts'
-import { SegmentAllocator } from './segment-allocator.ts'
+import { SegmentAllocator, type SegmentRequest } from './segment-allocator.ts'
 import { roundUpToPage, SegmentFile } from './segment-file.ts'
 import {
   encodeIdentity,
@@ -37,7 +37,7 @@ import {
   segmentName,
   segmentSeed,
 } from './segment-header.ts'
-import { defaultSegmentBytes } from './segment-size.ts'
+import { defaultSegmentBytes, maxCommitBytes, maxReserveBytes } from './segment-size.ts'
 import { stabilizeTail } from './stabilize-tail.ts'
 
 /** Failpoints, which each kind of store exposes under its own prefix. */
@@ -58,10 +58,38 @@ interface JournalOptions {
   readonly onSite: (site: JournalSite) => void
 }
 
+/**
+ * How a commit gets the new files that it needs:
+ * - `blocking`: at once, so that a failure rejects the commit and leaves the journal usable.
+ * - `background`: during the next flush, off the event loop. A failure then poisons the journal, so the
+ *   journal allocates at once instead whenever the disk may be too full.
+ */
+export type Allocation = 'blocking' | 'background'
+
+/** I/O that must complete before the records that follow it are written. */
+interface Prerequisite {
+  /** The disk space that it needs. */
+  readonly bytes: number
+  run(): Promise<void>
+  /** Completes the work, whether or not {@link run} is in progress. */
+  runSync(): void
+}
+
+interface SpaceRequest {
+  /** The total size of the commit's records. See {@link recordBytes}. */
+  readonly bytes: number
+  readonly priority: WritePriority
+  /** The minimum {@link Journal.reserveBytes} required after this commit. Default: 0. */
+  readonly reserveBytes?: number
+  /** Default: `blocking`. */
+  readonly allocation?: Allocation
+}
+
 /** The tail, or an earlier segment that is not sealed yet. */
 interface OpenSegment {
   readonly sequence: number
-  readonly file: SegmentFile
+  /** Absent until the file has been allocated. */
+  file: SegmentFile | undefined
   readonly fileBytes: number
   /** In-memory copy of the file, valid below `end`. */
   readonly image: SegmentBytes
@@ -92,6 +120,7 @@ export class Journal {
   #checkpointBytes: number
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
+  readonly #prerequisites: Prerequisite[] = []
   #waiting = new Batch()
   #inFlight: Batch | undefined
   #lastWriteMs = Number.POSITIVE_INFINITY
@@ -183,19 +212,31 @@ export class Journal {
   }
 
   /**
-   * Ensures that records totalling `bytes` (see {@link recordBytes}) fit into the tail, rotating if
-   * necessary.
-   * @param reserveBytes The minimum {@link reserveBytes} required after this commit.
+   * Ensures that a commit fits into the tail, rotating if necessary.
+   * @throws {InvalidArgumentError} If recovery could not read the resulting segment.
    * @throws A system error. The journal is unchanged, unless {@link failure} is set.
    */
-  reserveSpace(bytes: number, priority: WritePriority, reserveBytes = 0): void {
+  reserveSpace({ bytes, priority, reserveBytes = 0, allocation = 'blocking' }: SpaceRequest): void {
+    this.#checkSize(bytes, reserveBytes)
     const { reserve } = this.#allocator
-    if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes) {
-      this.#reclaim()
-      reserve.replenish(reserveBytes)
-    }
-    if (this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes) this.#rotate(bytes, priority)
+    if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
+      this.#growReserve(reserveBytes, allocation)
+    if (this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes)
+      this.#rotate(bytes, priority, allocation)
     if (this.#failure !== undefined) throw this.#failure.cause
+  }
+
+  /** Returns whether `bytes` more can be allocated later with little risk that the disk is full by then. */
+  hasAmpleSpace(bytes: number): boolean {
+    let promised = bytes
+    for (const prerequisite of this.#prerequisites) promised += prerequisite.bytes
+    for (const { file, fileBytes } of this.#open) if (file === undefined) promised += fileBytes
+    return this.#allocator.hasAmpleSpace(promised)
+  }
+
+  /** Makes the next flush run `prerequisite` before it writes the records added from now on. */
+  require(prerequisite: Prerequisite): void {
+    this.#prerequisites.push(prerequisite)
   }
 
   /**
@@ -219,9 +260,10 @@ export class Journal {
     if (this.#failure !== undefined) throw this.#failure.cause
     try {
       this.#checkLinks()
+      for (const prerequisite of this.#prerequisites.splice(0)) prerequisite.runSync()
       for (const segment of this.#open) {
-        const { file, image, durableEnd, end } = segment
-        if (durableEnd < end) file.writeSync(image.bytes, durableEnd, end)
+        const { image, durableEnd, end } = segment
+        if (durableEnd < end) this.#fileOf(segment).writeSync(image.bytes, durableEnd, end)
         this.#markDurable(segment, end)
       }
     } catch (cause) {
@@ -339,7 +381,59 @@ export class Journal {
     return !this.#isEnded && this.#failure === undefined
   }
 
-  #rotate(bytes: number, priority: WritePriority): void {
+  #checkSize(bytes: number, reserveBytes: number): void {
+    const { log } = this.#options
+    if (bytes > maxCommitBytes)
+      throw new InvalidArgumentError(
+        'ops',
+        `Cannot write ${bytes} bytes to "${log}" in one commit: expected at most ${maxCommitBytes}. Split the commit`,
+      )
+    if (reserveBytes > maxReserveBytes)
+      throw new InvalidArgumentError(
+        'ops',
+        `Cannot write to "${log}": its metadata and list of segments would exceed ${maxReserveBytes / 2} bytes. ` +
+          'Delete metadata keys, or trim the log',
+      )
+  }
+
+  #growReserve(minBytes: number, allocation: Allocation): void {
+    const { reserve } = this.#allocator
+    const bytes = reserve.bytesToEnlarge(minBytes)
+    if (allocation === 'background' && this.hasAmpleSpace(bytes)) {
+      this.require({
+        bytes,
+        run: () => reserve.enlarge(minBytes, () => this.#isWritable),
+        runSync: () => reserve.replenish(minBytes),
+      })
+      return
+    }
+    this.#reclaim()
+    reserve.replenish(minBytes)
+  }
+
+  /** Returns the file and size of the next segment. In the background, the next flush opens the file. */
+  #nextFile(request: SegmentRequest, allocation: Allocation): Pick<OpenSegment, 'file' | 'fileBytes'> {
+    const allocator = this.#allocator
+    const fileBytes = allocator.plannedBytes(request.preferredBytes)
+    const isReady = this.#tail.file !== undefined && allocator.isReady(fileBytes)
+    if (allocation === 'background' && !isReady && this.hasAmpleSpace(fileBytes))
+      return { file: undefined, fileBytes }
+    try {
+      // Files are allocated in order. These segments already hold visible commits, which cannot be rejected.
+      for (const segment of this.#open) this.#fileOf(segment)
+    } catch (cause) {
+      this.fail(cause)
+      throw cause
+    }
+    return allocator.take(request)
+  }
+
+  #fileOf(segment: OpenSegment): SegmentFile {
+    segment.file ??= this.#allocator.takeExactly(segment.sequence, segment.fileBytes)
+    return segment.file
+  }
+
+  #rotate(bytes: number, priority: WritePriority, allocation: Allocation): void {
     this.#options.onSite('segment.next')
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
     const sealed = new Map([...this.#sealed, [this.sequence, previous]])
@@ -347,7 +441,7 @@ export class Journal {
     this.#checkpointBytes = segmentHeaderBytes + recordBytes(segmentCheckpoint.length)
     const minBytes = this.#checkpointBytes + bytes + trailerBytes
     const preferredBytes = Math.max(minBytes, 2 * this.#checkpointBytes)
-    const { file, fileBytes } = this.#allocator.take({ minBytes, preferredBytes, priority })
+    const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, allocation)
     assert(fileBytes >= minBytes, 'the new segment holds the checkpoint and the commit')
     const header = {
       kind: this.#options.kind,
@@ -365,7 +459,7 @@ export class Journal {
     this.#tail = { sequence: header.sequence, file, fileBytes, image, end: segmentHeaderBytes, durableEnd: 0 }
     this.#open.push(this.#tail)
     this.add(segmentCheckpoint.length, 'last', (_, at) => buffer.set(segmentCheckpoint, at))
-    this.#allocator.prepare()
+    if (file !== undefined) this.#allocator.prepare()
   }
 
   async #writeBatches(): Promise<void> {
@@ -377,8 +471,11 @@ export class Journal {
       const startedAtMs = this.#clock.now()
       try {
         this.#checkLinks()
+        if (this.#prerequisites.length > 0) await this.#runPrerequisites()
         for (const { segment, to } of ranges) {
-          if (segment.durableEnd < to) await segment.file.write(segment.image.bytes, segment.durableEnd, to)
+          if (segment.file === undefined && this.#isWritable) await this.#allocate(segment)
+          if (segment.durableEnd < to && this.#isWritable)
+            await this.#fileOf(segment).write(segment.image.bytes, segment.durableEnd, to)
           if (!this.#isWritable) break
           this.#markDurable(segment, to)
         }
@@ -394,6 +491,22 @@ export class Journal {
     else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
   }
 
+  /** Each stays in the list until it is complete, so that `flushSync` can take it over. */
+  async #runPrerequisites(): Promise<void> {
+    for (const prerequisite of [...this.#prerequisites]) {
+      if (this.#prerequisites[0] !== prerequisite || !this.#isWritable) return
+      await prerequisite.run()
+      if (this.#prerequisites[0] === prerequisite) this.#prerequisites.shift()
+    }
+  }
+
+  async #allocate(segment: OpenSegment): Promise<void> {
+    await this.#allocator.makeReady(segment.sequence, segment.fileBytes)
+    if (!this.#isWritable) return
+    this.#fileOf(segment)
+    if (segment === this.#tail) this.#allocator.prepare()
+  }
+
   #markDurable(segment: OpenSegment, end: number): void {
     if (end <= segment.durableEnd) return
     const oldest = this.#open.find((open) => open.durableEnd < open.end)
@@ -406,7 +519,7 @@ export class Journal {
     const nowMs = this.#clock.now()
     if (nowMs - this.#linksCheckedAtMs < linkCheckIntervalMs) return
     this.#linksCheckedAtMs = nowMs
-    for (const { file } of this.#open) file.assertLinked()
+    for (const { file } of this.#open) file?.assertLinked()
     this.#options.lock.assertHeld()
   }
 
@@ -444,7 +557,7 @@ export class Journal {
    * Records that a durable successor exists, so that recovery notices its loss. The seal need not be durable.
    */
   #seal({ file, image, end: offset, durableEnd }: OpenSegment): void {
-    assert(durableEnd === offset, 'a segment is durable before it is sealed')
+    assert(file !== undefined && durableEnd === offset, 'a segment is durable before it is sealed')
     const end = sealRecord(image, {
       offset,
       bodyBytes: 0,
@@ -492,13 +605,13 @@ export class Journal {
     if (this.#inFlight === undefined) this.#closeFiles()
     // After a failure the write in flight may change the file, so the lock is kept until it completes.
     else if (this.#failure === undefined) {
-      for (const { file } of this.#open) file.pin()
+      for (const { file } of this.#open) file?.pin()
       this.#options.lock.release()
     }
   }
 
   #closeFiles(): void {
-    for (const { file } of this.#open) file.close()
+    for (const { file } of this.#open) file?.close()
     this.#options.lock.release()
   }
 }

@@ -8,13 +8,14 @@
 import assert from 'node:assert/strict'
 import {
   bestEffort,
+  flushDirectory,
   flushDirectorySync,
   flushFileSync,
   numberedName,
   type OpenFile,
   type Path,
 } from '../files/index.ts'
-import { allocateFileSync, roundUpToPage } from './segment-file.ts'
+import { allocateFileSync, fillFile, roundUpToPage, temporaryPath } from './segment-file.ts'
 import { fullSegmentBytes } from './segment-size.ts'
 
 /** A write's claim on the reserve. */
@@ -27,6 +28,11 @@ const minFileBytes = 16 * 1024
 /** Returns the default size of a reserve file, which is reduced if segments are small. */
 export function defaultReserveBytes(directory: Path, segmentBytes: number | undefined): number {
   return Math.max(minFileBytes, Math.min(256 * 1024, segmentBytes ?? fullSegmentBytes(directory)))
+}
+
+/** Leaves headroom, so that a growing checkpoint does not enlarge the reserve with every commit. */
+function enlargedBytes(minBytes: number): number {
+  return roundUpToPage(1.5 * minBytes)
 }
 
 export class Reserve {
@@ -70,7 +76,7 @@ export class Reserve {
     while (this.#missing.length > 0) this.#add((path) => allocateFileSync(path, this.#fileBytes))
     flushDirectorySync(this.#directory)
     if (minBytes <= this.#fileBytes) return
-    const fileBytes = roundUpToPage(1.5 * minBytes)
+    const fileBytes = enlargedBytes(minBytes)
     try {
       for (const path of this.#present) allocateFileSync(path, fileBytes)
       flushDirectorySync(this.#directory)
@@ -79,6 +85,31 @@ export class Reserve {
       throw error
     }
     this.#fileBytes = fileBytes
+  }
+
+  /** Returns the disk space that {@link enlarge} needs. */
+  bytesToEnlarge(minBytes: number): number {
+    return filesToKeep.normal * enlargedBytes(minBytes)
+  }
+
+  /** Enlarges the files off the event loop. Changes nothing once `isOwner` returns false. */
+  async enlarge(minBytes: number, isOwner: () => boolean): Promise<void> {
+    const fileBytes = enlargedBytes(minBytes)
+    const isNeeded = (): boolean => isOwner() && this.#fileBytes < minBytes
+    const filled: Path[] = []
+    try {
+      while (filled.length < filesToKeep.normal && isNeeded()) {
+        const path = temporaryPath(this.#directory)
+        filled.push(path)
+        await fillFile(path, fileBytes)
+      }
+      if (!isNeeded()) return
+      for (const path of this.#present) filled.pop()?.renameTo(path)
+      this.#fileBytes = fileBytes
+    } finally {
+      for (const path of filled) bestEffort(() => path.unlink())
+    }
+    await flushDirectory(this.#directory)
   }
 
   moveTo(target: Path): void {

@@ -1,4 +1,5 @@
 /** Provides the file for the next segment ahead of time, and recycles or deletes obsolete segments. */
+import assert from 'node:assert/strict'
 import {
   bestEffort,
   flushDirectory,
@@ -23,7 +24,7 @@ interface AllocatorOptions {
   readonly onFlushFailure: (cause: unknown) => void
 }
 
-interface SegmentRequest {
+export interface SegmentRequest {
   readonly minBytes: number
   /** At least `minBytes`. A smaller file is used only if no other can be allocated. */
   readonly preferredBytes: number
@@ -34,6 +35,8 @@ interface SegmentRequest {
 interface NextFile {
   readonly bytes: number
   isNameDurable: boolean
+  /** The background flush of the name, if one was started. */
+  nameFlush?: Promise<void> | undefined
 }
 
 /** With free space for this many segments, deletion can be left to the thread pool. */
@@ -42,9 +45,14 @@ const ampleSegments = 16
 export class SegmentAllocator {
   readonly reserve: Reserve
   readonly #options: AllocatorOptions
+  /** The first segment without an open file. The journal may already have commits for it in memory. */
   #nextSequence: number
   #next: NextFile | undefined
-  #filling: { readonly path: Path; readonly done: Promise<void> } | undefined
+  #filling: { readonly path: Path; readonly bytes: number; readonly done: Promise<void> } | undefined
+  /** Whether the last background allocation failed, which reveals limits that `statfs` does not show. */
+  #hasFillFailed = false
+  /** Whether a segment has been shrunk for the reserve. */
+  #hasShrunk = false
   #isClosed = false
 
   constructor(options: AllocatorOptions) {
@@ -62,13 +70,36 @@ export class SegmentAllocator {
   prepare(): void {
     // An incomplete reserve has first claim on free space.
     if (this.#next || this.#filling || this.#isClosed || !this.reserve.admits('normal')) return
-    const path = temporaryPath(this.#options.directory)
-    const done = this.#fill(path)
-      .catch(() => bestEffort(() => path.unlink()))
-      .finally(() => {
-        this.#filling = undefined
-      })
-    this.#filling = { path, done }
+    bestEffort(() => {
+      if (this.#nextBytes() === 0) this.#fill(this.#options.fileBytes(), false).catch(() => undefined)
+    })
+  }
+
+  /** Returns whether `bytes` can be allocated with room to spare, and the reserve is complete. */
+  hasAmpleSpace(bytes: number): boolean {
+    if (this.#hasFillFailed || !this.reserve.admits('normal')) return false
+    const { directory, fileBytes } = this.#options
+    return directory.space().freeBytes >= 2 * (bytes + fileBytes())
+  }
+
+  /** Returns a size of at least `minBytes` for a new segment, preferring that of a file that is under way. */
+  plannedBytes(minBytes: number): number {
+    const bytes = this.#nextBytes() || (this.#filling?.bytes ?? 0)
+    return bytes >= minBytes ? bytes : Math.max(minBytes, this.#options.fileBytes())
+  }
+
+  /** Returns whether the next file has exactly `bytes`, and can be opened without a flush. */
+  isReady(bytes: number): boolean {
+    return this.#next?.bytes === bytes && this.#next.isNameDurable
+  }
+
+  /** Allocates the file of segment `sequence` off the event loop, unless it is taken meanwhile. */
+  async makeReady(sequence: number, bytes: number): Promise<void> {
+    while (sequence === this.#nextSequence && !this.#isClosed && !this.isReady(bytes)) {
+      if (this.#nextBytes() === bytes) await this.#flushName(this.#next as NextFile)
+      else if (this.#filling !== undefined) await this.#filling.done
+      else await this.#fill(bytes, true)
+    }
   }
 
   async prepared(): Promise<void> {
@@ -78,9 +109,7 @@ export class SegmentAllocator {
   prepareSync(minBytes = 1): void {
     if (this.#nextBytes() < minBytes) this.#options.reclaim()
     if (this.#nextBytes() >= minBytes) return
-    const bytes = Math.max(minBytes, this.#options.fileBytes())
-    allocateFileSync(this.#nextPath, bytes)
-    this.#next = { bytes, isNameDurable: false }
+    this.#allocateSync(Math.max(minBytes, this.#options.fileBytes()))
   }
 
   /** Opens the file for the next segment. Its name and size are durable. */
@@ -95,6 +124,13 @@ export class SegmentAllocator {
       }
     }
     const fileBytes = this.#nextBytes()
+    return { file: this.takeExactly(this.#nextSequence, fileBytes), fileBytes }
+  }
+
+  /** Opens the file of segment `sequence`, whose size is already fixed. Blocks unless it is ready. */
+  takeExactly(sequence: number, bytes: number): SegmentFile {
+    assert(sequence === this.#nextSequence, 'segment files are opened in order')
+    if (this.#nextBytes() !== bytes) this.#allocateSync(bytes)
     try {
       if (!this.#next?.isNameDurable) flushDirectorySync(this.#options.directory)
     } catch (error) {
@@ -104,7 +140,7 @@ export class SegmentAllocator {
     const file = new SegmentFile(this.#nextPath)
     this.#next = undefined
     this.#nextSequence += 1
-    return { file, fileBytes }
+    return file
   }
 
   /**
@@ -119,16 +155,17 @@ export class SegmentAllocator {
     // Recycling a file with a second hard link would overwrite the other copy. A former reserve file is
     // the exception, because a full disk depends on it.
     const mayOverwrite = stats.links === 1 || (isForReserve && stats.size === this.reserve.fileBytes)
-    if (mayOverwrite && (isForReserve || (stats.size === fileBytes() && this.#nextBytes() === 0))) {
+    // An interrupted adoption may have shrunk the file without making its new size durable.
+    const mayBeShrunk =
+      stats.size <= this.reserve.fileBytes && (this.#hasShrunk || sequence < this.#options.sequence)
+    const isForNext = !mayBeShrunk && stats.size === fileBytes() && this.#nextBytes() === 0
+    if (mayOverwrite && (isForReserve || isForNext)) {
       const isRecycled = path.withFile('write', (file) => {
         // Without locks, assume that the previous owner may still be writing to its tail.
         if (!(tryLockIfSupported(file, 'exclusive') ?? sequence > this.#options.sequence)) return false
+        this.#hasShrunk ||= isForReserve
         if (isForReserve) this.reserve.adopt(path, file)
-        else {
-          // An interrupted adoption may have shrunk the file without making its new size durable.
-          if (stats.size <= this.reserve.fileBytes) file.flushSync()
-          this.#install(path, stats.size)
-        }
+        else this.#install(path, stats.size)
         return true
       })
       if (isRecycled || isForReserve) return isRecycled
@@ -154,26 +191,54 @@ export class SegmentAllocator {
     return this.#next?.bytes ?? 0
   }
 
-  async #fill(path: Path): Promise<void> {
-    if (this.#nextBytes() > 0) return
-    const bytes = this.#options.fileBytes()
-    await fillFile(path, bytes)
-    if (this.#isClosed) return
-    if (this.#nextBytes() > 0) path.unlink()
-    else this.#install(path, bytes)
+  #allocateSync(bytes: number): void {
+    allocateFileSync(this.#nextPath, bytes)
+    this.#next = { bytes, isNameDurable: false }
+  }
+
+  /** @param replaces Whether the file replaces an existing next file, which has the wrong size. */
+  #fill(bytes: number, replaces: boolean): Promise<void> {
+    const sequence = this.#nextSequence
+    const path = temporaryPath(this.#options.directory)
+    const filled = fillFile(path, bytes)
+      .then(() => {
+        this.#hasFillFailed = false
+        if (this.#isClosed) return
+        if (this.#nextBytes() === 0 || (replaces && sequence === this.#nextSequence))
+          this.#install(path, bytes)
+        else path.unlink()
+      })
+      .catch((error) => {
+        this.#hasFillFailed = true
+        bestEffort(() => path.unlink())
+        throw error
+      })
+      .finally(() => {
+        this.#filling = undefined
+      })
+    this.#filling = { path, bytes, done: filled.catch(() => undefined) }
+    return filled
   }
 
   /** Flushes the new name in the background, so that the commit that rotates does not have to. */
   #install(path: Path, bytes: number): void {
     path.renameTo(this.#nextPath)
-    const next = { bytes, isNameDurable: false }
-    this.#next = next
-    flushDirectory(this.#options.directory).then(
+    this.#next = { bytes, isNameDurable: false }
+    this.#flushName(this.#next).catch(() => undefined)
+  }
+
+  #flushName(next: NextFile): Promise<void> {
+    next.nameFlush ??= flushDirectory(this.#options.directory).then(
       () => {
         next.isNameDurable = true
       },
-      (error) => this.#reportFlushFailure(error),
+      (error) => {
+        next.nameFlush = undefined
+        this.#reportFlushFailure(error)
+        throw error
+      },
     )
+    return next.nameFlush
   }
 
   /** Failing to open the directory is harmless, but a failed flush cannot be retried. */

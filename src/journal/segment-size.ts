@@ -1,6 +1,14 @@
 /** The default sizes of segment files. */
 import type { Path } from '../files/index.ts'
 
+/**
+ * These limits keep every segment below 2 GiB, the most that Node reads in one call. A segment holds at least
+ * one checkpoint, which fits into a reserve file, and one commit.
+ */
+export const maxSegmentBytes: number = 2 ** 30
+export const maxCommitBytes: number = 2 ** 30
+export const maxReserveBytes: number = 2 ** 28
+
 const maxFileBytes = 4 * 1024 * 1024
 const minFileBytes = 64 * 1024
 /** Target limit on the number of segments, which bounds the time to open a store. */
@@ -16,7 +24,8 @@ export function fullSegmentBytes(directory: Path, usedBytes = 0): number {
     maxFileBytes,
     Math.max(minFileBytes, 2 ** Math.floor(Math.log2(totalBytes / 16))),
   )
-  return Math.max(baseBytes, 2 ** Math.ceil(Math.log2(usedBytes / maxSegments + 1)))
+  const scaledBytes = 2 ** Math.ceil(Math.log2(usedBytes / maxSegments + 1))
+  return Math.max(baseBytes, Math.min(scaledBytes, maxSegmentBytes))
 }
 
 /**

@@ -2,12 +2,13 @@
 
 import { formatValue, InvalidArgumentError } from '../base/index.ts'
 import type { FileSystemOptions } from '../files/index.ts'
+import { maxSegmentBytes } from './segment-size.ts'
 
 export interface StoreOptions extends FileSystemOptions {
   /** Whether to create the store if it is missing. Set it only on a node's first start. Default: false. */
   readonly create?: boolean | undefined
   /**
-   * Size of new segment files in bytes: a multiple of 8, at least 4,096. By default, sizes double from
+   * Size of new segment files in bytes: a multiple of 8, from 4,096 to 1 GiB. By default, sizes double from
    * 64 KiB to 4 MiB. That limit is lower on a disk below 64 MiB, and higher in a store above 4 GiB.
    */
   readonly segmentBytes?: number | undefined
@@ -22,10 +23,11 @@ const minSegmentBytes = 4096
 
 /** @throws {InvalidArgumentError} If the option is set and out of range. */
 export function checkSegmentBytes(segmentBytes: unknown): void {
-  const isLength = Number.isSafeInteger(segmentBytes) && (segmentBytes as number) >= minSegmentBytes
-  if (segmentBytes === undefined || (isLength && (segmentBytes as number) % 8 === 0)) return
+  const bytes = Number.isSafeInteger(segmentBytes) ? (segmentBytes as number) : 0
+  const isValid = bytes >= minSegmentBytes && bytes <= maxSegmentBytes && bytes % 8 === 0
+  if (segmentBytes === undefined || isValid) return
   throw new InvalidArgumentError(
     'segmentBytes',
-    `Invalid segmentBytes ${formatValue(segmentBytes)}: expected a multiple of 8, at least ${minSegmentBytes}`,
+    `Invalid segmentBytes ${formatValue(segmentBytes)}: expected a multiple of 8 from ${minSegmentBytes} to ${maxSegmentBytes}`,
   )
 }

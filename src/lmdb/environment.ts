@@ -11,6 +11,7 @@ import { resolve } from 'node:path'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   checkDirectory,
+  checkStoreOptions,
   classifyWriteFailure,
   DiskChangedError,
   hitSite,
@@ -126,6 +127,7 @@ export class LmdbEnvironment {
    * @throws {FeatureDisabledError} If the host lacks owner locks (see `allowUnlocked`) or an lmdb binary.
    */
   static open(directory: string, options: LmdbEnvironmentOptions = {}): LmdbEnvironment {
+    checkStoreOptions(options, ['create', 'allowUnlocked'])
     const { create = false, allowUnlocked = false } = options
     checkDirectory(directory)
     // Resolve the path now, because the working directory may change.

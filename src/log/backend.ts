@@ -1,5 +1,6 @@
 /** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
 import type { DiscardedTail } from '../base/index.ts'
+import type { Allocation } from '../journal/index.ts'
 import type { Cursor } from './cursor.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 
@@ -70,7 +71,7 @@ export interface LogBackend {
    * @throws {WriteFailedError} If the write fails. With `inDoubt` the log is poisoned; otherwise it is
    *   unchanged.
    */
-  write(writes: LogWrites, operation: string): void
+  write(writes: LogWrites, operation: string, allocation: Allocation): void
 
   /**
    * Makes all commits durable.

@@ -1,6 +1,6 @@
 /** Validates the arguments of the log's public methods, so that the layers below can trust them. */
 import { types } from 'node:util'
-import { checkIndex, formatValue, InvalidArgumentError } from '../base/index.ts'
+import { checkFields, checkIndex, formatValue, InvalidArgumentError } from '../base/index.ts'
 import type { LogOp } from './log-store.ts'
 
 /** Largest entry or metadata value, in bytes. */
@@ -8,7 +8,14 @@ export const maxLogValueBytes: number = 256 * 1024 * 1024
 /** Longest metadata key, in bytes of UTF-8. */
 export const maxMetaKeyBytes = 255
 
-const opKinds = ['append', 'replaceSuffix', 'trim', 'compact', 'setMeta', 'deleteMeta'] as const
+const opFields: Readonly<Record<LogOp['kind'], readonly string[]>> = {
+  append: ['kind', 'entries'],
+  replaceSuffix: ['kind', 'from', 'entries'],
+  trim: ['kind', 'upTo'],
+  compact: ['kind', 'index'],
+  setMeta: ['kind', 'key', 'value'],
+  deleteMeta: ['kind', 'key'],
+}
 const deferrableKinds: readonly string[] = ['trim', 'compact', 'setMeta', 'deleteMeta']
 
 export function checkMetaKey(key: unknown): asserts key is string {
@@ -69,9 +76,10 @@ function checkOp(op: LogOp): void {
     default:
       throw new InvalidArgumentError(
         'ops',
-        `Invalid operation kind ${formatValue((op as { kind?: unknown } | undefined)?.kind ?? op)}: expected one of ${opKinds.join(', ')}`,
+        `Invalid operation kind ${formatValue((op as { kind?: unknown } | undefined)?.kind ?? op)}: expected one of ${Object.keys(opFields).join(', ')}`,
       )
   }
+  checkFields('ops', op, opFields[op.kind])
 }
 
 function checkEntries(entries: unknown): void {

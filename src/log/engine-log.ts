@@ -7,7 +7,6 @@ import type { EngineSites } from '../base/index.ts'
 import {
   CorruptionError,
   checkObject,
-  formatValue,
   hitFailpoint,
   InjectedFailure,
   InvalidArgumentError,
@@ -18,9 +17,7 @@ import {
   resolveFailpoints,
   type StoreObserver,
   silentObserver,
-  type WriteClass,
 } from '../base/index.ts'
-import type { Codec } from '../codec/index.ts'
 import type { DeferrableOp, LogOp, LogStore } from './index.ts'
 
 interface EngineLogOptions {
@@ -30,11 +27,8 @@ interface EngineLogOptions {
   readonly sites: EngineSites
 }
 
-/** The log operations that implement one storage call. */
-export interface EngineWrite {
-  readonly class: WriteClass
-  readonly ops: readonly LogOp[]
-}
+/** The method of {@link LogStore} that performs a write, and so determines when it is durable. */
+export type WriteMethod = 'commit' | 'apply' | 'defer'
 
 /** Error context for a value that cannot be decoded. */
 interface DecodeContext {
@@ -57,23 +51,33 @@ export class EngineLog {
     this.#sites = sites
   }
 
-  /**
-   * Commits or defers the operations returned by `translate`. A commit is durable on return.
-   *
-   * @param failureClass The write class to report if `translate` or a failpoint throws.
-   * @param translate Validates and encodes the arguments, and returns `undefined` if there is nothing to
-   *   write. It runs first, so an invalid value leaves the log unchanged.
-   */
-  write(operation: string, failureClass: WriteClass, translate: () => EngineWrite | undefined): void {
-    const write = this.#prepareWrite(operation, failureClass, translate)
-    if (write?.class === 'deferred') this.log.defer(write.ops as readonly DeferrableOp[], operation)
-    else if (write !== undefined) this.log.commit(write.ops, operation)
+  /** Evaluates the write failpoints, and passes `ops` to the log. */
+  write(operation: string, method: WriteMethod, ops: readonly LogOp[]): void {
+    const context = { log: this.log.name, operation }
+    const startedAt = performance.now()
+    try {
+      hitFailpoint(this.#failpoints, this.#sites.siteFor(operation), context)
+      if (method === 'defer') hitFailpoint(this.#failpoints, this.#sites.deferredWrite, context)
+    } catch (error) {
+      throw this.reportRejection(operation, method, error, performance.now() - startedAt)
+    }
+    if (method === 'defer') this.log.defer(ops as readonly DeferrableOp[], operation)
+    else this.log[method](ops, operation)
   }
 
-  /** Makes the operations visible at once, and resolves when they and all earlier writes are durable. */
-  writeAsync(operation: string, translate: () => EngineWrite | undefined): Promise<void> {
-    const { ops } = this.#prepareWrite(operation, 'commit', translate) ?? { ops: [] }
-    return this.log.write(ops, operation)
+  /** Reports a write that failed before it reached the log, and returns `error` for the caller to throw. */
+  reportRejection(operation: string, method: WriteMethod, error: unknown, durationMs = 0): unknown {
+    if (error instanceof LogClosedError) return error // A closed log emits no events.
+    const event = {
+      log: this.log.name,
+      operation,
+      class: method === 'defer' ? 'deferred' : 'commit',
+      reason: reasonOf(error),
+      durationMs,
+      error,
+    } as const
+    notify(() => this.#observer.onWriteFailure?.(event))
+    return error
   }
 
   /**
@@ -122,34 +126,6 @@ export class EngineLog {
     notify(() => this.#observer.onReadFailure?.({ log, error }))
     return error
   }
-
-  /** Runs `translate` and the write failpoints, and reports any failure to the observer. */
-  #prepareWrite(
-    operation: string,
-    writeClass: WriteClass,
-    translate: () => EngineWrite | undefined,
-  ): EngineWrite | undefined {
-    const startedAt = performance.now()
-    try {
-      const write = translate()
-      const context = { log: this.log.name, operation }
-      hitFailpoint(this.#failpoints, this.#sites.siteFor(operation), context)
-      if (write?.class === 'deferred') hitFailpoint(this.#failpoints, this.#sites.deferredWrite, context)
-      return write
-    } catch (error) {
-      if (error instanceof LogClosedError) throw error // A closed log emits no events.
-      const event = {
-        log: this.log.name,
-        operation,
-        class: writeClass,
-        reason: reasonOf(error),
-        durationMs: performance.now() - startedAt,
-        error,
-      } as const
-      notify(() => this.#observer.onWriteFailure?.(event))
-      throw error
-    }
-  }
 }
 
 /** Metadata keys that identify an engine: each is written early, and by that engine only. */
@@ -166,21 +142,4 @@ export function assertOwnLog(log: LogStore, engine: keyof typeof identifyingKeys
         'log',
         `Cannot use log "${log.name}" for ${engine}: it belongs to a ${other} node. Use a separate log for each engine`,
       )
-}
-
-/**
- * Encodes `value`. The result is valid only until the codec's next call, because it may reuse its buffer.
- * @throws {InvalidArgumentError} If the codec throws.
- */
-export function encodeWith<V>(codec: Codec<V>, value: V, argumentName: () => string): Uint8Array {
-  try {
-    return codec.encode(value)
-  } catch (cause) {
-    const argument = argumentName()
-    throw new InvalidArgumentError(
-      argument,
-      `Cannot store ${argument}: the codec failed to encode ${formatValue(value)} (${messageOf(cause)}); nothing was written`,
-      { cause },
-    )
-  }
 }

@@ -12,7 +12,7 @@ import {
 } from '../base/index.ts'
 import type { PlanCounts } from './plan.ts'
 
-interface StartedWrite {
+export interface StartedWrite {
   readonly operation: string
   readonly class: WriteClass
   /** The start time, from `performance.now()`. */

@@ -1,7 +1,7 @@
 /**
  * Interface for log stores. Raft and Paxos storage translate their calls into {@link LogOp}s, which a store
  * applies in order. They become durable synchronously ({@link LogStore.commit}), asynchronously
- * ({@link LogStore.write}) or with the next write ({@link LogStore.defer}).
+ * ({@link LogStore.apply}, then {@link LogStore.sync}) or with the next write ({@link LogStore.defer}).
  *
  * Indexes are non-negative safe integers, and trimming never renumbers them. Ranges are half-open.
  */
@@ -78,11 +78,12 @@ export type AuditFinding =
   | { readonly kind: 'cursor'; readonly detail: string }
 
 /**
- * A single-owner log of opaque entries, with key-value metadata. All methods except `write` are synchronous.
+ * A single-owner log of opaque entries, with key-value metadata. Only `sync` and `write` are asynchronous.
  *
  * - After the log is closed, all methods except `close` and `simulateCrash` throw `LogClosedError`.
  * - A write throws `InvalidArgumentError` for an invalid argument, and `WriteFailedError` for an I/O error.
  *   The log is then unchanged, unless the error has `inDoubt` set.
+ * - A read throws `ReadFailedError` for an I/O error.
  * - A write in doubt poisons the log: all methods except `close`, `simulateCrash` and `stats` then throw
  *   `PoisonedError`. Reopen the log to learn the outcome.
  */
@@ -100,6 +101,8 @@ export interface LogStore {
    * quorum for these entries.
    */
   readonly durableIndex: number
+  /** Whether an operation passed to `apply` or `write` is not durable yet. Deferred ones do not count. */
+  readonly hasPendingWrites: boolean
   /** The torn write that recovery discarded when the log was opened, if any. */
   readonly discardedTail?: DiscardedTail | undefined
 
@@ -114,17 +117,30 @@ export interface LogStore {
   commit(ops: readonly LogOp[], operation?: string): void
 
   /**
-   * Makes `ops` visible at once, and resolves when they and all earlier operations are durable. The flush
-   * runs off the event loop, and concurrent writes share it (group commit). Writes are atomic and ordered, so
-   * a crash preserves a prefix of them. The bytes are copied.
+   * Makes all deferred operations followed by `ops` visible as one atomic commit, which is durable after the
+   * next {@link sync}, `commit` or `flush`. Commits are ordered, so a crash preserves a prefix of them. The
+   * bytes are copied.
    *
-   * Rejects with the same errors as {@link commit}. If a flush fails, all later writes fail too.
+   * @param operation The label in errors and metrics. Default: `write`.
+   * @throws The same errors as {@link commit}. None of `ops` is then visible.
    */
+  apply(ops: readonly LogOp[], operation?: string): void
+
+  /**
+   * Resolves when everything that is visible now is durable, including deferred operations. The flush runs
+   * off the event loop, and concurrent calls share it (group commit).
+   *
+   * @param operation The label in errors and metrics. Default: `sync`.
+   * @throws {WriteFailedError} If the flush fails. The log is then poisoned.
+   */
+  sync(operation?: string): Promise<void>
+
+  /** Calls {@link apply} and then {@link sync}, and rejects with the error of either. */
   write(ops: readonly LogOp[], operation?: string): Promise<void>
 
   /**
    * Makes `ops` visible now, and durable no later than the next `commit` or `flush`. Atomic; the bytes are
-   * copied. Metadata that would need new disk space, such as a value above 4 KiB, is committed at once
+   * copied. Metadata that would need new disk space, such as a value above 4 KiB, is written at once
    * instead, so that a full disk rejects this call and not a later vote.
    */
   defer(ops: readonly DeferrableOp[], operation?: string): void

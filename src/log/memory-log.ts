@@ -1,4 +1,4 @@
-import { resolveFailpoints } from '../base/index.ts'
+import { checkStoreOptions, resolveFailpoints } from '../base/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
 import { openJournalBackend } from './journal/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
@@ -16,7 +16,9 @@ export class MemoryLog extends StoredLog {
   readonly disk: SimulatedDisk
 
   /** @throws {LogLockedError} If the log on `disk` is open. */
-  constructor({ disk = new SimulatedDisk(), name = 'log', ...options }: MemoryLogOptions = {}) {
+  constructor(options: MemoryLogOptions = {}) {
+    checkStoreOptions(options, ['name', 'disk', 'failpoints', 'observer'])
+    const { disk = new SimulatedDisk(), name = 'log' } = options
     const failpoints = resolveFailpoints(options.failpoints)
     super(
       openJournalBackend('/log', { name, failpoints, fileSystem: disk, create: true, segmentBytes: 65_536 }),

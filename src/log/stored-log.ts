@@ -7,6 +7,7 @@ import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   CorruptionError,
   checkIndex,
+  checkOptions,
   type DiscardedTail,
   hitFailpoint,
   InjectedFailure,
@@ -19,12 +20,13 @@ import {
   WriteGuard,
   withOpenErrors,
 } from '../base/index.ts'
+import type { Allocation } from '../journal/index.ts'
 import { auditLog } from './audit.ts'
 import type { LogBackend } from './backend.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
 import * as cursors from './cursor.ts'
 import { copyOptionalBytes } from './defensive-copy.ts'
-import { LogReporter } from './log-reporter.ts'
+import { LogReporter, type StartedWrite } from './log-reporter.ts'
 import type {
   AuditFinding,
   DeferrableOp,
@@ -46,6 +48,10 @@ export interface StoredLogOptions {
   readonly observer?: StoreObserver | undefined
 }
 
+interface AppliedWrite extends StartedWrite {
+  readonly counts: PlanCounts | undefined
+}
+
 export class StoredLog implements LogStore {
   readonly #backend: LogBackend
   readonly #failpoints: FailpointRegistry | undefined
@@ -53,6 +59,8 @@ export class StoredLog implements LogStore {
   readonly #writeBuffer: LogWriteBuffer
   readonly #entries: VisibleEntries
   readonly #guard: WriteGuard
+  /** The applied writes whose outcome the next flush reports to the observer. */
+  readonly #unreported: AppliedWrite[] = []
   #isClosed = false
 
   /** Recovers the log from `backend`. Closes the backend if recovery fails. */
@@ -89,7 +97,8 @@ export class StoredLog implements LogStore {
 
   get discardedTail(): DiscardedTail | undefined {
     this.#assertUsable('read the discarded tail')
-    return this.#backend.discardedTail
+    const { discardedTail } = this.#backend
+    return discardedTail && { ...discardedTail }
   }
 
   get firstIndex(): number {
@@ -112,35 +121,65 @@ export class StoredLog implements LogStore {
     return Math.min(cursors.nextIndex(this.#writeBuffer.pending.cursor), this.#backend.undurableFrom)
   }
 
+  get hasPendingWrites(): boolean {
+    this.#assertUsable('check for pending writes')
+    return !this.#isDurable
+  }
+
   commit(ops: readonly LogOp[], operation = 'commit'): void {
     this.#assertOpen(operation)
     this.#report(operation, 'commit', () => this.#commit(ops, operation))
   }
 
-  async write(ops: readonly LogOp[], operation = 'write'): Promise<void> {
+  apply(ops: readonly LogOp[], operation = 'write'): void {
     this.#assertOpen(operation)
-    const write = { operation, class: 'commit', startedAt: performance.now() } as const
+    const startedAt = performance.now()
     try {
-      const counts = this.#guarded(operation, () => this.#submit(ops, operation))
-      await this.#backend.flush(operation)
-      this.#reporter.written(write, counts)
+      const counts = this.#guarded(operation, () => this.#submit(ops, operation, 'background'))
+      this.#unreported.push({ operation, class: 'commit', startedAt, counts })
     } catch (error) {
-      this.#reporter.writeFailed(write, error)
+      this.#reporter.writeFailed({ operation, class: 'commit', startedAt }, error)
+      throw error
+    } finally {
+      this.#reportSettled()
+    }
+  }
+
+  async sync(operation = 'sync'): Promise<void> {
+    this.#assertOpen(operation)
+    this.#guard.assertOutside(operation)
+    if (this.#writeBuffer.deferredOps > 0 || this.#backend.isPoisoned) this.apply([], operation)
+    if (this.#isDurable) return
+    const writes = this.#unreported.splice(0)
+    try {
+      await this.#backend.flush(operation)
+    } catch (error) {
+      for (const write of writes) this.#reporter.writeFailed(write, error)
       throw error
     }
+    for (const write of writes) this.#reporter.written(write, write.counts)
+  }
+
+  async write(ops: readonly LogOp[], operation = 'write'): Promise<void> {
+    this.apply(ops, operation)
+    await this.sync(operation)
   }
 
   defer(ops: readonly DeferrableOp[], operation = 'defer'): void {
     this.#assertOpen(operation)
+    let isDeferred = true
     this.#report(operation, 'deferred', () => {
       this.#backend.assertUsable(operation)
       checkOps(ops)
       checkDeferrable(ops)
-      return (
-        this.#writeBuffer.defer(ops, () => this.#hitFailpoint('log.defer', operation)) ??
-        this.#commit(ops, operation)
-      )
+      const counts = this.#writeBuffer.defer(ops, () => this.#hitFailpoint('log.defer', operation))
+      isDeferred = counts !== undefined
+      return counts
     })
+    if (isDeferred) return
+    this.apply(ops, operation)
+    // A failed flush is reported to the observer, and poisons the log, so the next call throws.
+    this.sync(operation).catch(() => undefined)
   }
 
   flush(): void {
@@ -163,7 +202,8 @@ export class StoredLog implements LogStore {
     this.#assertUsable('read entries')
     checkIndex('from', from)
     checkIndex('to', to)
-    const maxBytes = limit.maxBytes ?? Number.POSITIVE_INFINITY
+    checkOptions(limit, ['maxBytes'])
+    const { maxBytes = Number.POSITIVE_INFINITY } = limit
     checkMaxBytes(maxBytes)
     return this.#entries.read(from, to, maxBytes)
   }
@@ -259,16 +299,16 @@ export class StoredLog implements LogStore {
 
   /** Makes `ops` and all earlier operations durable. Returns `undefined` if nothing new was written. */
   #commit(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
-    const counts = this.#submit(ops, operation)
+    const counts = this.#submit(ops, operation, 'blocking')
     if (!this.#isDurable) this.#backend.flushSync(operation)
     assert(this.#isDurable, 'a commit is durable when it returns')
     return counts
   }
 
-  #submit(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
+  #submit(ops: readonly LogOp[], operation: string, allocation: Allocation): PlanCounts | undefined {
     this.#backend.assertUsable(operation)
     checkOps(ops)
-    return this.#writeBuffer.write(ops, operation)
+    return this.#writeBuffer.write(ops, operation, allocation)
   }
 
   get #isDurable(): boolean {
@@ -302,11 +342,21 @@ export class StoredLog implements LogStore {
   #report(operation: string, writeClass: WriteClass, body: () => PlanCounts | undefined): void {
     const write = { operation, class: writeClass, startedAt: performance.now() }
     try {
-      this.#reporter.written(write, this.#guarded(operation, body))
+      const counts = this.#guarded(operation, body)
+      this.#reportSettled()
+      this.#reporter.written(write, counts)
     } catch (error) {
+      if (this.#backend.isPoisoned)
+        for (const lost of this.#unreported.splice(0)) this.#reporter.writeFailed(lost, error)
       this.#reporter.writeFailed(write, error)
       throw error
     }
+  }
+
+  /** Reports the applied writes if they became durable without a `sync`, as they always do in LMDB. */
+  #reportSettled(): void {
+    if (this.#unreported.length === 0 || !this.#isDurable || this.#backend.isPoisoned) return
+    for (const write of this.#unreported.splice(0)) this.#reporter.written(write, write.counts)
   }
 
   /** Runs `write` under the reentrancy guard. Report its outcome afterwards, because observers may write. */

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { WriteFailedError } from '../base/index.ts'
+import type { Allocation } from '../journal/index.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
 import * as cursors from './cursor.ts'
@@ -54,7 +55,7 @@ export class LogWriteBuffer {
   }
 
   /**
-   * Makes `ops` visible, once `beforeVisible` has returned. Returns `undefined` if they must be committed
+   * Makes `ops` visible, once `beforeVisible` has returned. Returns `undefined` if they must be written
    * instead.
    */
   defer(ops: readonly DeferrableOp[], beforeVisible: () => void): PlanCounts | undefined {
@@ -68,12 +69,12 @@ export class LogWriteBuffer {
   }
 
   /** Writes the deferred operations and then `ops` to the backend. Returns `undefined` for a no-op. */
-  write(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
+  write(ops: readonly LogOp[], operation: string, allocation: Allocation): PlanCounts | undefined {
     try {
-      return this.#submit(ops, operation)
+      return this.#submit(ops, operation, allocation)
     } catch (error) {
       if (!isDiskFull(error) || !this.#reclaimSpace(operation)) throw error
-      return this.#submit(ops, operation)
+      return this.#submit(ops, operation, allocation)
     }
   }
 
@@ -83,18 +84,18 @@ export class LogWriteBuffer {
    */
   #reclaimSpace(operation: string): boolean {
     if (this.#deferredOps === 0 && this.#backend.undurableFrom === Number.POSITIVE_INFINITY) return false
-    this.#submit([], operation)
+    this.#submit([], operation, 'blocking')
     this.#backend.flushSync(operation)
     return true
   }
 
-  #submit(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
+  #submit(ops: readonly LogOp[], operation: string, allocation: Allocation): PlanCounts | undefined {
     const plan = planOps(this.#pending, ops)
     assert(cursors.isValidCursor(plan.cursor), 'the bounds of the log are ordered')
     const hasChanges = this.#hasChanges(plan)
     if (hasChanges) {
       this.#onWrite(operation)
-      this.#backend.write(plan, operation)
+      this.#backend.write(plan, operation, allocation)
     }
     this.#written = plan.cursor
     this.#pending = emptyPending(plan.cursor)

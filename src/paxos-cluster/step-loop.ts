@@ -215,7 +215,7 @@ export class StepLoop implements TransportReceiver {
     this.#coverAtTick = this.#ticks + coverTicks
     if (configuration === undefined || configuration.coveredIndex === coveredIndex) return
     // Flush the checkpoint and the decided index first, because the leader trims based on this report.
-    await this.#deps.storage.log.write([])
+    await this.#deps.storage.log.sync()
     configuration.coveredIndex = coveredIndex
   }
 

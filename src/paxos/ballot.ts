@@ -1,5 +1,5 @@
 /** Encoding and ordering of ballots, which identify promised and accepted rounds. */
-import { checkIndex, formatValue, InvalidArgumentError } from '../base/index.ts'
+import { checkFields, checkIndex } from '../base/index.ts'
 import { readU64, writeU64 } from '../codec/index.ts'
 
 /** An OmniPaxos round identifier. Each field is a safe integer >= 0. */
@@ -15,12 +15,7 @@ const ballotBytes = fields.length * 8
 
 /** @throws {InvalidArgumentError} If `ballot` is invalid. */
 export function encodeBallot(ballot: Ballot): Uint8Array {
-  if (typeof ballot !== 'object' || ballot === null) {
-    throw new InvalidArgumentError(
-      'ballot',
-      `Invalid ballot ${formatValue(ballot)}: expected { ${fields.join(', ')} }`,
-    )
-  }
+  checkFields('ballot', ballot, fields)
   const bytes = new Uint8Array(ballotBytes)
   for (const [position, field] of fields.entries()) {
     checkIndex(`ballot.${field}`, ballot[field])

@@ -27,6 +27,19 @@ export type PaxosDeferredOp<S> =
 /** The `kind` of a {@link PaxosOp}. */
 export type PaxosOpKind = PaxosOp<unknown, unknown>['kind']
 
+export const opFields: Readonly<Record<PaxosOpKind, readonly string[]>> = {
+  appendEntry: ['kind', 'entry'],
+  appendEntries: ['kind', 'entries'],
+  appendOnPrefix: ['kind', 'from', 'entries'],
+  setPromise: ['kind', 'ballot'],
+  setAcceptedRound: ['kind', 'ballot'],
+  setStopsign: ['kind', 'stopsign'],
+  setDecidedIdx: ['kind', 'index'],
+  setCompactedIdx: ['kind', 'index'],
+  trim: ['kind', 'upTo'],
+  setSnapshot: ['kind', 'snapshot'],
+}
+
 const deferredKinds: readonly unknown[] = ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot']
 
 export function isDeferred(op: PaxosOp<unknown, unknown>): boolean {

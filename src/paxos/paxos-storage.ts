@@ -9,9 +9,12 @@ import type { FailpointRegistry } from '../../failpoints/index.ts'
 import type { StoreObserver } from '../base/index.ts'
 import {
   checkDirectory,
+  checkFields,
   checkIndex,
+  checkStoreOptions,
   formatValue,
   InvalidArgumentError,
+  isThenable,
   paxosAtomicWriteName,
   paxosEngineSites,
   paxosOperationNames,
@@ -21,18 +24,25 @@ import {
 import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import type { LogOp, LogStore } from '../log/index.ts'
-import { assertOwnLog, EngineLog, type EngineWrite, encodeWith, openLog } from '../log/index.ts'
+import {
+  assertOwnLog,
+  checkCodec,
+  EngineLog,
+  openLog,
+  openLogOptionNames,
+  StoredCodec,
+} from '../log/index.ts'
 import { SnapshotStore } from '../snapshots/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
 import { checkOperations, type StoredPaxos } from './check-operations.ts'
-import { isDeferred, type PaxosOp } from './operations.ts'
+import { isDeferred, opFields, type PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
 /** The codecs and instrumentation of {@link PaxosStorage}. */
 export interface PaxosStorageOptions<T, S> {
-  /** Codec for entries. Default: CBOR. */
+  /** Codec for entries. Once one is stored, a codec with another name is refused. Default: CBOR. */
   readonly entryCodec?: Codec<T> | undefined
-  /** Codec for snapshots. Default: CBOR. */
+  /** Codec for snapshots. Once one is stored, a codec with another name is refused. Default: CBOR. */
   readonly snapshotCodec?: Codec<S> | undefined
   readonly failpoints?: FailpointRegistry | undefined
   /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
@@ -51,8 +61,8 @@ export const paxosMetaKeys = {
   decidedIdx: 'paxos.decided_idx',
   snapshot: 'paxos.snapshot',
   stopsign: 'paxos.stopsign',
-  /** One byte that changes with each write made inside `batch()`. */
-  writeToken: 'paxos.mark',
+  entryCodec: 'paxos.entry_codec',
+  snapshotCodec: 'paxos.snapshot_codec',
 } as const
 
 /**
@@ -64,30 +74,38 @@ export const paxosMetaKeys = {
  *   round that was not promised, replaces a decided entry, or decides an entry that was not accepted.
  * - `LogClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
+ * - `ReadFailedError` if a disk read fails.
  * - `PoisonedError` after a failed write left the on-disk state unknown.
  * - `CorruptionError` if stored data fails verification or cannot be decoded.
  */
 export class PaxosStorage<T, S = unknown> {
   readonly #log: LogStore
   readonly #engineLog: EngineLog
-  readonly #entryCodec: Codec<T>
-  readonly #snapshotCodec: Codec<S>
+  readonly #entryCodec: StoredCodec<T>
+  readonly #snapshotCodec: StoredCodec<S>
   #snapshots: SnapshotStore | undefined
-  /** Writes made by the running `batch()` callback, or `undefined` outside a batch. */
-  #batchWrites: Promise<void>[] | undefined
+  /** The running `batch()` callback, with the error of its first failed write. */
+  #batch: { failure?: { readonly error: unknown } } | undefined
 
   /**
    * Takes ownership of `log`: `close()` closes it.
    *
-   * @throws {InvalidArgumentError} If `log` contains data written by another engine.
+   * @throws {InvalidArgumentError} If `log` contains data written by another engine or codec, or an
+   *   option is unknown or invalid.
    */
   constructor(log: LogStore, options: PaxosStorageOptions<T, S> = {}) {
+    checkStoreOptions(options, ['entryCodec', 'snapshotCodec', 'failpoints', 'observer'])
+    const {
+      entryCodec = createCborCodec<T>(),
+      snapshotCodec = createCborCodec<S>(),
+      failpoints,
+      observer,
+    } = options
     this.#log = log
-    this.#entryCodec = options.entryCodec ?? createCborCodec<T>()
-    this.#snapshotCodec = options.snapshotCodec ?? createCborCodec<S>()
-    const { failpoints, observer } = options
     this.#engineLog = new EngineLog(log, { failpoints, observer, sites: paxosEngineSites })
     assertOwnLog(log, 'Paxos')
+    this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
+    this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
   }
 
   /**
@@ -101,10 +119,14 @@ export class PaxosStorage<T, S = unknown> {
     options: OpenPaxosStorageOptions<T, S> = {},
   ): PaxosStorage<T, S> {
     checkDirectory(directory)
+    checkStoreOptions(options, [...openLogOptionNames, 'entryCodec', 'snapshotCodec'])
+    const { entryCodec, snapshotCodec, ...logOptions } = options
+    if (entryCodec !== undefined) checkCodec('entryCodec', entryCodec)
+    if (snapshotCodec !== undefined) checkCodec('snapshotCodec', snapshotCodec)
     const { name = 'log', failpoints, observer, fileSystem } = options
-    const log = openLog(directory, options)
+    const log = openLog(directory, logOptions)
     try {
-      const storage = new PaxosStorage(log, options)
+      const storage = new PaxosStorage(log, { entryCodec, snapshotCodec, failpoints, observer })
       storage.#snapshots = SnapshotStore.open(join(directory, 'snapshots'), {
         name,
         failpoints,
@@ -271,8 +293,8 @@ export class PaxosStorage<T, S = unknown> {
 
   /**
    * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible
-   * immediately, and deferred writes stay deferred. Hold the engine's outgoing messages until the promise
-   * resolves.
+   * immediately. Hold the engine's outgoing messages until the promise resolves. It also waits for the writes
+   * of earlier batches, which `work` may have read. Deferred writes alone cause no flush.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
@@ -286,14 +308,19 @@ export class PaxosStorage<T, S = unknown> {
         `Invalid batch callback ${formatValue(work)}: expected a function`,
       )
     }
-    const writes: Promise<void>[] = []
-    this.#batchWrites = writes
+    const outer = this.#batch
+    const batch = outer ?? {}
+    this.#batch = batch
     try {
-      return work()
+      const result = work()
+      if (!isThenable(result)) return result
+      throw new InvalidArgumentError(
+        'work',
+        'Invalid batch callback: it returned a promise, but a batch ends when its callback returns. Use a synchronous function',
+      )
     } finally {
-      this.#batchWrites = undefined
-      // Let a write error replace any error from `work`, because the failed write is the root cause.
-      await Promise.all(writes)
+      this.#batch = outer
+      await this.#finishBatch(batch.failure)
     }
   }
 
@@ -321,34 +348,34 @@ export class PaxosStorage<T, S = unknown> {
     return this.getLogLen()
   }
 
-  #write(operation: string, ops: readonly PaxosOp<T, S>[]): void {
-    const writeClass = ops.every(isDeferred) ? 'deferred' : 'commit'
-    const translate = (): EngineWrite => {
-      const translated = ops.flatMap((op) => this.#translate(op))
-      checkOperations(this.#stored(), ops)
-      return { class: writeClass, ops: translated }
+  /** Throws the error of a failed write in place of any error from the engine, because it is the cause. */
+  async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
+    try {
+      if (this.#log.hasPendingWrites) await this.#log.sync('batch')
+    } catch (error) {
+      if (failure === undefined || error instanceof WriteFailedError) throw error
     }
-    if (this.#batchWrites === undefined || writeClass === 'deferred')
-      this.#engineLog.write(operation, writeClass, translate)
-    else this.#writeInBatch(operation, translate, this.#batchWrites)
+    if (failure !== undefined) throw failure.error
   }
 
-  /**
-   * Adds a write to the current batch. The log reports a rejection asynchronously, too late to stop the
-   * engine's next write. To detect it now, each write stores a new token that is immediately read back.
-   */
-  #writeInBatch(operation: string, translate: () => EngineWrite, writes: Promise<void>[]): void {
-    const value = Buffer.of((this.#log.getMeta(paxosMetaKeys.writeToken)?.[0] ?? 0) + 1)
-    const writeToken: LogOp = { kind: 'setMeta', key: paxosMetaKeys.writeToken, value }
-    const written = this.#engineLog.writeAsync(operation, () => {
-      const { class: writeClass, ops } = translate()
-      return { class: writeClass, ops: [...ops, writeToken] }
-    })
-    written.catch(() => undefined)
-    writes.push(written)
-    if (value.equals(this.#log.getMeta(paxosMetaKeys.writeToken) ?? new Uint8Array())) return
-    const cause = new Error('the log rejected the write')
-    throw new WriteFailedError({ log: this.#log.name, operation, reason: 'other', inDoubt: false, cause })
+  #write(operation: string, ops: readonly PaxosOp<T, S>[]): void {
+    const batch = this.#batch
+    const method = ops.every(isDeferred) ? 'defer' : batch === undefined ? 'commit' : 'apply'
+    let translated: LogOp[]
+    try {
+      translated = ops.flatMap((op) => this.#translate(op))
+      for (const op of ops) checkFields('ops', op, opFields[op.kind])
+      checkOperations(this.#stored(), ops)
+    } catch (error) {
+      throw this.#engineLog.reportRejection(operation, method, error)
+    }
+    try {
+      this.#engineLog.write(operation, method, translated)
+    } catch (error) {
+      // The engine may swallow the error, or wrap it in one of its own.
+      if (batch !== undefined) batch.failure ??= { error }
+      throw error
+    }
   }
 
   #stored(): StoredPaxos {
@@ -366,12 +393,18 @@ export class PaxosStorage<T, S = unknown> {
   #translate(op: PaxosOp<T, S>): LogOp[] {
     switch (op?.kind) {
       case 'appendEntry':
-        return [{ kind: 'append', entries: [this.#encodeEntry(op.entry, 0)] }]
+        return [
+          { kind: 'append', entries: [this.#encodeEntry(op.entry, 0)] },
+          ...this.#entryCodec.recordingOps(),
+        ]
       case 'appendEntries':
-        return [{ kind: 'append', entries: this.#encodeEntries(op.entries) }]
+        return [{ kind: 'append', entries: this.#encodeEntries(op.entries) }, ...this.#recordEntryCodec(op)]
       case 'appendOnPrefix':
         checkIndex('from', op.from)
-        return [{ kind: 'replaceSuffix', from: op.from, entries: this.#encodeEntries(op.entries) }]
+        return [
+          { kind: 'replaceSuffix', from: op.from, entries: this.#encodeEntries(op.entries) },
+          ...this.#recordEntryCodec(op),
+        ]
       case 'setPromise':
         return [setMeta(paxosMetaKeys.promise, encodeBallot(op.ballot))]
       case 'setAcceptedRound':
@@ -391,13 +424,21 @@ export class PaxosStorage<T, S = unknown> {
       case 'trim':
         return [{ kind: 'trim', upTo: op.upTo }]
       case 'setSnapshot':
-        return [setMeta(paxosMetaKeys.snapshot, this.#encodeSnapshot(op.snapshot))]
+        if (op.snapshot === undefined) return [setMeta(paxosMetaKeys.snapshot, undefined)]
+        return [
+          setMeta(paxosMetaKeys.snapshot, this.#encodeSnapshot(op.snapshot)),
+          ...this.#snapshotCodec.recordingOps(),
+        ]
       default:
         throw new InvalidArgumentError(
           'ops',
           `Invalid operation kind ${formatValue((op as { kind?: unknown } | undefined)?.kind ?? op)}: expected one of ${Object.keys(paxosOperationNames).join(', ')}`,
         )
     }
+  }
+
+  #recordEntryCodec({ entries }: { readonly entries: readonly T[] }): LogOp[] {
+    return entries.length === 0 ? [] : this.#entryCodec.recordingOps()
   }
 
   #encodeEntries(entries: readonly T[]): Uint8Array[] {
@@ -408,12 +449,11 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   #encodeEntry(entry: T, position: number): Uint8Array {
-    return new Uint8Array(encodeWith(this.#entryCodec, entry, () => `entries[${position}]`))
+    return new Uint8Array(this.#entryCodec.encode(entry, () => `entries[${position}]`))
   }
 
-  #encodeSnapshot(snapshot: S | undefined): Uint8Array | undefined {
-    if (snapshot === undefined) return undefined
-    return new Uint8Array(encodeWith(this.#snapshotCodec, snapshot, () => 'snapshot'))
+  #encodeSnapshot(snapshot: S): Uint8Array {
+    return new Uint8Array(this.#snapshotCodec.encode(snapshot, () => 'snapshot'))
   }
 
   #decodeEntry(index: number, bytes: Uint8Array): T {

@@ -1,5 +1,5 @@
 /** Encoding of stop signs. A stop sign is the final entry of a cluster configuration. */
-import { formatValue, InvalidArgumentError } from '../base/index.ts'
+import { checkFields, formatValue, InvalidArgumentError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 
 /** Quorum sizes for the two phases of Paxos. Their sum must exceed the number of nodes. */
@@ -32,6 +32,10 @@ export function encodeStopSign(stopSign: StopSign): Uint8Array {
   }
   const { nextConfig, metadata } = stopSign
   const { configurationId, nodes, flexibleQuorum } = nextConfig
+  checkFields('stopsign', stopSign, ['nextConfig', 'metadata'])
+  checkFields('stopsign.nextConfig', nextConfig, ['configurationId', 'nodes', 'flexibleQuorum'])
+  if (flexibleQuorum !== undefined)
+    checkFields('stopsign.nextConfig.flexibleQuorum', flexibleQuorum, ['readQuorumSize', 'writeQuorumSize'])
   return codec.encode([
     configurationId,
     nodes,

@@ -1,5 +1,5 @@
 /** Adapts Raft storage to the `Storage` interface of etcd's raft library (`storage.go`). */
-import { CompactedError, UnavailableError } from '../base/index.ts'
+import { CompactedError, checkFunction, checkOptions, UnavailableError } from '../base/index.ts'
 import type { SnapshotReader } from '../snapshots/index.ts'
 import type { RaftEntry } from './entry.ts'
 import type { RaftLog } from './raft-log.ts'
@@ -79,15 +79,20 @@ export interface EtcdRaftStorageOptions<C> {
 export function asEtcdRaftStorage<T, C = Uint8Array>(
   storage: RaftStorage<T>,
   recovery: Pick<RaftRecovery, 'membership'>,
-  { confState = bytesOrEmpty, membershipIndex = () => 0 }: EtcdRaftStorageOptions<C> = {},
+  options: EtcdRaftStorageOptions<C> = {},
 ): EtcdRaftStorage<T, C> {
+  checkOptions(options, ['confState', 'membershipIndex'])
+  const { confState = bytesOrEmpty<C>, membershipIndex = () => 0 } = options
+  checkFunction('confState', confState)
+  checkFunction('membershipIndex', membershipIndex)
+  const recovered = recovery.membership && new Uint8Array(recovery.membership)
   const { log, hardState, snapshots } = storage
   return {
     initialState() {
       const { currentTerm = 0, votedFor = 0, commit = 0 } = hardState.load() ?? {}
       return {
         hardState: { term: currentTerm, vote: votedFor, commit },
-        confState: confState(recovery.membership),
+        confState: confState(recovered?.slice()),
       }
     },
     entries(low, high, maxSize) {

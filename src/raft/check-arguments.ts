@@ -1,7 +1,9 @@
 /** Validates the entries, log IDs and hard states passed to Raft storage. */
 import {
+  checkFields,
   checkIndex,
   checkObject,
+  findUnknownField,
   formatValue,
   HardStateRegressionError,
   InvalidArgumentError,
@@ -11,6 +13,8 @@ import { entryKinds, type RaftEntry } from './entry.ts'
 import type { HardState, ServerId, Vote } from './records.ts'
 
 const maxServerIdBytes = 255
+const entryFields: readonly (keyof RaftEntry)[] = ['index', 'term', 'kind', 'tag', 'data']
+const hardStateFields: readonly (keyof HardState)[] = ['currentTerm', 'votedFor', 'commit']
 
 /** @throws {InvalidArgumentError} If `index` is not a safe integer >= 1. */
 export function checkRaftIndex(argument: string, index: unknown): asserts index is number {
@@ -69,12 +73,13 @@ function passesFastCheck(entry: RaftEntry<unknown> | null | undefined, previous:
     term >= (previous?.term ?? 0) &&
     (previous === undefined || index === previous.index + 1) &&
     tag === undefined &&
-    entryKinds.includes(kind)
+    entryKinds.includes(kind) &&
+    findUnknownField(entry, entryFields) === undefined
   )
 }
 
 function checkEntry(name: string, entry: RaftEntry<unknown> | undefined, previous: LogId | undefined): void {
-  checkObject(name, entry, '{ index, term, kind, data }')
+  checkFields(name, entry, entryFields)
   checkRaftIndex(`${name}.index`, entry.index)
   checkTerm(`${name}.term`, entry.term)
   checkTag(`${name}.tag`, entry.tag)
@@ -113,7 +118,7 @@ export function checkTermOrder(argument: string, previous: LogId, next: LogId): 
 }
 
 export function checkHardState(state: unknown): asserts state is HardState {
-  checkObject('state', state, '{ currentTerm, votedFor, commit? }')
+  checkFields('state', state, hardStateFields)
   const { currentTerm, votedFor, commit } = state as Partial<HardState>
   checkTerm('state.currentTerm', currentTerm)
   if (votedFor !== undefined) checkServerId('state.votedFor', votedFor)

@@ -2,6 +2,7 @@
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import type { RaftOperation, StoreObserver } from '../base/index.ts'
 import {
+  checkStoreOptions,
   FormatVersionError,
   InvalidArgumentError,
   messageOf,
@@ -10,7 +11,7 @@ import {
 } from '../base/index.ts'
 import { bytesCodec, type Codec } from '../codec/index.ts'
 import type { LogOp, LogStore } from '../log/index.ts'
-import { assertOwnLog, EngineLog, type EngineWrite, encodeWith } from '../log/index.ts'
+import { assertOwnLog, EngineLog, StoredCodec, type WriteMethod } from '../log/index.ts'
 import {
   decodeEntryHeader,
   type EntryHeader,
@@ -35,7 +36,10 @@ import {
 
 /** Options shared by `RaftLog` and `RaftStorage`. */
 export interface RaftLogOptions<T> {
-  /** Codec for entry data. Default: the data is a `Uint8Array` and is stored unchanged. */
+  /**
+   * Codec for entry data. A log with entries refuses a codec with another name. Default: `bytesCodec`, which
+   * stores a `Uint8Array` unchanged.
+   */
   readonly codec?: Codec<T> | undefined
   readonly failpoints?: FailpointRegistry | undefined
   /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
@@ -45,12 +49,12 @@ export interface RaftLogOptions<T> {
 export class RaftCore<T> {
   readonly log: LogStore
   readonly #engineLog: EngineLog
-  readonly #codec: Codec<T>
+  readonly #codec: StoredCodec<T>
   readonly #coveredIndex: (state: RaftState) => number
-  /** Cached state, loaded on demand. Cleared on each write, because the log store may reject the write. */
+  /** Cached state, loaded on demand. Empty during a write, whose observer may read or write the log. */
   #state: RaftState | undefined
-  /** Number of writes that are visible but not yet known to be durable. */
-  #pendingWrites = 0
+  #startedWrites = 0
+  #runningWrites = 0
 
   /**
    * @param coveredIndex Returns the highest index that may be purged. Default: no limit.
@@ -59,56 +63,65 @@ export class RaftCore<T> {
    */
   constructor(
     log: LogStore,
-    { codec, failpoints, observer }: RaftLogOptions<T>,
+    options: RaftLogOptions<T>,
     coveredIndex: (state: RaftState) => number = () => Number.POSITIVE_INFINITY,
   ) {
+    checkStoreOptions(options, ['codec', 'failpoints', 'observer'])
+    const { codec = bytesCodec as Codec<unknown> as Codec<T>, failpoints, observer } = options
     this.log = log
     this.#coveredIndex = coveredIndex
     this.#engineLog = new EngineLog(log, { failpoints, observer, sites: raftEngineSites })
-    this.#codec = codec ?? (bytesCodec as Codec<unknown> as Codec<T>)
     this.#assertRaftLog()
     this.#assertTermIndex()
+    this.#codec = new StoredCodec(log, raftMetaKeys.codec, 'codec', codec)
   }
 
   /** Current state. Throws `LogClosedError` or `PoisonedError` if the log store is closed or poisoned. */
   get state(): RaftState {
     // Read `nextIndex` even on a cache hit, because it throws if the log store is closed or poisoned.
     const lastIndex = Math.max(0, this.log.nextIndex - 1)
-    this.#state ??= {
+    const state = this.#state ?? {
       log: this.log.name,
       lastIndex,
       hardState: this.#readHardState(),
       ...this.#readLogMetadata(),
     }
-    return this.#state
+    if (this.#runningWrites === 0) this.#state = state
+    return state
   }
 
-  /** Applies `change`. Durable on return, except for purges and commit-only hard state updates. */
-  write(operation: RaftOperation, change: (state: RaftState) => RaftChange<T>): void {
-    const plan = this.#planWrite(operation, change)
-    this.#engineLog.write(operation, 'commit', plan.build)
-    // Keep the cached state if an observer has set it through a nested write.
-    this.#state ??= plan.after
-  }
-
-  /** Applies `change`. Visible on return, and durable when the promise resolves. */
-  async writeAsync(operation: RaftOperation, change: (state: RaftState) => RaftChange<T>): Promise<void> {
-    this.#pendingWrites += 1
+  /**
+   * Validates, plans and writes a change. It is visible on return.
+   *
+   * @param change Returns the next state, or throws if the arguments are invalid.
+   * @param method With `commit`, the change is durable on return, except for purges and commit-only hard
+   *   state updates. With `apply`, it is durable after the log's next `sync`.
+   */
+  write(
+    operation: RaftOperation,
+    change: (state: RaftState) => RaftChange<T>,
+    method: Exclude<WriteMethod, 'defer'> = 'commit',
+  ): void {
+    let changed: RaftChange<T>
+    let ops: LogOp[]
+    let isDeferred: boolean
     try {
-      const plan = this.#planWrite(operation, change)
-      const end = this.log.nextIndex
-      const written = this.#engineLog.writeAsync(operation, plan.build)
-      try {
-        // A rejection is reported asynchronously, but a changed `nextIndex` proves that the write was
-        // accepted.
-        if (this.log.nextIndex !== end) this.#state ??= plan.after
-      } catch {
-        // The write poisoned the log. Awaiting it below throws the original error.
-      }
-      await written
-    } finally {
-      this.#pendingWrites -= 1
+      const before = this.state
+      changed = change(before)
+      ops = this.#translate(before, changed)
+      isDeferred = this.#mayDefer(operation, before, changed)
+    } catch (error) {
+      throw this.#engineLog.reportRejection(operation, method, error)
     }
+    const number = ++this.#startedWrites
+    this.#state = undefined
+    this.#runningWrites += 1
+    try {
+      this.#engineLog.write(operation, isDeferred ? 'defer' : method, ops)
+    } finally {
+      this.#runningWrites -= 1
+    }
+    if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
   }
 
   /** Hits the read failpoint. */
@@ -150,29 +163,19 @@ export class RaftCore<T> {
     throw this.#engineLog.reportCorruption({ index, actualBytes: bytes.length }, detail)
   }
 
-  /** Prepares a write. Calling `build` runs `change` and records the resulting state in `after`. */
-  #planWrite(operation: RaftOperation, change: (state: RaftState) => RaftChange<T>) {
-    const plan = {
-      after: undefined as RaftState | undefined,
-      build: () => {
-        const changed = change(this.state)
-        plan.after = changed.state
-        return this.#translate(operation, changed)
-      },
-    }
-    return plan
+  #mayDefer(operation: RaftOperation, before: RaftState, { state, suffix }: RaftChange<T>): boolean {
+    if (operation === 'purge') return true
+    // A repeated vote must still flush if the original is pending, because the caller will acknowledge it.
+    const isCommitOnly = suffix === undefined && isSameVote(before.hardState, state.hardState)
+    return operation === 'save_hard_state' && isCommitOnly && !this.log.hasPendingWrites
   }
 
-  /** Converts a state change to log operations. Returns `undefined` if there is nothing to write. */
-  #translate(operation: RaftOperation, { state, suffix }: RaftChange<T>): EngineWrite | undefined {
-    const before = this.state
+  /** Converts a state change to log operations. */
+  #translate(before: RaftState, { state, suffix }: RaftChange<T>): LogOp[] {
     const { hardState, boundary, terms } = state
     if (boundary.index > before.boundary.index) this.#assertCovered(state)
     const ops: LogOp[] = []
-    const isVoteSame =
-      hardState?.currentTerm === before.hardState?.currentTerm &&
-      hardState?.votedFor === before.hardState?.votedFor
-    if (hardState && !isVoteSame)
+    if (hardState && !isSameVote(before.hardState, hardState))
       ops.push({ kind: 'setMeta', key: raftMetaKeys.vote, value: encodeVote(hardState) })
     if (hardState?.commit !== undefined && hardState.commit !== before.hardState?.commit)
       ops.push({ kind: 'setMeta', key: raftMetaKeys.commit, value: encodeNumber(hardState.commit) })
@@ -185,17 +188,9 @@ export class RaftCore<T> {
     if (suffix !== undefined) {
       const entries = suffix.entries.map((entry, position) => this.#encode(entry, position))
       ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })
+      if (entries.length > 0) ops.push(...this.#codec.recordingOps())
     }
-    // Invalidate the cache, because an observer of this write may start a nested write. Do it after the calls
-    // to the state machine and the codec, which would refill it with the old state if they read the log.
-    this.#state = undefined
-    // A repeated write must still flush if the original may not be durable, because the caller is about to
-    // acknowledge it. Purges are exempt because they are never acknowledged.
-    const canSkipFlush =
-      operation === 'purge' || (this.#pendingWrites === 0 && operation !== 'install_snapshot')
-    if (ops.length === 0 && canSkipFlush) return undefined
-    const isDeferrable = isVoteSame && suffix === undefined && deferredOperations.includes(operation)
-    return { class: canSkipFlush && isDeferrable ? 'deferred' : 'commit', ops }
+    return ops
   }
 
   #assertCovered(state: RaftState): void {
@@ -207,7 +202,7 @@ export class RaftCore<T> {
   #encode(entry: RaftEntry<T>, position: number): Uint8Array {
     return encodeEntry(
       entry,
-      encodeWith(this.#codec, entry.data, () => `entries[${position}].data`),
+      this.#codec.encode(entry.data, () => `entries[${position}].data`),
     )
   }
 
@@ -250,5 +245,6 @@ export class RaftCore<T> {
   }
 }
 
-/** Operations whose flush may be deferred if they leave the term, vote and suffix unchanged. */
-const deferredOperations: readonly RaftOperation[] = ['purge', 'save_hard_state']
+function isSameVote(a: HardState | undefined, b: HardState | undefined): boolean {
+  return a?.currentTerm === b?.currentTerm && a?.votedFor === b?.votedFor
+}

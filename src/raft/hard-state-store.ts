@@ -34,10 +34,11 @@ export class HardStateStore<T = Uint8Array> {
     })
   }
 
-  /** Returns the last saved state (even term 0 with no vote), or `undefined` if none was ever saved. */
+  /** Returns a copy of the last saved state (even term 0 with no vote), or `undefined` if there is none. */
   load(): HardState | undefined {
     this.#core.assertReadable()
-    return this.#core.state.hardState
+    const { hardState } = this.#core.state
+    return hardState && { ...hardState }
   }
 
   /**

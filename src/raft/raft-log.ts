@@ -5,7 +5,7 @@
  */
 
 import type { LogId } from '../base/index.ts'
-import { checkIndex, InvalidArgumentError, UnavailableError } from '../base/index.ts'
+import { checkIndex, checkOptions, InvalidArgumentError, UnavailableError } from '../base/index.ts'
 import type { LogStore } from '../log/index.ts'
 import { checkEntries, checkLogId, checkRaftIndex } from './check-arguments.ts'
 import { RaftCore, type RaftLogOptions } from './core.ts'
@@ -45,6 +45,7 @@ export type LogMatch =
  * A failed write changes nothing, unless its error is marked `inDoubt`. Any method may throw:
  * - `LogClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
+ * - `ReadFailedError` if a disk read fails.
  * - `PoisonedError` after a failed write left the on-disk state unknown.
  * - `CorruptionError` if stored data fails verification or cannot be decoded.
  */
@@ -108,13 +109,12 @@ export class RaftLog<T = Uint8Array> {
    * Appends entries at their own indexes in one atomic commit, which is durable on return. The data is
    * copied.
    *
-   * Entries already present with the same term are skipped, so the call is idempotent. At the first term
-   * conflict, the rest of the log is replaced with the rest of the batch.
+   * Entries that were purged, or are already present with the same term, are skipped, so the call is
+   * idempotent. At the first term conflict, the rest of the log is replaced with the rest of the batch.
    *
    * @throws {InvalidArgumentError} If indexes are not consecutive, terms decrease, a committed entry would be
    *   replaced, or a term exceeds the saved term. Save the hard state first, or use `RaftStorage.save`.
    * @throws {LogGapError} If the first entry is past `lastIndex + 1`.
-   * @throws {CompactedError} If the first entry is at or below the purge boundary.
    */
   append(entries: readonly RaftEntry<T>[]): void {
     this.#core.write('append', (state) => {
@@ -128,6 +128,7 @@ export class RaftLog<T = Uint8Array> {
    * terms match. Durable on return.
    *
    * @param entries Must start at `from`. An empty array is equivalent to {@link truncate}.
+   * @throws {CompactedError} If `from` is at or below the purge boundary.
    * @throws The same errors as {@link append}.
    */
   replaceSuffix(from: number, entries: readonly RaftEntry<T>[]): void {
@@ -167,7 +168,7 @@ export class RaftLog<T = Uint8Array> {
     if (index < state.boundary.index) return { kind: 'purged' }
     if (index > state.lastIndex) return { kind: 'beyond' }
     if (termAt(state, index) === term) return { kind: 'same' }
-    return { kind: 'conflict', first: firstOfTerm(state, index) }
+    return { kind: 'conflict', first: { ...firstOfTerm(state, index) } }
   }
 
   /**
@@ -190,11 +191,9 @@ export class RaftLog<T = Uint8Array> {
    * @throws {UnavailableError} If `high` is greater than `lastIndex + 1`.
    * @throws {InvalidArgumentError} If `low` is greater than `high`.
    */
-  entries(
-    low: number,
-    high: number,
-    { maxBytes = Number.POSITIVE_INFINITY }: ReadEntriesOptions = {},
-  ): RaftEntry<T>[] {
+  entries(low: number, high: number, options: ReadEntriesOptions = {}): RaftEntry<T>[] {
+    checkOptions(options, ['maxBytes'])
+    const { maxBytes = Number.POSITIVE_INFINITY } = options
     this.#core.assertReadable(low)
     checkRaftIndex('low', low)
     checkRaftIndex('high', high)

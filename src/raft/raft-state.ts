@@ -76,8 +76,9 @@ export function withCommitIndex(state: RaftState, index: number): RaftState {
   return { log, hardState: { currentTerm, votedFor, commit: index }, boundary, terms, lastIndex }
 }
 
-/** Skips the entries that the log already contains, and replaces the log's suffix with the rest. */
-export function planAppend<T>(state: RaftState, entries: readonly RaftEntry<T>[]): RaftChange<T> {
+/** Skips the entries that the log contains or has purged, and replaces the log's suffix with the rest. */
+export function planAppend<T>(state: RaftState, batch: readonly RaftEntry<T>[]): RaftChange<T> {
+  const entries = skipPurged(state, batch)
   const [first] = entries
   if (first === undefined) return { state }
   assertContinues(state, first)
@@ -152,22 +153,36 @@ export function purgedIndexError(
   )
 }
 
+/** Drops the entries at or below the purge boundary, which a delayed message may still carry. */
+function skipPurged<T>(state: RaftState, entries: readonly RaftEntry<T>[]): readonly RaftEntry<T>[] {
+  const { index } = state.boundary
+  const count = index + 1 - (entries[0]?.index ?? index + 1)
+  if (count <= 0) return entries
+  // The remaining entries continue this log only if the batch agrees with it at the boundary.
+  if (count < entries.length) assertSameTerm(state, entries[count - 1] as LogId)
+  return entries.slice(count)
+}
+
 function findTermStart(terms: readonly LogId[], index: number): LogId {
-  // Use a plain loop, because this runs for every entry read.
-  let position = terms.length - 1
-  while ((terms[position] as LogId).index > index) position--
-  return terms[position] as LogId
+  let low = 0
+  for (let high = terms.length - 1; low < high; ) {
+    const middle = (low + high + 1) >>> 1
+    if ((terms[middle] as LogId).index > index) high = middle - 1
+    else low = middle
+  }
+  return terms[low] as LogId
 }
 
 /** Updates the term index. Appends within a term return the same array, so that it is not rewritten. */
 function updateTermIndex<T>(terms: readonly LogId[], { from, entries }: Suffix<T>): readonly LogId[] {
-  let updated = (terms.at(-1)?.index ?? 0) < from ? terms : terms.filter(({ index }) => index < from)
-  let last = updated.at(-1)?.term
+  const kept = (terms.at(-1)?.index ?? 0) < from ? terms : terms.filter(({ index }) => index < from)
+  const added: LogId[] = []
+  let last = kept.at(-1)?.term
   for (const { index, term } of entries) {
-    if (term !== last) updated = [...updated, { index, term }]
+    if (term !== last) added.push({ index, term })
     last = term
   }
-  return updated
+  return added.length === 0 ? kept : kept.concat(added)
 }
 
 function withBoundary(state: RaftState, { index, term }: LogId): RaftState {
@@ -178,8 +193,7 @@ function withBoundary(state: RaftState, { index, term }: LogId): RaftState {
 }
 
 function assertContinues<T>(state: RaftState, first: RaftEntry<T>): void {
-  const { boundary, lastIndex } = state
-  if (first.index <= boundary.index) throw purgedIndexError(state, 'append entries', first.index)
+  const { lastIndex } = state
   if (first.index > lastIndex + 1) throw new LogGapError({ index: first.index, nextIndex: lastIndex + 1 })
   const index = first.index - 1
   checkTermOrder('entries[0].term', { index, term: termAt(state, index) }, first)

@@ -7,14 +7,16 @@ import { join } from 'node:path'
 import type { LogId } from '../base/index.ts'
 import {
   checkDirectory,
+  checkFunction,
   checkObject,
+  checkStoreOptions,
   type DiscardedTail,
   formatValue,
   reportOpenFailure,
   SnapshotError,
 } from '../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
-import { type LogStore, openLog } from '../log/index.ts'
+import { checkCodec, type LogStore, openLog, openLogOptionNames } from '../log/index.ts'
 import {
   checkMeta,
   planVerifiedRecovery,
@@ -111,14 +113,17 @@ export class RaftStorage<T = Uint8Array> {
    */
   static open<T = Uint8Array>(directory: string, options: RaftStorageOptions<T> = {}): RaftStorage<T> {
     checkDirectory(directory)
+    checkStoreOptions(options, [...openLogOptionNames, 'codec'])
+    const { codec, ...logOptions } = options
+    if (codec !== undefined) checkCodec('codec', codec)
     const { name = 'log', failpoints, observer, fileSystem } = options
     const shared = { name, failpoints, observer, fileSystem }
     // Open the log first, because its lock also protects the snapshots.
-    const log = openLog(directory, options)
+    const log = openLog(directory, logOptions)
     try {
       return new RaftStorage(
         { log, snapshots: SnapshotStore.open(join(directory, 'snapshots'), shared) },
-        options,
+        { codec, failpoints, observer },
       )
     } catch (error) {
       log.simulateCrash()
@@ -147,31 +152,27 @@ export class RaftStorage<T = Uint8Array> {
    * assumes an in-memory state machine that is restored from a snapshot.
    */
   attachStateMachine(stateMachine: DurableState): void {
+    checkFunction('stateMachine.durableApplied', stateMachine?.durableApplied)
     this.#stateMachine = stateMachine
   }
 
   /**
    * Saves the hard state, the position of a leader's snapshot, and entries in one atomic commit.
    *
-   * The changes are visible immediately and durable when the promise resolves. Do not send messages that
-   * acknowledge them before then. The flush runs off the event loop and is shared with concurrent saves
-   * (group commit).
+   * The changes are visible immediately. They and all earlier writes are durable when the promise resolves.
+   * Do not send messages that acknowledge them before then. The flush runs off the event loop and is shared
+   * with concurrent saves (group commit).
    *
    * @throws The same errors as `hardState.save`, `log.installSnapshot` and `log.append`.
    */
   async save(changes: RaftSave<T>): Promise<void> {
-    await this.#core.writeAsync('save', (state) => {
-      checkSave(changes)
-      return planSave(state, changes)
-    })
+    this.#save(changes, 'apply')
+    await this.logStore.sync('save')
   }
 
   /** Saves like {@link save}, but blocks until the changes are durable. */
   saveSync(changes: RaftSave<T>): void {
-    this.#core.write('save', (state) => {
-      checkSave(changes)
-      return planSave(state, changes)
-    })
+    this.#save(changes, 'commit')
   }
 
   /**
@@ -255,6 +256,14 @@ export class RaftStorage<T = Uint8Array> {
   /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
+  }
+
+  #save(changes: RaftSave<T>, method: 'commit' | 'apply'): void {
+    const plan = (state: RaftState) => {
+      checkSave(changes)
+      return planSave(state, changes)
+    }
+    this.#core.write('save', plan, method)
   }
 
   /** Returns the highest index that a snapshot or the state machine durably covers, which limits purging. */

@@ -7,6 +7,7 @@ export const raftMetaKeys = {
   logMetadata: 'raft.head',
   vote: 'raft.vote',
   commit: 'raft.commit',
+  codec: 'raft.codec',
 } as const
 
 /** Purge boundary and term index of a Raft log. */
@@ -22,7 +23,7 @@ export const noLogId: LogId = Object.freeze({ index: 0, term: 0 })
 
 /** Encodes (index, term) pairs: the boundary, followed by the first entry of each term. */
 export function encodeRaftLogMetadata({ boundary, terms }: RaftLogMetadata): Uint8Array {
-  return encodeNumbers(...[boundary, ...terms].flatMap(({ index, term }) => [index, term]))
+  return encodeNumbers([boundary, ...terms].flatMap(({ index, term }) => [index, term]))
 }
 
 /** Returns `undefined` if the record is malformed. */
@@ -61,7 +62,7 @@ export function encodeVote({ currentTerm, votedFor }: Vote): Uint8Array {
     votedFor === undefined
       ? new Uint8Array()
       : typeof votedFor === 'number'
-        ? encodeNumbers(votedFor)
+        ? encodeNumber(votedFor)
         : new TextEncoder().encode(votedFor)
   const bytes = new Uint8Array(idOffset + id.length)
   writeU64(bytes, 0, currentTerm)
@@ -93,7 +94,7 @@ export function decodeVote(bytes: Uint8Array): Vote | undefined {
 }
 
 export function encodeNumber(value: number): Uint8Array {
-  return encodeNumbers(value)
+  return encodeNumbers([value])
 }
 
 /** Returns `undefined` unless `bytes` encodes exactly one safe integer. */
@@ -101,7 +102,7 @@ export function decodeNumber(bytes: Uint8Array): number | undefined {
   return bytes.length === 8 ? decodeNumbers(bytes)[0] : undefined
 }
 
-function encodeNumbers(...values: readonly number[]): Uint8Array {
+function encodeNumbers(values: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(values.length * 8)
   for (const [position, value] of values.entries()) writeU64(bytes, position * 8, value)
   return bytes

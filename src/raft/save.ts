@@ -1,7 +1,7 @@
 /** Validates and plans the changes that an engine must persist before sending messages. Performs no I/O. */
 
 import type { LogId } from '../base/index.ts'
-import { checkObject, InvalidArgumentError } from '../base/index.ts'
+import { checkFields } from '../base/index.ts'
 import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
 import type { RaftEntry } from './entry.ts'
 import {
@@ -26,16 +26,8 @@ export interface RaftSave<T> {
 const fields: readonly (keyof RaftSave<unknown>)[] = ['hardState', 'snapshot', 'entries']
 
 export function checkSave(changes: unknown): asserts changes is RaftSave<unknown> {
-  checkObject('changes', changes, `{ ${fields.join('?, ')}? }`)
+  checkFields('changes', changes, fields)
   const { hardState, snapshot, entries } = changes as RaftSave<unknown>
-  const keys = Object.keys(changes)
-  // Reject a bare hard state or entry, which would otherwise be silently ignored.
-  if (keys.length > 0 && !fields.some((name) => name in changes)) {
-    throw new InvalidArgumentError(
-      'changes',
-      `Invalid changes { ${keys.join(', ')} }: expected at least one of ${fields.join(', ')}`,
-    )
-  }
   if (hardState !== undefined) checkHardState(hardState)
   if (snapshot !== undefined) checkLogId('snapshot', snapshot)
   if (entries !== undefined) checkEntries(entries)

@@ -57,9 +57,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
     contains: (id) => log.match(id).kind === 'same',
     async flush(commit) {
       const saved = hardState.load()
-      const saving = storage.save({ hardState: saved && { ...saved, commit } })
-      // A save that changes nothing does not flush deferred writes. Both calls share one group commit.
-      await Promise.all([saving, storage.logStore.write([])])
+      await storage.save({ hardState: saved && { ...saved, commit } })
     },
     install: (id) => log.installSnapshot(id),
     purge(id, coveredBy) {
@@ -109,7 +107,7 @@ export function paxosLog(storage: PaxosStorage<Uint8Array>): ReplicaLog {
     contains: ({ index }) => log.firstIndex <= index && index <= decided(),
     async flush(index) {
       if (index > storage.getDecidedIdx()) storage.setDecidedIdx(index)
-      await log.write([])
+      await log.sync()
     },
     install: ({ index }) =>
       storage.writeAtomically([

@@ -140,7 +140,7 @@ const raft: Bugs = {
   },
   'a vote is deferred until the next write': {
     file: 'raft/core.ts',
-    find: 'isVoteSame && suffix === undefined',
+    find: 'suffix === undefined && isSameVote(before.hardState, state.hardState)',
     replace: 'suffix === undefined',
   },
   'hard state is dropped when saved with entries': {

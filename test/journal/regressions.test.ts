@@ -112,7 +112,7 @@ test('a snapshot that is not installed yet does not allow a purge', async () => 
   expect(() => raft.log.purge({ index: 1, term: 1 })).toThrow(PurgeRefusedError)
 })
 
-test('a recycled segment has a durable size before its first write', () => {
+test('a shrunk segment whose size may not be durable is not recycled', () => {
   const disk = new SimulatedDisk()
   const open = (fileSystem: SimulatedDisk) =>
     openLog('/log', { fileSystem, create: true, segmentBytes: 16_384 })
@@ -135,6 +135,6 @@ test('a recycled segment has a durable size before its first write', () => {
     return undefined
   }
   for (let count = 0; count < 20; count++) log.commit([append('x'.repeat(1000))])
-  expect(disk.statSync('/log/segment-0000000004')?.inode).toBe(inode)
+  expect(disk.statSync('/log/segment-0000000004')).toMatchObject({ inode: expect.not.toBeOneOf([inode]) })
   for (const crashed of crashes) open(crashed).close()
 })

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { WriteFailedError } from '../../src/base/index.ts'
+import { ReadFailedError } from '../../src/base/index.ts'
 import { FileStateMachine } from '../../src/kv/index.ts'
 import { type LogStore, MemoryLog, openLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
@@ -18,14 +18,15 @@ function createFixture() {
   const registry = new Registry()
   const failpoints = new FailpointRegistry()
   const observer = createMetrics({ registry })
-  const common = { name: 'orders', observer, failpoints, create: true }
+  const instrumented = { name: 'orders', observer, failpoints }
+  const common = { ...instrumented, create: true }
   const failed = (store = 'log') => valueIn(registry, `failed{log="orders",store="${store}"}`)
   const failures = async () =>
     [...(await scrape(registry))].flatMap(([name, count]) => {
       const [, op, reason] = /^failures_total\{log="\w+",op="(\w+)",reason="(\w+)"/.exec(name) ?? []
       return op === undefined ? [] : [`${count} ${op} ${reason}`]
     })
-  return { registry, failpoints, observer, common, failed, failures }
+  return { registry, failpoints, observer, instrumented, common, failed, failures }
 }
 
 const appendOne = [{ kind: 'append', entries: [new Uint8Array(1)] }] as const
@@ -74,8 +75,8 @@ describe.each<[string, (directory: string, options: ReturnType<typeof createFixt
 })
 
 test('a write failure is still exported after a clean close', async () => {
-  const { failpoints, common, failed, failures } = createFixture()
-  const log = new MemoryLog(common)
+  const { failpoints, instrumented, failed, failures } = createFixture()
+  const log = new MemoryLog(instrumented)
   failpoints.arm('log.commit.before', '1*return(ENOSPC)')
   expect(() => log.commit(appendOne)).toThrow()
   log.close()
@@ -98,7 +99,7 @@ test('a failed read throws a typed error and is exported', () => {
   for (let commit = 0; commit < 3; commit++)
     log.commit([{ kind: 'append', entries: [new Uint8Array(40_000)] }])
   rmSync(join(directory, 'segment-0000000001'))
-  expect(() => log.get(0)).toThrow(WriteFailedError)
+  expect(() => log.get(0)).toThrow(ReadFailedError)
   return expect(failures()).resolves.toStrictEqual(['1 read missing'])
 })
 
@@ -113,8 +114,8 @@ test('Raft storage is reported as failed if its snapshots cannot be opened', asy
 })
 
 test('a corrupt read is exported', async () => {
-  const { failpoints, common, failures } = createFixture()
-  using log = new MemoryLog(common)
+  const { failpoints, instrumented, failures } = createFixture()
+  using log = new MemoryLog(instrumented)
   log.commit(appendOne)
   failpoints.arm('log.read', '1*return')
   expect(() => log.get(0)).toThrow()

@@ -11,6 +11,9 @@ import type { Plugin } from 'vitest/config'
 type Bug = readonly [test: readonly [file: string, name: string], file: string, find: string, replace: string]
 
 const log = ['stores', 'the log matches'] as const
+const raft = ['stores', 'the Raft storage matches'] as const
+const eventLoop = ['asynchronous-writes', 'write and defer never flush'] as const
+const readOnlyBatch = ['asynchronous-writes', 'Paxos acknowledges'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
 const replica = ['replica', 'a replica recovers'] as const
@@ -29,6 +32,44 @@ const repair = ['tools', 'salvage accounts'] as const
 
 export const plantedBugs: Readonly<Record<string, Bug>> = {
   // Each of these reverts the fix of a real bug.
+  'cached hard state returned': [
+    raft,
+    'raft/hard-state-store.ts',
+    'hardState && { ...hardState }',
+    'hardState',
+  ],
+  'cached term start returned': [
+    raft,
+    'raft/raft-log.ts',
+    '{ ...firstOfTerm(state, index) }',
+    'firstOfTerm(state, index)',
+  ],
+  'purged prefix not skipped': [raft, 'raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
+  'repeated flush does not wait': [
+    readOnlyBatch,
+    'log/stored-log.ts',
+    'if (this.#isDurable) return\n',
+    'if (this.#unreported.length === 0) return\n',
+  ],
+  'segment filled on the event loop': [
+    eventLoop,
+    'journal/journal.ts',
+    '!isReady && this.hasAmpleSpace(fileBytes)',
+    'false',
+  ],
+  'reserve enlarged on the event loop': [
+    eventLoop,
+    'journal/journal.ts',
+    'this.hasAmpleSpace(bytes)',
+    'false',
+  ],
+  'value written on the event loop': [
+    eventLoop,
+    'log/journal/journal-backend.ts',
+    'journal.hasAmpleSpace(file.bytes)',
+    'false',
+  ],
+  'background value not flushed': [eventLoop, 'log/journal/value-files.ts', 'await file.flush()', ''],
   'stale read cursor': [reads, 'log/journal/entry-reader.ts', ' || cursor.region.range !== range', ''],
   'binary search among replaced entries': [
     reads,
@@ -114,8 +155,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'segments ignore the checkpoint size': [
     usage,
     'journal/journal.ts',
-    'this.#allocator.take({ minBytes, preferredBytes, priority })',
-    '((this.#checkpointBytes = 0), this.#allocator.take({ minBytes, preferredBytes: minBytes, priority }))',
+    'this.#nextFile({ minBytes, preferredBytes, priority }, allocation)',
+    '((this.#checkpointBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, allocation))',
   ],
   'backup ignores a concurrent purge': [backup, 'cli/stores/capture.ts', 'reconcile(node, earlier)', 'node'],
   'pinned segments recycled': [
@@ -192,7 +233,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'short synchronous write': [log, 'files/read-write.ts', 'while (written < bytes.length)', 'while (false)'],
   'short asynchronous write': [log, 'files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
-  'new file not flushed': [log, 'files/read-write.ts', 'file.flushSync()', ''],
+  'value file not flushed': [log, 'log/journal/value-files.ts', 'file.flushSync()', ''],
   'new directory not flushed': [
     log,
     'files/make-directory-durable.ts',

@@ -90,43 +90,24 @@ test('validates an atomic log synchronization against its final state', () => {
   expect(storage.getSuffix(7)).toEqual(['h', 'i'])
 })
 
-/** Creates a log whose asynchronous writes are completed manually, and counts its blocking commits. */
-function slowLog() {
+test('batch() does not block on writes, and makes all of them durable with one write', async () => {
   const log = new MemoryLog()
-  const { commit } = log
-  const flushes: (() => void)[] = []
-  let commits = 0
-  log.commit = (ops, operation) => {
-    commits += 1
-    commit.call(log, ops, operation)
-  }
-  log.write = async (ops, operation) => {
-    commit.call(log, ops, operation)
-    await new Promise<void>((resolve) => flushes.push(resolve))
-  }
-  return { log, flushes, commits: () => commits }
-}
-
-test('batch() does not block on writes, and resolves once all of them are durable', async () => {
-  const { log, flushes, commits } = slowLog()
   const storage = storageWith(log)
-  const before = commits()
-  let isDurable = false
+  await log.disk.idle()
+  let writes = 0
+  log.disk.onCall = ({ syscall, path }) => {
+    if (syscall === 'write' && path.includes('segment')) writes += 1
+    return undefined
+  }
   const batched = storage.batch(() => {
     for (let n = 0; n < 100; n++) storage.appendEntry(`${n}`)
     return storage.getLogLen()
   })
-  void batched.then(() => {
-    isDurable = true
-  })
-  expect([commits() - before, flushes.length, storage.getLogLen()]).toEqual([0, 100, 105])
-  for (const flush of flushes.slice(1)) flush()
-  await new Promise((resolve) => setImmediate(resolve))
-  expect(isDurable).toBe(false)
-  flushes[0]?.()
+  expect([writes, log.durableIndex, storage.getLogLen()]).toEqual([0, 5, 105])
   expect(await batched).toBe(105)
+  expect([writes, log.durableIndex]).toEqual([1, 105])
   storage.appendEntry('durable when it returns')
-  expect(commits() - before).toBe(1)
+  expect(log.durableIndex).toBe(106)
 })
 
 test('batch() stops at the first failed write and rejects with its error', async () => {

@@ -46,7 +46,7 @@ export const raftCases = defineCases<Call>({
       .map((invalid) => expectError('InvalidArgumentError', invalid)), 'crash', bounds([0, 0], [2, 2])],
   'RAFT-APPEND-007': ['After a full purge, the next entry follows the boundary (d-engine restarted at 1).',
     node(1, 2, 3), purge(3, 3), 'reopen', bounds([3, 3], [3, 3]), expectError('LogGapError', append(5, 3)), expectError('InvalidArgumentError', append(4, 2)),
-    expectError('CompactedError', append(3, 3, 3)), append(4, 3), 'crash', bounds([3, 3], [4, 3])],
+    append(3, 3, 3), 'crash', bounds([3, 3], [4, 3])],
 
   'RAFT-CONFLICT-002': ['A delayed batch of duplicate entries does not truncate later entries (d-engine lost acknowledged entries).',
     node(1, 1, 2, 2), append(1, 1, 1), append(2, 1), 'crash', bounds([0, 0], [4, 2])],

@@ -161,12 +161,7 @@ class SimulatedRun {
         ? result.returned
         : { durable: undefined }
     const outcome = durable && this.#attempt(() => durable)
-    // A write that is rejected outright settles within the current microtask queue.
-    if (outcome)
-      result = await Promise.race([
-        outcome,
-        new Promise<CallResult>((resolve) => process.nextTick(resolve, { isPending: true })),
-      ])
+    if (outcome) result = { isPending: true }
     if ('threw' in result) {
       this.#note(`  threw ${this.#lastError?.message}`)
       if (this.#isFull && this.#lastError?.reason === 'no_space') this.#coverage.fullDiskRejections += 1
@@ -175,7 +170,7 @@ class SimulatedRun {
     const isUnobserved = !this.#swarm.isObserved && !('threw' in result && this.#isFaulted)
     const observation = isUnobserved ? undefined : await this.#observe(this.#store)
     this.#record({ kind: 'ended', result, isFaulted: this.#isFaulted, isUnobserved, ...observation })
-    if (outcome && 'isPending' in result) this.#track(at, outcome)
+    if (outcome) this.#track(at, outcome)
     if (!isUnobserved && observation === undefined) await this.#reopen()
   }
 

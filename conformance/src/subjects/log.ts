@@ -22,7 +22,16 @@ import {
   observeModelLog,
   readLog,
 } from './log-state.ts'
-import { expandNames, identifyValue, overwrite, valueName, valueRange, valueToBytes } from './values.ts'
+import {
+  consume,
+  expandNames,
+  identifyValue,
+  lend,
+  overwrite,
+  valueName,
+  valueRange,
+  valueToBytes,
+} from './values.ts'
 
 export type { ModelLog, Op } from './log-state.ts'
 
@@ -151,7 +160,7 @@ function createDriver(log: LogStore, openAgain: () => LogStore): StoreDriver<Log
     perform(call) {
       if (call.kind === 'flush') return log.flush()
       if (call.kind === 'openAgain') return openAgain().close()
-      if (call.kind === 'stats') return log.stats().entries
+      if (call.kind === 'stats') return consume(log.stats()).entries
       if (call.kind === 'entries')
         return Array.from(log.entries(call.from, call.to), ({ index, value }) => ({
           index,
@@ -160,9 +169,11 @@ function createDriver(log: LogStore, openAgain: () => LogStore): StoreDriver<Log
       if (call.kind === 'get') return consumeValue(log.get(call.index))
       if (call.kind === 'read')
         return log.read(call.from, call.to, { maxBytes: call.maxBytes }).map(consumeValue)
-      return withBorrowedBuffers(call.ops, (ops) => {
-        if (call.kind === 'write') return new PendingResult(log.write(ops))
-        return call.kind === 'commit' ? log.commit(ops) : log.defer(ops as DeferrableOp[])
+      return lend(call.ops.map(toLogOp), (ops) => {
+        if (call.kind === 'commit') return log.commit(ops)
+        if (call.kind === 'defer') return log.defer(ops as DeferrableOp[])
+        log.apply(ops)
+        return new PendingResult(log.sync())
       })
     },
     observe: () => ({ ...observeLog(log), ...observeMetadata(keys, (key) => log.getMeta(key)) }),
@@ -172,23 +183,9 @@ function createDriver(log: LogStore, openAgain: () => LogStore): StoreDriver<Log
   }
 }
 
-/** Passes real buffers to `use`, then overwrites them to check that the store made its own copies. */
-function withBorrowedBuffers<T>(ops: readonly Op[], use: (ops: LogOp[]) => T): T {
-  const buffers: Uint8Array[] = []
-  const toBuffer = (name: string) => {
-    const bytes = valueToBytes(name)
-    buffers.push(bytes)
-    return bytes
-  }
-  const real = ops.map((op): LogOp => {
-    if (op.kind === 'setMeta') return { ...op, value: toBuffer(op.value) }
-    return 'entries' in op ? { ...op, entries: expandNames(op.entries).map(toBuffer) } : op
-  })
-  try {
-    return use(real)
-  } finally {
-    buffers.forEach(overwrite)
-  }
+function toLogOp(op: Op): LogOp {
+  if (op.kind === 'setMeta') return { ...op, value: valueToBytes(op.value) }
+  return 'entries' in op ? { ...op, entries: expandNames(op.entries).map(valueToBytes) } : { ...op }
 }
 
 /** Identifies a value returned by the store, then overwrites its buffer to expose aliasing bugs. */

@@ -29,7 +29,7 @@ import {
   observeModelLog,
   readLog,
 } from './log-state.ts'
-import { expandNames, valueName, valueToBytes } from './values.ts'
+import { consume, expandNames, lend, valueName, valueToBytes } from './values.ts'
 
 type Write = PaxosOp<string, string>
 type Call =
@@ -148,7 +148,7 @@ export const paxosModel: Model<ModelLog, Call> = {
     const state = applyOps(log, writes.map(toLogOp))
     if (typeof state === 'string') return { state: log, result: { threw: state }, isDurable: false }
     const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
-    // Deferred writes at the end of a batch stay deferred.
+    // Deferred writes at the end of a batch may stay deferred.
     const deciding = call.kind === 'batch' ? writes.slice(-1) : writes
     const isDeferred = deciding.every(({ kind }) => deferred.includes(kind))
     return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
@@ -178,7 +178,8 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
   const write = (op: Write): unknown => {
     // `kind` is the method name, and the remaining fields are its arguments in order.
     const { kind, ...fields } = withBytes(op)
-    return (storage[kind] as (...parameters: unknown[]) => unknown)(...Object.values(fields))
+    const method = storage[kind] as (...parameters: unknown[]) => unknown
+    return lend(Object.values(fields), (parameters) => method.apply(storage, parameters))
   }
   return {
     perform(call) {
@@ -186,7 +187,8 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
       if (call.kind === 'getSuffix') return storage.getSuffix(call.from).map(consumeValue)
       if (call.kind === 'flush') return storage.flush()
       if (!('ops' in call)) return write(call)
-      if (call.kind === 'writeAtomically') return storage.writeAtomically(call.ops.map(withBytes))
+      if (call.kind === 'writeAtomically')
+        return lend(call.ops.map(withBytes), (ops) => storage.writeAtomically(ops))
       let isComplete = false
       const durable = storage.batch(() => {
         call.ops.forEach(write)
@@ -210,16 +212,18 @@ function withBytes(write: Write): PaxosOp<Uint8Array, Uint8Array> {
   if (write.kind === 'appendEntry') return { ...write, entry: valueToBytes(write.entry) }
   if (write.kind === 'setSnapshot')
     return { ...write, snapshot: write.snapshot === undefined ? undefined : valueToBytes(write.snapshot) }
-  return 'entries' in write ? { ...write, entries: expandNames(write.entries).map(valueToBytes) } : write
+  return 'entries' in write
+    ? { ...write, entries: expandNames(write.entries).map(valueToBytes) }
+    : structuredClone(write)
 }
 
 function observePaxosState(storage: Paxos): ObservedState {
   const found = {
-    promise: storage.getPromise(),
-    'accepted round': storage.getAcceptedRound(),
+    promise: consume(storage.getPromise()),
+    'accepted round': consume(storage.getAcceptedRound()),
     'decided index': storage.getDecidedIdx() || undefined,
     snapshot: consumeValue(storage.getSnapshot()),
-    'stop sign': storage.getStopsign(),
+    'stop sign': consume(storage.getStopsign()),
   }
   return Object.fromEntries(
     Object.entries(found).flatMap(([name, value]) =>

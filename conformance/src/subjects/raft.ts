@@ -10,7 +10,7 @@ import {
   type Transition,
 } from '../core/subject.ts'
 import { consumeValue, type OpenLog, observeAudit, openOnLog } from './log.ts'
-import { overwrite, valueName, valueToBytes } from './values.ts'
+import { consume, lend, valueName, valueToBytes } from './values.ts'
 
 interface Entry extends LogId {
   readonly value: string
@@ -80,9 +80,11 @@ function nextCall(raft: RaftState, draw: Draw, stepId: number): Call {
       return kind === 'append' ? { kind, entries: fresh } : { kind, state: hardState, entries: fresh }
     }
     case 'duplicate': {
-      // Simulate a delayed message whose entries are already in the log.
+      // Simulate a delayed message whose entries are already in the log, or were purged.
       const to = draw.backFrom(raft.entries.length, 3)
-      return { kind: 'append', entries: raft.entries.slice(Math.max(0, to - 2), to) }
+      const known = raft.entries.slice(Math.max(0, to - 2), to)
+      const purged = to <= 2 && boundary.index > 0 ? [{ ...boundary, value: '' }] : []
+      return { kind: 'append', entries: [...purged, ...known] }
     }
     case 'vote': {
       const currentTerm = votedFor === undefined ? term : term + 1
@@ -206,8 +208,9 @@ function apply(raft: RaftState, call: Call): Transition<RaftState> {
   }
 }
 
-/** Skips entries that already exist with the same term, and replaces the log from the first mismatch. */
-function mergeEntries({ entries }: RaftState, incoming: readonly Entry[]): readonly Entry[] {
+/** Skips entries that were purged or exist with the same term, and replaces the log from the first mismatch. */
+function mergeEntries({ entries, boundary }: RaftState, batch: readonly Entry[]): readonly Entry[] {
+  const incoming = batch.filter(({ index }) => index > boundary.index)
   const terms = new Map(entries.map(({ index, term }) => [index, term]))
   const at = incoming.findIndex(({ index, term }) => terms.get(index) !== term)
   const from = incoming[at]?.index
@@ -256,16 +259,13 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
     perform(call) {
       switch (call.kind) {
         case 'append':
-          return withBorrowedBuffers(call.entries, (entries) => log.append(entries))
+          return lend(toRaftEntries(call), (entries) => log.append(entries))
         case 'save':
-          return hardState.save(call.state)
+          return lend({ ...call.state }, (state) => hardState.save(state))
         case 'saveWith':
-          return withBorrowedBuffers(call.entries, (entries) => hardState.saveWith(call.state, entries))
+          return lend(toRaftSave(call), (changes) => hardState.saveWith(changes.hardState, changes.entries))
         case 'saveAsync':
-          return withBorrowedBuffers(
-            call.entries,
-            (entries) => new PendingResult(storage.save({ hardState: call.state, entries })),
-          )
+          return pendingUnlessRejected(lend(toRaftSave(call), (changes) => storage.save(changes)))
         case 'truncate':
           return log.truncate(call.from)
         case 'entries':
@@ -274,9 +274,9 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
             .map(toModelEntry)
             .map(formatEntry)
         case 'replaceSuffix':
-          return withBorrowedBuffers(call.entries, (entries) => log.replaceSuffix(call.from, entries))
+          return lend(toRaftEntries(call), (entries) => log.replaceSuffix(call.from, entries))
         case 'match':
-          return log.match(call.at).kind
+          return consume(lend({ ...call.at }, (at) => log.match(at))).kind
         case 'entry':
           return [formatEntry(toModelEntry(log.entry(call.index)))]
         case 'term':
@@ -284,13 +284,14 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
         case 'flush':
           return log.flush()
         default:
-          return log[call.kind](call.at)
+          return lend({ ...call.at }, (at) => log[call.kind](at))
       }
     },
     observe() {
-      const { firstIndex, lastIndex, purgeBoundary: boundary, lastLogId } = log
+      const { firstIndex, lastIndex } = log
+      const [boundary, lastLogId] = consume([log.purgeBoundary, log.lastLogId, log.durable] as const)
       const entries = log.entries(firstIndex, lastIndex + 1).map(toModelEntry)
-      const observed = observeRaftState({ boundary, entries, hardState: hardState.load() })
+      const observed = observeRaftState({ boundary, entries, hardState: consume(hardState.load()) })
       return {
         ...observed,
         last: `${lastLogId.index} of term ${lastLogId.term}`,
@@ -304,13 +305,21 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
 
 const toModelEntry = ({ index, term, data }: RaftEntry): Entry => ({ index, term, value: consumeValue(data) })
 
-function withBorrowedBuffers<T>(entries: readonly Entry[], use: (entries: RaftEntry[]) => T): T {
-  const borrowed = entries.map(
-    ({ index, term, value }) => ({ index, term, kind: 'command', data: valueToBytes(value) }) as const,
-  )
-  try {
-    return use(borrowed)
-  } finally {
-    for (const { data } of borrowed) overwrite(data)
-  }
+function toRaftEntries({ entries }: { readonly entries: readonly Entry[] }): RaftEntry[] {
+  return entries.map(({ index, term, value }) => ({
+    index,
+    term,
+    kind: 'command',
+    data: valueToBytes(value),
+  }))
+}
+
+function toRaftSave(call: { readonly state: HardState; readonly entries: readonly Entry[] }) {
+  return { hardState: { ...call.state }, entries: toRaftEntries(call) }
+}
+
+/** `save` validates before it returns, so the promise of a rejected call has already settled. */
+async function pendingUnlessRejected(saved: Promise<void>): Promise<PendingResult> {
+  await Promise.race([saved, Promise.resolve()])
+  return new PendingResult(saved)
 }

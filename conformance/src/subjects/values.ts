@@ -39,3 +39,27 @@ export function identifyValue(bytes: Uint8Array): string {
 export function overwrite(bytes: Uint8Array): void {
   bytes.fill(0xee)
 }
+
+/** Overwrites every field, element and buffer of `value`, to detect whether a store still references it. */
+export function scramble(value: unknown): void {
+  if (value instanceof Uint8Array) overwrite(value)
+  else if (typeof value === 'object' && value !== null)
+    for (const [name, field] of Object.entries(value)) {
+      scramble(field)
+      Reflect.set(value, name, typeof field === 'number' ? field + 1 : 'scrambled')
+    }
+}
+
+/** Passes `argument`, which nobody else may use, to `use` and then scrambles it. */
+export function lend<A, R>(argument: A, use: (argument: A) => R): R {
+  try {
+    return use(argument)
+  } finally {
+    scramble(argument)
+  }
+}
+
+/** Returns a copy of a value that a store returned, and scrambles the original. */
+export function consume<T>(value: T): T {
+  return lend(value, structuredClone)
+}

@@ -4,6 +4,7 @@ import { CorruptionError } from '../../base/index.ts'
 import { identityCodec, identityKey } from '../../cluster/internal.ts'
 import { createCborCodec } from '../../codec/index.ts'
 import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
+import { readCodecName } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
 import { paxosOwnerKey } from '../../paxos-cluster/internal.ts'
@@ -178,7 +179,12 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
 }
 
 function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
-  const storage = new PaxosStorage<unknown>(view)
+  // The tools never decode with the application's codecs, so they only need to present the stored names.
+  const named = (key: string) => ({ ...cbor, name: readCodecName(view, key) })
+  const storage = new PaxosStorage(view, {
+    entryCodec: named(paxosKeys.entryCodec),
+    snapshotCodec: named(paxosKeys.snapshotCodec),
+  })
   const common = plain(view)
   const replica = readReplicaRecords(view)
   const decidedIndex = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, view.nextIndex)

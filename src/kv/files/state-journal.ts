@@ -128,7 +128,7 @@ export class StateJournal {
     this.#assertUsable(operation)
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
     try {
-      this.#journal.reserveSpace(recordBytes(bytes), priority)
+      this.#journal.reserveSpace({ bytes: recordBytes(bytes), priority })
     } catch (cause) {
       this.#assertUsable(operation)
       throw toRecoverableError({ log: this.#options.log, operation }, cause)

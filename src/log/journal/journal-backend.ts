@@ -9,7 +9,7 @@ import {
   toRecoverableError,
   WriteFailedError,
 } from '../../base/index.ts'
-import { type Journal, recordBytes } from '../../journal/index.ts'
+import { type Allocation, type Journal, recordBytes } from '../../journal/index.ts'
 import type { BackendStats, LogWrites } from '../backend.ts'
 import { encodeChange, isFile, type LogChange, type MetaValue } from './change.ts'
 import { fitsReserve, requiredReserveBytes } from './checkpoint-budget.ts'
@@ -53,14 +53,16 @@ export class JournalBackend extends ContentBackend {
     return fitsReserve(content, meta, journal.reserveBytes)
   }
 
-  override write(writes: LogWrites, operation: string): void {
+  override write(writes: LogWrites, operation: string, allocation: Allocation): void {
     const { journal, content } = this.#deps
     this.#hitFailpoint('log.commit.before', operation)
-    const change = content.onlyAppends(writes) ? undefined : this.#prepareChange(writes, operation)
+    const change = content.onlyAppends(writes)
+      ? undefined
+      : this.#prepareChange(writes, operation, allocation)
     const encoded = change && encodeChange(change)
     const parts = splitIntoRecords(writes.runs, encoded?.length ?? 0)
     try {
-      this.#reserveSpace(parts, writes, change, operation)
+      this.#reserveSpace(parts, writes, change, operation, allocation)
     } catch (error) {
       this.#removeValueFiles(change?.meta)
       throw error
@@ -115,11 +117,15 @@ export class JournalBackend extends ContentBackend {
     }
   }
 
-  /** Builds the commit's change, and durably writes large metadata values to their own files. */
-  #prepareChange({ cursor, truncateFrom, meta }: LogWrites, operation: string): LogChange {
+  /** Builds the commit's change, in which large metadata values refer to their own files. */
+  #prepareChange(
+    { cursor, truncateFrom, meta }: LogWrites,
+    operation: string,
+    allocation: Allocation,
+  ): LogChange {
     const stored = new Map<string, MetaValue | undefined>()
     try {
-      for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value))
+      for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value, allocation))
     } catch (error) {
       this.#removeValueFiles(stored)
       throw toRecoverableError({ log: this.name, operation }, error)
@@ -127,11 +133,21 @@ export class JournalBackend extends ContentBackend {
     return { cursor, truncateFrom, meta: stored }
   }
 
-  #storeValue(key: string, value: Uint8Array): MetaValue {
-    const { values, content } = this.#deps
+  #storeValue(key: string, value: Uint8Array, allocation: Allocation): MetaValue {
+    if (value.length <= maxInlineBytes) return new Uint8Array(value)
+    const { values, content, journal } = this.#deps
+    const file = values.add(value)
     try {
-      return values.store(value)
+      if (allocation === 'background' && journal.hasAmpleSpace(file.bytes))
+        journal.require({
+          bytes: file.bytes,
+          run: () => values.write(file),
+          runSync: () => values.writeSync(file),
+        })
+      else values.writeSync(file)
+      return file
     } catch (error) {
+      values.remove(file)
       // A purge rewrites Raft's table of terms, which can be large. On a full disk, a value that does not
       // grow is therefore stored inline, if the reserve can hold it.
       const previous = content.meta.get(key)
@@ -151,6 +167,7 @@ export class JournalBackend extends ContentBackend {
     { truncateFrom, runs }: LogWrites,
     change: LogChange | undefined,
     operation: string,
+    allocation: Allocation,
   ): void {
     const { journal, content } = this.#deps
     let added = 0
@@ -161,11 +178,8 @@ export class JournalBackend extends ContentBackend {
     const priority = added === 0 ? 'essential' : added <= truncated ? 'replacement' : 'normal'
     const previousTail = journal.sequence
     try {
-      journal.reserveSpace(
-        bytes,
-        priority,
-        requiredReserveBytes(content, change?.meta, runs.length, priority),
-      )
+      const reserveBytes = requiredReserveBytes(content, change?.meta, runs.length, priority)
+      journal.reserveSpace({ bytes, priority, reserveBytes, allocation })
     } catch (cause) {
       throw this.isPoisoned
         ? this.#failInDoubt(cause, operation)

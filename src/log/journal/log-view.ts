@@ -1,4 +1,4 @@
-import { CorruptionError, checkDirectory } from '../../base/index.ts'
+import { CorruptionError, checkDirectory, checkStoreOptions } from '../../base/index.ts'
 import { type FileSystemOptions, Path, type PinnedFiles } from '../../files/index.ts'
 import {
   assertJournalExists,
@@ -38,7 +38,9 @@ export interface LogViewOptions extends FileSystemOptions {
  * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
  * @throws {FormatVersionError} If the log has another format version.
  */
-export function openLogView(directory: string, { name = 'log', fileSystem }: LogViewOptions = {}): LogView {
+export function openLogView(directory: string, options: LogViewOptions = {}): LogView {
+  checkStoreOptions(options, ['name', 'fileSystem'])
+  const { name = 'log', fileSystem } = options
   checkDirectory(directory)
   return new StoredLog(readConsistentView(new Path(directory, fileSystem), (pins) => pinLog(pins, name)))
 }

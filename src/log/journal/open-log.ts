@@ -2,6 +2,7 @@
 
 import {
   checkDirectory,
+  checkStoreOptions,
   hitSite,
   logSites,
   reportOpenFailure,
@@ -28,6 +29,16 @@ export interface OpenLogOptions extends StoredLogOptions, StoreOptions {
   readonly name?: string | undefined
 }
 
+export const openLogOptionNames: readonly (keyof OpenLogOptions)[] = [
+  'name',
+  'create',
+  'segmentBytes',
+  'allowUnlocked',
+  'fileSystem',
+  'failpoints',
+  'observer',
+]
+
 /**
  * Opens and recovers the log in `directory`, and locks it until it is closed. The recovered log contains
  * every acknowledged commit, and all of its content is durable.
@@ -38,9 +49,10 @@ export interface OpenLogOptions extends StoredLogOptions, StoreOptions {
  * @throws {FormatVersionError} If the log has another format version.
  * @throws {WriteFailedError} If the directory is not writable.
  * @throws {FeatureDisabledError} If the host does not support locks. See `allowUnlocked`.
- * @throws {InvalidArgumentError} If `directory` is a file or a backup, or an option is out of range.
+ * @throws {InvalidArgumentError} If `directory` is a file or a backup, or an option is unknown or invalid.
  */
 export function openLog(directory: string, options: OpenLogOptions = {}): LogStore {
+  checkStoreOptions(options, openLogOptionNames)
   const { name = 'log', segmentBytes } = options
   const failpoints = resolveFailpoints(options.failpoints)
   checkDirectory(directory)

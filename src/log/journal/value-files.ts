@@ -4,7 +4,7 @@ import { CorruptionError } from '../../base/index.ts'
 import {
   assertSpace,
   bestEffort,
-  createFileSync,
+  flushDirectory,
   flushDirectorySync,
   hasCode,
   numberedName,
@@ -12,6 +12,8 @@ import {
   parseNumberedNames,
   readFileSync,
   removeFile,
+  writeFully,
+  writeFullySync,
 } from '../../files/index.ts'
 import { isFile, type MetaValue, type ValueFile } from './change.ts'
 
@@ -24,6 +26,8 @@ export function valueFileName(number: number): string {
 export class ValueFiles {
   readonly #directory: Path
   readonly #log: string
+  /** The values whose files are not durable yet, by file number. */
+  readonly #unwritten = new Map<number, Uint8Array>()
   #last = 0
 
   constructor(directory: Path, log: string) {
@@ -42,22 +46,43 @@ export class ValueFiles {
     }
   }
 
-  /** Returns a copy of a small value. Writes a large one to a durable file and returns the reference. */
-  store(value: Uint8Array): MetaValue {
-    if (value.length <= maxInlineBytes) return new Uint8Array(value)
-    assertSpace(this.#directory, value.length)
+  /** Copies a large value, and returns its reference. The value is readable before its file is written. */
+  add(value: Uint8Array): ValueFile {
     const number = ++this.#last
-    try {
-      createFileSync(this.#directory.join(valueFileName(number)), value)
-      flushDirectorySync(this.#directory)
-    } catch (error) {
-      this.remove({ number })
-      throw error
-    }
+    this.#unwritten.set(number, new Uint8Array(value))
     return { number, bytes: value.length, checksum: crc32(value) }
   }
 
+  /** Makes an added value durable. It cannot wait for {@link write}, so it writes the same bytes again. */
+  writeSync({ number }: ValueFile): void {
+    const value = this.#unwritten.get(number)
+    if (value === undefined) return
+    assertSpace(this.#directory, value.length)
+    this.#directory.join(valueFileName(number)).withFile('create', (file) => {
+      writeFullySync(file, value, 0)
+      file.flushSync()
+    })
+    flushDirectorySync(this.#directory)
+    this.#unwritten.delete(number)
+  }
+
+  /** Makes an added value durable, off the event loop. */
+  async write({ number }: ValueFile): Promise<void> {
+    const value = this.#unwritten.get(number)
+    if (value === undefined) return
+    const file = this.#directory.join(valueFileName(number)).open('create')
+    try {
+      await writeFully(file, [value], 0)
+      await file.flush()
+    } finally {
+      file.closeSync()
+    }
+    await flushDirectory(this.#directory)
+    this.#unwritten.delete(number)
+  }
+
   remove({ number }: Pick<ValueFile, 'number'>): void {
+    this.#unwritten.delete(number)
     bestEffort(() => removeFile(this.#directory.join(valueFileName(number))))
   }
 
@@ -65,7 +90,7 @@ export class ValueFiles {
   read(key: string, value: MetaValue): Uint8Array {
     if (!isFile(value)) return new Uint8Array(value)
     const file = valueFileName(value.number)
-    const bytes = this.#readFile(file)
+    const bytes = this.#unwritten.get(value.number) ?? this.#readFile(file)
     if (bytes?.length === value.bytes && crc32(bytes) === value.checksum) return new Uint8Array(bytes)
     const problem = bytes === undefined ? 'is missing' : 'fails its checksum'
     throw new CorruptionError({ log: this.#log, file }, `${file}, with the metadata "${key}", ${problem}`)

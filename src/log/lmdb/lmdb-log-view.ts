@@ -1,5 +1,5 @@
 /** Read-only, point-in-time access to LMDB logs, for tools. It never blocks the log's owner. */
-import { LogNotFoundError } from '../../base/index.ts'
+import { checkStoreOptions, LogNotFoundError } from '../../base/index.ts'
 import { type LmdbDatabase, LmdbView } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { cursorKey, entryKeyRange, indexOfKey } from '../records.ts'
@@ -28,7 +28,9 @@ export interface LmdbLogView extends LogStore {
  * @throws {CorruptionError} If the data file is corrupt or truncated.
  * @throws {FormatVersionError} If a newer version wrote the log.
  */
-export function openLmdbLogView(directory: string, { name = 'log' }: LmdbLogViewOptions = {}): LmdbLogView {
+export function openLmdbLogView(directory: string, options: LmdbLogViewOptions = {}): LmdbLogView {
+  checkStoreOptions(options, ['name'])
+  const { name = 'log' } = options
   const environment = LmdbView.open(directory)
   try {
     const database = environment.openDatabase(name)

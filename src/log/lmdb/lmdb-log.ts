@@ -1,5 +1,6 @@
 /** A durable log on LMDB. */
 import {
+  checkStoreOptions,
   InvalidArgumentError,
   LogNotFoundError,
   reportOpenFailure,
@@ -36,9 +37,11 @@ export interface LmdbLogOptions extends StoredLogOptions, LmdbEnvironmentOptions
  * @throws {FeatureDisabledError} If the host does not support owner locks. See `allowUnlocked`.
  */
 export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): LogStore {
+  checkStoreOptions(options, ['name', 'create', 'allowUnlocked', 'failpoints', 'observer'])
+  const { create, allowUnlocked } = options
   let environment: LmdbEnvironment | undefined
   try {
-    const opened = LmdbEnvironment.open(directory, options)
+    const opened = LmdbEnvironment.open(directory, { create, allowUnlocked })
     environment = opened
     return openIn(opened, 'log', options, () => opened.close())
   } catch (error) {
@@ -60,6 +63,7 @@ export function openLmdbLogIn(
   name: string,
   options: LmdbLogInOptions = {},
 ): LogStore {
+  checkStoreOptions(options, ['create', 'failpoints', 'observer'])
   if (!(environment instanceof LmdbEnvironment)) {
     throw new InvalidArgumentError(
       'environment',

@@ -1,0 +1,131 @@
+/** What the asynchronous calls promise beyond their effect: when they resolve, and which thread does the I/O. */
+import { setImmediate } from 'node:timers/promises'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { decorate, type FileSystem } from '../../src/files/index.ts'
+import { bytesCodec, type LogOp, openLog } from '../../src/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import { propertyParameters } from '../property-parameters.ts'
+
+const steps = <T>(step: fc.Arbitrary<T>) => fc.array(step, { maxLength: 40, size: 'max' })
+const segmentSize = fc.constantFrom(undefined, 4096, 65_536)
+
+/** Records each blocking flush, and each blocking write of more than a sector. */
+function recordBlockingCalls(disk: SimulatedDisk, calls: string[]): FileSystem {
+  return decorate<FileSystem>(disk, {
+    openSync(path, mode) {
+      const file = disk.openSync(path, mode)
+      return decorate(file, {
+        flushSync() {
+          calls.push(`flush ${path}`)
+          file.flushSync()
+        },
+        writeSync(bytes, position) {
+          if (mode === 'write-durable' || bytes.length > 512) calls.push(`write ${path}`)
+          return file.writeSync(bytes, position)
+        },
+      })
+    },
+  })
+}
+
+test('write and defer never flush or fill a file on the event loop', async () => {
+  const step = fc.record({
+    kind: fc.constantFrom('append', 'append', 'value', 'deferredValue', 'newKeys', 'trim'),
+    bytes: fc.constantFrom(10, 3000, 5000, 40_000, 300_000),
+    pause: fc.constantFrom('none', 'tick', 'durable'),
+  })
+  const property = fc.asyncProperty(
+    fc.nat(),
+    segmentSize,
+    steps(step),
+    async (seed, segmentBytes, history) => {
+      const disk = new SimulatedDisk({ seed })
+      const blocking: string[] = []
+      const log = openLog('/log', {
+        fileSystem: recordBlockingCalls(disk, blocking),
+        segmentBytes,
+        create: true,
+      })
+      blocking.length = 0
+      const writes: Promise<void>[] = []
+      for (const [at, { kind, bytes, pause }] of history.entries()) {
+        const value = Buffer.alloc(bytes, at)
+        const ops: Record<typeof kind, LogOp[]> = {
+          append: [{ kind: 'append', entries: [value] }],
+          value: [{ kind: 'setMeta', key: 'value', value }],
+          deferredValue: [],
+          newKeys: [0, 1, 2].map((key) => ({
+            kind: 'setMeta',
+            key: `${at}.${key}`,
+            value: value.subarray(0, 4000),
+          })),
+          trim: [{ kind: 'trim', upTo: log.nextIndex }],
+        }
+        if (kind === 'deferredValue') log.defer([{ kind: 'setMeta', key: 'value', value }])
+        writes.push(log.write(ops[kind]))
+        if (pause === 'tick') await setImmediate()
+        else if (pause === 'durable') await Promise.all(writes)
+      }
+      await Promise.all(writes)
+      expect(blocking).toEqual([])
+      using recovered = openLog('/log', { fileSystem: disk.crash() })
+      expect(recovered.nextIndex).toBe(log.nextIndex)
+      expect(
+        Buffer.compare(recovered.getMeta('value') ?? Buffer.of(), log.getMeta('value') ?? Buffer.of()),
+      ).toBe(0)
+      log.close()
+    },
+  )
+  await fc.assert(property, propertyParameters(40))
+})
+
+/** Each handles a request for the given round, and resolves to the round that it would acknowledge. */
+const nodes = {
+  Raft(fileSystem: FileSystem) {
+    const storage = RaftStorage.open('/node', { fileSystem, create: true })
+    const round = () => storage.hardState.load()?.currentTerm ?? 0
+    async function handle(requested: number): Promise<number> {
+      const currentTerm = Math.max(requested, round())
+      await storage.save(currentTerm > round() ? { hardState: { currentTerm, votedFor: 1 } } : {})
+      return currentTerm
+    }
+    return { storage, round, handle }
+  },
+  Paxos(fileSystem: FileSystem) {
+    const storage = PaxosStorage.open('/node', { fileSystem, create: true, entryCodec: bytesCodec })
+    const round = () => storage.getPromise()?.n ?? 0
+    const handle = (n: number): Promise<number> =>
+      storage.batch(() => {
+        if (n > round()) storage.setPromise({ configId: 1, n, priority: 0, pid: 1 })
+        return round()
+      })
+    return { storage, round, handle }
+  },
+}
+
+test.each(Object.entries(nodes))(
+  '%s acknowledges only durable state, even if it only read it',
+  async (_, open) => {
+    const step = fc.record({ isRepeated: fc.boolean(), ticks: fc.nat(2) })
+    const property = fc.asyncProperty(fc.nat(), steps(step), async (seed, history) => {
+      const disk = new SimulatedDisk({ seed, delayTicks: 3 })
+      const node = open(disk)
+      const replies: Promise<{ round: number; crashed: SimulatedDisk }>[] = []
+      for (const { isRepeated, ticks } of history) {
+        const reply = node.handle(node.round() + (isRepeated ? 0 : 1))
+        replies.push(reply.then((round) => ({ round, crashed: disk.crash() })))
+        for (let tick = 0; tick < ticks; tick++) await setImmediate()
+      }
+      for (const { round, crashed } of await Promise.all(replies)) {
+        const recovered = open(crashed)
+        expect(recovered.round()).toBeGreaterThanOrEqual(round)
+        recovered.storage.close()
+      }
+      node.storage.close()
+    })
+    await fc.assert(property, propertyParameters(15))
+  },
+)

@@ -22,7 +22,7 @@ const entry = (index: number, term = 1) => ({ index, term, kind: 'command', data
 const ballot = { configId: 1, n: 1, priority: 0, pid: 1 }
 const hardState = { currentTerm: 1, votedFor: 'a' }
 
-const openers = {
+const openers: Record<string, (directory: string, options: never) => unknown> = {
   openLog,
   openLogView,
   openLmdbLog,

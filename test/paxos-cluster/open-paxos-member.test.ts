@@ -76,8 +76,8 @@ test('rejects a missing, locked or foreign store, and leaves it unlocked', async
   raft.close()
   await expect(open(1)).rejects.toThrow('belongs to a Raft node')
   RaftStorage.open(directory(1)).close()
-  const paxos = PaxosStorage.open(directory(2))
-  paxos.appendEntry('foreign')
+  const paxos = PaxosStorage.open(directory(2), { entryCodec: bytesCodec })
+  paxos.appendEntry(Buffer.from('foreign'))
   paxos.close()
   await expect(open(2)).rejects.toThrow('another program')
 })
@@ -138,7 +138,7 @@ test('without cargo, the build succeeds, the storage works, and the error names 
     spawnSync(process.execPath, args, { cwd, env: { PATH: cwd }, encoding: 'utf8' })
   expect(node('scripts/build-engines.mjs')).toMatchObject({
     status: 0,
-    stderr: expect.stringContaining('cargo was not found'),
+    stderr: expect.stringContaining('rustc was not found'),
   })
   const script = `
     import { PaxosStorage } from 'holdfast/paxos'

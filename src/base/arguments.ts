@@ -69,9 +69,13 @@ export function checkClusterName(cluster: unknown): void {
  */
 export function checkOptions(options: unknown, names: readonly string[]): void {
   checkObject('options', options, 'an object')
-  for (const [name, value] of Object.entries(options))
-    if (value !== undefined && !names.includes(name))
-      throw new InvalidArgumentError(name, `Unknown option "${name}": expected one of ${names.join(', ')}`)
+  const name = findUnknownField(options, names)
+  if (name !== undefined)
+    throw new InvalidArgumentError(name, `Unknown option "${name}": expected one of ${names.join(', ')}`)
+}
+
+function hasMethod(name: string): (value: unknown) => boolean {
+  return (value) => typeof (value as Record<string, unknown> | null)?.[name] === 'function'
 }
 
 /** The expected type of each option that several stores share. */
@@ -80,10 +84,8 @@ const storeOptionTypes: Readonly<Record<string, readonly [string, (value: unknow
   create: ['a boolean', (value) => typeof value === 'boolean'],
   allowUnlocked: ['a boolean', (value) => typeof value === 'boolean'],
   observer: ['a StoreObserver', (value) => typeof value === 'object' && value !== null],
-  failpoints: [
-    'a FailpointRegistry',
-    (value) => typeof (value as { hit?: unknown } | null)?.hit === 'function',
-  ],
+  fileSystem: ['a FileSystem, such as nodeFileSystem or a SimulatedDisk', hasMethod('openSync')],
+  failpoints: ['a FailpointRegistry', hasMethod('hit')],
 }
 
 /** Like {@link checkOptions}, and also checks the types of the options that stores share. */

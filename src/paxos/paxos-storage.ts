@@ -138,7 +138,7 @@ export class PaxosStorage<T, S = unknown> {
         isCompatible: ({ index }) => index >= log.firstIndex,
         needsSnapshot: () => log.firstIndex > 0,
         purgedIndex: () => log.firstIndex,
-        sync: () => log.write([]),
+        sync: () => log.sync(),
       })
       return storage
     } catch (error) {

@@ -102,7 +102,7 @@ export class RaftStorage<T = Uint8Array> {
       needsSnapshot: () =>
         this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
       purgedIndex: () => this.#core.state.boundary.index,
-      sync: () => this.logStore.write([]),
+      sync: () => this.logStore.sync(),
     })
   }
 

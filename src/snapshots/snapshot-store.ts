@@ -14,6 +14,7 @@ import {
   checkIndex,
   checkObject,
   checkOptions,
+  checkStoreOptions,
   InvalidArgumentError,
   invalidArgument,
   resolveFailpoints,
@@ -112,7 +113,7 @@ export class SnapshotStore {
 
   /** Internal. Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
   protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions) {
-    checkStoreOptions(options)
+    checkStoreOptions(options, ['name', 'observer', 'failpoints', 'fileSystem'])
     const { name = 'log', observer = silentObserver } = options
     const failpoints = resolveFailpoints(options.failpoints)
     failpoints.declare(snapshotSites)
@@ -497,17 +498,6 @@ export class MemorySnapshotStore extends SnapshotStore {
     this.close()
     return new MemorySnapshotStore(this.#options, disk)
   }
-}
-
-function checkStoreOptions(options: SnapshotStoreOptions): void {
-  checkOptions(options, ['name', 'observer', 'failpoints', 'fileSystem'])
-  const { name, observer, failpoints, fileSystem } = options
-  if (name !== undefined && typeof name !== 'string') throw invalidArgument('name', 'a string', name)
-  if (observer !== undefined) checkObject('observer', observer, 'a `StoreObserver`')
-  if (failpoints !== undefined && typeof failpoints?.declare !== 'function')
-    throw invalidArgument('failpoints', 'a `FailpointRegistry`', failpoints)
-  if (fileSystem !== undefined && typeof fileSystem?.readdirSync !== 'function')
-    throw invalidArgument('fileSystem', 'a `FileSystem`', fileSystem)
 }
 
 function checkCreateOptions(options: CreateSnapshotOptions): void {

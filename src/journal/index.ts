@@ -22,5 +22,5 @@ export {
 export type { WritePriority } from './reserve.ts'
 export { identifyJournal, salvageJournal } from './salvage.ts'
 export { isTemporaryName } from './segment-file.ts'
-export { segmentCorruption, segmentHeaderBytes, segmentName } from './segment-header.ts'
+export { segmentCorruption, segmentName } from './segment-header.ts'
 export { checkSegmentBytes, type StoreOptions } from './store-options.ts'

@@ -1,14 +1,25 @@
-/** The commands that copy and repair stores: backup, restore, salvage, truncate and copy. */
+/** The commands that copy and repair stores: backup, restore and salvage. */
 
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, renameSync, rmSync, symlinkSync, watch, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  watch,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { LmdbStateMachine } from '../../src/kv/index.ts'
+import { openLogView } from '../../src/log/index.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, openLmdbLogView } from '../../src/log/lmdb/index.ts'
+import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'
@@ -107,6 +118,34 @@ test.each([undefined, LmdbStateMachine])(
     })
   },
 )
+
+test('salvage discards a torn commit as a whole, although an older segment is missing', async () => {
+  const [directory, to] = [temporaryDirectory(), newPath()]
+  const ballot = (n: number) => ({ configId: 1, n, priority: 0, pid: 1 })
+  const texts = (count: number, text: string) => Array.from({ length: count }, () => text.padEnd(1000))
+  const paxos = PaxosStorage.open(directory, { create: true, segmentBytes: 256 * 1024 })
+  paxos.writeAtomically([
+    { kind: 'setPromise', ballot: ballot(2) },
+    { kind: 'setAcceptedRound', ballot: ballot(1) },
+    { kind: 'appendEntries', entries: texts(240, 'old') },
+  ])
+  paxos.writeAtomically([{ kind: 'appendEntries', entries: texts(30, 'acknowledged') }])
+  paxos.writeAtomically([
+    { kind: 'setAcceptedRound', ballot: ballot(2) },
+    { kind: 'appendOnPrefix', from: 250, entries: texts(100, 'torn') },
+  ])
+  paxos.log.simulateCrash()
+  const tail = join(directory, 'segment-0000000002')
+  const bytes = readFileSync(tail)
+  writeFileSync(tail, bytes.fill(0, bytes.lastIndexOf('torn')))
+  rmSync(join(directory, 'segment-0000000001'))
+
+  expect(await run(['salvage', directory, to])).toMatchObject({ code: 1 })
+  using view = openLogView(to)
+  const copy = new PaxosStorage(view)
+  expect(copy.getAcceptedRound()).toEqual(ballot(1))
+  expect(copy.getEntries(240, view.nextIndex)).toEqual(texts(30, 'acknowledged'))
+})
 
 test('backup follows symbolic links, lists other files, and requires the state of a purged log', async () => {
   const [directory, elsewhere, to] = [await stoppedNode(), newPath(), newPath()]

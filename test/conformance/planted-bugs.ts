@@ -89,8 +89,8 @@ const files: Bugs = {
   },
   'truncation across segments affects only the last segment': {
     file: 'log/journal/entry-index.ts',
-    find: 'while ((ranges.at(-1)?.from ?? -1) >= to)',
-    replace: 'if ((ranges.at(-1)?.from ?? -1) >= to)',
+    find: 'last.to = Math.min(last.to, to)',
+    replace: 'last.to = removed.length === 0 ? Math.min(last.to, to) : last.to',
   },
 }
 

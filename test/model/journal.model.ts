@@ -129,7 +129,7 @@ test('corruption in an old segment loses only the entries of its record, and bri
 
 test('salvage applies exactly the whole commits that are intact and not part of a torn tail', async () => {
   const commit = fc.record({
-    removed: fc.constantFrom(0, 0, 1, 3),
+    removed: fc.constantFrom(0, 0, 0, 1, 3, 'as many as added' as const, 'as many as added' as const),
     // Two large entries do not fit into one record.
     sizes: fc.array(fc.constantFrom(20, 33_000, 33_000), { maxLength: 3 }),
     hasVote: fc.boolean(),
@@ -142,7 +142,7 @@ test('salvage applies exactly the whole commits that are intact and not part of 
     const history: { batch: number; from: number; texts: string[]; vote: string | undefined }[] = []
     for (const [batch, commits] of batches.entries()) {
       const writes = commits.map(({ removed, sizes, hasVote }) => {
-        const from = Math.max(0, log.nextIndex - removed)
+        const from = Math.max(0, log.nextIndex - (removed === 'as many as added' ? sizes.length : removed))
         const texts = sizes.map((_, entry) => `<${history.length}.${entry}>`)
         const vote = hasVote || sizes.length === 0 ? `vote ${history.length}` : undefined
         history.push({ batch, from, texts, vote })
@@ -194,13 +194,17 @@ test('salvage applies exactly the whole commits that are intact and not part of 
       expected.vote = vote ?? expected.vote
     }
     const { view, lostCommits } = openCorruptLog(directory)
+    // Reading backwards makes each read a search.
+    const backwards = Array.from({ length: view.nextIndex }, (_, at) =>
+      readIfIntact(view, view.nextIndex - 1 - at),
+    )
     expect({
-      entries: Array.from({ length: view.nextIndex }, (_, index) => readIfIntact(view, index)),
+      entries: backwards.reverse(),
       vote: textOf([view.getMeta('vote') ?? new Uint8Array()]),
       hasLostCommits: lostCommits.length > 0,
     }).toEqual(expected)
   })
-  await fc.assert(property, propertyParameters(100))
+  await fc.assert(property, propertyParameters(200))
 })
 
 test('replacements that split the log into many ranges never block a vote on a full disk', () => {

@@ -174,7 +174,7 @@ async function perform(store: SnapshotStore, directory: Path, call: Call): Promi
       .find(({ index }) => index === call.index)?.id ?? ''
   if (call.kind === 'remove') return await store.remove(id)
   await using file = store.openFile(id)
-  consume(file.info)
+  assert.deepEqual(consume(file.info), consume(file.info))
   if (call.kind === 'readPart')
     return lend(await file.read(half, bytes.length - half), (part) => Buffer.from(part).toString())
   await store.remove(id)

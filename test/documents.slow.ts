@@ -1,0 +1,80 @@
+/** Restarts the programs of the embedding guides many times in one directory. */
+import { existsSync, lstatSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { PaxosStorage } from '../src/paxos/index.ts'
+import { RaftStorage } from '../src/raft/index.ts'
+import { run, snippets, userProject } from './document-examples.ts'
+
+const rounds = 100
+
+function diskUse(directory: string): { files: number; bytes: number } {
+  const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  const sizes = paths.map((path) => lstatSync(join(directory, path)).size)
+  return { files: sizes.length, bytes: sizes.reduce((sum, size) => sum + size, 0) }
+}
+
+/** The preallocated segment hides the growth of a short log, so its entries are counted as well. */
+function raftEntries(directory: string): number {
+  using storage = RaftStorage.open(directory)
+  return storage.log.lastIndex - storage.log.purgeBoundary.index
+}
+
+function paxosEntries(directory: string): number {
+  using storage = PaxosStorage.open(directory)
+  return storage.log.nextIndex - storage.log.firstIndex
+}
+
+const sum = (round: number): string => `${5 * round}\n`
+
+test.for([
+  {
+    name: 'the main loop of docs/embed.md',
+    code: snippets('docs/embed.md')[0],
+    store: 'node-1',
+    countEntries: raftEntries,
+    maxEntries: 0,
+    printed: (round: number) =>
+      `starting in term ${round - 1} after entry ${round - 1}\nsending ack for entry ${round}\n`,
+  },
+  {
+    name: 'the failure handling of docs/embed.md',
+    code: snippets('docs/embed.md')[1],
+    store: 'node-1',
+    countEntries: raftEntries,
+    maxEntries: 0,
+    printed: () => '',
+  },
+  {
+    name: 'the cluster of docs/paxos.md',
+    code: snippets('docs/paxos.md')[0],
+    store: 'paxos-1',
+    countEntries: paxosEntries,
+    // Without trimming, each round leaves at least three entries.
+    maxEntries: 1.5 * rounds,
+    printed: sum,
+  },
+  {
+    name: 'the storage of docs/paxos.md',
+    code: snippets('docs/paxos.md')[2],
+    store: 'node-1',
+    countEntries: paxosEntries,
+    maxEntries: 0,
+    printed: sum,
+  },
+])('$name restarts with bounded disk use', ({ code = '', store, printed, ...limits }, { skip }) => {
+  skip(code.includes('openPaxosMember') && !existsSync('dist/engines/omnipaxos.wasm'), 'requires Rust')
+  const project = userProject()
+  const directory = join(project, store)
+  const uses = Array.from({ length: rounds }, (_, at) => {
+    const { status, stdout, stderr } = run(code, project)
+    expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed(at + 1), stderr: '' })
+    return diskUse(directory)
+  })
+  for (const measure of ['files', 'bytes'] as const) {
+    const values = uses.map((use) => use[measure])
+    const firstHalf = Math.max(...values.slice(0, rounds / 2))
+    expect(Math.max(...values), measure).toBeLessThanOrEqual(1.25 * firstHalf)
+  }
+  expect(limits.countEntries(directory)).toBeLessThanOrEqual(limits.maxEntries)
+})

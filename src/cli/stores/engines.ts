@@ -27,7 +27,7 @@ import type { ReplicaEntry } from '../../replica/index.ts'
 import type { LogTermView } from '../../snapshots/index.ts'
 import { readMeta } from './read-meta.ts'
 import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
-import { type Item, isIntegrityError } from './store.ts'
+import { type Item, isIntegrityError, tryRead } from './store.ts'
 
 export interface CutRequest {
   readonly from: number
@@ -97,7 +97,7 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   const owner = readMeta(view, identityKey, identityCodec.decode)
   const metadata = readMeta(view, raftMetaKeys.logMetadata, decodeRaftLogMetadata) ?? {
     boundary: noLogId,
-    terms: [],
+    terms: termsOfEntries(view),
   }
   const vote = readMeta(view, raftMetaKeys.vote, decodeVote) ?? { currentTerm: 0, votedFor: undefined }
   const commit = readCommitIndex(view, raftMetaKeys.commit, salvaged)
@@ -176,6 +176,17 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       return { from, to, compactedIndex: base.index + 1, meta }
     },
   }
+}
+
+/** Rebuilds a lost table of terms from the headers of the readable entries. */
+function termsOfEntries(view: LogView): LogId[] {
+  const terms: LogId[] = []
+  for (let index = view.firstIndex; index < view.nextIndex; index++) {
+    const value = tryRead(() => view.get(index))
+    const term = value === undefined || isIntegrityError(value) ? undefined : decodeEntryHeader(value)?.term
+    if (term !== undefined && term !== terms.at(-1)?.term) terms.push({ index, term })
+  }
+  return terms
 }
 
 function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {

@@ -210,8 +210,8 @@ export function usableRange(node: NodeStores, gaps: readonly Gap[], mustRebase =
   const from = indexAfter(base)
   const isMatch = term(base.index) === base.term
   if (from < prefix.from || (from <= prefix.to && isMatch && !mustRebase)) return prefix
-  // If the entry at the base is lost, its term may be unknown, and the next entry's term decides.
-  const isBaseLost = gaps.some((gap) => gap.from < from && from <= gap.to)
+  // If the entry at the base or the table of terms is lost, the next entry's term decides.
+  const isBaseLost = term(base.index) === 0 || gaps.some((gap) => gap.from < from && from <= gap.to)
   return isMatch || (isBaseLost && term(from) >= base.term)
     ? { ...runFrom(from, true), base }
     : { from, to: from, base }

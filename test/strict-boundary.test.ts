@@ -80,6 +80,12 @@ test('batch rejects an asynchronous callback', async () => {
   await expect(storage.batch(async () => undefined)).rejects.toThrow('it returned a promise')
 })
 
+test('batch rejects if its callback swallows the error of a write', async () => {
+  using storage = new PaxosStorage(new MemoryLog())
+  const batched = storage.batch(() => expect(() => storage.appendEntry(Symbol())).toThrow())
+  await expect(batched).rejects.toThrow(InvalidArgumentError)
+})
+
 test('a hard state that is changed in place is saved', async () => {
   const disk = new SimulatedDisk()
   using storage = RaftStorage.open('/node', { fileSystem: disk, create: true })

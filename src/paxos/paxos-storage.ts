@@ -23,7 +23,7 @@ import {
 } from '../base/index.ts'
 import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
-import type { LogOp, LogStore } from '../log/index.ts'
+import type { LogOp, LogStore, WriteMethod } from '../log/index.ts'
 import {
   assertOwnLog,
   checkCodec,
@@ -135,7 +135,7 @@ export class PaxosStorage<T, S = unknown> {
       })
       // A snapshot's index counts the entries that it covers, as in `paxosLog`.
       storage.#snapshots.attachLog({
-        isCompatible: ({ index }) => index >= log.firstIndex,
+        isCompatible: ({ index }) => log.firstIndex <= index && index <= log.nextIndex,
         needsSnapshot: () => log.firstIndex > 0,
         purgedIndex: () => log.firstIndex,
         sync: () => log.sync(),
@@ -361,20 +361,23 @@ export class PaxosStorage<T, S = unknown> {
   #write(operation: string, ops: readonly PaxosOp<T, S>[]): void {
     const batch = this.#batch
     const method = ops.every(isDeferred) ? 'defer' : batch === undefined ? 'commit' : 'apply'
-    let translated: LogOp[]
     try {
-      translated = ops.flatMap((op) => this.#translate(op))
-      for (const op of ops) checkFields('ops', op, opFields[op.kind])
-      checkOperations(this.#stored(), ops)
-    } catch (error) {
-      throw this.#engineLog.reportRejection(operation, method, error)
-    }
-    try {
-      this.#engineLog.write(operation, method, translated)
+      this.#engineLog.write(operation, method, this.#toLogOps(operation, method, ops))
     } catch (error) {
       // The engine may swallow the error, or wrap it in one of its own.
       if (batch !== undefined) batch.failure ??= { error }
       throw error
+    }
+  }
+
+  #toLogOps(operation: string, method: WriteMethod, ops: readonly PaxosOp<T, S>[]): LogOp[] {
+    try {
+      const translated = ops.flatMap((op) => this.#translate(op))
+      for (const op of ops) checkFields('ops', op, opFields[op.kind])
+      checkOperations(this.#stored(), ops)
+      return translated
+    } catch (error) {
+      throw this.#engineLog.reportRejection(operation, method, error)
     }
   }
 

@@ -92,3 +92,15 @@ test('a Paxos trim makes older snapshots obsolete and protects the last one', as
   expect(await storage.snapshots.retain(2)).toBe(1)
   await expect(storage.snapshots.remove(id)).rejects.toThrow(InvalidArgumentError)
 })
+
+test('a received snapshot beyond the end of a Paxos log does not displace the one that the log needs', async () => {
+  using storage = PaxosStorage.open('/node', { fileSystem: new SimulatedDisk(), create: true })
+  storage.appendEntries(['a', 'b'])
+  for (const index of [1, 100]) {
+    const writer = storage.snapshots.create({ index, term: 0 })
+    writer.end('state')
+    await writer.finish()
+  }
+  storage.trim(1)
+  expect(await storage.snapshots.retain(1)).toBe(0)
+})

@@ -240,6 +240,20 @@ export class Journal {
   }
 
   /**
+   * Completes the background allocations. Call it before a blocking one, which could take their space. Their
+   * commits are already visible and cannot be rejected, so a failure poisons the journal.
+   */
+  allocatePendingSync(): void {
+    try {
+      for (const prerequisite of this.#prerequisites.splice(0)) prerequisite.runSync()
+      for (const segment of this.#open) this.#fileOf(segment)
+    } catch (cause) {
+      this.fail(cause)
+      throw cause
+    }
+  }
+
+  /**
    * Appends a record and returns its offset. `fill` must write the body into `image` at offset `at`. The
    * record is durable after the next flush.
    */
@@ -260,7 +274,7 @@ export class Journal {
     if (this.#failure !== undefined) throw this.#failure.cause
     try {
       this.#checkLinks()
-      for (const prerequisite of this.#prerequisites.splice(0)) prerequisite.runSync()
+      this.allocatePendingSync()
       for (const segment of this.#open) {
         const { image, durableEnd, end } = segment
         if (durableEnd < end) this.#fileOf(segment).writeSync(image.bytes, durableEnd, end)
@@ -407,6 +421,7 @@ export class Journal {
       })
       return
     }
+    this.allocatePendingSync()
     this.#reclaim()
     reserve.replenish(minBytes)
   }
@@ -416,15 +431,12 @@ export class Journal {
     const allocator = this.#allocator
     const fileBytes = allocator.plannedBytes(request.preferredBytes)
     const isReady = this.#tail.file !== undefined && allocator.isReady(fileBytes)
-    if (allocation === 'background' && !isReady && this.hasAmpleSpace(fileBytes))
+    if (allocation === 'background' && isReady) return allocator.take(request)
+    // A failure in the background cannot fall back to the reserve, so a vote needs more evidence than statfs.
+    const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
+    if (allocation === 'background' && isSafe && this.hasAmpleSpace(fileBytes))
       return { file: undefined, fileBytes }
-    try {
-      // Files are allocated in order. These segments already hold visible commits, which cannot be rejected.
-      for (const segment of this.#open) this.#fileOf(segment)
-    } catch (cause) {
-      this.fail(cause)
-      throw cause
-    }
+    this.allocatePendingSync()
     return allocator.take(request)
   }
 
@@ -491,7 +503,7 @@ export class Journal {
     else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
   }
 
-  /** Each stays in the list until it is complete, so that `flushSync` can take it over. */
+  /** Each stays in the list until it is complete, so that {@link allocatePendingSync} can take it over. */
   async #runPrerequisites(): Promise<void> {
     for (const prerequisite of [...this.#prerequisites]) {
       if (this.#prerequisites[0] !== prerequisite || !this.#isWritable) return

@@ -49,8 +49,8 @@ export class SegmentAllocator {
   #nextSequence: number
   #next: NextFile | undefined
   #filling: { readonly path: Path; readonly bytes: number; readonly done: Promise<void> } | undefined
-  /** Whether the last background allocation failed, which reveals limits that `statfs` does not show. */
-  #hasFillFailed = false
+  /** The outcome of the last allocation, which reveals limits that `statfs` does not show. */
+  #lastAllocation: 'none' | 'succeeded' | 'failed' = 'none'
   /** Whether a segment has been shrunk for the reserve. */
   #hasShrunk = false
   #isClosed = false
@@ -77,9 +77,14 @@ export class SegmentAllocator {
 
   /** Returns whether `bytes` can be allocated with room to spare, and the reserve is complete. */
   hasAmpleSpace(bytes: number): boolean {
-    if (this.#hasFillFailed || !this.reserve.admits('normal')) return false
+    if (this.#lastAllocation === 'failed' || !this.reserve.admits('normal')) return false
     const { directory, fileBytes } = this.#options
     return directory.space().freeBytes >= 2 * (bytes + fileBytes())
+  }
+
+  /** Returns whether a next file of `bytes` exists, or the last attempt to allocate one succeeded. */
+  isLikelyAvailable(bytes: number): boolean {
+    return this.#nextBytes() === bytes || this.#lastAllocation === 'succeeded'
   }
 
   /** Returns a size of at least `minBytes` for a new segment, preferring that of a file that is under way. */
@@ -98,7 +103,10 @@ export class SegmentAllocator {
     while (sequence === this.#nextSequence && !this.#isClosed && !this.isReady(bytes)) {
       if (this.#nextBytes() === bytes) await this.#flushName(this.#next as NextFile)
       else if (this.#filling !== undefined) await this.#filling.done
-      else await this.#fill(bytes, true)
+      else
+        await this.#fill(bytes, true).catch((error) => {
+          if (sequence === this.#nextSequence) throw error
+        })
     }
   }
 
@@ -192,7 +200,9 @@ export class SegmentAllocator {
   }
 
   #allocateSync(bytes: number): void {
+    this.#lastAllocation = 'failed'
     allocateFileSync(this.#nextPath, bytes)
+    this.#lastAllocation = 'succeeded'
     this.#next = { bytes, isNameDurable: false }
   }
 
@@ -202,14 +212,14 @@ export class SegmentAllocator {
     const path = temporaryPath(this.#options.directory)
     const filled = fillFile(path, bytes)
       .then(() => {
-        this.#hasFillFailed = false
+        this.#lastAllocation = 'succeeded'
         if (this.#isClosed) return
         if (this.#nextBytes() === 0 || (replaces && sequence === this.#nextSequence))
           this.#install(path, bytes)
         else path.unlink()
       })
       .catch((error) => {
-        this.#hasFillFailed = true
+        this.#lastAllocation = 'failed'
         bestEffort(() => path.unlink())
         throw error
       })

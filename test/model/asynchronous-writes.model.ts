@@ -82,6 +82,57 @@ test('write and defer never flush or fill a file on the event loop', async () =>
   await fc.assert(property, propertyParameters(40))
 })
 
+test('overlapping writes that fill the disk are rejected without poisoning the log', async () => {
+  const step = fc.record({ isValue: fc.boolean(), bytes: fc.constantFrom(10, 5000, 100_000, 450_000) })
+  const freeBytes = fc.integer({ min: 0, max: 1_500_000 })
+  const property = fc.asyncProperty(
+    segmentSize,
+    freeBytes,
+    steps(step),
+    async (segmentBytes, free, history) => {
+      const disk = new SimulatedDisk()
+      using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
+      await disk.idle()
+      disk.capacityBytes = disk.usedBytes + free
+      const writes = history.map(({ isValue, bytes }, at) => {
+        const value = Buffer.alloc(bytes)
+        return log.write([
+          isValue ? { kind: 'setMeta', key: `${at}`, value } : { kind: 'append', entries: [value] },
+        ])
+      })
+      for (const write of await Promise.allSettled(writes))
+        if (write.status === 'rejected')
+          expect(write.reason).toMatchObject({ reason: 'no_space', inDoubt: false })
+      await log.write([{ kind: 'setMeta', key: 'vote', value: Buffer.from('a') }])
+    },
+  )
+  await fc.assert(property, propertyParameters(60))
+})
+
+test('votes and purges work under a quota, which the free space does not show', async () => {
+  const disk = new SimulatedDisk()
+  const open = () => RaftStorage.open('/node', { fileSystem: disk, create: true })
+  const terms = 400
+  const entries = Array.from(
+    { length: terms },
+    (_, at) => ({ index: at + 1, term: at + 1, kind: 'noop', data: Buffer.of() }) as const,
+  )
+  const first = open()
+  await first.save({ hardState: { currentTerm: terms, votedFor: undefined }, entries })
+  first.close()
+  await disk.idle()
+  disk.onCall = ({ syscall, path }) =>
+    syscall === 'write' && /\/(new|value)-/.test(path) ? { kind: 'error', code: 'EDQUOT' } : undefined
+  // Enough rounds to fill the remaining segments, so that the reserve is needed.
+  for (let index = 1; index <= 100; index++) {
+    await disk.idle()
+    using storage = open()
+    storage.attachStateMachine({ durableApplied: () => ({ index, term: index }) })
+    storage.log.purge({ index, term: index })
+    await storage.save({ hardState: { currentTerm: terms + index, votedFor: 'a' } })
+  }
+})
+
 /** Each handles a request for the given round, and resolves to the round that it would acknowledge. */
 const nodes = {
   Raft(fileSystem: FileSystem) {

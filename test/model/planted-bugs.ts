@@ -51,10 +51,16 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'if (this.#isDurable) return\n',
     'if (this.#unreported.length === 0) return\n',
   ],
+  'promised space spent': [
+    ['asynchronous-writes', 'overlapping writes'],
+    'journal/journal.ts',
+    'this.allocatePendingSync()\n    return allocator.take(request)',
+    'for (const segment of this.#open) this.#fileOf(segment)\n    return allocator.take(request)',
+  ],
   'segment filled on the event loop': [
     eventLoop,
     'journal/journal.ts',
-    '!isReady && this.hasAmpleSpace(fileBytes)',
+    'isSafe && this.hasAmpleSpace(fileBytes)',
     'false',
   ],
   'reserve enlarged on the event loop': [
@@ -66,7 +72,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'value written on the event loop': [
     eventLoop,
     'log/journal/journal-backend.ts',
-    'journal.hasAmpleSpace(file.bytes)',
+    'journal.hasAmpleSpace(value.length)',
     'false',
   ],
   'background value not flushed': [eventLoop, 'log/journal/value-files.ts', 'await file.flush()', ''],

@@ -41,7 +41,7 @@ export function overwrite(bytes: Uint8Array): void {
 }
 
 /** Overwrites every field, element and buffer of `value`, to detect whether a store still references it. */
-export function scramble(value: unknown): void {
+function scramble(value: unknown): void {
   if (value instanceof Uint8Array) overwrite(value)
   else if (typeof value === 'object' && value !== null)
     for (const [name, field] of Object.entries(value)) {

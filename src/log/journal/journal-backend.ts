@@ -128,7 +128,7 @@ export class JournalBackend extends ContentBackend {
       for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value, allocation))
     } catch (error) {
       this.#removeValueFiles(stored)
-      throw toRecoverableError({ log: this.name, operation }, error)
+      throw this.#toWriteError(error, operation)
     }
     return { cursor, truncateFrom, meta: stored }
   }
@@ -136,23 +136,29 @@ export class JournalBackend extends ContentBackend {
   #storeValue(key: string, value: Uint8Array, allocation: Allocation): MetaValue {
     if (value.length <= maxInlineBytes) return new Uint8Array(value)
     const { values, content, journal } = this.#deps
+    // A purge rewrites Raft's table of terms, which can be large. So that it works on a full disk, a value
+    // that does not grow may be stored inline. In the background, a full disk would be noticed too late.
+    const previous = content.meta.get(key)
+    const mayBeInline = value.length <= (isFile(previous) ? previous.bytes : (previous?.length ?? 0))
+    const isBackground = allocation === 'background' && journal.hasAmpleSpace(value.length)
+    if (isBackground && mayBeInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
+      return new Uint8Array(value)
+    if (!isBackground) journal.allocatePendingSync()
     const file = values.add(value)
+    if (isBackground) {
+      journal.require({
+        bytes: file.bytes,
+        run: () => values.write(file),
+        runSync: () => values.writeSync(file),
+      })
+      return file
+    }
     try {
-      if (allocation === 'background' && journal.hasAmpleSpace(file.bytes))
-        journal.require({
-          bytes: file.bytes,
-          run: () => values.write(file),
-          runSync: () => values.writeSync(file),
-        })
-      else values.writeSync(file)
+      values.writeSync(file)
       return file
     } catch (error) {
       values.remove(file)
-      // A purge rewrites Raft's table of terms, which can be large. On a full disk, a value that does not
-      // grow is therefore stored inline, if the reserve can hold it.
-      const previous = content.meta.get(key)
-      const previousBytes = isFile(previous) ? previous.bytes : (previous?.length ?? 0)
-      if (classifyWriteFailure(error)?.reason !== 'no_space' || value.length > previousBytes) throw error
+      if (classifyWriteFailure(error)?.reason !== 'no_space' || !mayBeInline) throw error
       return new Uint8Array(value)
     }
   }
@@ -181,9 +187,7 @@ export class JournalBackend extends ContentBackend {
       const reserveBytes = requiredReserveBytes(content, change?.meta, runs.length, priority)
       journal.reserveSpace({ bytes, priority, reserveBytes, allocation })
     } catch (cause) {
-      throw this.isPoisoned
-        ? this.#failInDoubt(cause, operation)
-        : toRecoverableError({ log: this.name, operation }, cause)
+      throw this.#toWriteError(cause, operation)
     }
     if (journal.sequence !== previousTail) {
       content.resetReadCursor()
@@ -197,6 +201,11 @@ export class JournalBackend extends ContentBackend {
     const { journal, values } = this.#deps
     for (const sequence of sequences) journal.free(sequence)
     for (const file of files) journal.whenDurable(() => values.remove(file))
+  }
+
+  #toWriteError(cause: unknown, operation: string): unknown {
+    if (this.isPoisoned) return this.#failInDoubt(cause, operation)
+    return toRecoverableError({ log: this.name, operation }, cause)
   }
 
   #failInDoubt(cause: unknown, operation: string): unknown {

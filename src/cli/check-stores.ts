@@ -1,10 +1,17 @@
 import type { DiscardedTail } from '../base/index.ts'
 import { bestEffort, DirectReads, findOwner, type Path, readLockFile } from '../files/index.ts'
+import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { verifyBackupManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
-import { describeExternalState, findInconsistency, lacksLog, needsExternalState } from './stores/nodes.ts'
+import {
+  describeExternalState,
+  findInconsistency,
+  findNodes,
+  lacksLog,
+  needsExternalState,
+} from './stores/nodes.ts'
 import { type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
 import { manifestName } from './stores/walk-tree.ts'
 
@@ -21,6 +28,16 @@ export interface StoreCheck {
   readonly discardedTail?: DiscardedTail | undefined
   /** Properties that could not be checked, and losses recorded by `salvage`. */
   readonly warnings: string[]
+  /** What the node needs in order to start, but the directory lacks. The result is then inconclusive. */
+  missing?: 'log' | 'state' | undefined
+}
+
+interface VerifyOptions {
+  readonly progress?: Progress | undefined
+  /** Selects one log of an LMDB environment, which is then checked without its state and snapshots. */
+  readonly log?: string | undefined
+  /** Accepts a purged log without the state that covers it, because the application keeps that elsewhere. */
+  readonly hasExternalState?: boolean | undefined
 }
 
 const maxErrorsPerStore = 1000
@@ -28,8 +45,7 @@ const maxErrorsPerStore = 1000
 /** Verifies every store in `root`, their consistency, and the manifest if `root` is a backup. */
 export async function verifyStores(
   root: Path,
-  progress: Progress = noProgress,
-  log?: string,
+  { progress = noProgress, log, hasExternalState = false }: VerifyOptions = {},
 ): Promise<StoreCheck[]> {
   const direct = new DirectReads()
   const badSectors = new BadSectors(direct.of(root))
@@ -47,7 +63,16 @@ export async function verifyStores(
     checks[0]?.warnings.push(...manifest.lost.map((loss) => `salvaged: ${loss}`))
   const directories = checks.map(({ directory }) => badSectors.root.join(directory))
   checks[0]?.warnings.push(...describeCachedReads(direct, directories, root.absolute))
+  const isStateExternal =
+    hasExternalState || log !== undefined || (!isIntegrityError(manifest) && manifest?.hasExternalState)
+  for (const check of checks) if (isStateExternal && check.missing === 'state') check.missing = undefined
   return checks
+}
+
+/** Returns success only if all data is intact and every node can start. */
+export function exitCodeForChecks(checks: readonly StoreCheck[]): ExitCode {
+  if (checks.some(({ errors }) => errors.length > 0)) return exitCodes.checkFailed
+  return checks.some(({ missing }) => missing) ? exitCodes.inconclusive : exitCodes.success
 }
 
 /** Returns a warning about `subject` if `direct` could not read the stores in `directories` from the device. */
@@ -68,22 +93,10 @@ export async function checkStores({ stores, nodes }: Capture, progress: Progress
   for (const { location, store } of stores) {
     progress.begin(`Verifying ${location.directory}`, store.workUnits)
     const errors = [...store.openErrors]
-    const warnings: string[] = []
     let items = 0
     for await (const item of store.items(progress)) {
       if (!isIntegrityError(item)) items += 1
       else if (errors.push(item) >= maxErrorsPerStore) break
-    }
-    if (lacksLog(location, stores)) warnings.push("the node's log is missing")
-    const node = nodes.find(({ log }) => log === store)
-    if (node?.isRacing)
-      warnings.push('the log was trimmed during the check, so it was not compared with its state')
-    else if (node !== undefined && node.rebase === undefined && errors.length === 0) {
-      if (needsExternalState(node))
-        warnings.push(
-          `no state machine or snapshot here covers the purged entries: ${describeExternalState(node)}`,
-        )
-      else errors.push(...[findInconsistency(node)].filter(isIntegrityError))
     }
     // Under a running owner, an incomplete record is a write in progress.
     const discardedTail =
@@ -96,8 +109,23 @@ export async function checkStores({ stores, nodes }: Capture, progress: Progress
       items,
       errors,
       discardedTail,
-      warnings,
+      warnings: [],
+      missing: lacksLog(location, stores) ? 'log' : undefined,
     })
+  }
+  // Find the nodes again, now that corrupt snapshots are known: they cover nothing.
+  for (const node of findNodes(stores)) {
+    const check = checks[stores.findIndex(({ store }) => store === node.log)] as StoreCheck
+    const { isRacing, rebase } = nodes.find(({ log }) => log === node.log) ?? {}
+    if (isRacing)
+      check.warnings.push('the log was trimmed during the check, so it was not compared with its state')
+    if (isRacing || rebase || check.errors.length > 0) continue
+    if (needsExternalState(node)) {
+      check.missing = 'state'
+      check.warnings.push(
+        `no state machine or snapshot here covers the purged entries: ${describeExternalState(node)}`,
+      )
+    } else check.errors.push(...[findInconsistency(node)].filter(isIntegrityError))
   }
   return checks
 }

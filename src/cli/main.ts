@@ -11,13 +11,13 @@ const help = `Usage: holdfast COMMAND [options]
 
 Inspect a log, Raft or Paxos storage, snapshots, a state machine, or an entire node
   inspect DIR          show each store's type, indexes and owning process
-  verify DIR           check all data for corruption and inconsistencies
+  verify DIR           check that all data is intact, and that the node can start
   dump DIR             print the contents, one item per line
                          --from INDEX, --to INDEX (exclusive)
 
 Copy
   backup DIR TO        create a verified backup of a running or stopped node
-                         --external-state: the application manages its own state (also salvage)
+                         --external-state: the application manages its own state (also verify, salvage)
   restore BACKUP TO    create the first node of a new cluster from a backup
                          --new-cluster: confirm that the old cluster is permanently stopped
 
@@ -80,8 +80,9 @@ const commands: Readonly<Record<string, Command>> = {
   },
   verify: {
     arity: [1, 1],
-    allowedOptions: ['log', 'json'],
-    run: async ([directory = ''], flags) => (await import('./verify.ts')).verify(directory, flags),
+    allowedOptions: ['log', 'json', 'external-state'],
+    run: async ([directory = ''], flags) =>
+      (await import('./verify.ts')).verify(directory, flags, flags['external-state']),
   },
   dump: {
     arity: [1, 1],

@@ -1,23 +1,34 @@
 /** `holdfast verify`. */
 import { join } from 'node:path'
 import { Path } from '../files/index.ts'
-import { type StoreCheck, verifyStores } from './check-stores.ts'
+import { exitCodeForChecks, type StoreCheck, verifyStores } from './check-stores.ts'
 import { autoDecode } from './decoder.ts'
-import { type ExitCode, exitCodes } from './exit-codes.ts'
+import type { ExitCode } from './exit-codes.ts'
 import { toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
 import { withProgress } from './progress.ts'
 import { writeLines } from './write-lines.ts'
 
-export async function verify(directory: string, { log, json }: InspectOptions): Promise<ExitCode> {
-  const found = await withProgress((progress) => verifyStores(new Path(directory), progress, log))
+const missingAdvice = {
+  log: "the node's log is missing: check that its volume is mounted",
+  state: 'restore the state or snapshot, or pass --external-state if the application manages its own state',
+}
+
+export async function verify(
+  directory: string,
+  { log, json }: InspectOptions,
+  hasExternalState = false,
+): Promise<ExitCode> {
+  const found = await withProgress((progress) =>
+    verifyStores(new Path(directory), { progress, log, hasExternalState }),
+  )
   const checks = found.map((check) => ({ ...check, directory: join(directory, check.directory) }))
   await writeLines(
     json
       ? [JSON.stringify({ directory, stores: toJson(checks, autoDecode) }, undefined, 2)]
       : checks.flatMap(render),
   )
-  return checks.some(({ errors }) => errors.length > 0) ? exitCodes.checkFailed : exitCodes.success
+  return exitCodeForChecks(checks)
 }
 
 function render({
@@ -29,14 +40,16 @@ function render({
   errors,
   discardedTail: tail,
   warnings,
+  missing,
 }: StoreCheck): string[] {
   const name = `${directory}${log === undefined ? '' : `, log "${log}"`}: ${kind}`
   return [
     errors.length === 0
-      ? `ok   ${name}: ${items} ${unit}, no corruption`
+      ? `${missing ? '?   ' : 'ok  '} ${name}: ${items} ${unit}, no corruption`
       : `fail ${name}: ${items} readable ${unit}; errors: ${errors.length}`,
     ...errors.map(({ message }) => `     ${message}`),
     ...warnings.map((warning) => `     warning: ${warning}`),
+    ...(missing ? [`     inconclusive: ${missingAdvice[missing]}`] : []),
     ...(tail
       ? [
           `     torn write: recovery will discard ${tail.bytes} bytes after offset ${tail.offset} of ${tail.file}`,

@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
-import { verifyStores } from '../../src/cli/check-stores.ts'
+import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
 import { createBackup, salvageStores } from '../../src/cli/copy-stores.ts'
 import { CliUsageError } from '../../src/cli/usage-error.ts'
 import { Path } from '../../src/files/index.ts'
@@ -52,9 +52,10 @@ test('rejects snapshots next to several LMDB logs', async () => {
   await expectRejected(root, 'any of 2 logs')
 })
 
-test('backup rejects a state without a log, also next to a complete node', async () => {
+test('backup and verify do not accept a state without a log, also next to a complete node', async () => {
   const root = await withMovedStore('state', 'node-2/state')
   await expect(createBackup(root, newPath())).rejects.toThrow(`No log found in ${root.join('node-2')}`)
+  expect(exitCodeForChecks(await verifyStores(root))).toBe(3)
 })
 
 test('accepts a store that is linked into place', async () => {

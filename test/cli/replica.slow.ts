@@ -112,9 +112,14 @@ test('a stopped node with its own database is verified, backed up and salvaged',
   const { directory, close } = await purgedNode({ state })
   await close()
   cpSync(state, stateCopy, { recursive: true })
+  expect(await run(['verify', directory])).toMatchObject({
+    code: 3,
+    stdout: expect.stringContaining('--external-state'),
+  })
   for (const args of [
-    ['verify', directory],
+    ['verify', directory, '--external-state'],
     ['backup', directory, backup, '--external-state'],
+    ['verify', backup],
   ])
     expect(await run(args)).toMatchObject({ ...success, stdout: expect.stringContaining('from 30 to 30') })
   await expectComplete({ directory: await restored(backup), state: stateCopy })

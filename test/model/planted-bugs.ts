@@ -26,6 +26,7 @@ const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
 const backup = ['tools', 'a backup of busy nodes'] as const
 const interrupted = ['tools', 'is interrupted'] as const
+const opens = ['tools', 'verify passes exactly'] as const
 const manifest = ['tools', 'restore rejects'] as const
 const paxos = ['paxos', 'OmniPaxos members agree'] as const
 const repair = ['tools', 'salvage accounts'] as const
@@ -177,6 +178,9 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '&& other.relativePath === join(location.relativePath, role)',
     '',
   ],
+  'verify ignores the time of a state': [opens, 'cli/stores/nodes.ts', "plan.kind === 'restore'", 'true'],
+  'verify counts a corrupt snapshot': [opens, 'cli/stores/snapshots-store.ts', 'corruptIds.add(id)', ';'],
+  'verify passes a node without its state': [opens, 'cli/check-stores.ts', "check.missing = 'state'", ''],
   'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "|| entry.name === 'lost+found'", ''],
   'mount point replaced': [backup, 'cli/staging.ts', 'if (existing) moveContent', 'if (false) moveContent'],
   'backup checksums ignored': [manifest, 'cli/manifest.ts', '!== sha256', "=== ''"],

@@ -6,8 +6,9 @@ import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../src/i
 import { type Command, decodeCommand, encodeCommand, FileStateMachine } from '../../src/kv/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
+import { stampEnvelope } from '../../src/replica/envelope.ts'
 import { paxosLog, Replica, type ReplicaLog, raftLog, type StateMachine } from '../../src/replica/index.ts'
-import { decodeControlRecord, replicaCheckpointKey } from '../../src/replica/internal.ts'
+import { decodeControlRecord, replicaCheckpointKey, replicaStoreIdKey } from '../../src/replica/internal.ts'
 import { replicaEntry } from '../cli/replica-entry.ts'
 
 export const nodeShape = fc.record({
@@ -57,6 +58,7 @@ export class TestedNode {
   readonly #machine: CountingMachine | undefined
   #replica: Replica<Command, unknown> | undefined
   #term = 0
+  #clockSkewMs = 0
   #snapshotIndex = 0
 
   constructor(fileSystem: FileSystem, root: string, { engine, machine }: NodeShape, create: boolean) {
@@ -72,8 +74,19 @@ export class TestedNode {
     else if (machine !== 'none') this.#machine = countingMachine(machine === 'database')
   }
 
-  static async create(fileSystem: FileSystem, root: string, shape: NodeShape): Promise<TestedNode> {
+  /** @param cloneOf A node whose store ID the new one shares. Their entries then differ only in time. */
+  static async create(
+    fileSystem: FileSystem,
+    root: string,
+    shape: NodeShape,
+    cloneOf?: TestedNode,
+  ): Promise<TestedNode> {
     const node = new TestedNode(fileSystem, root, shape, true)
+    const storeId = cloneOf?.log.getMeta(replicaStoreIdKey)
+    if (storeId) {
+      node.log.commit([{ kind: 'setMeta', key: replicaStoreIdKey, value: storeId }])
+      node.#clockSkewMs = 1000
+    }
     await node.#openReplica()
     node.actSync('overwrite')
     return node
@@ -177,6 +190,7 @@ export class TestedNode {
 
   #write(index: number, isCommitted: boolean): void {
     const data = entryAt(index, isCommitted ? 'value' : 'stale')
+    stampEnvelope(data, { time: index + this.#clockSkewMs, agreedVersion: 0 })
     const commit = isCommitted ? index : index - 1
     const term = this.#term
     if (this.#storage instanceof RaftStorage)

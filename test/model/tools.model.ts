@@ -2,12 +2,20 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../conformance/src/core/draw.ts'
-import { verifyStores } from '../../src/cli/check-stores.ts'
+import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
 import { createBackup, restoreBackup, salvageStores } from '../../src/cli/copy-stores.ts'
 import { exitCodeForError, exitCodes } from '../../src/cli/exit-codes.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { decorate, type FileSystem, makeDirectoryDurable, Path, readFileSync } from '../../src/files/index.ts'
-import { openLogView } from '../../src/index.ts'
+import {
+  createFileSync,
+  decorate,
+  type FileSystem,
+  makeDirectoryDurable,
+  Path,
+  readFileSync,
+  removeTree,
+} from '../../src/files/index.ts'
+import { HoldfastError, openLogView } from '../../src/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 
@@ -33,8 +41,9 @@ async function buildNode(
   root: string,
   shape: NodeShape,
   steps: readonly Action[],
+  cloneOf?: TestedNode,
 ): Promise<TestedNode> {
-  const node = await TestedNode.create(disk, root, shape)
+  const node = await TestedNode.create(disk, root, shape, cloneOf)
   for (const action of steps) await node.act(action)
   return node
 }
@@ -75,6 +84,96 @@ function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: S
     },
   })
 }
+
+/** Replaces the directory `to` with a copy of `from`, if that exists. */
+function replaceTree(from: Path, to: Path): void {
+  if (to.exists()) removeTree(to)
+  if (!from.exists()) return
+  to.mkdir()
+  for (const { name, kind } of from.entries()) {
+    if (kind === 'directory') replaceTree(from.join(name), to.join(name))
+    else createFileSync(to.join(name), readFileSync(from.join(name)))
+  }
+}
+
+/**
+ * `otherTime` takes a store from the same node at another time, `foreign` from an unrelated node, and `clone`
+ * from a node with the same store ID but another history. `flipBit` and `removeFile` corrupt it.
+ */
+const storeFaults = fc.record({
+  snapshots: fc.noBias(
+    fc.constantFrom('none', 'missing', 'otherTime', 'foreign', 'flipBit', 'flipBit', 'removeFile'),
+  ),
+  state: fc.noBias(
+    fc.constantFrom('none', 'missing', 'otherTime', 'otherTime', 'foreign', 'clone', 'flipBit', 'removeFile'),
+  ),
+})
+
+// `verify` also reads data that the node does not need in order to start. If such data is corrupt, the node
+// opens and `verify` fails, but only in the corrupt store: its verdict on the log still agrees with the node.
+test('verify passes exactly when the node opens, unless it finds corrupt data that the node does not need', async () => {
+  const shortHistory = fc.array(fc.constantFrom('append', ...actions), { maxLength: 6, size: 'max' })
+  const property = fc.asyncProperty(
+    seed,
+    nodeShape,
+    fc.tuple(shortHistory, shortHistory),
+    storeFaults,
+    async (seed, shape, [first, second], faults) => {
+      const random = seeded(seed)
+      const live = new SimulatedDisk({ seed })
+      // Random steps rarely leave a log that depends on its state or snapshots.
+      const prelude = pick<readonly Action[]>(
+        [[], ['append', 'snapshot', 'purge'], ['append', 'append', 'append', 'apply', 'purge']],
+        random,
+      )
+      const node = await buildNode(live, '/node', shape, [...prelude, ...first])
+      await live.idle()
+      const earlier = live.kill()
+      for (const action of second) await node.act(action)
+      await live.idle()
+      const [disk, otherTime] = random(4) === 0 ? [earlier, live.kill()] : [live.kill(), earlier]
+
+      const corrupted: string[] = []
+      for (const store of shape.machine === 'keyValue'
+        ? (['snapshots', 'state'] as const)
+        : (['snapshots'] as const)) {
+        const [fault, directory] = [faults[store], at(disk, `/node/${store}`)]
+        if (fault === 'missing' && directory.exists()) removeTree(directory)
+        if (fault === 'otherTime') replaceTree(at(otherTime, directory.absolute), directory)
+        if (fault === 'foreign' || fault === 'clone') {
+          const other = new SimulatedDisk({ seed })
+          const steps = [...prelude, ...pick([first, second], random), 'snapshot'] as const
+          await buildNode(other, '/node', shape, steps, fault === 'clone' ? node : undefined)
+          await other.idle()
+          replaceTree(at(other, directory.absolute), directory)
+        }
+        const files = directory.exists() ? filesIn(directory).filter((file) => file.stat()?.size) : []
+        if ((fault !== 'flipBit' && fault !== 'removeFile') || files.length === 0) continue
+        const victim = pick(files, random)
+        if (fault === 'removeFile') victim.unlink()
+        else disk.flipBit(victim.absolute, random(victim.stat()?.size ?? 0))
+        corrupted.push(store)
+      }
+
+      const checks = await verifyStores(at(disk, '/node'))
+      const error = await start(disk, '/node', shape).then(
+        () => undefined,
+        (error) => (error instanceof HoldfastError ? error : Promise.reject(error)),
+      )
+      const failed = checks.filter((check) => exitCodeForChecks([check]) !== exitCodes.success)
+      const report = `${error ?? 'opens'}\n${failed.flatMap(({ errors, warnings }) => [...errors, ...warnings]).join('\n')}`
+      const failedStores = failed.map(({ directory }) => directory)
+      if (error === undefined) expect(corrupted, report).toEqual(expect.arrayContaining(failedStores))
+      // A corrupt snapshot stops the node only by leaving a gap, which is reported for the log.
+      else
+        expect(
+          failedStores.filter((store) => store !== 'snapshots'),
+          report,
+        ).not.toEqual([])
+    },
+  )
+  await fc.assert(property, propertyParameters(150))
+})
 
 test('a backup of busy nodes restores everything that was committed before it began', async () => {
   const groups = fc.array(fc.tuple(nodeShape, history), { minLength: 1, maxLength: 2 })

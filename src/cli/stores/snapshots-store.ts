@@ -21,12 +21,15 @@ const chunkBytes = 1024 * 1024
 export function openSnapshots(directory: Path): Store {
   const { files, openErrors } = pinSnapshots(directory)
   const list = files.map(({ info }) => info)
+  const corruptIds = new Set<string>()
   const [newest] = list
   const fileBytes = list.reduce((sum, { bytes }) => sum + bytes, 0)
   return {
     kind: 'snapshots',
     unit: 'snapshots',
-    snapshots: list,
+    get snapshots() {
+      return list.filter(({ id }) => !corruptIds.has(id))
+    },
     workUnits: fileBytes,
     openErrors,
     summary: () => ({
@@ -39,6 +42,7 @@ export function openSnapshots(directory: Path): Store {
       for (const file of files) {
         const { id, bytes, createdAt, membership } = file.info
         const error = await tryReadAsync(() => readVerified(file, progress))
+        if (error) corruptIds.add(id)
         yield error ??
           tryRead(() => ({
             ...describePosition(file.info),

@@ -25,6 +25,7 @@ export interface Store {
   readonly discardedTail?: DiscardedTail | undefined
   /** A state machine's last applied entry. */
   readonly applied?: InspectedState
+  /** The snapshots of a snapshot store, newest first, without those that `items` has found to be corrupt. */
   readonly snapshots?: readonly SnapshotInfo[]
   /** Returns the fields that `inspect` prints. An unreadable value is an {@link IntegrityError}. */
   summary(): ReportFields

@@ -13,6 +13,7 @@ import type {
 import { Content } from './content.ts'
 import { DiskState, type Inode, type Link, rootInode } from './disk-state.ts'
 import { Scheduler } from './scheduler.ts'
+import { SharedBlocks } from './shared-blocks.ts'
 import {
   type DiskCall,
   type DiskFault,
@@ -47,8 +48,10 @@ export interface SimulatedDiskOptions {
 export class SimulatedDisk implements FileSystem {
   /** Called before each system call. It may return a fault to inject, and may call {@link crash}. */
   onCall: ((call: DiskCall) => DiskFault | undefined) | undefined
-  /** Growing a file beyond this total fails with `ENOSPC`. Overwriting always succeeds. */
+  /** Growing a file beyond this total fails with `ENOSPC`. So can an overwrite after {@link shareBlocks}. */
   capacityBytes: number
+  /** Makes a rename to a new name fail with `ENOSPC` on a full disk, as if its directory had to grow. */
+  renameNeedsSpace = false
   readonly #delayTicks: number
   readonly #kernel: Kernel
 
@@ -70,6 +73,7 @@ export class SimulatedDisk implements FileSystem {
     this.#delayTicks = delayTicks
     this.#kernel = {
       state: DiskState.empty(),
+      sharedBlocks: new SharedBlocks(),
       files: new Set(),
       scheduler: new Scheduler(random, delayTicks),
       random,
@@ -84,11 +88,14 @@ export class SimulatedDisk implements FileSystem {
     return this.#kernel.scheduler
   }
 
-  /** Total size of all files, including deleted files that are still open. */
+  /** Total size of all files, including deleted files that are still open and overwritten shared blocks. */
   get usedBytes(): number {
-    const { state, files } = this.#kernel
+    const { state, files, sharedBlocks } = this.#kernel
     const inodes = new Set([...this.#linkedInodes(), ...Array.from(files, ({ inode }) => inode)])
-    return [...inodes].reduce((sum, inode) => sum + (state.contentOf(inode)?.size ?? 0), 0)
+    return [...inodes].reduce(
+      (sum, inode) => sum + (state.contentOf(inode)?.size ?? 0),
+      sharedBlocks.allocatedBytes,
+    )
   }
 
   /** Number of open files and directories, for detecting leaks. */
@@ -128,6 +135,16 @@ export class SimulatedDisk implements FileSystem {
     this.#kernel.state = state
       .write(inode, offset, flipped, 'bit flip')
       .flush(({ number }) => number >= state.changeCount)
+  }
+
+  /**
+   * Makes the file at `path`, or every file below it, share its blocks with a copy, as `cp` does on XFS. The
+   * next write to each block of 4 KiB then needs free space, just like a write to a hole in a sparse file.
+   */
+  shareBlocks(path: string): void {
+    const { state, sharedBlocks } = this.#kernel
+    for (const inode of this.#linkedInodes(this.#existing('open', path)))
+      sharedBlocks.share(inode, state.contentOf(inode)?.size ?? 0)
   }
 
   /** Advances the clock by a whole number of milliseconds, and runs the timers that become due. */
@@ -189,6 +206,7 @@ export class SimulatedDisk implements FileSystem {
     if (replaced === inode) return
     if (resolve(to).startsWith(resolve(from) + sep)) throw systemError('EINVAL', 'rename', to)
     if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
+    else if (this.renameNeedsSpace && this.#freeBytes() === 0) throw systemError('ENOSPC', 'rename', to)
     this.#kernel.state = this.#kernel.state.rename(
       this.#link('rename', from),
       this.#link('rename', to),
@@ -202,10 +220,17 @@ export class SimulatedDisk implements FileSystem {
     return { totalBytes: this.capacityBytes, freeBytes: this.#freeBytes() }
   }
 
+  ownsBlocksSync(path: string): boolean {
+    this.#begin('stat', path)
+    return !this.#kernel.sharedBlocks.has(this.#existing('stat', path))
+  }
+
   #fork(state: DiskState): SimulatedDisk {
     const disk = new SimulatedDisk({ seed: this.#kernel.random(2 ** 32), delayTicks: this.#delayTicks })
     disk.capacityBytes = this.capacityBytes
+    disk.renameNeedsSpace = this.renameNeedsSpace
     disk.#kernel.state = state
+    disk.#kernel.sharedBlocks = this.#kernel.sharedBlocks.clone()
     return disk
   }
 
@@ -265,8 +290,8 @@ export class SimulatedDisk implements FileSystem {
   }
 
   /** Lists each visible inode once per hard link. */
-  #linkedInodes(): Inode[] {
-    const inodes = [rootInode]
+  #linkedInodes(top = rootInode): Inode[] {
+    const inodes = [top]
     for (const inode of inodes)
       if (this.#kindOf(inode) === 'directory') inodes.push(...this.#kernel.state.namesIn(inode).values())
     return inodes

@@ -3,6 +3,7 @@ import type { FileStats, LockMode, OpenFile, OpenMode } from '../files/index.ts'
 import type { Content } from './content.ts'
 import type { DiskChange, DiskState, Inode } from './disk-state.ts'
 import type { Scheduler, Steps } from './scheduler.ts'
+import type { SharedBlocks } from './shared-blocks.ts'
 import type { RandomBelow } from './survivors.ts'
 
 /** A system call that is about to run. A durable write appears as a `write` followed by an `fsync`. */
@@ -38,6 +39,7 @@ export type DiskFault =
 /** The state that a disk shares with its open files. */
 export interface Kernel {
   state: DiskState
+  sharedBlocks: SharedBlocks
   readonly files: Set<SimulatedFile>
   readonly scheduler: Scheduler
   readonly random: RandomBelow
@@ -168,7 +170,11 @@ export class SimulatedFile implements OpenFile {
     const requested = yield* this.#begin('write', { from: position, to })
     if (requested === 0) return 0
     const length = Math.min(requested, this.#content('write').size + kernel.freeBytes() - position)
-    if (length <= 0) throw systemError('ENOSPC', 'write', this.#path)
+    if (
+      length <= 0 ||
+      !kernel.sharedBlocks.allocate(this.inode, position, position + length, kernel.freeBytes)
+    )
+      throw systemError('ENOSPC', 'write', this.#path)
     const firstChange = kernel.state.changeCount
     kernel.state = kernel.state.write(this.inode, position, Buffer.concat(chunks, length), 'write')
     const endChange = kernel.state.changeCount
@@ -207,5 +213,6 @@ export class SimulatedFile implements OpenFile {
     if (size - this.#content('ftruncate').size > kernel.freeBytes())
       throw systemError('ENOSPC', 'ftruncate', this.#path)
     kernel.state = kernel.state.resize(this.inode, size, 'ftruncate')
+    kernel.sharedBlocks.truncate(this.inode, size)
   }
 }

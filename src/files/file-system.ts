@@ -22,6 +22,8 @@ export interface FileSystem {
   renameSync(from: string, to: string): void
   /** Returns the size and free space of the file system that holds `path`. */
   statfsSync(path: string): DiskSpace
+  /** Returns true only if the file is known to have no holes and to share no blocks with a copy. */
+  ownsBlocksSync(path: string): boolean
 }
 
 /**
@@ -97,6 +99,8 @@ export interface FileStats {
   readonly inode: number
   readonly permissions: number
   readonly userId: number
+  /** The last change of the content or attributes (ctime) in Unix milliseconds, if the file system knows it. */
+  readonly changedAtMs?: number
 }
 
 /** Both fields are `Infinity` if the file system reports no size, as ramfs does. */

@@ -3,6 +3,7 @@
  *
  * System errors pass through unchanged, because only the caller knows which store they concern.
  */
+export { claimBlocks, flushFilesSync, flushParentsSync } from './copied-files.ts'
 export { DirectReads } from './direct-reads.ts'
 export * from './file-system.ts'
 export { flushDirectory, flushDirectorySync, flushFileSync, publishFile } from './flush.ts'

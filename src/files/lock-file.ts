@@ -23,6 +23,8 @@ export interface LockContent {
   readonly owner?: LockOwner | undefined
   /** Incremented whenever the owner may overwrite a pinned file, so that readers can detect it. */
   readonly ignoredPins?: number | undefined
+  /** When an owner that had made every file durable last wrote this record, in Unix milliseconds. */
+  readonly flushedAtMs?: number | undefined
   /** Present in a backup: its creation time in ISO 8601. */
   readonly backup?: string | undefined
 }

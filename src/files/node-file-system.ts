@@ -26,6 +26,9 @@ const openFlags: Readonly<Record<OpenMode, number>> = {
   directory: O_RDONLY | O_DIRECTORY,
 }
 
+/** The `statfs` types of ext4 and tmpfs. Elsewhere a block may be shared, and Node has no way to ask. */
+const typesWithoutSharing = [0xef53, 0x01021994]
+
 const read = promisify(fs.read)
 const writev = promisify(fs.writev)
 const fsync = promisify(fs.fsync)
@@ -56,6 +59,10 @@ export const nodeFileSystem: FileSystem = {
     const { blocks, bavail, bsize } = fs.statfsSync(path)
     if (blocks === 0) return { totalBytes: Number.POSITIVE_INFINITY, freeBytes: Number.POSITIVE_INFINITY }
     return { totalBytes: blocks * bsize, freeBytes: bavail * bsize }
+  },
+  ownsBlocksSync(path) {
+    const { blocks, size } = fs.statSync(path)
+    return blocks * 512 >= size && typesWithoutSharing.includes(fs.statfsSync(path).type)
   },
 }
 
@@ -189,5 +196,6 @@ function toFileStats(stats: fs.Stats): FileStats {
     inode: ino,
     permissions: mode & 0o777,
     userId: stats.uid,
+    changedAtMs: stats.ctimeMs,
   }
 }

@@ -6,6 +6,7 @@
 import { readFileSync, readlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { InvalidArgumentError, type LockOwner, LogLockedError, WriteFailedError } from '../base/index.ts'
+import { flushFilesSync, flushParentsSync } from './copied-files.ts'
 import { bestEffort, hasCode, type OpenFile } from './file-system.ts'
 import {
   type DurableEnd,
@@ -18,16 +19,28 @@ import {
 import type { Path } from './path.ts'
 import { tryLockIfSupported } from './pins.ts'
 
+/** File times come from a coarse clock, which lags behind `Date.now()` by up to this much. */
+const fileClockLagMs = 20
+
 export class OwnerLock {
   readonly #path: Path
   readonly #file: OpenFile
   #content: LockContent
+  /** Files that have not changed since this time are known to be durable. */
+  readonly #durableBeforeMs: number
+  /** Set by the first durable end, so that a failed open leaves the lock file as it was. */
+  #isStoreDurable = false
   #isReleased = false
 
   private constructor(path: Path, file: OpenFile, content: LockContent) {
     this.#path = path
     this.#file = file
     this.#content = content
+    // If this file has changed since the time that it records, it is a copy, perhaps from another clock.
+    const { flushedAtMs = 0 } = content
+    const { changedAtMs = Number.POSITIVE_INFINITY } = file.statSync()
+    this.#durableBeforeMs =
+      Math.abs(changedAtMs - flushedAtMs) <= fileClockLagMs ? flushedAtMs - fileClockLagMs : 0
   }
 
   /**
@@ -68,6 +81,18 @@ export class OwnerLock {
     this.#path.assertNames(this.#file)
   }
 
+  /**
+   * Makes the directory durable, with the files that `isOwn` selects, because it may be a fresh copy. A flush
+   * takes a millisecond even if the file is clean, so this skips those unchanged since the previous owner.
+   */
+  flushFiles(isOwn: (name: string) => boolean): void {
+    const directory = this.#path.parent
+    const mayBeDirty = (name: string): boolean =>
+      this.#durableBeforeMs === 0 || (directory.join(name).stat()?.changedAtMs ?? 0) >= this.#durableBeforeMs
+    flushFilesSync(directory, (name) => (name === lockFileName || isOwn(name)) && mayBeDirty(name))
+    flushParentsSync(directory)
+  }
+
   /** Durably records the store's id. */
   recordStoreId(store: string): void {
     this.#update({ store })
@@ -105,7 +130,8 @@ export class OwnerLock {
   }
 
   #update(fields: LockContent): void {
-    this.#content = { ...this.#content, ...fields }
+    this.#isStoreDurable ||= fields.durableEnd !== undefined
+    this.#content = { ...this.#content, ...fields, ...(this.#isStoreDurable && { flushedAtMs: Date.now() }) }
     writeLockContent(this.#file, this.#content)
   }
 }

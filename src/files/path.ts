@@ -105,6 +105,10 @@ export class Path {
     return this.fileSystem.statfsSync(this.absolute)
   }
 
+  ownsBlocks(): boolean {
+    return this.fileSystem.ownsBlocksSync(this.absolute)
+  }
+
   toString(): string {
     return this.absolute
   }

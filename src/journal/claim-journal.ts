@@ -13,6 +13,7 @@ import {
   OwnerLock,
   type Path,
 } from '../files/index.ts'
+import { flushStore } from './copied-store.ts'
 import { encodeSegmentCheckpoint, listSegments } from './find-journal.ts'
 import { recordBytes, recordHeaderBytes, sealRecord, wrapSegment } from './record.ts'
 import { defaultReserveBytes, Reserve } from './reserve.ts'
@@ -42,7 +43,7 @@ interface ClaimOptions {
 }
 
 /**
- * Locks the directory, deletes leftover temporary files, and creates the journal if requested. The caller
+ * Locks the directory, deletes leftover temporary files, flushes the rest, and creates the journal if requested. The caller
  * releases the returned lock. See {@link OwnerLock.acquire} for locking errors.
  *
  * @throws {LogNotFoundError} If there is no journal and `create` is false.
@@ -56,6 +57,7 @@ export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock 
   try {
     for (const name of directory.names().filter(isTemporaryName))
       bestEffort(() => directory.join(name).unlink())
+    flushStore(lock)
     if (create) {
       assertJournalExists(directory, options, create)
       if (listSegments(directory).length === 0) createFirstSegment(directory, options)

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import {
   bestEffort,
+  claimBlocks,
   flushDirectory,
   flushDirectorySync,
   type Path,
@@ -167,7 +168,11 @@ export class SegmentAllocator {
     const mayBeShrunk =
       stats.size <= this.reserve.fileBytes && (this.#hasShrunk || sequence < this.#options.sequence)
     const isForNext = !mayBeShrunk && stats.size === fileBytes() && this.#nextBytes() === 0
-    if (mayOverwrite && (isForReserve || isForNext)) {
+    // A segment from before this open may have been copied. Only the reserve is worth writing it again.
+    const hasBlocks = (): boolean =>
+      sequence > this.#options.sequence ||
+      (isForReserve ? claimBlocks(path, 0, this.reserve.fileBytes) : path.ownsBlocks())
+    if (mayOverwrite && (isForReserve || isForNext) && hasBlocks()) {
       const isRecycled = path.withFile('write', (file) => {
         // Without locks, assume that the previous owner may still be writing to its tail.
         if (!(tryLockIfSupported(file, 'exclusive') ?? sequence > this.#options.sequence)) return false

@@ -1,4 +1,5 @@
 import { flushDirectorySync, type Path, writeFullySync } from '../files/index.ts'
+import { claimPreallocatedFiles } from './copied-store.ts'
 import type { FoundJournal } from './find-journal.ts'
 import { eraseRecords, type SegmentBytes, wrapSegment } from './record.ts'
 import { segmentName, segmentSeed } from './segment-header.ts'
@@ -19,8 +20,10 @@ export function stabilizeTail(directory: Path, found: FoundJournal): void {
   flushDirectorySync(directory)
   if (tornEnd > end) eraseRecords(segment, end, tornEnd)
   rewrite(sequence, segment, durableBefore, tornEnd)
-  if (nextTornEnd === 0) return
-  const next = wrapSegment(Buffer.alloc(nextTornEnd), segmentSeed({ journalId, sequence: sequence + 1 }))
-  eraseRecords(next, 0, nextTornEnd)
-  rewrite(sequence + 1, next, 0, nextTornEnd)
+  if (nextTornEnd > 0) {
+    const next = wrapSegment(Buffer.alloc(nextTornEnd), segmentSeed({ journalId, sequence: sequence + 1 }))
+    eraseRecords(next, 0, nextTornEnd)
+    rewrite(sequence + 1, next, 0, nextTornEnd)
+  }
+  claimPreallocatedFiles(directory, found)
 }

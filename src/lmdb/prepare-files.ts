@@ -3,7 +3,16 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CorruptionError, formatValue, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
-import { flushDirectorySync, hasStoreId, makeDirectoryDurable, Path, publishFile } from '../files/index.ts'
+import {
+  claimBlocks,
+  flushFilesSync,
+  flushParentsSync,
+  hasStoreId,
+  lockFileName,
+  makeDirectoryDurable,
+  Path,
+  publishFile,
+} from '../files/index.ts'
 import { readDataFile } from './data-file.ts'
 import { openRoot } from './native.ts'
 
@@ -43,9 +52,14 @@ export function prepareDataFile(directory: string, create: boolean): void {
     if (!create) throw notFound(directory)
     createDataFile(directory, staging)
   }
-  // The previous owner may have crashed between renaming the file and flushing the directory.
-  flushDirectorySync(new Path(directory))
-  readDataFile(new Path(dataFilePath(directory)))
+  // The previous owner may have crashed between renaming the file and flushing the directory, and
+  // a copy may not have been flushed at all.
+  flushFilesSync(new Path(directory), (name) => name === 'data.mdb' || name === lockFileName)
+  flushParentsSync(new Path(directory))
+  const dataFile = new Path(dataFilePath(directory))
+  const { pageCount, pageSize } = readDataFile(dataFile)
+  // Only the preallocated end, because the file can be huge. Without the space, the store must still open.
+  claimBlocks(dataFile, pageCount * pageSize)
   resetReaderTable(directory)
 }
 

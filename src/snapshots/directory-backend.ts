@@ -4,6 +4,8 @@ import {
   type FileStats,
   flushDirectory,
   flushDirectorySync,
+  flushFilesSync,
+  flushParentsSync,
   makeDirectoryDurable,
   type OpenFile,
   openPinned,
@@ -43,6 +45,10 @@ export class DirectoryBackend {
     flushDirectorySync(directory)
     for (const name of listSnapshotDirectories(directory))
       if (stripStateSuffix(name) !== name) discard(directory.join(name))
+    // The store may be a copy that was never flushed.
+    for (const id of this.ids())
+      flushFilesSync(directory.join(id), (name) => name === dataName || name === metadataName)
+    flushParentsSync(directory)
     return this
   }
 

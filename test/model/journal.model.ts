@@ -246,6 +246,8 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       'crash',
       'space',
       'grow',
+      'copy',
+      'fullDirectory',
     ),
     bytes: fc.constantFrom(10, 400, 4000, 9000),
     repeats: fc.integer({ min: 1, max: 60 }),
@@ -279,6 +281,22 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
           disk.capacityBytes = disk.usedBytes + 1000 * repeats
           mayBeRejected(() => log.commit([0, 1].map((key) => setMeta(`${at}.${key}`, 4000))))
           disk.capacityBytes = 0
+        } else if (kind === 'copy') {
+          // The closed log is copied, and opened while there is still space.
+          log.close()
+          await disk.idle()
+          disk.shareBlocks('/log')
+          disk.capacityBytes = Number.POSITIVE_INFINITY
+          log = open()
+          disk.capacityBytes = 0
+        } else if (kind === 'fullDirectory') {
+          // The one exception: a vote that needs a new file name may be rejected, but only while this lasts.
+          disk.renameNeedsSpace = true
+          for (let round = 0; round < repeats; round++)
+            mayBeRejected(() => log.commit([setMeta('vote', 200)]))
+          log.close()
+          log = open()
+          disk.renameNeedsSpace = false
         } else if (kind === 'trim') log.commit([{ kind: 'trim', upTo: Math.max(0, log.nextIndex - repeats) }])
         else if (kind === 'reopen' || kind === 'crash') {
           if (kind === 'crash') disk = disk.crash()

@@ -22,6 +22,7 @@ const replaced = ['journal', 'corruption in an old segment'] as const
 const wholeCommits = ['journal', 'salvage applies exactly'] as const
 const manyRanges = ['journal', 'replacements that split'] as const
 const fullDisk = ['journal', 'a full disk'] as const
+const copied = ['copies', 'opening makes'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
 const backup = ['tools', 'a backup of busy nodes'] as const
@@ -78,6 +79,24 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'background value not flushed': [eventLoop, 'log/journal/value-files.ts', 'await file.flush()', ''],
   'stale read cursor': [reads, 'log/journal/entry-reader.ts', ' || cursor.region.range !== range', ''],
+  'copied files keep their shared blocks': [
+    fullDisk,
+    'journal/stabilize-tail.ts',
+    '  claimPreallocatedFiles(directory, found)',
+    '',
+  ],
+  'a copied journal is not flushed': [
+    copied,
+    'journal/copied-store.ts',
+    '(segment|reserve|value|checkpoint)',
+    '(reserve)',
+  ],
+  'the name of a copied store is not flushed': [
+    copied,
+    'files/copied-files.ts',
+    'ifAccessible(() => flushDirectorySync(path.parent))',
+    '',
+  ],
   'binary search among replaced entries': [
     reads,
     'log/journal/bisect-segment.ts',
@@ -215,7 +234,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'segment, end, tornEnd)',
   ],
   'torn records not erased': [discarded, 'journal/stabilize-tail.ts', 'tornEnd > end', 'false'],
-  'torn next segment not erased': [discarded, 'journal/stabilize-tail.ts', 'nextTornEnd === 0', 'true'],
+  'torn next segment not erased': [discarded, 'journal/stabilize-tail.ts', 'nextTornEnd > 0', 'false'],
   'later records marked durable': [
     log,
     'journal/journal.ts',

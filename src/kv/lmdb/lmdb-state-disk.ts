@@ -13,12 +13,24 @@ import {
   lmdbStateSites,
   withOpenErrors,
 } from '../../base/index.ts'
-import { flushDirectorySync, makeDirectoryDurable, OwnerLock, Path } from '../../files/index.ts'
+import {
+  flushDirectorySync,
+  flushFilesSync,
+  makeDirectoryDurable,
+  OwnerLock,
+  Path,
+} from '../../files/index.ts'
 import { listSegments } from '../../journal/index.ts'
 import type { BackendRecovery, FlushBatch, PinnedState, RecoverOptions, StateDisk } from '../backend.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
 import { StateIdentityMismatchError } from '../errors.ts'
-import { discardPreparedCurrent, generationName, listGenerations, readCurrent } from './current-file.ts'
+import {
+  currentFileName,
+  discardPreparedCurrent,
+  generationName,
+  listGenerations,
+  readCurrent,
+} from './current-file.ts'
 import { type GenerationContext, LmdbGeneration } from './generation.ts'
 import { LmdbBuilder } from './lmdb-builder.ts'
 import { LmdbImages } from './lmdb-images.ts'
@@ -68,8 +80,8 @@ export class LmdbStateDisk implements StateDisk {
       this.#lock = OwnerLock.acquire(this.directory, this.#context)
       try {
         // The previous owner may have crashed between renaming CURRENT and flushing the directory. Make the
-        // rename durable before removing the generation that it replaced.
-        flushDirectorySync(this.directory)
+        // rename durable before removing the generation that it replaced. In a copy, CURRENT may be unflushed too.
+        flushFilesSync(this.directory, (name) => name === currentFileName)
         return this.#recover(storeId)
       } catch (error) {
         this.simulateCrash()

@@ -1,0 +1,64 @@
+/**
+ * Restores what copying a store takes away. `cp` and `rsync` flush nothing, may turn preallocated zeros into
+ * holes, and on XFS share the blocks with the original, which then needs space for overwrites too.
+ * None of this work changes a byte, so a crash during it is harmless.
+ */
+import { hasCode } from './file-system.ts'
+import { flushDirectorySync, flushFileSync } from './flush.ts'
+import type { Path } from './path.ts'
+import { readFullySync, writeFullySync } from './read-write.ts'
+
+/** Small, because Linux caches a large write as one folio, which slows later small writes to it. */
+const chunkBytes = 64 * 1024
+
+/**
+ * Makes the files in `directory` that `isOwn` selects durable, with their names. Other files must not even be
+ * opened, because closing one would release this process's POSIX locks on it.
+ */
+export function flushFilesSync(directory: Path, isOwn: (name: string) => boolean): void {
+  ifAccessible(() => {
+    for (const { name, kind } of directory.entries())
+      if (kind === 'file' && isOwn(name)) ifAccessible(() => flushFileSync(directory.join(name)))
+    flushDirectorySync(directory)
+  })
+}
+
+/** Makes the names of `directory` and its parents durable, up to the mount point. */
+export function flushParentsSync(directory: Path): void {
+  const device = directory.stat()?.device
+  for (let path = directory; path.parent.absolute !== path.absolute; path = path.parent) {
+    if (path.parent.stat()?.device !== device) return
+    ifAccessible(() => flushDirectorySync(path.parent))
+  }
+}
+
+/**
+ * Gives the range `[from, to)` of a file blocks of its own by writing its bytes again, so that later
+ * overwrites need no space. The file must be durable, and nobody else may be changing it.
+ * @returns False if the disk is too full.
+ */
+export function claimBlocks(path: Path, from = 0, to: number = Number.POSITIVE_INFINITY): boolean {
+  if (path.ownsBlocks()) return true
+  try {
+    path.withFile('write', (file) => {
+      const chunk = Buffer.allocUnsafeSlow(chunkBytes)
+      const end = Math.min(to, file.statSync().size)
+      for (let at = from - (from % chunkBytes); at < end; at += chunkBytes)
+        writeFullySync(file, readFullySync(file, chunk.subarray(0, end - at), at), at)
+      file.flushSync()
+    })
+    return true
+  } catch (error) {
+    if (hasCode(error, 'ENOSPC', 'EDQUOT')) return false
+    throw error
+  }
+}
+
+/** Whoever needs an inaccessible file reports it. */
+function ifAccessible(flush: () => void): void {
+  try {
+    flush()
+  } catch (error) {
+    if (!hasCode(error, 'EACCES', 'EPERM', 'ENOENT')) throw error
+  }
+}

@@ -4,8 +4,7 @@ import { closeSync, constants, mkdtempSync, openSync, rmSync, writeSync } from '
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
-import { Path } from '../files/index.ts'
-import { maxAddressSpace, maxFileSize } from '../lmdb/index.ts'
+import { maxAddressSpace, maxFileSize, Path } from '../files/index.ts'
 import {
   type Diagnosis,
   diagnoseDirectory,

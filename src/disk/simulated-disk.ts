@@ -225,6 +225,10 @@ export class SimulatedDisk implements FileSystem {
     return !this.#kernel.sharedBlocks.has(this.#existing('stat', path))
   }
 
+  spareDescriptorsSync(): number {
+    return Number.POSITIVE_INFINITY
+  }
+
   #fork(state: DiskState): SimulatedDisk {
     const disk = new SimulatedDisk({ seed: this.#kernel.random(2 ** 32), delayTicks: this.#delayTicks })
     disk.capacityBytes = this.capacityBytes

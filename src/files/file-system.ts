@@ -24,6 +24,8 @@ export interface FileSystem {
   statfsSync(path: string): DiskSpace
   /** Returns true only if the file is known to have no holes and to share no blocks with a copy. */
   ownsBlocksSync(path: string): boolean
+  /** Returns how many more files the process can open, or `Infinity` if no limit is known. */
+  spareDescriptorsSync(): number
 }
 
 /**

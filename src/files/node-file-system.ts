@@ -9,6 +9,7 @@ import {
   type OpenMode,
 } from './file-system.ts'
 import { loadLocks, locksUnavailable } from './native-locks.ts'
+import { maxOpenFiles } from './process-limits.ts'
 
 const { O_CREAT, O_DIRECT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
 const isWindows = process.platform === 'win32'
@@ -63,6 +64,10 @@ export const nodeFileSystem: FileSystem = {
   ownsBlocksSync(path) {
     const { blocks, size } = fs.statSync(path)
     return blocks * 512 >= size && typesWithoutSharing.includes(fs.statfsSync(path).type)
+  },
+  spareDescriptorsSync() {
+    const limit = maxOpenFiles()
+    return Number.isFinite(limit) ? limit - fs.readdirSync('/proc/self/fd').length : limit
   },
 }
 

@@ -2,6 +2,7 @@
  * An LMDB wrapper for consensus data. It enforces a single owner and durable commits, and guards against the
  * conditions under which LMDB crashes the process.
  */
+
 export { LmdbDatabase, type LmdbKeyRange } from './database.ts'
 export {
   LmdbEnvironment,
@@ -12,6 +13,5 @@ export {
   type TransactionSites,
 } from './environment.ts'
 export { NoSpaceError } from './preallocator.ts'
-export { maxAddressSpace, maxFileSize } from './process-limits.ts'
 export type { EnvironmentStats } from './stats.ts'
 export { LmdbView } from './view.ts'

@@ -4,7 +4,7 @@
  */
 import { closeSync, openSync } from 'node:fs'
 import { FeatureDisabledError, requireInstalled } from '../base/index.ts'
-import { maxAddressSpace } from './process-limits.ts'
+import { maxAddressSpace } from '../files/index.ts'
 
 /** A read transaction, which provides a point-in-time view. */
 export interface NativeTransaction {

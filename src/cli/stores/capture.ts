@@ -11,7 +11,7 @@
  * node writes a checkpoint during the capture, the record comes from the first view.
  */
 
-import { type Path, readLockFile } from '../../files/index.ts'
+import { type Path, PinLostError, readLockFile } from '../../files/index.ts'
 import { InconclusiveError } from '../usage-error.ts'
 import { asUnreadable } from './bad-sectors.ts'
 import type { CutRequest } from './engines.ts'
@@ -48,7 +48,10 @@ const maxAttempts = 100
  */
 const attemptsToConfirm = 3
 
-/** Calls `use` with a capture of `root`, and closes the stores when it settles. */
+/**
+ * Calls `use` with a capture of `root`, and closes the stores when it settles. If a purge overtakes it in a
+ * log with too many segments to pin, `use` is called again with a capture of the shorter log.
+ */
 export async function withCapture<T>(
   root: Path,
   options: CaptureOptions,
@@ -61,6 +64,8 @@ export async function withCapture<T>(
       if (!options.allowsRaces && capture.nodes.some(({ isRacing }) => isRacing)) continue
       if (attempt < attemptsToConfirm && hasSuspectRunningStore(capture)) continue
       return await use(capture)
+    } catch (error) {
+      if (!(error instanceof PinLostError)) throw error
     } finally {
       for (const { store } of opened) store.close()
     }

@@ -32,8 +32,9 @@ export interface LogViewOptions extends FileSystemOptions {
  * Opens a point-in-time view of the log in `directory`. It needs only read access and never blocks the owner.
  * Writes throw `WriteFailedError` with reason `read_only`.
  *
- * Close the view promptly: it holds one descriptor per segment, and keeps the space of trimmed segments in
- * use.
+ * Close the view promptly: it keeps the space of trimmed segments in use. It holds one descriptor per segment,
+ * up to half of the spare ones. If the owner removes a segment beyond that, reading it throws
+ * `ReadFailedError`: open a new view.
  * @throws {LogNotFoundError} If the directory has no log.
  * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
  * @throws {FormatVersionError} If the log has another format version.
@@ -54,12 +55,13 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
     sequence === tail ? segment : readSegmentRange(directory, { journalId, sequence, from, to })
   const content = recoverLogContent(log, readSegment, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
-  for (const sequence of needed)
-    if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
+  // Pins are limited. Any commit can replace a value file, whereas a purge starts with the oldest segments.
   for (const { number } of [...content.meta.values()].filter(isFile)) {
     const file = valueFileName(number)
     if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
   }
+  for (const sequence of needed)
+    if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
   const sealed = needed.flatMap((sequence) => segmentCheckpoint.sealed.get(sequence) ?? [])
   const sizes = {
     fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),

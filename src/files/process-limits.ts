@@ -1,16 +1,21 @@
 /**
- * Reads the soft resource limits of this process, in bytes. They are `Infinity` on systems other than Linux.
+ * Reads the soft resource limits of this process. They are `Infinity` on systems other than Linux.
  */
 import { readFileSync } from 'node:fs'
 
-/** Returns RLIMIT_FSIZE (`ulimit -f`). */
+/** Returns RLIMIT_FSIZE (`ulimit -f`) in bytes. */
 export function maxFileSize(): number {
   return readLimit('Max file size')
 }
 
-/** Returns RLIMIT_AS (`ulimit -v`). */
+/** Returns RLIMIT_AS (`ulimit -v`) in bytes. */
 export function maxAddressSpace(): number {
   return readLimit('Max address space')
+}
+
+/** Returns RLIMIT_NOFILE (`ulimit -n`). */
+export function maxOpenFiles(): number {
+  return readLimit('Max open files')
 }
 
 function readLimit(name: string): number {

@@ -1,0 +1,64 @@
+import { spawnSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { createBackup } from '../../src/cli/copy-stores.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { decorate, type FileSystem, Path } from '../../src/files/index.ts'
+import { type LogStore, openLog, openLogView, ReadFailedError } from '../../src/index.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { main } from './command.ts'
+
+/** Creates a log with one entry per segment. */
+function createLog(directory: string, entries: number, fileSystem?: FileSystem): LogStore {
+  const log = openLog(directory, { create: true, segmentBytes: 16_384, fileSystem })
+  for (let index = 0; index < entries; index++)
+    log.commit([{ kind: 'append', entries: [Buffer.alloc(9000, index)] }])
+  return log
+}
+
+test('inspect, verify and backup work on a log with more segments than descriptors', () => {
+  const [node, backup] = [join(temporaryDirectory(), 'node'), join(temporaryDirectory(), 'backup')]
+  createLog(node, 130).close()
+  expect(readdirSync(node).length).toBeGreaterThan(128)
+  for (const args of [
+    ['inspect', node],
+    ['verify', node],
+    ['backup', node, backup],
+  ]) {
+    const limited = ['-c', 'ulimit -n 128; exec "$@"', 'bash', process.execPath, main, ...args]
+    expect(spawnSync('bash', limited, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' })
+  }
+  using copy = openLogView(backup)
+  expect(copy.nextIndex).toBe(130)
+})
+
+test('a view does not mistake a trimmed segment that it could not pin for corruption', () => {
+  const disk = new SimulatedDisk()
+  using log = createLog('/node', 10, disk)
+  using view = openLogView('/node', { fileSystem: decorate(disk, { spareDescriptorsSync: () => 70 }) })
+  log.commit([{ kind: 'trim', upTo: 10 }])
+  log.close()
+  expect(view.get(0)).toHaveLength(9000)
+  expect(() => view.get(7)).toThrow(ReadFailedError)
+})
+
+test('a backup starts again if a purge overtakes it', async () => {
+  const disk = new SimulatedDisk({ capacityBytes: 2 ** 24 })
+  const log = createLog('/node', 10, disk)
+  let isPurged = false
+  const racing = decorate<FileSystem>(disk, {
+    spareDescriptorsSync: () => 70,
+    mkdirSync(path) {
+      disk.mkdirSync(path)
+      if (isPurged) return
+      isPurged = true
+      log.commit([{ kind: 'trim', upTo: 8 }])
+      log.close()
+    },
+  })
+  await createBackup(new Path('/node', racing), new Path('/backup', racing))
+  using copy = openLogView('/backup', { fileSystem: disk })
+  expect([copy.firstIndex, copy.nextIndex, copy.get(9)?.[0]]).toEqual([8, 10, 9])
+  expect(new Path('/', disk).names().sort()).toEqual(['backup', 'node'])
+})

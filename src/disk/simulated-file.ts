@@ -62,6 +62,7 @@ export class SimulatedFile implements OpenFile {
   readonly #path: string
   readonly #mode: OpenMode
   #lock: LockMode | undefined
+  #isWriter = false
   /** Linux reports a writeback error once to each file that was open when it occurred. */
   #unreportedError: string | undefined
   #callsInFlight = 0
@@ -112,7 +113,13 @@ export class SimulatedFile implements OpenFile {
   }
 
   tryLock(mode: LockMode): boolean {
-    this.#checkAccess('fcntl', mode === 'exclusive')
+    this.#checkAccess('fcntl', mode !== 'shared')
+    if (mode === 'writer') {
+      this.#isWriter ||= ![...this.#kernel.files].some(
+        (other) => other.inode === this.inode && other.#isWriter,
+      )
+      return this.#isWriter
+    }
     for (const other of this.#kernel.files) {
       if (other === this || other.inode !== this.inode || other.#lock === undefined) continue
       if (mode === 'exclusive' || other.#lock === 'exclusive') return false

@@ -81,8 +81,11 @@ export interface OpenFile {
   closeSync(): void
 }
 
-/** A file can have any number of shared locks, or one exclusive lock. */
-export type LockMode = 'shared' | 'exclusive'
+/**
+ * A file can have any number of shared locks, or one exclusive lock. Independently of those, it can have one
+ * `writer` lock, which needs write access. macOS has only one lock per file, so a writer lock is a no-op there.
+ */
+export type LockMode = 'shared' | 'exclusive' | 'writer'
 
 /** One name in a directory listing. */
 export interface DirectoryEntry {

@@ -13,7 +13,7 @@ export { hasStoreId, lockFileName, markBackup, readLockFile } from './lock-file.
 export { makeDirectoryDurable } from './make-directory-durable.ts'
 export { nodeFileSystem } from './node-file-system.ts'
 export { numberedName, parseNumberedNames } from './numbered-name.ts'
-export { findOwner, OwnerLock, thisProcess } from './owner-lock.ts'
+export { findOwner, OwnerLock, openAsWriter, thisProcess } from './owner-lock.ts'
 export { Path } from './path.ts'
 export { openPinned, PinLostError, PinnedFiles, tryLockIfSupported } from './pins.ts'
 export { maxAddressSpace, maxFileSize } from './process-limits.ts'

@@ -13,6 +13,7 @@ import { maxOpenFiles } from './process-limits.ts'
 
 const { O_CREAT, O_DIRECT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
 const isWindows = process.platform === 'win32'
+const hasRangeLocks = isWindows || process.platform === 'linux'
 // On macOS, O_DSYNC leaves the data in the drive's cache. Only fsync, which Node maps to F_FULLFSYNC, is
 // durable.
 const hasDsync = process.platform === 'linux'
@@ -124,8 +125,9 @@ class NodeFile implements OpenFile {
   }
 
   tryLock(mode: LockMode): boolean {
-    // Windows locks are mandatory, so lock one byte far beyond the data there.
-    const [offset, length] = isWindows ? [2 ** 50, 1] : [0, 0]
+    if (mode === 'writer' && !hasRangeLocks) return true
+    // Each kind of lock has its own byte. They are far beyond the data, because Windows locks are mandatory.
+    const [offset, length] = hasRangeLocks ? [2 ** 50 + (mode === 'writer' ? 1 : 0), 1] : [0, 0]
     try {
       return loadLocks().tryLock(this.#descriptor, offset, length, { shared: mode === 'shared' })
     } catch (cause) {

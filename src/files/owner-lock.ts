@@ -25,6 +25,7 @@ const fileClockLagMs = 20
 export class OwnerLock {
   readonly #path: Path
   readonly #file: OpenFile
+  readonly #written: OpenFile[] = []
   #content: LockContent
   /** Files that have not changed since this time are known to be durable. */
   readonly #durableBeforeMs: number
@@ -93,6 +94,14 @@ export class OwnerLock {
     flushParentsSync(directory)
   }
 
+  /**
+   * Also locks the existing file `name` as its writer, until the release.
+   * @throws {LogLockedError} If the file has a writer.
+   */
+  extendTo(name: string): void {
+    this.#written.push(openAsWriter(this.#path.parent.join(name), 'write'))
+  }
+
   /** Durably records the store's id. */
   recordStoreId(store: string): void {
     this.#update({ store })
@@ -126,6 +135,7 @@ export class OwnerLock {
     if (this.#isReleased) return
     this.#isReleased = true
     bestEffort(() => this.#update({ owner: undefined }))
+    for (const file of this.#written) file.closeSync()
     this.#file.closeSync()
   }
 
@@ -133,6 +143,22 @@ export class OwnerLock {
     this.#isStoreDurable ||= fields.durableEnd !== undefined
     this.#content = { ...this.#content, ...fields, ...(this.#isStoreDurable && { flushedAtMs: Date.now() }) }
     writeLockContent(this.#file, this.#content)
+  }
+}
+
+/**
+ * Opens a file that only the owner writes, with a lock that excludes a second writer even after the lock file
+ * was deleted or replaced.
+ * @throws {LogLockedError} If the file has a writer.
+ */
+export function openAsWriter(path: Path, mode: 'write' | 'write-durable'): OpenFile {
+  const file = path.open(mode)
+  try {
+    if (tryLockIfSupported(file, 'writer') !== false) return file
+    throw new LogLockedError(path.parent.absolute, undefined)
+  } catch (error) {
+    file.closeSync()
+    throw error
   }
 }
 

@@ -11,6 +11,7 @@ import {
   hasStoreId,
   makeDirectoryDurable,
   OwnerLock,
+  openAsWriter,
   type Path,
 } from '../files/index.ts'
 import { flushStore } from './copied-store.ts'
@@ -55,6 +56,7 @@ export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock 
   else assertJournalExists(directory, options)
   const lock = OwnerLock.acquire(directory, { allowUnlocked })
   try {
+    assertNoWriter(directory)
     for (const name of directory.names().filter(isTemporaryName))
       bestEffort(() => directory.join(name).unlink())
     flushStore(lock)
@@ -101,6 +103,23 @@ export function assertJournalExists(
     ? 'the directory holds an LMDB file. Open it with `openLmdbLog` from `holdfast/lmdb`'
     : 'check that the volume is mounted. On the first start, create the store with `holdfast init` or `create: true`'
   throw new LogNotFoundError(log, `No log "${log}" found in ${directory}: ${advice}`)
+}
+
+/**
+ * Finds an owner whose lock file was deleted or replaced. It locks each segment before it unlocks the previous
+ * one, so a search in the same order cannot miss it.
+ * @throws {LogLockedError} If there is one.
+ */
+function assertNoWriter(directory: Path): void {
+  for (let checked = 0; ; ) {
+    const sequences = listSegments(directory).filter((sequence) => sequence > checked)
+    if (sequences.length === 0) return
+    for (const sequence of sequences) {
+      // A segment that cannot be opened has just been removed, or recovery will report it.
+      bestEffort(() => openAsWriter(directory.join(segmentName(sequence)), 'write').closeSync())
+      checked = sequence
+    }
+  }
 }
 
 function createFirstSegment(directory: Path, { kind, segmentBytes, segmentCheckpoint }: ClaimOptions): void {

@@ -4,6 +4,7 @@ import {
   assertSpace,
   bestEffort,
   type OpenFile,
+  openAsWriter,
   type Path,
   tryLockIfSupported,
   writeFully,
@@ -16,17 +17,18 @@ import {
  */
 const zeros = Buffer.alloc(64 * 1024)
 
-/** A segment file that is open for durable writes. */
+/** A segment file that is open for durable writes, and locked against other writers. */
 export class SegmentFile {
   readonly path: Path
   // Linux reports a writeback error only once per open file. If the main thread and the thread pool shared a
   // descriptor, one of them could consume the error and the other would acknowledge a lost write.
   readonly #forSyncWrites: OpenFile
   readonly #forAsyncWrites: OpenFile
+  #isHandedOver = false
 
   constructor(path: Path) {
     this.path = path
-    this.#forSyncWrites = path.open('write-durable')
+    this.#forSyncWrites = openAsWriter(path, 'write-durable')
     try {
       this.#forAsyncWrites = path.open('write-durable')
     } catch (error) {
@@ -53,13 +55,15 @@ export class SegmentFile {
     this.path.assertNames(this.#forSyncWrites)
   }
 
-  /** Prevents the next owner from recycling the file until it is closed. */
+  /** Lets the next owner write to the file, but not recycle it until it is closed. */
   pin(): void {
     tryLockIfSupported(this.#forAsyncWrites, 'shared')
+    this.#isHandedOver = true
+    this.#forSyncWrites.closeSync()
   }
 
   close(): void {
-    this.#forSyncWrites.closeSync()
+    if (!this.#isHandedOver) this.#forSyncWrites.closeSync()
     this.#forAsyncWrites.closeSync()
   }
 }

@@ -136,7 +136,7 @@ export class LmdbEnvironment {
       prepareDirectory(path, create)
       const lock = OwnerLock.acquire(new Path(path), { allowUnlocked })
       try {
-        prepareDataFile(path, create)
+        prepareDataFile(path, create, lock)
         return new LmdbEnvironment(path, lock)
       } catch (error) {
         lock.release()

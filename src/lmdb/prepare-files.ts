@@ -10,6 +10,7 @@ import {
   hasStoreId,
   lockFileName,
   makeDirectoryDurable,
+  type OwnerLock,
   Path,
   publishFile,
 } from '../files/index.ts'
@@ -43,15 +44,16 @@ export function prepareDirectory(directory: string, create: boolean): void {
 }
 
 /**
- * Validates the data file, first creating it if it is missing and `create` is set. Requires the owner lock.
+ * Validates the data file, first creating it if it is missing and `create` is set, and extends `lock` to it.
  */
-export function prepareDataFile(directory: string, create: boolean): void {
+export function prepareDataFile(directory: string, create: boolean, lock: OwnerLock): void {
   const staging = join(directory, 'holdfast.staging')
   rmSync(staging, { recursive: true, force: true })
   if (!hasDataFile(directory)) {
     if (!create) throw notFound(directory)
     createDataFile(directory, staging)
   }
+  lock.extendTo('data.mdb')
   // The previous owner may have crashed between renaming the file and flushing the directory, and
   // a copy may not have been flushed at all.
   flushFilesSync(new Path(directory), (name) => name === 'data.mdb' || name === lockFileName)

@@ -15,7 +15,9 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../../src/index.ts'
+import { openNamed, openRoot } from '../../src/lmdb/native.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb/index.ts'
+import { listLmdbDatabases } from '../../src/log/lmdb/lmdb-log-view.ts'
 import { PaxosStorage, type StopSign } from '../../src/paxos/index.ts'
 import { captureWarnings } from '../captured.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -226,21 +228,21 @@ describe('external changes to the directory', () => {
     log.close()
   })
 
-  test('does not overwrite the commits of a second owner that bypassed the lock', () => {
+  test('does not overwrite the commits of another program that bypassed the lock', () => {
     const directory = temporaryDirectory()
     const first = openLmdbLog(directory, { create: true })
     first.commit([append('first')])
-    rmSync(join(directory, 'holdfast.lock'))
-    const second = openLmdbLog(directory)
-    second.commit([append('second')])
-    second.close()
+    const root = openRoot(directory)
+    root.transactionSync(() => openNamed(root, 'foreign', true))
+    void root.close()
     expect(() => first.commit([append('lost')])).toThrow(
       expect.objectContaining({ reason: 'io', inDoubt: true }),
     )
     expect(() => first.get(0)).toThrow(PoisonedError)
     first.close()
+    expect(listLmdbDatabases(directory).others).toContain('foreign')
     using reopened = openLmdbLog(directory)
-    expect(reopened.read(0, 2).map(text)).toEqual(['first', 'second'])
+    expect(reopened.read(0, reopened.nextIndex).map(text)).toEqual(['first'])
     expect(reopened.audit()).toEqual([])
   })
 

@@ -216,8 +216,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'synchronous writes not durable': [
     log,
     'journal/segment-file.ts',
-    "#forSyncWrites = path.open('write-durable')",
-    "#forSyncWrites = path.open('write')",
+    "openAsWriter(path, 'write-durable')",
+    "openAsWriter(path, 'write')",
   ],
   'asynchronous writes not durable': [
     log,

@@ -46,9 +46,10 @@ export class DirectoryBackend {
     for (const name of listSnapshotDirectories(directory))
       if (stripStateSuffix(name) !== name) discard(directory.join(name))
     // The store may be a copy that was never flushed.
-    for (const id of this.ids())
+    const ids = this.ids()
+    for (const id of ids)
       flushFilesSync(directory.join(id), (name) => name === dataName || name === metadataName)
-    flushParentsSync(directory)
+    if (ids.length > 0) flushParentsSync(directory)
     return this
   }
 

@@ -48,7 +48,8 @@ describe.skipIf(isStraceMissing)('system calls of an append (needs strace)', () 
     expect(status).toBe(0)
     const commits = callsByCommit(calls)
     expect(commits).toHaveLength(10)
-    const synced = syncedDescriptors(calls)
+    // Earlier ones belonged to the staging file, and their numbers have been reused.
+    const synced = syncedDescriptors(calls).slice(-1)
     for (const commit of commits) {
       const shape = commit.map(({ name, args }) => {
         const descriptor = /^\d+/.exec(args)?.[0] ?? ''

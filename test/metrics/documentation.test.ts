@@ -24,7 +24,7 @@ test('the table in docs/metrics.md matches the definitions', () => {
 
 test('docs/embed.md and docs/operate.md list every failure reason', () => {
   for (const page of ['docs/embed.md', 'docs/operate.md']) {
-    const found = [...text(page).matchAll(/^\| `(\w+)` \|/gm)].map(([, reason]) => reason)
+    const found = [...text(page).matchAll(/^\| `([a-z_]+)` \|/gm)].map(([, reason]) => reason)
     expect([page, ...found]).toStrictEqual([page, ...failureReasons])
   }
 })

@@ -184,8 +184,8 @@ describe('a flush that hangs', () => {
 })
 
 test('a successful snapshot clears the age of the last snapshot failure', async () => {
-  const { registry, failpoints, common, failures } = createFixture()
-  const store = SnapshotStore.open(temporaryDirectory(), common)
+  const { registry, failpoints, instrumented, failures } = createFixture()
+  const store = SnapshotStore.open(temporaryDirectory(), instrumented)
   const write = () => store.create({ index: 1, term: 1 }).end('abc').finish()
   const age = () => seriesWith(registry, 'last_failure_age_seconds')
   failpoints.arm('snapshot.write', '1*return(ENOSPC)')

@@ -135,7 +135,9 @@ export class PaxosStorage<T, S = unknown> {
       })
       // A snapshot's index counts the entries that it covers, as in `paxosLog`.
       storage.#snapshots.attachLog({
-        isCompatible: ({ index }) => log.firstIndex <= index && index <= log.nextIndex,
+        isCompatible: ({ index }) =>
+          log.firstIndex <= index &&
+          index <= Math.max(log.firstIndex, Math.min(storage.getDecidedIdx(), log.nextIndex)),
         needsSnapshot: () => log.firstIndex > 0,
         purgedIndex: () => log.firstIndex,
         sync: () => log.sync(),

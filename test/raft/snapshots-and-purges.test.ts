@@ -93,10 +93,10 @@ test('a Paxos trim makes older snapshots obsolete and protects the last one', as
   await expect(storage.snapshots.remove(id)).rejects.toThrow(InvalidArgumentError)
 })
 
-test('a received snapshot beyond the end of a Paxos log does not displace the one that the log needs', async () => {
+test('a snapshot beyond the decided entries of a Paxos log does not displace the one that the log needs', async () => {
   using storage = PaxosStorage.open('/node', { fileSystem: new SimulatedDisk(), create: true })
   storage.appendEntries(['a', 'b'])
-  for (const index of [1, 100]) {
+  for (const index of [1, 2, 100]) {
     const writer = storage.snapshots.create({ index, term: 0 })
     writer.end('state')
     await writer.finish()

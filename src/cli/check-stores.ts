@@ -1,5 +1,5 @@
 import type { DiscardedTail } from '../base/index.ts'
-import { bestEffort, DirectReads, findOwner, type Path, readLockFile } from '../files/index.ts'
+import { bestEffort, DirectReads, findOwner, manifestName, type Path, readLockFile } from '../files/index.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { verifyBackupManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
@@ -13,7 +13,6 @@ import {
   needsExternalState,
 } from './stores/nodes.ts'
 import { type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
-import { manifestName } from './stores/walk-tree.ts'
 
 export interface StoreCheck {
   /** Relative to the verified directory. */

@@ -7,6 +7,7 @@ import {
   findOwner,
   flushDirectorySync,
   makeDirectoryDurable,
+  manifestName,
   markBackup,
   type Path,
 } from '../files/index.ts'
@@ -30,7 +31,7 @@ import {
 } from './stores/nodes.ts'
 import { planRepair } from './stores/repair.ts'
 import { formatIntegrityError, type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
-import { type Alias, manifestName } from './stores/walk-tree.ts'
+import type { Alias } from './stores/walk-tree.ts'
 import { CliUsageError, InconclusiveError } from './usage-error.ts'
 
 interface CopyOptions {

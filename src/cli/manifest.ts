@@ -5,13 +5,14 @@ import {
   createFileSync,
   flushDirectorySync,
   flushFileSync,
+  manifestName,
   type Path,
   readFileSync,
   readFullySync,
 } from '../files/index.ts'
 import type { Progress } from './progress.ts'
 import type { Gap } from './stores/log-store.ts'
-import { type Alias, isStoreEntry, manifestName } from './stores/walk-tree.ts'
+import { type Alias, isStoreEntry } from './stores/walk-tree.ts'
 
 const version = 1
 

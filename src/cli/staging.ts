@@ -4,11 +4,12 @@ import {
   flushDirectorySync,
   lockFileName,
   makeDirectoryDurable,
+  manifestName,
   markBackup,
   Path,
   removeTree,
 } from '../files/index.ts'
-import { manifestName, stagingInfix } from './stores/walk-tree.ts'
+import { stagingInfix } from './stores/walk-tree.ts'
 import { CliUsageError } from './usage-error.ts'
 
 /**

@@ -6,6 +6,8 @@ import type { Path } from './path.ts'
 import { readFullySync, writeFullySync } from './read-write.ts'
 
 export const lockFileName = 'holdfast.lock'
+/** The file that describes a backup, in its top directory. */
+export const manifestName = 'holdfast.manifest'
 /** Exactly one sector, so that an update is atomic and needs no free space. */
 const lockFileBytes = 512
 

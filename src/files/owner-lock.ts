@@ -12,6 +12,7 @@ import {
   type DurableEnd,
   type LockContent,
   lockFileName,
+  manifestName,
   readLockContent,
   readLockFile,
   writeLockContent,
@@ -57,6 +58,8 @@ export class OwnerLock {
   static acquire(directory: Path, options: { readonly allowUnlocked?: boolean | undefined } = {}): OwnerLock {
     const allowUnlocked = options.allowUnlocked || process.env['HOLDFAST_ALLOW_UNLOCKED'] === '1'
     const path = directory.join(lockFileName)
+    // The lock file marks a backup too, but an operator may have deleted it.
+    if (directory.join(manifestName).exists()) throw backupError(directory, readLockFile(directory).backup)
     const file = openLockFile(path)
     try {
       const isLocked = allowUnlocked ? tryLockIfSupported(file, 'exclusive') : file.tryLock('exclusive')
@@ -189,10 +192,10 @@ function pidNamespace(): number | undefined {
   }
 }
 
-function backupError(directory: Path, time: string): InvalidArgumentError {
+function backupError(directory: Path, time: string | undefined): InvalidArgumentError {
   return new InvalidArgumentError(
     'directory',
-    `Cannot open ${directory}: it is a backup, taken at ${time}. A node started from it would lack ` +
+    `Cannot open ${directory}: it is a backup${time === undefined ? '' : `, taken at ${time}`}. A node started from it would lack ` +
       'votes and entries that its peers rely on. To replace one node, start it with an empty directory ' +
       'and a new id. To start a new cluster, use "holdfast restore"',
   )

@@ -6,6 +6,7 @@ import {
   flushDirectorySync,
   flushFilesSync,
   flushParentsSync,
+  guardDirectory,
   makeDirectoryDurable,
   type OpenFile,
   openPinned,
@@ -27,7 +28,7 @@ import { decodeSnapshotMetadata, maxSnapshotMetadataBytes } from './snapshot-met
 import { StagedDirectory } from './staged-directory.ts'
 
 export class DirectoryBackend {
-  readonly #directory: Path
+  #directory: Path
   /** Store name used in errors. */
   readonly #name: string
 
@@ -38,8 +39,9 @@ export class DirectoryBackend {
 
   /** Creates the directory if needed, and cleans up writes and removals interrupted by a crash. */
   prepare(): this {
-    const directory = this.#directory
-    makeDirectoryDurable(directory)
+    makeDirectoryDurable(this.#directory)
+    const directory = guardDirectory(this.#directory)
+    this.#directory = directory
     // Flush first, because a rename made just before a crash may not be durable. It must be durable before a
     // published snapshot is listed or a removed snapshot's files are deleted.
     flushDirectorySync(directory)

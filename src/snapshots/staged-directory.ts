@@ -4,16 +4,8 @@
  */
 
 import { createHash } from 'node:crypto'
-import {
-  flushDirectory,
-  flushDirectorySync,
-  GrowingFile,
-  makeDirectoryDurable,
-  type Path,
-  writeFully,
-} from '../files/index.ts'
+import { flushDirectory, flushDirectorySync, GrowingFile, type Path, writeFully } from '../files/index.ts'
 import { dataName, discard, metadataName, removedSuffix, stagingSuffix } from './directory-names.ts'
-import { isAbsent } from './snapshot-errors.ts'
 import type { SnapshotInfo, StagedSnapshotInfo } from './snapshot-info.ts'
 import { encodeSnapshotMetadata } from './snapshot-metadata.ts'
 
@@ -25,12 +17,12 @@ export class StagedDirectory {
   readonly #hash = createHash('sha256')
   #closing: Promise<void> | undefined
 
-  /** Creates the staging directory, and recreates its parents if they were deleted. */
+  /** Creates the staging directory. */
   constructor(directory: Path, metadata: StagedSnapshotInfo) {
     this.#directory = directory
     this.#metadata = metadata
     this.#path = directory.join(metadata.id + stagingSuffix)
-    makeStagingDirectory(directory, this.#path)
+    this.#path.mkdir()
     try {
       this.#data = new GrowingFile(this.#path.join(dataName))
     } catch (error) {
@@ -90,15 +82,5 @@ export class StagedDirectory {
   close(): Promise<void> {
     this.#closing ??= this.#data.close()
     return this.#closing
-  }
-}
-
-function makeStagingDirectory(directory: Path, path: Path): void {
-  try {
-    path.mkdir()
-  } catch (error) {
-    if (!isAbsent(error)) throw error
-    makeDirectoryDurable(directory)
-    path.mkdir()
   }
 }

@@ -1,9 +1,11 @@
-import { cpSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { decorate, nodeFileSystem } from '../../src/files/index.ts'
 import { LogLockedError, openLog, WriteFailedError } from '../../src/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
+import { run } from '../cli/command.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 function replaceWithCopy(path: string): void {
@@ -48,4 +50,37 @@ test.each([
       using next = open(directory)
       expect(next.nextIndex).toBe(entries)
     }
+})
+
+test.each<[string, (storage: RaftStorage) => unknown]>([
+  [
+    'a new segment',
+    ({ logStore }) => logStore.commit([{ kind: 'append', entries: [Buffer.alloc(200_000)] }]),
+  ],
+  [
+    'a value file',
+    ({ logStore }) => logStore.commit([{ kind: 'setMeta', key: 'a', value: Buffer.alloc(9000) }]),
+  ],
+  ['a snapshot', (storage) => storage.createSnapshot({ index: 0, term: 0 }).end('state').finish()],
+])('a previous owner does not write %s into a replaced directory', async (_, write) => {
+  const directory = join(temporaryDirectory(), 'node')
+  const storage = RaftStorage.open(directory, { create: true })
+  const listFiles = () =>
+    readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => [
+      name,
+      statSync(join(directory, name)).ino,
+    ])
+  replaceWithCopy(directory)
+  const before = listFiles()
+  await expect(async () => await write(storage)).rejects.toThrow(WriteFailedError)
+  storage.simulateCrash()
+  expect(listFiles()).toEqual(before)
+})
+
+test('a backup cannot be opened after its lock file is deleted', async () => {
+  const [node, backup] = [temporaryDirectory(), join(temporaryDirectory(), 'backup')]
+  RaftStorage.open(node, { create: true }).close()
+  expect(await run(['backup', node, backup])).toMatchObject({ code: 0 })
+  rmSync(join(backup, 'holdfast.lock'))
+  expect(() => RaftStorage.open(backup)).toThrow('it is a backup')
 })

@@ -152,12 +152,11 @@ describe('list()', () => {
     expect(names()).toHaveLength(5)
   })
 
-  test('is empty after the directory is deleted, until create() recreates it', async () => {
+  test('is empty after the directory is deleted, and create() fails', async () => {
     const { store, directory } = createFixture()
     rmSync(directory, { recursive: true })
     expect(store.list()).toStrictEqual([])
-    const { id } = await writeSnapshot(store)
-    expect(ids(store)).toStrictEqual([id])
+    await expect(async () => await writeSnapshot(store)).rejects.toMatchObject({ reason: 'missing' })
   })
 })
 

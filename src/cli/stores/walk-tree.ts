@@ -1,10 +1,9 @@
 /** Lists the directories that may hold stores, at any depth and through symbolic links. */
 import { join } from 'node:path'
-import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../files/index.ts'
+import { type DirectoryEntry, hasCode, lockFileName, manifestName, type Path } from '../../files/index.ts'
 import { isTemporaryName } from '../../journal/index.ts'
 import { parseSnapshotId, stripStateSuffix } from '../../snapshots/index.ts'
 
-export const manifestName = 'holdfast.manifest'
 export const stagingInfix = '.unfinished-'
 
 export interface Listing {

@@ -17,7 +17,7 @@ import {
   type StoreObserver,
   toRecoverableError,
 } from '../../base/index.ts'
-import { type OwnerLock, Path } from '../../files/index.ts'
+import { guardDirectory, type OwnerLock, Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
@@ -69,7 +69,7 @@ export class FilesBackend implements StateBackend {
   readonly name: string
   readonly directory: Path
   readonly #options: FilesBackendOptions
-  readonly #checkpoints: CheckpointFiles
+  #checkpoints!: CheckpointFiles
   /** Aborted on close, to cancel a checkpoint in progress. */
   readonly #closing = new AbortController()
   #journal!: StateJournal
@@ -96,7 +96,6 @@ export class FilesBackend implements StateBackend {
     this.name = name
     this.directory = new Path(directory, options.fileSystem)
     this.#options = options
-    this.#checkpoints = new CheckpointFiles(this.directory, name, failpoints)
   }
 
   get applied(): AppliedState {
@@ -238,8 +237,9 @@ export class FilesBackend implements StateBackend {
 
   async #recover(lock: OwnerLock): Promise<Omit<BackendRecovery, 'isNew'>> {
     const log = this.name
-    const { directory } = this
+    const directory = guardDirectory(this.directory)
     const { failpoints } = this.#options
+    this.#checkpoints = new CheckpointFiles(directory, log, failpoints)
     const context = { directory, log, checkpoints: this.#checkpoints }
     const recovered = await recoverState(context, findJournal(directory, { log, kind: 'state machine' }))
     const { segmentBytes } = this.#options

@@ -9,7 +9,7 @@ import {
   resolveFailpoints,
   withOpenErrors,
 } from '../../base/index.ts'
-import { Path } from '../../files/index.ts'
+import { guardDirectory, Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
@@ -76,9 +76,9 @@ export function openJournalBackend(directory: string, options: BackendOptions): 
   return withOpenErrors(options.name, () => recover(new Path(directory, options.fileSystem), options))
 }
 
-function recover(path: Path, options: BackendOptions): JournalBackend {
+function recover(directory: Path, options: BackendOptions): JournalBackend {
   const { name, create = false, allowUnlocked, segmentBytes, failpoints } = options
-  const lock = claimJournal(path, {
+  const lock = claimJournal(directory, {
     log: name,
     kind: 'log',
     create,
@@ -87,6 +87,7 @@ function recover(path: Path, options: BackendOptions): JournalBackend {
     segmentCheckpoint: () => emptyLogCheckpoint,
   })
   try {
+    const path = guardDirectory(directory)
     const values = new ValueFiles(path, name)
     const found = findJournal(path, { log: name, kind: 'log' })
     const content = recoverLogContent(name, (...range) => journal.read(...range), found)

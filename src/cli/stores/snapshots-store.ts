@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { SnapshotError } from '../../base/index.ts'
-import { hasCode, type Path } from '../../files/index.ts'
+import { hasCode, makeDirectoryDurable, type Path } from '../../files/index.ts'
 import { type SnapshotFile, type SnapshotInfo, SnapshotStore } from '../../raft/index.ts'
 import { decodeControlRecord } from '../../replica/internal.ts'
 import { listSnapshotDirectories, StagedDirectory, stripStateSuffix } from '../../snapshots/index.ts'
@@ -115,6 +115,7 @@ async function readVerified(
 }
 
 async function copySnapshot(file: SnapshotFile, target: Path, progress: Progress): Promise<void> {
+  makeDirectoryDurable(target)
   const staged = new StagedDirectory(target, file.info)
   try {
     await readVerified(file, progress, staged)

@@ -24,12 +24,14 @@ describe('killed at a failpoint', () => {
   test('recovers all acknowledged snapshots and no partial ones, for every failpoint hit', async () => {
     const hits = countHits()
     const sites = hits.map(([site]) => site)
-    // The workload does not hit the read failpoints.
+    // The workload reads too, because `retain` verifies the newest snapshot.
     expect(sites).toStrictEqual([
       'snapshot.create',
       'snapshot.finish.after_publish',
       'snapshot.finish.before_publish',
       'snapshot.finish.before_sync',
+      'snapshot.open',
+      'snapshot.read',
       'snapshot.remove',
       'snapshot.write',
     ])

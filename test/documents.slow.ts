@@ -2,7 +2,7 @@
 import { existsSync, lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { PaxosStorage } from '../src/paxos/index.ts'
+import { openLog } from '../src/index.ts'
 import { RaftStorage } from '../src/raft/index.ts'
 import { run, snippets, userProject } from './document-examples.ts'
 
@@ -21,8 +21,8 @@ function raftEntries(directory: string): number {
 }
 
 function paxosEntries(directory: string): number {
-  using storage = PaxosStorage.open(directory)
-  return storage.log.nextIndex - storage.log.firstIndex
+  using log = openLog(directory)
+  return log.nextIndex - log.firstIndex
 }
 
 const sum = (round: number): string => `${5 * round}\n`

@@ -26,7 +26,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   "R3: the log is purged to the machine's durable index, without a checkpoint": {
     edits: [['replica/compactor.ts', writeCheckpoint, '']],
-    violation: /cannot start: .*no snapshot covers the gap/,
+    violation: /cannot start: .*no local snapshot covers the gap/,
     search: { machine: 'disk', faults: ['crash'] },
   },
   'R4: a snapshot is restored before the log has recorded it durably': {

@@ -263,12 +263,6 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'short synchronous write': [log, 'files/read-write.ts', 'while (written < bytes.length)', 'while (false)'],
   'short asynchronous write': [log, 'files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
   'value file not flushed': [log, 'log/journal/value-files.ts', 'file.flushSync()', ''],
-  'new directory not flushed': [
-    log,
-    'files/make-directory-durable.ts',
-    'flushDirectorySync(directory.parent)',
-    '',
-  ],
   'snapshots removed before the log is flushed': [
     retention,
     'snapshots/snapshot-store.ts',

@@ -369,8 +369,10 @@ test('a discarded commit never reappears, even if recovery itself fails', async 
     let written: string[] = []
     for (const [at, { writes, failingFlush }] of rounds.entries()) {
       let flushes = 0
-      disk.onCall = ({ syscall }) =>
-        syscall === 'fsync' && flushes++ === failingFlush ? { kind: 'error', code: 'EIO' } : undefined
+      disk.onCall = ({ syscall, path }) =>
+        syscall === 'fsync' && path.includes('segment') && flushes++ === failingFlush
+          ? { kind: 'error', code: 'EIO' }
+          : undefined
       await Promise.allSettled([(async () => open().simulateCrash())()])
       disk = disk.kill()
       const log = open()

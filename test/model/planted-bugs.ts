@@ -158,6 +158,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'filter(isTemporaryName)',
     "filter((name) => name.startsWith('new-'))",
   ],
+  'erasure leaves no tag': [
+    discarded,
+    'journal/record.ts',
+    'view.setInt32(last - base + 12, tagOf(segment, last), true)',
+    '',
+  ],
   'appends use the reserve': [fullDisk, 'journal/journal.ts', '!reserve.admits(priority) ||', ''],
   'reserve files of unequal size': [
     fullDisk,

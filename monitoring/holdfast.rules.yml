@@ -15,7 +15,7 @@ groups:
 
       # Uses the age because increase() misses failures that precede the first scrape of a series.
       - alert: HoldfastReadsOrWritesFail
-        expr: holdfast_last_failure_age_seconds{op=~"open|read|write|apply", reason!~"injected|invalid|corrupt"} < 300
+        expr: holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_checkpoint|task", reason!~"injected|invalid|corrupt"} < 300
         labels:
           severity: critical
         annotations:

@@ -26,12 +26,10 @@ interface RecordedEvent {
 class Recorder implements StoreObserver {
   readonly events: RecordedEvent[] = []
 
-  readonly onOpen = (event: object): void => this.#record('open', event)
-  readonly onCommitStart = (event: object): void => this.#record('commitStart', event)
-  readonly onWrite = (event: object): void => this.#record('write', event)
-  readonly onWriteFailure = (event: object): void => this.#record('writeFailure', event)
-  readonly onReadFailure = (event: object): void => this.#record('corruption', event)
-  readonly onClose = (event: object): void => this.#record('close', event)
+  readonly onOpen = (event: object): void => this.#record('open', { ...event })
+  readonly onOperation = (event: object): void => this.#record('write', { ...event })
+  readonly onFailure = (event: object): void => this.#record('failure', { ...event })
+  readonly onClose = (event: object): void => this.#record('close', { ...event })
 
   /** Returns the events recorded since the previous call. */
   take(): RecordedEvent[] {
@@ -40,16 +38,19 @@ class Recorder implements StoreObserver {
 
   #record(
     kind: string,
-    { durationMs, stats: _stats, ...event }: { durationMs?: unknown; stats?: unknown },
+    { durationMs, stats: _stats, store: _store, ...event }: Partial<Record<string, unknown>>,
   ): void {
-    if (['open', 'write', 'writeFailure'].includes(kind)) {
+    if (kind === 'open' || kind === 'write')
       assert.ok(typeof durationMs === 'number' && durationMs >= 0, `durationMs ${durationMs}`)
-    } else assert.equal(durationMs, undefined)
     this.events.push({ kind, ...event })
   }
 }
 
 const noCounts = { appendedEntries: 0, appendedBytes: 0, truncatedEntries: 0, trimmedEntries: 0 }
+
+function failure(operation: string, reason: string, error: unknown, batch = [operation]): RecordedEvent {
+  return { kind: 'failure', log: 'log', operation, batch, reason, error }
+}
 
 function bytes(...lengths: number[]): Uint8Array[] {
   return lengths.map((length) => new Uint8Array(length))
@@ -64,26 +65,10 @@ function observed(): { log: MemoryLog; recorder: Recorder; failpoints: Failpoint
 }
 
 describe('onOpen()', () => {
-  test('reports the recovered indexes', () => {
-    const disk = new SimulatedDisk()
-    const first = new MemoryLog({ disk })
-    first.commit([
-      { kind: 'append', entries: bytes(1, 1, 1) },
-      { kind: 'trim', upTo: 1 },
-      { kind: 'compact', index: 2 },
-    ])
-    first.close()
+  test('reports the name of the log', () => {
     const recorder = new Recorder()
-    new MemoryLog({ disk, observer: recorder, name: 'mine' })
-    const expected = {
-      kind: 'open',
-      log: 'mine',
-      firstIndex: 1,
-      nextIndex: 3,
-      compactedIndex: 2,
-      discardedTail: undefined,
-    }
-    assert.deepEqual(recorder.take(), [expected])
+    new MemoryLog({ observer: recorder, name: 'mine' })
+    assert.deepEqual(recorder.take(), [{ kind: 'open', log: 'mine', discardedTail: undefined }])
   })
 
   test('is not called if opening fails', () => {
@@ -94,12 +79,11 @@ describe('onOpen()', () => {
   })
 })
 
-describe('onCommitStart() and onWrite()', () => {
-  test('report the entries and bytes that a commit appended', () => {
+describe('onOperation()', () => {
+  test('reports the entries and bytes that a commit appended', () => {
     const { log, recorder } = observed()
     log.commit([{ kind: 'append', entries: bytes(3, 4) }], 'append_entries')
     assert.deepEqual(recorder.take(), [
-      { kind: 'commitStart', log: 'log', operation: 'append_entries' },
       {
         ...{ kind: 'write', log: 'log', operation: 'append_entries', class: 'commit' },
         ...{ ...noCounts, appendedEntries: 2, appendedBytes: 7 },
@@ -107,7 +91,7 @@ describe('onCommitStart() and onWrite()', () => {
     ])
   })
 
-  test('report the entries that a commit truncated and trimmed', () => {
+  test('reports the entries that a commit truncated and trimmed', () => {
     const { log, recorder } = observed()
     log.commit([{ kind: 'append', entries: bytes(1, 1, 1, 1, 1) }])
     recorder.take()
@@ -115,25 +99,24 @@ describe('onCommitStart() and onWrite()', () => {
       { kind: 'replaceSuffix', from: 3, entries: bytes(8) },
       { kind: 'trim', upTo: 2 },
     ])
-    assert.deepEqual(recorder.take()[1], {
+    assert.deepEqual(recorder.take()[0], {
       ...{ kind: 'write', log: 'log', operation: 'commit', class: 'commit' },
       ...{ appendedEntries: 1, appendedBytes: 8, truncatedEntries: 2, trimmedEntries: 2 },
     })
   })
 
-  test('run before and after the write becomes visible', () => {
+  test('runs after the write becomes visible', () => {
     const seen: number[] = []
     const log: MemoryLog = new MemoryLog({
       observer: {
-        onCommitStart: () => seen.push(log.nextIndex),
-        onWrite: () => seen.push(log.nextIndex),
+        onOperation: () => seen.push(log.nextIndex),
       },
     })
     log.commit([{ kind: 'append', entries: bytes(1, 1) }])
-    assert.deepEqual(seen, [0, 2])
+    assert.deepEqual(seen, [2])
   })
 
-  test('report a deferred write without a commit start', () => {
+  test('reports a deferred write', () => {
     const { log, recorder } = observed()
     log.defer([{ kind: 'compact', index: 1 }], 'set_compacted_idx')
     assert.deepEqual(recorder.take(), [
@@ -141,7 +124,7 @@ describe('onCommitStart() and onWrite()', () => {
     ])
   })
 
-  test('count a deferred trim once, and not again on flush', () => {
+  test('counts a deferred trim once, and not again on flush', () => {
     const { log, recorder } = observed()
     log.commit([{ kind: 'append', entries: bytes(1, 1) }])
     recorder.take()
@@ -152,12 +135,11 @@ describe('onCommitStart() and onWrite()', () => {
       .map(({ kind, operation, trimmedEntries }) => [kind, operation, trimmedEntries])
     assert.deepEqual(trimmed, [
       ['write', 'defer', 2],
-      ['commitStart', 'flush', undefined],
       ['write', 'flush', 0],
     ])
   })
 
-  test('are not called for a flush or close with nothing to write', () => {
+  test('is not called for a flush or close with nothing to write', () => {
     const { log, recorder } = observed()
     log.flush()
     log.close()
@@ -167,7 +149,7 @@ describe('onCommitStart() and onWrite()', () => {
     )
   })
 
-  test('report the final flush as the operation "close"', () => {
+  test('reports the final flush as the operation "close"', () => {
     const recorder = new Recorder()
     const log = new MemoryLog({ observer: recorder })
     log.commit([{ kind: 'append', entries: bytes(1, 1) }])
@@ -186,28 +168,21 @@ describe('onCommitStart() and onWrite()', () => {
   })
 })
 
-describe('onWriteFailure()', () => {
-  test('reports a rejected commit and its reason without a commit start', () => {
+describe('onFailure() for a write', () => {
+  test('reports a rejected commit and its reason', () => {
     const { log, recorder } = observed()
     const error = errorOf(() =>
       log.commit([{ kind: 'replaceSuffix', from: 5, entries: bytes(1) }], 'append_on_prefix'),
     )
     assert.ok(error instanceof LogGapError)
-    assert.deepEqual(recorder.take(), [
-      {
-        ...{ kind: 'writeFailure', log: 'log', operation: 'append_on_prefix' },
-        ...{ class: 'commit', reason: 'invalid', error },
-      },
-    ])
+    assert.deepEqual(recorder.take(), [failure('append_on_prefix', 'invalid', error)])
   })
 
-  test('reports a rejected deferred write as deferred', () => {
+  test('reports a rejected deferred write', () => {
     const { log, recorder } = observed()
     const error = errorOf(() => log.defer([{ kind: 'append', entries: [] } as unknown as DeferrableOp]))
     assert.ok(error instanceof InvalidArgumentError)
-    assert.deepEqual(recorder.take(), [
-      { kind: 'writeFailure', log: 'log', operation: 'defer', class: 'deferred', reason: 'invalid', error },
-    ])
+    assert.deepEqual(recorder.take(), [failure('defer', 'invalid', error)])
   })
 
   test.each([
@@ -220,34 +195,24 @@ describe('onWriteFailure()', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.commit.inside', action)
     const error = errorOf(() => log.commit([{ kind: 'append', entries: bytes(1) }]))
-    assert.deepEqual(recorder.take(), [
-      { kind: 'commitStart', log: 'log', operation: 'commit' },
-      { kind: 'writeFailure', log: 'log', operation: 'commit', class: 'commit', reason, error },
-    ])
+    assert.deepEqual(recorder.take(), [failure('commit', reason, error)])
   })
 
   test('reports a lost deferred write', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.defer', 'return')
     const error = errorOf(() => log.defer([{ kind: 'compact', index: 1 }], 'set_compacted_idx'))
-    assert.deepEqual(recorder.take(), [
-      {
-        ...{ kind: 'writeFailure', log: 'log', operation: 'set_compacted_idx' },
-        ...{ class: 'deferred', reason: 'injected', error },
-      },
-    ])
+    assert.deepEqual(recorder.take(), [failure('set_compacted_idx', 'injected', error)])
   })
 
-  test('reports writes rejected by a poisoned log', () => {
+  test('does not report writes refused by a poisoned log', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.commit.after', '1*return')
     errorOf(() => log.commit([{ kind: 'append', entries: bytes(1) }]))
     recorder.take()
     const error = errorOf(() => log.flush())
     assert.ok(error instanceof PoisonedError)
-    assert.deepEqual(recorder.take(), [
-      { kind: 'writeFailure', log: 'log', operation: 'flush', class: 'commit', reason: 'poisoned', error },
-    ])
+    assert.deepEqual(recorder.take(), [])
   })
 
   test('reports a failed final flush before the close event', () => {
@@ -257,13 +222,13 @@ describe('onWriteFailure()', () => {
     failpoints.arm('log.close', 'return(ENOSPC)')
     const error = errorOf(() => log.close())
     assert.deepEqual(recorder.take(), [
-      { kind: 'writeFailure', log: 'log', operation: 'close', class: 'commit', reason: 'no_space', error },
+      failure('close', 'no_space', error, ['defer']),
       { kind: 'close', log: 'log', hasFailed: false },
     ])
   })
 })
 
-describe('onReadFailure()', () => {
+describe('onFailure() for a read', () => {
   test('receives the same error as the caller', () => {
     const { log, recorder, failpoints } = observed()
     log.commit([{ kind: 'append', entries: bytes(1) }])
@@ -271,7 +236,9 @@ describe('onReadFailure()', () => {
     failpoints.arm('log.read', 'return')
     const error = errorOf(() => log.get(0))
     assert.ok(error instanceof CorruptionError)
-    assert.deepEqual(recorder.take(), [{ kind: 'corruption', log: 'log', error }])
+    assert.deepEqual(recorder.take(), [
+      { kind: 'failure', log: 'log', operation: 'read', reason: 'corrupt', error },
+    ])
   })
 })
 
@@ -304,8 +271,7 @@ describe('an observer that throws', () => {
     const warnings = await collectWarnings(() => {
       const observer = {
         onOpen: throwError,
-        onCommitStart: throwError,
-        onWrite: throwError,
+        onOperation: throwError,
         onClose: throwError,
       }
       const log = new MemoryLog({ disk, observer })
@@ -314,10 +280,10 @@ describe('an observer that throws', () => {
       assert.deepEqual([log.nextIndex, log.compactedIndex], [1, 1])
       log.close()
     })
-    // Events: open (1), commit (2), deferred write (1), final flush (2) and close (1).
+    // Events: open (1), commit (1), deferred write (1), final flush (1) and close (1).
     assert.deepEqual(
       warnings,
-      Array.from({ length: 7 }, () => observerError),
+      Array.from({ length: 5 }, () => observerError),
     )
     const { nextIndex, compactedIndex } = new MemoryLog({ disk })
     assert.deepEqual([nextIndex, compactedIndex], [1, 1])
@@ -328,7 +294,7 @@ describe('an observer that throws', () => {
     const warnings = await collectWarnings(() => {
       const log = new MemoryLog({
         failpoints,
-        observer: { onWriteFailure: throwError, onReadFailure: throwError },
+        observer: { onFailure: throwError },
       })
       assert.throws(() => log.commit([{ kind: 'trim', upTo: -1 }]), InvalidArgumentError)
       failpoints.arm('log.read', 'return')

@@ -1,5 +1,6 @@
 /** Input is stored or rejected, never ignored, and the writer accepts only what the reader can read. */
 import { expect, test } from 'vitest'
+import { FailpointRegistry } from '../failpoints/index.ts'
 import { SimulatedDisk } from '../src/disk/index.ts'
 import {
   bytesCodec,
@@ -96,9 +97,10 @@ test('a hard state that is changed in place is saved', async () => {
   expect(recovered.hardState.load()).toEqual({ currentTerm: 2, votedFor: 'a' })
 })
 
-test('an observer that reads during a write does not leave a stale hard state', () => {
-  const observer = { onCommitStart: () => void log.hardState.load() }
-  const log = new RaftLog(new MemoryLog({ observer }))
+test('a failpoint callback that reads during a write does not leave a stale hard state', () => {
+  const failpoints = new FailpointRegistry()
+  const log = new RaftLog(new MemoryLog({ failpoints }))
+  failpoints.arm('log.commit.before', () => void log.hardState.load())
   log.hardState.save(hardState)
   expect(log.hardState.load()).toEqual(hardState)
 })

@@ -45,7 +45,7 @@ async function start(id) {
     members,
     machine,
     timeoutMs: 60_000,
-    observer: { onApply: ({ commands }) => (commandCount += commands) },
+    observer: { onOperation: (event) => (commandCount += event.kind === 'apply' ? event.commands : 0) },
   })
   const report = async (title) => {
     const rows = await member.read(() =>

@@ -21,7 +21,7 @@ failpoints.arm('snapshot.open', () => void measured.snapshotReads++)
 const opening = openKeyValue({
   ...JSON.parse(process.argv[2]),
   timeoutMs: 1_800_000,
-  observer: { onInstall: () => measured.installs++ },
+  observer: { onOperation: ({ kind }) => kind === 'install' && measured.installs++ },
 })
 
 const requests = {

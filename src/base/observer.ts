@@ -3,7 +3,14 @@
  * metrics library.
  */
 import { isThenable } from './arguments.ts'
-import { type FailureReason, LogClosedError, LogLockedError, messageOf, reasonOf } from './errors.ts'
+import {
+  type FailureReason,
+  LogClosedError,
+  LogLockedError,
+  messageOf,
+  PoisonedError,
+  reasonOf,
+} from './errors.ts'
 
 /** A `commit` write is durable when it completes. A `deferred` write is visible but not yet durable. */
 export type WriteClass = 'commit' | 'deferred'
@@ -34,12 +41,6 @@ export interface LogStats {
   readonly openReadTransactions: number | undefined
 }
 
-/** Fields common to all events. */
-export interface LogEvent {
-  /** The name of the store. */
-  readonly log: string
-}
-
 /**
  * Incomplete commits that recovery found at the end of a journal and discarded. This is normal after a crash
  * during a write, which was then never acknowledged.
@@ -51,72 +52,6 @@ export interface DiscardedTail {
   readonly offset: number
   /** A lower bound on the number of bytes discarded. */
   readonly bytes: number
-}
-
-export interface OpenEvent extends LogEvent {
-  readonly discardedTail?: DiscardedTail | undefined
-  readonly durationMs: number
-  readonly firstIndex: number
-  readonly nextIndex: number
-  readonly compactedIndex: number
-  /** Returns current statistics. Valid until the log is closed. */
-  readonly stats: () => LogStats
-}
-
-export interface WriteEvent extends LogEvent {
-  /** The operation name, such as `append_entry` or `set_promise`. */
-  readonly operation: string
-  readonly class: WriteClass
-  readonly durationMs: number
-  readonly appendedEntries: number
-  readonly appendedBytes: number
-  /**
-   * The number of indexes removed from the end (truncated) and from the start (trimmed) of the log, including
-   * any gap left by compacting past the last entry.
-   */
-  readonly truncatedEntries: number
-  readonly trimmedEntries: number
-}
-
-export interface WriteStartEvent extends LogEvent {
-  readonly operation: string
-}
-
-export interface WriteFailureEvent extends LogEvent {
-  readonly operation: string
-  readonly class: WriteClass
-  readonly reason: FailureReason
-  readonly durationMs: number
-  readonly error: unknown
-}
-
-export interface ReadFailureEvent extends LogEvent {
-  readonly error: Error
-}
-
-/**
- * Snapshot operations: write a local snapshot (`create`), write one received from the leader (`install`),
- * read one to the end (`open`), and delete one (`remove`).
- */
-export type SnapshotOperation = 'create' | 'install' | 'open' | 'remove'
-
-export interface SnapshotEvent extends LogEvent {
-  readonly operation: SnapshotOperation
-  /** The snapshot ID. */
-  readonly snapshot: string
-  /** The length of the snapshot data. */
-  readonly bytes: number
-  /** The duration of the operation. A write ends when the snapshot is durable. */
-  readonly durationMs: number
-}
-
-export interface SnapshotFailureEvent extends LogEvent {
-  readonly operation: SnapshotOperation
-  /** The snapshot ID, if known. */
-  readonly snapshot: string | undefined
-  readonly reason: FailureReason
-  readonly durationMs: number
-  readonly error: unknown
 }
 
 /** Current statistics of a key-value state machine. */
@@ -135,56 +70,6 @@ export interface StateStats {
   readonly hasFailed: boolean
 }
 
-export interface StateOpenEvent extends LogEvent {
-  readonly discardedTail?: DiscardedTail | undefined
-  readonly durationMs: number
-  readonly appliedIndex: number
-  /** Returns current statistics. Valid until the state machine is closed. */
-  readonly stats: () => StateStats
-}
-
-export interface ApplyEvent extends LogEvent {
-  readonly durationMs: number
-  readonly appliedIndex: number
-  /** The number of commands in the batch, excluding duplicates. */
-  readonly commands: number
-}
-
-export interface ApplyFailureEvent extends LogEvent {
-  /** Whether the replica retries the batch. Otherwise it stops. */
-  readonly isRetried: boolean
-  readonly reason: FailureReason
-  readonly error: unknown
-}
-
-export interface CollectEvent extends LogEvent {
-  /** The number of expired keys removed. */
-  readonly keys: number
-}
-
-export interface InstallEvent extends LogEvent {
-  /** The time taken to restore the machine, excluding the transfer. */
-  readonly durationMs: number
-  readonly bytes: number
-}
-
-export interface InstallFailureEvent extends LogEvent {
-  readonly reason: FailureReason
-  readonly error: unknown
-}
-
-export interface StateCheckpointEvent extends LogEvent {
-  readonly durationMs: number
-  /** The size of the checkpoint. */
-  readonly bytes: number
-}
-
-export interface StateCheckpointFailureEvent extends LogEvent {
-  readonly durationMs: number
-  readonly reason: FailureReason
-  readonly error: unknown
-}
-
 /** Current statistics of a replica. */
 export interface ReplicaStats {
   readonly committedIndex: number
@@ -200,23 +85,6 @@ export interface ReplicaStats {
   readonly hasFailed: boolean
 }
 
-export interface ReplicaOpenEvent extends LogEvent {
-  /** Returns current statistics. Valid until the replica is closed. */
-  readonly stats: () => ReplicaStats
-}
-
-export interface ReplicaCheckpointEvent extends LogEvent {
-  /** The applied index at which the machine was synced. */
-  readonly index: number
-  readonly durationMs: number
-}
-
-export interface CompactionFailureEvent extends LogEvent {
-  readonly operation: 'snapshot' | 'checkpoint'
-  readonly reason: FailureReason
-  readonly error: unknown
-}
-
 /** Current statistics of a cluster member. */
 export interface MemberStats {
   /** `leader`, `follower`, `candidate` or `precandidate`. */
@@ -224,7 +92,7 @@ export interface MemberStats {
   /** The ID of the leader, if known. */
   readonly leader: number | undefined
   readonly term: number
-  /** The number of leader changes this member has observed. */
+  /** The number of leader changes this member has observed since it opened. */
   readonly leaderChanges: number
   /** The number of leadership transfers this member has started. */
   readonly stepDowns: number
@@ -233,6 +101,10 @@ export interface MemberStats {
   readonly isReady: boolean
   /** Whether the log's disk or the state machine has stopped making progress. */
   readonly isStalled: boolean
+  /** The number of voters in this member's view of the membership. */
+  readonly voters: number
+  /** Whether the member runs and reaches a majority of the voters, including itself if it votes. */
+  readonly hasQuorum: boolean
   /** The number of members that do not vote yet. */
   readonly learners: number
   readonly unreachablePeers: number
@@ -244,105 +116,169 @@ export interface MemberStats {
   readonly followerLags: ReadonlyMap<number, number>
 }
 
-interface MemberOpenEvent extends LogEvent {
-  /** Returns current statistics. Valid until the member is closed. */
-  readonly stats: () => MemberStats
-}
-
 /** Outcomes of a proposal. `not_committed` guarantees that it had no effect, and `unknown` does not. */
 export const proposalOutcomes = ['applied', 'not_committed', 'unknown'] as const
 
 export type ProposalOutcome = (typeof proposalOutcomes)[number]
 
-export interface ProposalEvent extends LogEvent {
-  readonly outcome: ProposalOutcome
-  /** The time from submitting the proposal until it settled. */
+/** The kinds of store that report when they open and close. */
+export type StoreKind = 'log' | 'state' | 'replica' | 'member'
+
+interface Opened<Store extends StoreKind, Stats> {
+  /** The name of the store. A replica or member has the name of its log. */
+  readonly log: string
+  readonly store: Store
+  /** Returns current statistics. Valid until the store is closed. */
+  readonly stats: () => Stats
+}
+
+interface Recovered {
+  /** The time taken to open the store, including recovery. */
+  readonly durationMs: number
+  readonly discardedTail?: DiscardedTail | undefined
+}
+
+/** A store has been opened and recovered. */
+export type OpenEvent =
+  | (Opened<'log', LogStats> & Recovered)
+  | (Opened<'state', StateStats> & Recovered)
+  | Opened<'replica', ReplicaStats>
+  | Opened<'member', MemberStats>
+
+/** A store has been closed, including by `simulateCrash()`, or has failed to open. */
+export interface CloseEvent {
+  readonly log: string
+  readonly store: StoreKind
+  /** Whether an error made the store unusable. */
+  readonly hasFailed: boolean
+  /** True if the store failed to open, so that no `onOpen` preceded this event. */
+  readonly wasOpening?: boolean
+}
+
+interface Completed<Kind extends string> {
+  readonly log: string
+  readonly kind: Kind
+  /** The time from the call until the operation completed. */
   readonly durationMs: number
 }
 
-interface OpenFailureEvent extends LogEvent {
-  readonly store: 'log' | 'state' | 'replica' | 'member'
+/** A write to a log that changed it. */
+export interface WriteEvent extends Completed<'write'> {
+  /** The operation name, such as `append_entry` or `set_promise`. */
+  readonly operation: string
+  readonly class: WriteClass
+  readonly appendedEntries: number
+  readonly appendedBytes: number
+  /**
+   * The number of indexes removed from the end (truncated) and from the start (trimmed) of the log, including
+   * any gap left by compacting past the last entry.
+   */
+  readonly truncatedEntries: number
+  readonly trimmedEntries: number
+}
+
+/**
+ * An operation has completed. Besides `write`, the kinds are:
+ * - `apply`: a replica applied a batch of `commands` commands, excluding duplicates.
+ * - `proposal`: a proposal submitted on this replica settled.
+ * - `snapshot`: a local or received snapshot of `bytes` bytes became durable.
+ * - `install`: a replica restored its machine from a received snapshot of `bytes` bytes.
+ * - `checkpoint`: the key-value store wrote a checkpoint file of `bytes` bytes.
+ * - `replica_checkpoint`: a replica synced its on-disk machine and recorded that in the log.
+ */
+export type OperationEvent =
+  | WriteEvent
+  | (Completed<'apply'> & { readonly commands: number })
+  | (Completed<'proposal'> & { readonly outcome: ProposalOutcome })
+  | (Completed<'snapshot' | 'install' | 'checkpoint'> & { readonly bytes: number })
+  | Completed<'replica_checkpoint'>
+
+/** An operation has failed. */
+export interface FailureEvent {
+  readonly log: string
+  /** The store that detected the failure. */
+  readonly store: StoreKind | 'snapshots'
+  /** The operation that failed, such as `open`, `read` or `set_promise`. See `docs/metrics.md`. */
+  readonly operation: string
+  /**
+   * The distinct operations that a failed write to a log held, including deferred ones. If present, metrics
+   * count the failure under each of them instead of `operation`.
+   */
+  readonly batch?: readonly string[] | undefined
+  /** For a failed commit, how long the oldest write in it had waited. */
+  readonly durationMs?: number | undefined
   readonly reason: FailureReason
   readonly error: unknown
 }
 
-export interface CloseEvent extends LogEvent {
-  /** True if a fatal error had made the store unusable before it closed. */
-  readonly hasFailed: boolean
-}
-
 /**
- * Receives events from stores. Every method is optional. Methods are called synchronously after the store has
- * updated its state, except for `onCommitStart`, which runs inside the write and must not start another.
- *
- * An error thrown by an observer is emitted as a process warning and never fails the write.
+ * Receives events from stores. Every method is optional, and is called synchronously after the store has
+ * updated its state. An error thrown by an observer is emitted as a process warning and never fails the write.
  */
 export interface StoreObserver {
-  /** Called after a log has been opened and recovered. */
   onOpen?(event: OpenEvent): void
-  /** Called when a store fails to open, unless it is locked by another owner or was closed while opening. */
-  onOpenFailure?(event: OpenFailureEvent): void
-  /**
-   * Called before a commit waits for the disk. `onWrite` or `onWriteFailure` follows unless the I/O hangs.
-   */
-  onCommitStart?(event: WriteStartEvent): void
-  /** Called after a write succeeds. */
-  onWrite?(event: WriteEvent): void
-  /** Called when a write fails or is rejected. No part of the write is visible. */
-  onWriteFailure?(event: WriteFailureEvent): void
-  /** Called when a read fails because of corruption or a system error. */
-  onReadFailure?(event: ReadFailureEvent): void
-  /** Called after a snapshot has been durably written, read and verified, or removed. */
-  onSnapshot?(event: SnapshotEvent): void
-  /** Called when a snapshot cannot be written, read or removed. Not called if the caller aborts. */
-  onSnapshotFailure?(event: SnapshotFailureEvent): void
-  /** Called after a state machine has been opened and recovered. */
-  onStateOpen?(event: StateOpenEvent): void
-  /** Called after expired keys are removed, either separately or as part of a batch. */
-  onCollect?(event: CollectEvent): void
-  /** Called after the key-value store writes a checkpoint, which makes earlier journal records obsolete. */
-  onCheckpoint?(event: StateCheckpointEvent): void
-  /** Called when a checkpoint fails. The journal keeps growing until a later checkpoint succeeds. */
-  onCheckpointFailure?(event: StateCheckpointFailureEvent): void
-  /** Called when a state machine closes, including by `simulateCrash()`. This is its last event. */
-  onStateClose?(event: CloseEvent): void
-  /** Called after a replica has been opened. `event.log` is the name of its log. */
-  onReplicaOpen?(event: ReplicaOpenEvent): void
-  /** Called after a replica has applied a batch to its machine. */
-  onApply?(event: ApplyEvent): void
-  /** Called when a replica cannot read, decode or apply a batch. */
-  onApplyFailure?(event: ApplyFailureEvent): void
-  /** Called after a replica has restored its machine from a received snapshot. */
-  onInstall?(event: InstallEvent): void
-  /** Called when a replica cannot restore its machine from a received snapshot. The replica stops. */
-  onInstallFailure?(event: InstallFailureEvent): void
-  /** Called after a replica has synced its on-disk machine and recorded a checkpoint in the log. */
-  onReplicaCheckpoint?(event: ReplicaCheckpointEvent): void
-  /** Called when a replica's snapshot or checkpoint fails, or the purge that follows it. */
-  onCompactionFailure?(event: CompactionFailureEvent): void
-  /** Called when a replica closes, including by `simulateCrash()`. This is its last event. */
-  onReplicaClose?(event: CloseEvent): void
-  /** Called after a cluster member has been opened. `event.log` is the name of its log. */
-  onMemberOpen?(event: MemberOpenEvent): void
-  /** Called when a proposal submitted on this member settles. */
-  onProposal?(event: ProposalEvent): void
-  /** Called when a member is closed or stops on its own. This is its last event. */
-  onMemberClose?(event: CloseEvent): void
-  /** Called when a log closes, including by `simulateCrash()`. This is its last event. */
   onClose?(event: CloseEvent): void
+  onOperation?(event: OperationEvent): void
+  /**
+   * Called once per failure, by the lowest store that detects it. Not called if the caller aborts, or if a
+   * call is refused because the store is locked, closed or already poisoned.
+   */
+  onFailure?(event: FailureEvent): void
 }
 
 /** The default observer, which ignores all events. */
 export const silentObserver: StoreObserver = Object.freeze({})
 
+/** For each observer, the errors that it knows of, and the store and operation that reported each. */
+const reportedErrors = new WeakMap<StoreObserver, WeakMap<object, string>>()
+
+/**
+ * Notifies `observer` of a failure, unless the error or one of its causes is already known to it. Every layer
+ * may therefore report whatever it catches. Returns the error so that the caller can throw it.
+ */
+export function reportFailure(
+  observer: StoreObserver | undefined,
+  failure: Omit<FailureEvent, 'reason'>,
+): unknown {
+  const { log, store, operation, error } = failure
+  if (observer?.onFailure === undefined || error instanceof LogClosedError) return error
+  notify(() => {
+    const origin = `${log} ${store} ${operation}`
+    if (isConsequence(error, origin, reportedErrors.get(observer))) return
+    markReported(observer, error, origin)
+    return observer.onFailure?.({ ...failure, reason: reasonOf(error) })
+  })
+  return error
+}
+
+/** Keeps higher layers from reporting `error`, because it describes a failure that has been reported. */
+export function markReported(observer: StoreObserver, error: unknown, origin = ''): void {
+  if (typeof error !== 'object' || error === null) return
+  const known = reportedErrors.get(observer) ?? new WeakMap()
+  reportedErrors.set(observer, known.set(error, origin))
+}
+
+function isConsequence(error: unknown, origin: string, known: WeakMap<object, string> | undefined): boolean {
+  // Iteration visits the causes as they are added, and the set ends a cyclic chain.
+  const chain = new Set([error])
+  for (const link of chain) {
+    if (typeof link !== 'object' || link === null) break
+    // The same origin means a new failure: application code may throw one error object repeatedly.
+    if (link instanceof PoisonedError || (known?.get(link) ?? origin) !== origin) return true
+    if ('cause' in link) chain.add(link.cause)
+  }
+  return false
+}
+
 /** Notifies `observer` that a store failed to open. Returns `error` so that the caller can throw it. */
 export function reportOpenFailure(
   observer: StoreObserver | undefined,
-  context: Pick<OpenFailureEvent, 'log' | 'store'>,
+  context: Pick<CloseEvent, 'log' | 'store'>,
   error: unknown,
 ): unknown {
-  const isCallerError = error instanceof LogLockedError || error instanceof LogClosedError
-  if (!isCallerError) notify(() => observer?.onOpenFailure?.({ ...context, reason: reasonOf(error), error }))
+  if (error instanceof LogLockedError || error instanceof LogClosedError) return error
+  reportFailure(observer, { ...context, operation: 'open', error })
+  notify(() => observer?.onClose?.({ ...context, hasFailed: true, wasOpening: true }))
   return error
 }
 

@@ -10,7 +10,7 @@ interface WriteGuardLabels {
   readonly activity: 'writes' | 'transactions'
 }
 
-/** Rejects calls made during a write, for example from an observer or a failpoint callback. */
+/** Rejects calls made during a write, for example from a failpoint callback. */
 export class WriteGuard {
   readonly #labels: WriteGuardLabels
   #isInside = false

@@ -73,7 +73,10 @@ export class StoredIdentity {
   /** The changes are durable when the call returns. */
   update(changes: Partial<MemberIdentity>): void {
     const next = { ...this.#current, ...changes }
-    this.#log.commit([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(next) }])
+    this.#log.commit(
+      [{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(next) }],
+      'set_metadata',
+    )
     this.#current = next
   }
 
@@ -167,7 +170,7 @@ async function prepareRestored(
     )
   await installNewerSnapshot(storage)
   // The new cluster may reuse the old member ids.
-  storage.logStore.commit([{ kind: 'deleteMeta', key: peerRecordsKey }])
+  storage.logStore.commit([{ kind: 'deleteMeta', key: peerRecordsKey }], 'set_metadata')
 }
 
 /** Completes an install that was in progress during the backup, since no leader will repeat it. */

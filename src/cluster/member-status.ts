@@ -83,6 +83,9 @@ export class StatusReporter {
       this.status
     const last = Math.max(...progress.values())
     const others = [...progress].filter(([member]) => member !== id)
+    const { membership, isClosing } = this.#context
+    const voters = [...membership.members.keys()].filter((member) => isVoter(membership, member))
+    const reached = voters.filter((voter) => !unreachable.includes(voter))
     return {
       ...this.#counts,
       role,
@@ -90,6 +93,8 @@ export class StatusReporter {
       term,
       isReady: state === 'ready',
       isStalled,
+      voters: voters.length,
+      hasQuorum: !isClosing && 2 * reached.length > voters.length,
       learners: learners.length,
       unreachablePeers: unreachable.length,
       rejectedPeers: rejected.size,

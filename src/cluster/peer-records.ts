@@ -74,9 +74,10 @@ export class PeerRecords {
     this.#isDirty = false
     this.#writes += 1
     try {
-      await storage.logStore.write([
-        { kind: 'setMeta', key: peerRecordsKey, value: codec.encode(this.#records) },
-      ])
+      await storage.logStore.write(
+        [{ kind: 'setMeta', key: peerRecordsKey, value: codec.encode(this.#records) }],
+        'set_metadata',
+      )
     } catch (error) {
       this.#isDirty = true
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#context.fail(error)

@@ -4,7 +4,7 @@
  * A member has no timers: time advances only through {@link RunningMember.tick} and `runtime`. Input that
  * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
-import { MemberClosedError, MemberRemovedError, notify } from '../base/index.ts'
+import { MemberClosedError, MemberRemovedError, notify, reportFailure } from '../base/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
 import type { OutgoingSnapshot, ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
 import { type LeaderTask, LeaderTasks } from '../replica/index.ts'
@@ -84,7 +84,11 @@ export class RunningMember<C, R> implements TransportReceiver {
   start(): void {
     const { transport, membership, storage, identity } = this.#context
     notify(() =>
-      this.#deps.observer?.onMemberOpen?.({ log: storage.name, stats: () => this.#reporter.stats }),
+      this.#deps.observer?.onOpen?.({
+        log: storage.name,
+        store: 'member',
+        stats: () => this.#reporter.stats,
+      }),
     )
     transport.setMembers(membership.members, membership.index)
     this.#input(() => {
@@ -300,7 +304,8 @@ export class RunningMember<C, R> implements TransportReceiver {
     context.isClosing = true
     context.raft = { leader: undefined, term: raft.term, role: 'follower' }
     if (isRemoved) context.membership = changeMembership(membership, { kind: 'remove', id }, membership.index)
-    notify(() => this.#deps.observer?.onMemberClose?.({ log: storage.name, hasFailed }))
+    if (hasFailed) this.#reportFailure('consensus', error)
+    notify(() => this.#deps.observer?.onClose?.({ log: storage.name, store: 'member', hasFailed }))
     this.#tasks.setTerm(undefined)
     this.#reads.rejectAll(this.#stopped)
     context.waits.abortCalls(this.#stopped)
@@ -309,8 +314,13 @@ export class RunningMember<C, R> implements TransportReceiver {
   #emit(event: MemberEvent): void {
     if (this.#stopped) return
     this.#reporter.count(event)
+    if (event.kind === 'task-failed') this.#reportFailure('task', event.error)
     // Defer the call, so that the handler sees a consistent status and can call back into the member.
     queueMicrotask(() => notify(() => this.#deps.onEvent?.(event)))
+  }
+
+  #reportFailure(operation: 'task' | 'consensus', error: unknown): void {
+    reportFailure(this.#deps.observer, { log: this.#context.storage.name, store: 'member', operation, error })
   }
 
   #closedError(): MemberClosedError {

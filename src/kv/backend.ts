@@ -138,6 +138,8 @@ export interface RecoverOptions {
   readonly create: boolean
   /** The owner to record in a new state. */
   readonly storeId: string
+  /** Receives every later failure of a flush or checkpoint, because in the background no caller does. */
+  readonly onFailure?: (operation: 'state_flush' | 'checkpoint', error: unknown) => void
 }
 
 export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'> {

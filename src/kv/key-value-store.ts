@@ -4,6 +4,7 @@ import {
   CorruptionError,
   checkOptions,
   notify,
+  ReadFailedError,
   reportOpenFailure,
   type StateStats,
   stateSites,
@@ -275,7 +276,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
    */
   restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
-    return this.#exclusive('restore', async () => {
+    return this.#exclusive('restore', 'state_restore', async () => {
       checkPosition('at', at)
       this.#writer.hitFailpoint('state.install.build', 'install')
       const builder = await buildState(this.#backend, this.#whileOpen('restore', data), at)
@@ -290,7 +291,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** Flushes, and writes a full checkpoint if the backend uses them. New batches wait until it completes. */
   checkpoint(): Promise<AppliedState> {
-    return this.#exclusive('checkpoint', async () => {
+    return this.#exclusive('checkpoint', undefined, async () => {
       await this.#writer.guard(() => this.#backend.checkpoint())
       return this.#backend.durable
     })
@@ -302,7 +303,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * @throws {StateIdentityMismatchError} If a replica has opened the store.
    */
   reset(): Promise<void> {
-    return this.#exclusive('reset', async () => {
+    return this.#exclusive('reset', 'state_reset', async () => {
       if (this.#owner !== undefined)
         throw new StateIdentityMismatchError(this.name, 'a replica is using it. Propose deletions instead')
       await this.#writer.replace(await buildEmptyState(this.#backend), 'reset')
@@ -311,7 +312,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** Garbage-collects up to `limit` expired keys and returns them in expiry order. Reads are not affected. */
   collectExpired(limit: number): Promise<Uint8Array[]> {
-    return this.#exclusive('collect', () => {
+    return this.#exclusive('collect', 'state_collect', () => {
       checkLimit(limit)
       return this.#writer.collect(limit)
     })
@@ -353,14 +354,19 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     this.#lifecycle.transitionTo('stopped')
     const { applied } = this.#backend
     const durationMs = performance.now() - startedAt
-    const event = { log: this.name, durationMs, appliedIndex: applied.index, stats: () => this.#stats() }
-    notify(() => observer.onStateOpen?.({ ...event, discardedTail: recovery.discardedTail }))
+    const { discardedTail } = recovery
+    const stats = (): StateStats => this.#stats()
+    notify(() => observer.onOpen?.({ log: this.name, store: 'state', durationMs, discardedTail, stats }))
     return { ...recovery, applied, durationMs }
   }
 
   async #recover(create: boolean): Promise<BackendRecovery> {
     try {
-      return await this.#backend.recover({ create, storeId: this.#owner ?? '' })
+      return await this.#backend.recover({
+        create,
+        storeId: this.#owner ?? '',
+        onFailure: (operation, error) => this.#writer.reportFailure(operation, error),
+      })
     } catch (cause) {
       if (!(cause instanceof CorruptionError)) throw cause
       // Name the directory, because a member's log has the same name, and files with the same names.
@@ -388,11 +394,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   #markClosed(): void {
     const { state, name: log } = this
+    const { hasFailed } = this.#writer
     this.#lifecycle.transitionTo('closed')
     this.#watchers.invalidate()
     for (const pin of this.#pins) pin.release()
     if (state !== 'created' && state !== 'closed')
-      notify(() => this.#settings.observer.onStateClose?.({ log, hasFailed: state === 'failed' }))
+      notify(() => this.#settings.observer.onClose?.({ log, store: 'state', hasFailed }))
   }
 
   #encodePinned(encode: typeof encodeState): StateImage {
@@ -422,15 +429,22 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     }
   }
 
-  #exclusive<T>(operation: string, body: () => Promise<T>): Promise<T> {
-    return this.#mutex.run(() => {
+  /** @param label The operation under which a failure is reported. */
+  #exclusive<T>(operation: string, label: string | undefined, body: () => Promise<T>): Promise<T> {
+    return this.#mutex.run(async () => {
       this.#lifecycle.assertOpen(operation)
-      return body()
+      try {
+        return await body()
+      } catch (error) {
+        // The backend reports flushes and checkpoints, because it also runs them in the background.
+        if (label !== undefined) this.#writer.reportFailure(label, error)
+        throw error
+      }
     })
   }
 
   #whenDurable<T>(operation: string, body: () => T): Promise<T> {
-    return this.#exclusive(operation, async () => {
+    return this.#exclusive(operation, undefined, async () => {
       await this.#writer.guard(() => this.#backend.sync())
       // A pin taken after the store was closed would never be released.
       this.#lifecycle.assertOpen(operation)
@@ -443,7 +457,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     try {
       return read(this.#backend)
     } catch (error) {
-      this.#writer.reportIfUnreadable(error)
+      if (!this.#writer.reportIfUnreadable(error) && error instanceof ReadFailedError)
+        this.#writer.reportFailure('read', error)
       throw error
     }
   }
@@ -458,7 +473,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       expiringKeys,
       expiredKeys: this.#backend.counts().keys - keys,
       sizeBytes: this.#backend.sizeBytes(),
-      hasFailed: this.state === 'failed',
+      hasFailed: this.#writer.hasFailed,
     }
   }
 }

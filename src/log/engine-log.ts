@@ -10,10 +10,8 @@ import {
   hitFailpoint,
   InjectedFailure,
   InvalidArgumentError,
-  LogClosedError,
   messageOf,
-  notify,
-  reasonOf,
+  reportFailure,
   resolveFailpoints,
   type StoreObserver,
   silentObserver,
@@ -51,33 +49,27 @@ export class EngineLog {
     this.#sites = sites
   }
 
-  /** Evaluates the write failpoints, and passes `ops` to the log. */
-  write(operation: string, method: WriteMethod, ops: readonly LogOp[]): void {
+  /**
+   * Evaluates the write failpoints, and passes `ops` to the log.
+   * @param parts The distinct operations that `operation` combines, if any. Each has its own failpoint.
+   */
+  write(operation: string, method: WriteMethod, ops: readonly LogOp[], parts?: readonly string[]): void {
     const context = { log: this.log.name, operation }
-    const startedAt = performance.now()
     try {
       hitFailpoint(this.#failpoints, this.#sites.siteFor(operation), context)
+      for (const part of parts ?? []) hitFailpoint(this.#failpoints, this.#sites.siteFor(part), context)
       if (method === 'defer') hitFailpoint(this.#failpoints, this.#sites.deferredWrite, context)
     } catch (error) {
-      throw this.reportRejection(operation, method, error, performance.now() - startedAt)
+      throw this.reportRejection(operation, error, parts)
     }
-    if (method === 'defer') this.log.defer(ops as readonly DeferrableOp[], operation)
-    else this.log[method](ops, operation)
+    if (method === 'defer') this.log.defer(ops as readonly DeferrableOp[], operation, parts)
+    else this.log[method](ops, operation, parts)
   }
 
   /** Reports a write that failed before it reached the log, and returns `error` for the caller to throw. */
-  reportRejection(operation: string, method: WriteMethod, error: unknown, durationMs = 0): unknown {
-    if (error instanceof LogClosedError) return error // A closed log emits no events.
-    const event = {
-      log: this.log.name,
-      operation,
-      class: method === 'defer' ? 'deferred' : 'commit',
-      reason: reasonOf(error),
-      durationMs,
-      error,
-    } as const
-    notify(() => this.#observer.onWriteFailure?.(event))
-    return error
+  reportRejection(operation: string, error: unknown, parts?: readonly string[]): unknown {
+    const batch = parts?.length ? parts : [operation]
+    return reportFailure(this.#observer, { log: this.log.name, store: 'log', operation, batch, error })
   }
 
   /**
@@ -123,7 +115,7 @@ export class EngineLog {
   reportCorruption(context: DecodeContext, detail: string, cause?: unknown): CorruptionError {
     const log = this.log.name
     const error = new CorruptionError({ log, ...context }, detail, { cause })
-    notify(() => this.#observer.onReadFailure?.({ log, error }))
+    reportFailure(this.#observer, { log, store: 'log', operation: 'read', error })
     return error
   }
 }

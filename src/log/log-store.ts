@@ -111,10 +111,11 @@ export interface LogStore {
    * durable on return. The bytes are copied, so the caller may reuse its buffers.
    *
    * @param operation The label in errors and metrics. Default: `commit`.
+   * @param parts The labels under which metrics count a failure, if the commit combines several operations.
    * @throws {CompactedError} If a `replaceSuffix` starts at a trimmed or compacted index.
    * @throws {LogGapError} If a `replaceSuffix` with entries starts beyond `nextIndex`.
    */
-  commit(ops: readonly LogOp[], operation?: string): void
+  commit(ops: readonly LogOp[], operation?: string, parts?: readonly string[]): void
 
   /**
    * Makes all deferred operations followed by `ops` visible as one atomic commit, which is durable after the
@@ -122,9 +123,10 @@ export interface LogStore {
    * bytes are copied.
    *
    * @param operation The label in errors and metrics. Default: `write`.
+   * @param parts See {@link commit}.
    * @throws The same errors as {@link commit}. None of `ops` is then visible.
    */
-  apply(ops: readonly LogOp[], operation?: string): void
+  apply(ops: readonly LogOp[], operation?: string, parts?: readonly string[]): void
 
   /**
    * Resolves when everything that is visible now is durable, including deferred operations. The flush runs
@@ -143,7 +145,7 @@ export interface LogStore {
    * copied. Metadata that would need new disk space, such as a value above 4 KiB, is written at once
    * instead, so that a full disk rejects this call and not a later vote.
    */
-  defer(ops: readonly DeferrableOp[], operation?: string): void
+  defer(ops: readonly DeferrableOp[], operation?: string, parts?: readonly string[]): void
 
   /** Makes all deferred operations and pending writes durable. */
   flush(): void

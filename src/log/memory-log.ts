@@ -20,9 +20,11 @@ export class MemoryLog extends StoredLog {
     checkStoreOptions(options, ['name', 'disk', 'failpoints', 'observer'])
     const { disk = new SimulatedDisk(), name = 'log' } = options
     const failpoints = resolveFailpoints(options.failpoints)
+    const startedAt = performance.now()
     super(
       openJournalBackend('/log', { name, failpoints, fileSystem: disk, create: true, segmentBytes: 65_536 }),
       { ...options, failpoints },
+      startedAt,
     )
     this.disk = disk
   }

@@ -43,7 +43,7 @@ export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
 
   const addRun = (from: number, entries: readonly Uint8Array[]): void => {
     if (entries.length === 0) return
-    // Copy the array, because an observer callback could modify it before it is written.
+    // Copy the array, because a failpoint callback could modify it before it is written.
     const run = createRun(from, entries.slice())
     runs.push(run)
     counts.appendedEntries += entries.length

@@ -48,10 +48,6 @@ export interface StoredLogOptions {
   readonly observer?: StoreObserver | undefined
 }
 
-interface AppliedWrite extends StartedWrite {
-  readonly counts: PlanCounts | undefined
-}
-
 export class StoredLog implements LogStore {
   readonly #backend: LogBackend
   readonly #failpoints: FailpointRegistry | undefined
@@ -59,13 +55,13 @@ export class StoredLog implements LogStore {
   readonly #writeBuffer: LogWriteBuffer
   readonly #entries: VisibleEntries
   readonly #guard: WriteGuard
-  /** The applied writes whose outcome the next flush reports to the observer. */
-  readonly #unreported: AppliedWrite[] = []
   #isClosed = false
 
-  /** Recovers the log from `backend`. Closes the backend if recovery fails. */
-  constructor(backend: LogBackend, options: StoredLogOptions = {}) {
-    const startedAt = performance.now()
+  /**
+   * Recovers the log from `backend`. Closes the backend if recovery fails.
+   * @param startedAt When the caller began to open the backend, from `performance.now()`.
+   */
+  constructor(backend: LogBackend, options: StoredLogOptions = {}, startedAt: number = performance.now()) {
     this.#backend = backend
     this.#guard = new WriteGuard({ location: `on log "${backend.name}"`, activity: 'writes' })
     this.#failpoints = options.failpoints
@@ -81,14 +77,7 @@ export class StoredLog implements LogStore {
       () => this.#writeBuffer.pending.cursor,
       (index, body) => this.#runRead(index, body),
     )
-    const { firstIndex, nextIndex, compactedIndex, discardedTail } = this
-    this.#reporter.opened(startedAt, {
-      firstIndex,
-      nextIndex,
-      compactedIndex,
-      discardedTail,
-      stats: () => this.stats(),
-    })
+    this.#reporter.opened(startedAt, this.discardedTail, () => this.stats())
   }
 
   get name(): string {
@@ -126,38 +115,37 @@ export class StoredLog implements LogStore {
     return !this.#isDurable
   }
 
-  commit(ops: readonly LogOp[], operation = 'commit'): void {
-    this.#assertOpen(operation)
-    this.#report(operation, 'commit', () => this.#commit(ops, operation))
+  commit(ops: readonly LogOp[], operation = 'commit', parts?: readonly string[]): void {
+    const write = this.#start(operation, parts, 'commit')
+    this.#reporter.committed(
+      write,
+      this.#run(write, () => this.#commit(ops, operation)),
+    )
   }
 
-  apply(ops: readonly LogOp[], operation = 'write'): void {
-    this.#assertOpen(operation)
-    const startedAt = performance.now()
-    try {
-      const counts = this.#guarded(operation, () => this.#submit(ops, operation, 'background'))
-      this.#unreported.push({ operation, class: 'commit', startedAt, counts })
-    } catch (error) {
-      this.#reporter.writeFailed({ operation, class: 'commit', startedAt }, error)
-      throw error
-    } finally {
-      this.#reportSettled()
-    }
+  apply(ops: readonly LogOp[], operation = 'write', parts?: readonly string[]): void {
+    const write = this.#start(operation, parts, 'commit')
+    this.#reporter.applied(
+      write,
+      this.#run(write, () => this.#submit(ops, operation, 'background')),
+    )
+    this.#reportIfDurable()
   }
 
   async sync(operation = 'sync'): Promise<void> {
     this.#assertOpen(operation)
     this.#guard.assertOutside(operation)
-    if (this.#writeBuffer.deferredOps > 0 || this.#backend.isPoisoned) this.apply([], operation)
+    if (this.#writeBuffer.deferredOps > 0 || this.#backend.isPoisoned) this.apply([], operation, [])
+    this.#reportIfDurable()
     if (this.#isDurable) return
-    const writes = this.#unreported.splice(0)
+    const { appliedCount } = this.#reporter
     try {
       await this.#backend.flush(operation)
     } catch (error) {
-      for (const write of writes) this.#reporter.writeFailed(write, error)
+      this.#reporter.poisoned({ operation, parts: [], class: 'commit', startedAt: performance.now() }, error)
       throw error
     }
-    for (const write of writes) this.#reporter.written(write, write.counts)
+    this.#reporter.flushed(appliedCount)
   }
 
   async write(ops: readonly LogOp[], operation = 'write'): Promise<void> {
@@ -165,31 +153,32 @@ export class StoredLog implements LogStore {
     await this.sync(operation)
   }
 
-  defer(ops: readonly DeferrableOp[], operation = 'defer'): void {
-    this.#assertOpen(operation)
-    let isDeferred = true
-    this.#report(operation, 'deferred', () => {
+  defer(ops: readonly DeferrableOp[], operation = 'defer', parts?: readonly string[]): void {
+    const write = this.#start(operation, parts, 'deferred')
+    const counts = this.#run(write, () => {
       this.#backend.assertUsable(operation)
       checkOps(ops)
       checkDeferrable(ops)
-      const counts = this.#writeBuffer.defer(ops, () => this.#hitFailpoint('log.defer', operation))
-      isDeferred = counts !== undefined
-      return counts
+      return this.#writeBuffer.defer(ops, () => this.#hitFailpoint('log.defer', operation))
     })
-    if (isDeferred) return
-    this.apply(ops, operation)
+    if (counts !== undefined) {
+      this.#reporter.deferred(write, counts)
+      return
+    }
+    this.apply(ops, operation, parts)
     // A failed flush is reported to the observer, and poisons the log, so the next call throws.
     this.sync(operation).catch(() => undefined)
   }
 
   flush(): void {
-    this.#assertOpen('flush')
-    this.#report('flush', 'commit', () => {
+    const write = this.#start('flush', [], 'commit')
+    const counts = this.#run(write, () => {
       this.#backend.assertUsable('flush')
       if (this.#writeBuffer.deferredOps === 0 && this.#isDurable) return undefined
       this.#hitFailpoint('log.flush', 'flush')
       return this.#commit([], 'flush')
     })
+    this.#reporter.committed(write, counts)
   }
 
   get(index: number): Uint8Array | undefined {
@@ -268,7 +257,7 @@ export class StoredLog implements LogStore {
     if (this.#isClosed) return
     this.#guard.assertOutside('close')
     try {
-      if (!this.#backend.isPoisoned) this.#report('close', 'commit', () => this.#closingFlush())
+      this.#closingFlush()
     } finally {
       this.#end('close')
     }
@@ -288,13 +277,23 @@ export class StoredLog implements LogStore {
   #recover(): LogWriteBuffer {
     this.#failpoints?.declare(logSites)
     this.#hitFailpoint('log.open', 'open')
-    const onWrite = (operation: string): void => this.#reporter.writeStarted(operation)
-    return withOpenErrors(this.name, () => new LogWriteBuffer(this.#backend, onWrite))
+    return withOpenErrors(this.name, () => new LogWriteBuffer(this.#backend))
   }
 
-  #closingFlush(): PlanCounts | undefined {
-    this.#hitFailpoint('log.close', 'close')
-    return this.#commit([], 'close')
+  #closingFlush(): void {
+    const write = this.#start('close', [], 'commit')
+    const { isPoisoned } = this.#backend
+    try {
+      const counts = this.#run(write, () => {
+        this.#backend.assertUsable('close')
+        this.#hitFailpoint('log.close', 'close')
+        return this.#commit([], 'close')
+      })
+      this.#reporter.committed(write, counts)
+    } catch (error) {
+      // A poisoned log closes without an error. The attempt only reports a failure that no call has seen.
+      if (!isPoisoned) throw error
+    }
   }
 
   /** Makes `ops` and all earlier operations durable. Returns `undefined` if nothing new was written. */
@@ -339,24 +338,26 @@ export class StoredLog implements LogStore {
     hitFailpoint(this.#failpoints, site, { log: this.name, operation })
   }
 
-  #report(operation: string, writeClass: WriteClass, body: () => PlanCounts | undefined): void {
-    const write = { operation, class: writeClass, startedAt: performance.now() }
+  #start(operation: string, parts: readonly string[] | undefined, writeClass: WriteClass): StartedWrite {
+    this.#assertOpen(operation)
+    return { operation, parts, class: writeClass, startedAt: performance.now() }
+  }
+
+  /** Runs the body of a write, and reports a failure. */
+  #run(write: StartedWrite, body: () => PlanCounts | undefined): PlanCounts | undefined {
     try {
-      const counts = this.#guarded(operation, body)
-      this.#reportSettled()
-      this.#reporter.written(write, counts)
+      return this.#guarded(write.operation, body)
     } catch (error) {
-      if (this.#backend.isPoisoned)
-        for (const lost of this.#unreported.splice(0)) this.#reporter.writeFailed(lost, error)
-      this.#reporter.writeFailed(write, error)
+      this.#reportIfDurable()
+      if (this.#backend.isPoisoned) this.#reporter.poisoned(write, error)
+      else this.#reporter.rejected(write, error, this.#writeBuffer.deferredOps > 0)
       throw error
     }
   }
 
   /** Reports the applied writes if they became durable without a `sync`, as they always do in LMDB. */
-  #reportSettled(): void {
-    if (this.#unreported.length === 0 || !this.#isDurable || this.#backend.isPoisoned) return
-    for (const write of this.#unreported.splice(0)) this.#reporter.written(write, write.counts)
+  #reportIfDurable(): void {
+    if (this.#isDurable && !this.#backend.isPoisoned) this.#reporter.flushed()
   }
 
   /** Runs `write` under the reentrancy guard. Report its outcome afterwards, because observers may write. */

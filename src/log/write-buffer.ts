@@ -15,7 +15,6 @@ import { recoverCursor } from './recover-cursor.ts'
 
 export class LogWriteBuffer {
   readonly #backend: LogBackend
-  readonly #onWrite: (operation: string) => void
   /** The cursor of the last write that the backend accepted. */
   #written: Cursor
   /** The result of applying the deferred operations to `#written`. */
@@ -26,12 +25,10 @@ export class LogWriteBuffer {
 
   /**
    * Recovers the cursor from `backend`.
-   * @param onWrite Called before each write to the backend.
    * @throws {CorruptionError} If the cursor is corrupt or disagrees with the stored entries.
    */
-  constructor(backend: LogBackend, onWrite: (operation: string) => void) {
+  constructor(backend: LogBackend) {
     this.#backend = backend
-    this.#onWrite = onWrite
     this.#written = recoverCursor(backend)
     this.#pending = emptyPending(this.#written)
   }
@@ -93,10 +90,7 @@ export class LogWriteBuffer {
     const plan = planOps(this.#pending, ops)
     assert(cursors.isValidCursor(plan.cursor), 'the bounds of the log are ordered')
     const hasChanges = this.#hasChanges(plan)
-    if (hasChanges) {
-      this.#onWrite(operation)
-      this.#backend.write(plan, operation, allocation)
-    }
+    if (hasChanges) this.#backend.write(plan, operation, allocation)
     this.#written = plan.cursor
     this.#pending = emptyPending(plan.cursor)
     this.#deferredOps = 0

@@ -1,12 +1,9 @@
 /** Connects store events to a prom-client registry. */
 
-import { setImmediate } from 'node:timers/promises'
-import type { StoreObserver } from '../base/index.ts'
-import { InvalidArgumentError } from '../base/index.ts'
-import { createCountingObserver } from './counting-observer.ts'
+import { Counter, Gauge, Histogram, type Metric } from 'prom-client'
+import { InvalidArgumentError, type OperationEvent, type StoreObserver } from '../base/index.ts'
 import { type MetricDefinition, metricDefinitions } from './definitions.ts'
-import { DurationHistogram } from './duration-histogram.ts'
-import { LogCounters, type SharedHistograms } from './log-counters.ts'
+import { LogCounters } from './log-counters.ts'
 import { threadPoolProbe } from './thread-pool.ts'
 
 /** A prom-client `Registry`, version 14 or later. */
@@ -15,13 +12,6 @@ export interface MetricsRegistry {
   registerMetric(metric: never): void
   /** Returns the metric called `name`, if it is registered. */
   getSingleMetric(name: string): unknown
-}
-
-/** The interface that a registry requires of a metric. */
-interface Metric {
-  readonly name: string
-  readonly get: () => Promise<unknown>
-  readonly reset: () => void
 }
 
 /** Options of {@link createMetrics}. */
@@ -39,6 +29,9 @@ export interface MetricsOptions {
 
 /** The value of the `log` label when `perLog` is false. */
 const allLogs = '_all'
+
+/** Bucket upper bounds in seconds. A healthy disk stays below 10 ms; 0.5 s and 10 s are alert thresholds. */
+const durationBuckets = [0.001, 0.005, 0.01, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10]
 
 /**
  * Registers Holdfast's metrics and returns the observer that updates them. Pass the observer to every store
@@ -71,13 +64,10 @@ export function createMetrics({
 class LogMetrics {
   readonly #prefix: string
   readonly #counters = new Map<string, LogCounters>()
-  readonly #shared: SharedHistograms = {
-    commits: new DurationHistogram(),
-    proposals: new DurationHistogram(),
-  }
+  readonly #histograms: { histogram: Histogram; observes: (event: OperationEvent) => boolean }[] = []
+  /** One observer for each value of `perLog`, because a failure is reported once to each observer. */
+  readonly #observers = { perLog: this.#createObserver(undefined), all: this.#createObserver(allLogs) }
   #scraped: readonly LogCounters[] | undefined
-  /** A promise chain that gives each requested metric its own event loop tick. */
-  #collectionQueue: Promise<void> = Promise.resolve()
   /** Metrics keyed by prefixed name. */
   readonly #metrics: ReadonlyMap<string, Metric>
 
@@ -104,44 +94,55 @@ class LogMetrics {
   }
 
   observer(perLog: boolean): StoreObserver {
-    return createCountingObserver(({ log }) => this.#countersFor(perLog ? log : allLogs))
+    return perLog ? this.#observers.perLog : this.#observers.all
+  }
+
+  #createObserver(label: string | undefined): StoreObserver {
+    return {
+      onOpen: (event) => this.#countersFor(label ?? event.log).recordOpen(event),
+      onClose: (event) => this.#countersFor(label ?? event.log).recordClose(event),
+      onFailure: (event) => this.#countersFor(label ?? event.log).recordFailure(event),
+      onOperation: (event) => {
+        this.#countersFor(label ?? event.log).recordOperation(event)
+        for (const { histogram, observes } of this.#histograms)
+          if (observes(event)) histogram.observe(event.durationMs / 1000)
+      },
+    }
   }
 
   #countersFor(label: string): LogCounters {
-    const counters = this.#counters.get(label) ?? new LogCounters(label, this.#shared)
-    this.#counters.set(label, counters)
-    return counters
+    const known = this.#counters.get(label)
+    if (known !== undefined) return known
+    const added = new LogCounters(label)
+    this.#counters.set(label, added)
+    return added
   }
 
-  /**
-   * Creates a metric that reads the counters at scrape time, because prom-client's own counters would cost a
-   * lookup per series.
-   */
-  #createMetric({ name, type, help, aggregator, collect }: MetricDefinition): Metric {
-    const fullName = this.#prefix + name
-    const metric: Metric = {
-      ...{ name: fullName, type, help, aggregator },
-      get: async () => {
-        const known = this.#exportedLogs()
-        // Collect one metric per tick. With a thousand logs, collecting all at once would block the event
-        // loop.
-        this.#collectionQueue = this.#collectionQueue.then(() => setImmediate())
-        await this.#collectionQueue
-        return { name: metric.name, type, help, aggregator, values: collect(known, this.#shared, fullName) }
-      },
-      reset: () => undefined,
+  #createMetric({ name, type, labels, help, aggregator, collect, observes }: MetricDefinition): Metric {
+    const options = { name: this.#prefix + name, help, aggregator, labelNames: labels, registers: [] }
+    if (observes !== undefined) {
+      const histogram = new Histogram({ ...options, buckets: durationBuckets })
+      this.#histograms.push({ histogram, observes })
+      return histogram
     }
+    const metric: Counter | Gauge = new (type === 'counter' ? Counter : Gauge)({
+      ...options,
+      collect: () => {
+        metric.reset()
+        for (const [labels, value] of collect?.(this.#exportedLogs()) ?? []) metric.inc(labels, value)
+      },
+    })
     return metric
   }
 
   /**
-   * Returns the counters to export, refreshed once per scrape. Drops the others, so that short-lived logs do
-   * not leak memory.
+   * Returns the counters to export, refreshed once per scrape. Drops the expired ones, so that short-lived
+   * logs do not leak memory.
    */
   #exportedLogs(): readonly LogCounters[] {
     if (this.#scraped === undefined) {
-      for (const [label, { isExported }] of this.#counters) if (!isExported) this.#counters.delete(label)
-      this.#scraped = [...this.#counters.values()]
+      for (const [label, { isExpired }] of this.#counters) if (isExpired) this.#counters.delete(label)
+      this.#scraped = [...this.#counters.values()].filter(({ isExported }) => isExported)
       for (const { stores } of this.#scraped) for (const store of Object.values(stores)) store.read()
       // prom-client requests all metrics of a scrape synchronously, so the cache can expire right away.
       queueMicrotask(() => {

@@ -1,9 +1,8 @@
 /** The table of all metrics. Tests check the documentation, alerts and dashboard against it. */
 
 import { failpoints } from '../../failpoints/index.ts'
-import type { LogStats, MemberStats, ReplicaStats, StateStats } from '../base/index.ts'
-import type { DurationHistogram } from './duration-histogram.ts'
-import type { FailureCounter, Labels, LogCounters, LogStores, SharedHistograms } from './log-counters.ts'
+import type { LogStats, MemberStats, OperationEvent, ReplicaStats, StateStats } from '../base/index.ts'
+import type { FailureCounter, LogCounters, LogStores, MemberCount } from './log-counters.ts'
 import type { StoreTracker } from './store-tracker.ts'
 import { threadPoolProbe } from './thread-pool.ts'
 import { packageVersion } from './version.ts'
@@ -11,15 +10,9 @@ import { packageVersion } from './version.ts'
 /** The function that combines the values of stores with the same label, or of `node:cluster` workers. */
 type MetricAggregator = 'sum' | 'max' | 'min'
 
-/** One sample in prom-client's format. */
-interface Sample {
-  readonly labels: Labels
-  /** The same object as `labels`. prom-client caches its formatting, which dominates the cost of a scrape. */
-  readonly sharedLabels: Labels
-  readonly value: number
-  /** The series name if it differs from the metric name, as for a histogram's buckets, sum and count. */
-  readonly metricName: string | undefined
-}
+type Sample = readonly [labels: Readonly<Record<string, string>>, value: number]
+
+type Collect = (logs: readonly LogCounters[]) => Sample[]
 
 export interface MetricDefinition {
   /** The name without the prefix. */
@@ -29,8 +22,10 @@ export interface MetricDefinition {
   /** The description, including the unit. */
   readonly help: string
   readonly aggregator: MetricAggregator
-  /** Returns the current samples. `fullName` includes the prefix. */
-  readonly collect: (logs: readonly LogCounters[], shared: SharedHistograms, fullName: string) => Sample[]
+  /** Returns the current samples of a counter or gauge. */
+  readonly collect?: Collect
+  /** Returns whether a histogram observes the duration of `event`. */
+  readonly observes?: (event: OperationEvent) => boolean
 }
 
 /** All metrics, in the order of `docs/metrics.md`. */
@@ -39,10 +34,10 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     ...gauge('failed', 'max', ['log', 'store']),
     help: '1 if the store has failed or could not be opened, otherwise 0. Stays 1 until the store is reopened.',
     collect: (logs) =>
-      logs.flatMap(({ labelsWith, stores }) =>
+      logs.flatMap(({ log, stores }) =>
         Object.entries(stores)
           .filter(([, { isExported }]) => isExported)
-          .map(([store, { hasFailed }]) => sample(labelsWith('store', store), hasFailed ? 1 : 0)),
+          .map(([store, { hasFailed }]): Sample => [{ log, store }, Number(hasFailed)]),
       ),
   },
   {
@@ -53,15 +48,14 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...gauge('last_failure_age_seconds', 'min', ['log', 'op', 'reason']),
     help: 'Seconds since the last failure. For snapshot, install and checkpoint, absent once the operation succeeds again.',
-    collect: collectFailures(({ lastAtMs }) => lastAtMs && (performance.now() - lastAtMs) / 1000),
+    collect: collectFailures(({ lastAtMs }) =>
+      lastAtMs === undefined ? undefined : (performance.now() - lastAtMs) / 1000,
+    ),
   },
   {
-    name: 'commit_duration_seconds',
-    type: 'histogram',
-    labels: [],
-    aggregator: 'sum',
+    ...histogram('commit_duration_seconds'),
     help: 'Latency of successful commits from call to durability, in seconds, across all logs.',
-    collect: (logs, { commits }, fullName) => (logs.some(hasLog) ? histogramSamples(commits, fullName) : []),
+    observes: (event) => event.kind === 'write' && event.class === 'commit',
   },
   {
     ...gauge('longest_commit_seconds', 'max'),
@@ -126,7 +120,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   logGauge({
     name: 'recovery_duration_seconds',
     aggregator: 'max',
-    help: 'Time taken to open the log, in seconds.',
+    help: 'Time taken to open and recover the log, in seconds.',
     read: (_stats, recoverySeconds) => recoverySeconds,
   }),
   stateGauge({
@@ -156,7 +150,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   stateGauge({
     name: 'state_recovery_duration_seconds',
     aggregator: 'max',
-    help: 'Time taken to open the state machine, in seconds.',
+    help: 'Time taken to open and recover the state machine, in seconds.',
     read: (_stats, recoverySeconds) => recoverySeconds,
   }),
   replicaGauge({
@@ -199,20 +193,20 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     ...counter('applied_commands_total'),
     help: 'Commands applied, excluding duplicates. Includes those replayed at startup.',
     collect: collectPerLog(({ stores, appliedCommands }) =>
-      stores.replica.isExported ? appliedCommands : undefined,
+      stores.replica.wasOpened ? appliedCommands : undefined,
     ),
   },
   {
     ...counter('apply_seconds_total'),
     help: 'Time spent applying batches, in seconds. A rate near 1 means that the machine limits throughput.',
     collect: collectPerLog(({ stores, applySeconds }) =>
-      stores.replica.isExported ? applySeconds : undefined,
+      stores.replica.wasOpened ? applySeconds : undefined,
     ),
   },
   {
     ...counter('installs_total'),
     help: 'Snapshots from other replicas that were restored into the machine.',
-    collect: collectPerLog(({ stores, installs }) => (stores.replica.isExported ? installs : undefined)),
+    collect: collectPerLog(({ stores, installs }) => (stores.replica.wasOpened ? installs : undefined)),
   },
   {
     ...gauge('member_role', 'sum', ['log', 'role']),
@@ -232,13 +226,9 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     read: ({ term }) => term,
   }),
   {
-    ...memberGauge({
-      name: 'leader_changes_total',
-      aggregator: 'sum',
-      help: 'Leader changes seen by the member.',
-      read: ({ leaderChanges }) => leaderChanges,
-    }),
-    type: 'counter',
+    ...counter('leader_changes_total'),
+    help: 'Leader changes seen by the member.',
+    collect: collectMemberCount('leaderChanges'),
   },
   memberGauge({
     name: 'member_ready',
@@ -251,6 +241,18 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     aggregator: 'max',
     help: '1 if the disk or state machine of the member has stopped making progress.',
     read: ({ isStalled }) => Number(isStalled),
+  }),
+  memberGauge({
+    name: 'member_voters',
+    aggregator: 'max',
+    help: 'Voters in the membership, as this member knows it.',
+    read: ({ voters }) => voters,
+  }),
+  memberGauge({
+    name: 'member_has_quorum',
+    aggregator: 'min',
+    help: '1 if the member runs and reaches a majority of the voters, including itself if it votes.',
+    read: ({ hasQuorum }) => Number(hasQuorum),
   }),
   memberGauge({
     name: 'member_learners',
@@ -271,22 +273,14 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     read: ({ rejectedPeers }) => rejectedPeers,
   }),
   {
-    ...memberGauge({
-      name: 'step_downs_total',
-      aggregator: 'sum',
-      help: 'Leadership transfers started by the member: on request, before closing or during a stall.',
-      read: ({ stepDowns }) => stepDowns,
-    }),
-    type: 'counter',
+    ...counter('step_downs_total'),
+    help: 'Leadership transfers started by the member: on request, before closing or during a stall.',
+    collect: collectMemberCount('stepDowns'),
   },
   {
-    ...memberGauge({
-      name: 'snapshot_send_failures_total',
-      aggregator: 'sum',
-      help: 'Snapshot transfers to followers that failed.',
-      read: ({ snapshotSendFailures }) => snapshotSendFailures,
-    }),
-    type: 'counter',
+    ...counter('snapshot_send_failures_total'),
+    help: 'Snapshot transfers to followers that failed.',
+    collect: collectMemberCount('snapshotSendFailures'),
   },
   {
     ...gauge('trim_blocked', 'max', ['log', 'member']),
@@ -306,33 +300,29 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     collect: (logs) =>
       logs
         .filter(hasMember)
-        .flatMap(({ labelsWith, outcomes }) =>
-          [...outcomes].map(([outcome, count]) => sample(labelsWith('outcome', outcome), count)),
+        .flatMap(({ log, outcomes }) =>
+          [...outcomes].map(([outcome, count]): Sample => [{ log, outcome }, count]),
         ),
   },
   {
-    name: 'proposal_duration_seconds',
-    type: 'histogram',
-    labels: [],
-    aggregator: 'sum',
+    ...histogram('proposal_duration_seconds'),
     help: 'Latency of applied proposals in seconds, across all members in the process.',
-    collect: (logs, { proposals }, fullName) =>
-      logs.some(hasMember) ? histogramSamples(proposals, fullName) : [],
+    observes: (event) => event.kind === 'proposal' && event.outcome === 'applied',
   },
   {
     ...gauge('thread_pool_wait_seconds', 'max', []),
     help: "Longest round trip of an empty job through Node's thread pool in the last 5 to 10 minutes. Asynchronous writes wait in the same queue.",
-    collect: () => [sample({}, threadPoolProbe.longestWaitSeconds)],
+    collect: () => [[{}, threadPoolProbe.longestWaitSeconds]],
   },
   {
     ...gauge('failpoints_armed', 'sum', []),
     help: 'Failpoints armed in this process. Should be 0 in production.',
-    collect: () => [sample({}, failpoints.armedCount)],
+    collect: () => [[{}, failpoints.armedCount]],
   },
   {
     ...gauge('start_time_seconds', 'min', ['version']),
     help: 'Process start time in seconds since the Unix epoch, labeled with the Holdfast version.',
-    collect: () => [sample({ version: packageVersion }, startedAt)],
+    collect: () => [[{ version: packageVersion }, startedAt]],
   },
 ]
 
@@ -346,37 +336,38 @@ function gauge(name: string, aggregator: MetricAggregator, labels: readonly stri
   return { name, type: 'gauge', labels, aggregator } as const
 }
 
-function sample(labels: Labels, value: number, metricName?: string): Sample {
-  return { labels, sharedLabels: labels, value, metricName }
+/** All logs share one histogram, because per-log histograms would dominate the series count. */
+function histogram(name: string) {
+  return { name, type: 'histogram', labels: [], aggregator: 'sum' } as const
 }
 
 function hasLog({ stores }: LogCounters): boolean {
-  return stores.log.isExported
+  return stores.log.wasOpened
 }
 
 function hasMember({ stores }: LogCounters): boolean {
-  return stores.member.isExported
+  return stores.member.wasOpened
+}
+
+function collectMemberCount(name: MemberCount) {
+  return collectPerLog((counters) => (hasMember(counters) ? counters.memberCount(name) : undefined))
 }
 
 /** Collects one sample per log, omitting logs for which `read` returns `undefined`. */
-function collectPerLog(read: (counters: LogCounters) => number | undefined): MetricDefinition['collect'] {
+function collectPerLog(read: (counters: LogCounters) => number | undefined): Collect {
   return (logs) =>
-    logs.flatMap((counters) => {
+    logs.flatMap((counters): Sample[] => {
       const value = read(counters)
-      return value === undefined ? [] : [sample(counters.labels, value)]
+      return value === undefined ? [] : [[{ log: counters.log }, value]]
     })
 }
 
-function collectFailures(
-  read: (failures: FailureCounter) => number | undefined,
-): MetricDefinition['collect'] {
+function collectFailures(read: (failures: FailureCounter) => number | undefined): Collect {
   return (logs) =>
-    logs.flatMap(({ labels, failures }) =>
-      [...failures.values()].flatMap((failure) => {
+    logs.flatMap(({ log, failures }) =>
+      [...failures.values()].flatMap((failure): Sample[] => {
         const value = read(failure)
-        return value === undefined
-          ? []
-          : [sample({ ...labels, op: failure.op, reason: failure.reason }, value)]
+        return value === undefined ? [] : [[{ log, op: failure.op, reason: failure.reason }, value]]
       }),
     )
 }
@@ -407,14 +398,14 @@ function collectMembersBy(
   label: string,
   aggregator: MetricAggregator,
   read: (stats: MemberStats) => Iterable<readonly [string | number, number]>,
-): MetricDefinition['collect'] {
+): Collect {
   return (logs) =>
-    logs.flatMap(({ labelsWith, stores }) => {
+    logs.flatMap(({ log, stores }) => {
       const all = new Map<string, number>()
       for (const { stats } of stores.member.readings)
         for (const [key, value] of stats === undefined ? [] : read(stats))
           all.set(`${key}`, combine[aggregator]([value, all.get(`${key}`) ?? 0]))
-      return [...all].map(([key, value]) => sample(labelsWith(label, key), value))
+      return [...all].map(([key, value]): Sample => [{ log, [label]: key }, value])
     })
 }
 
@@ -438,14 +429,4 @@ const combine: Readonly<Record<MetricAggregator, (values: readonly number[]) => 
   sum: (values) => values.reduce((sum, value) => sum + value, 0),
   max: (values) => Math.max(...values),
   min: (values) => Math.min(...values),
-}
-
-/** Returns the samples of a Prometheus histogram: cumulative buckets, sum and count. */
-function histogramSamples({ buckets, sumSeconds }: DurationHistogram, name: string): Sample[] {
-  const count = buckets.at(-1)?.[1] ?? 0
-  return [
-    ...buckets.map(([le, upTo]) => sample({ le }, upTo, `${name}_bucket`)),
-    sample({}, sumSeconds, `${name}_sum`),
-    sample({}, count, `${name}_count`),
-  ]
 }

@@ -1,36 +1,26 @@
-/** The counters for one value of the `log` label. */
-import type { FailureReason } from '../base/index.ts'
+/**
+ * What is known about one value of the `log` label. Events update plain numbers here, and a scrape copies
+ * them to prom-client, whose counters would hash the labels on every write.
+ */
 import {
-  type DiscardedTail,
+  type CloseEvent,
+  type FailureEvent,
+  type FailureReason,
   type LogStats,
   type MemberStats,
-  type ProposalEvent,
+  type OpenEvent,
+  type OperationEvent,
   proposalOutcomes,
   type ReplicaStats,
   type StateStats,
-  type WriteEvent,
 } from '../base/index.ts'
-import type { DurationHistogram } from './duration-histogram.ts'
 import { RecentMaximum } from './recent-maximum.ts'
 import { StoreTracker } from './store-tracker.ts'
 
-/** The values of the `op` label. */
-export type FailedOperation =
-  | 'open'
-  | 'write'
-  | 'read'
-  | 'apply'
-  | 'snapshot'
-  | 'install'
-  | 'checkpoint'
-  | 'replica_checkpoint'
-
-export type Labels = Readonly<Record<string, string>>
-
 export interface FailureCounter {
-  readonly op: FailedOperation
+  readonly op: string
   readonly reason: FailureReason
-  count: number
+  readonly count: number
   /** The monotonic time of the last failure, or `undefined` if a later success cleared it. */
   lastAtMs: number | undefined
 }
@@ -42,26 +32,23 @@ export interface LogStores {
   readonly member: StoreTracker<MemberStats>
 }
 
-/** The histograms that all logs share. */
-export interface SharedHistograms {
-  readonly commits: DurationHistogram
-  /** Latencies of applied proposals only. */
-  readonly proposals: DurationHistogram
-}
+/** The statistics that a member counts from 0 each time that it opens. */
+const noMemberCounts = { leaderChanges: 0, stepDowns: 0, snapshotSendFailures: 0 }
+
+export type MemberCount = keyof typeof noMemberCounts
+
+/** How long the counters of a closed log are kept for a reopen. The limit bounds memory. */
+const retentionMs = 10 * 60_000
 
 export class LogCounters {
-  readonly labels: Labels
-  readonly #labelsWith = new Map<string, Labels>()
+  readonly log: string
   readonly stores: LogStores = {
     log: new StoreTracker(({ isPoisoned }) => isPoisoned),
     state: new StoreTracker(({ hasFailed }) => hasFailed),
     replica: new StoreTracker(({ hasFailed }) => hasFailed),
-    // A member closes when it fails, so an open member is always healthy.
+    // A member reports that it has closed when it fails, so an open member is always healthy.
     member: new StoreTracker(() => false),
   }
-  /** The longest recent commit, including failed commits. */
-  readonly longestCommit: RecentMaximum = new RecentMaximum()
-  readonly #shared: SharedHistograms
   readonly outcomes: Map<string, number> = new Map(proposalOutcomes.map((outcome) => [outcome, 0]))
   /** Failure counters keyed by operation and reason. */
   readonly failures: Map<string, FailureCounter> = new Map()
@@ -73,22 +60,14 @@ export class LogCounters {
   applySeconds = 0
   discardedTails = 0
   discardedTailBytes = 0
+  /** The longest recent commit, including failed commits. */
+  readonly #longestCommit = new RecentMaximum()
+  /** The totals of the members that have closed. */
+  readonly #memberCounts = { ...noMemberCounts }
+  #closedAtMs = performance.now()
 
-  constructor(label: string, shared: SharedHistograms) {
-    this.labels = { log: label }
-    this.#shared = shared
-  }
-
-  /**
-   * Returns `labels` plus one more label. Memoized, because prom-client caches formatting by object identity.
-   */
-  readonly labelsWith = (name: string, value: string): Labels => {
-    const key = `${name} ${value}`
-    const cached = this.#labelsWith.get(key)
-    if (cached !== undefined) return cached
-    const added = { ...this.labels, [name]: value }
-    this.#labelsWith.set(key, added)
-    return added
+  constructor(log: string) {
+    this.log = log
   }
 
   /**
@@ -103,44 +82,81 @@ export class LogCounters {
     )
   }
 
+  get isExpired(): boolean {
+    return !this.isExported && performance.now() - this.#closedAtMs > retentionMs
+  }
+
   /** The longest commit of the last 5 to 10 minutes, including pending commits. */
   get longestCommitSeconds(): number {
     const waits = this.stores.log.readings.map(({ stats }) => (stats?.longestWaitMs ?? 0) / 1000)
-    return Math.max(this.longestCommit.seconds, ...waits)
+    return Math.max(this.#longestCommit.seconds, ...waits)
   }
 
-  recordWrite({ class: writeClass, durationMs, appendedEntries, appendedBytes }: WriteEvent): void {
-    this.appendedEntries += appendedEntries
-    this.appendedBytes += appendedBytes
-    if (writeClass !== 'commit') return
-    this.#shared.commits.observe(durationMs / 1000)
-    this.longestCommit.observe(durationMs / 1000)
+  /** Returns the total of `name` over the open and closed members. */
+  memberCount(name: MemberCount): number {
+    const { readings } = this.stores.member
+    return readings.reduce((sum, { stats }) => sum + (stats?.[name] ?? 0), this.#memberCounts[name])
   }
 
-  recordRecovery(tail: DiscardedTail | undefined): void {
-    if (tail === undefined) return
+  recordOpen(event: OpenEvent): void {
+    const tracker = this.stores[event.store] as StoreTracker<unknown>
+    tracker.opened(event)
+    if (!('discardedTail' in event) || event.discardedTail === undefined) return
     this.discardedTails += 1
-    this.discardedTailBytes += tail.bytes
+    this.discardedTailBytes += event.discardedTail.bytes
   }
 
-  recordProposal({ outcome, durationMs }: ProposalEvent): void {
-    this.outcomes.set(outcome, (this.outcomes.get(outcome) ?? 0) + 1)
-    if (outcome === 'applied') this.#shared.proposals.observe(durationMs / 1000)
+  recordClose(event: CloseEvent): void {
+    this.#closedAtMs = performance.now()
+    if (event.store === 'member') this.stores.member.closed(event, (last) => this.#retireMember(last))
+    else this.stores[event.store].closed(event)
   }
 
-  recordFailure(op: FailedOperation, reason: FailureReason): void {
-    const key = `${op} ${reason}`
-    const failures = this.failures.get(key) ?? { op, reason, count: 0, lastAtMs: 0 }
-    failures.count += 1
-    failures.lastAtMs = performance.now()
-    this.failures.set(key, failures)
+  recordOperation(event: OperationEvent): void {
+    switch (event.kind) {
+      case 'write':
+        this.appendedEntries += event.appendedEntries
+        this.appendedBytes += event.appendedBytes
+        if (event.class === 'commit') this.#longestCommit.observe(event.durationMs / 1000)
+        return
+      case 'apply':
+        this.appliedCommands += event.commands
+        this.applySeconds += event.durationMs / 1000
+        return
+      case 'proposal':
+        this.outcomes.set(event.outcome, (this.outcomes.get(event.outcome) ?? 0) + 1)
+        return
+      default:
+        if (event.kind === 'snapshot') this.snapshots += 1
+        if (event.kind === 'install') this.installs += 1
+        // Only these rare operations clear their failures. The next write would hide one before any scrape.
+        for (const failure of this.failures.values())
+          if (failure.op === event.kind) failure.lastAtMs = undefined
+    }
   }
 
-  /**
-   * Clears the last failure time of `op`. Writes are excluded, because the next write would hide the failure
-   * before a scrape saw it.
-   */
-  recordSuccess(op: 'snapshot' | 'install' | 'checkpoint' | 'replica_checkpoint'): void {
-    for (const failures of this.failures.values()) if (failures.op === op) failures.lastAtMs = undefined
+  recordFailure({ operation, batch = [operation], reason, durationMs = 0 }: FailureEvent): void {
+    this.#longestCommit.observe(durationMs / 1000)
+    for (const op of batch) {
+      const key = `${op} ${reason}`
+      const count = (this.failures.get(key)?.count ?? 0) + 1
+      this.failures.set(key, { op, reason, count, lastAtMs: performance.now() })
+    }
+  }
+
+  /** Keeps the counts of a member that has closed, and returns its statistics as a failed member. */
+  #retireMember(last: MemberStats): MemberStats {
+    for (const name of Object.keys(noMemberCounts) as MemberCount[]) this.#memberCounts[name] += last[name]
+    return {
+      ...last,
+      ...noMemberCounts,
+      role: 'follower',
+      leader: undefined,
+      isReady: false,
+      isStalled: false,
+      hasQuorum: false,
+      trimBlockedBy: [],
+      followerLags: new Map(),
+    }
   }
 }

@@ -1,12 +1,13 @@
 /** Tracks the statistics and health of the stores of one kind that share a `log` label. */
+import type { CloseEvent } from '../base/index.ts'
 
 interface OpenStore<Stats> {
-  readonly name: string
-  readonly recoverySeconds: number
+  readonly log: string
+  readonly durationMs?: number
   readonly stats: () => Stats
 }
 
-/** The statistics of an open store at one point in time. `stats` is undefined if reading them threw. */
+/** The statistics of a store at one point in time. `stats` is undefined if reading them threw. */
 interface StoreReading<Stats> {
   readonly recoverySeconds: number
   readonly stats: Stats | undefined
@@ -15,10 +16,12 @@ interface StoreReading<Stats> {
 export class StoreTracker<Stats> {
   readonly #hasFailed: (stats: Stats) => boolean
   readonly #open: OpenStore<Stats>[] = []
-  /** Names of stores that failed to open or were closed after a failure, and have not been reopened. */
-  readonly #down = new Set<string>()
-  /** The statistics of each open store at the start of the last scrape. */
+  /** The stores that failed and have not been reopened, by name, with the statistics that they still export. */
+  readonly #down = new Map<string, Stats | undefined>()
+  /** The statistics of each store at the start of the last scrape. */
   readings: readonly StoreReading<Stats>[] = []
+  /** Whether a store of this kind has ever been open. */
+  wasOpened = false
 
   constructor(hasFailed: (stats: Stats) => boolean) {
     this.#hasFailed = hasFailed
@@ -30,7 +33,9 @@ export class StoreTracker<Stats> {
   }
 
   read(): void {
-    this.readings = this.#open.map(readStats)
+    const readings = this.#open.map(readStats)
+    for (const stats of this.#down.values()) if (stats) readings.push({ recoverySeconds: 0, stats })
+    this.readings = readings
   }
 
   /** Whether any store has failed. Unreadable statistics count as a failure: the directory may be gone. */
@@ -40,25 +45,28 @@ export class StoreTracker<Stats> {
     )
   }
 
-  opened({ log, durationMs = 0, stats }: { log: string; durationMs?: number; stats: () => Stats }): void {
-    this.#open.push({ name: log, recoverySeconds: durationMs / 1000, stats })
-    this.#down.delete(log)
+  opened(store: OpenStore<Stats>): void {
+    this.#open.push(store)
+    this.#down.delete(store.log)
+    this.wasOpened = true
   }
 
-  openFailed(name: string): void {
-    this.#down.add(name)
-  }
-
-  /** Stops tracking a store. If several share its name, removes the one that reports being closed. */
-  closed({ log, hasFailed }: { log: string; hasFailed: boolean }): void {
-    const candidates = this.#open.filter(({ name }) => name === log)
-    const closedStore = candidates.length > 1 ? (candidates.find(isClosed) ?? candidates[0]) : candidates[0]
-    if (closedStore !== undefined) this.#open.splice(this.#open.indexOf(closedStore), 1)
-    if (hasFailed) this.#down.add(log)
+  /**
+   * Stops tracking a store. If several share its name, removes the one that reports being closed.
+   * @param retain Receives the last statistics, and returns those to export for as long as the store is down.
+   */
+  closed({ log, hasFailed, wasOpening }: CloseEvent, retain?: (last: Stats) => Stats): void {
+    const candidates = wasOpening ? [] : this.#open.filter((store) => store.log === log)
+    const store = candidates.length > 1 ? (candidates.find(isClosed) ?? candidates[0]) : candidates[0]
+    if (store !== undefined) this.#open.splice(this.#open.indexOf(store), 1)
+    const last = store && retain && readStats(store).stats
+    const retained = last === undefined ? this.#down.get(log) : retain?.(last)
+    if (hasFailed) this.#down.set(log, retained)
   }
 }
 
-function readStats<Stats>({ recoverySeconds, stats }: OpenStore<Stats>): StoreReading<Stats> {
+function readStats<Stats>({ durationMs = 0, stats }: OpenStore<Stats>): StoreReading<Stats> {
+  const recoverySeconds = durationMs / 1000
   try {
     return { recoverySeconds, stats: stats() }
   } catch {

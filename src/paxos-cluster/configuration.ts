@@ -157,13 +157,13 @@ export class Configuration {
     return this.#leader === this.#deps.id ? [...this.#peers] : []
   }
 
-  get #reachesQuorum(): boolean {
+  get reachesQuorum(): boolean {
     return 2 * this.unreachablePeers < this.#deps.roster.members.size
   }
 
   /** OmniPaxos ignores late heartbeat replies, so without a backoff, slow members never elect a leader. */
   #tickEngine(): void {
-    const change = this.#leader === undefined && this.#reachesQuorum ? 1 : -0.1
+    const change = this.#leader === undefined && this.reachesQuorum ? 1 : -0.1
     this.#leaderlessTicks = Math.min(Math.max(this.#leaderlessTicks + change, 0), maxBackoffs * backoffTicks)
     if (++this.#skippedTicks <= this.#leaderlessTicks / backoffTicks) return
     this.#skippedTicks = 0
@@ -208,7 +208,7 @@ export class Configuration {
     const term = (this.#id - 1) * 1e10 + n * 100 + pid
     const elected = this.#engine.leader()
     // An OmniPaxos leader never steps down by itself when it loses its quorum.
-    const leader = elected === id && !this.#reachesQuorum ? undefined : elected
+    const leader = elected === id && !this.reachesQuorum ? undefined : elected
     if (leader === this.#leader && term === this.#term) return
     this.#leader = leader
     this.#term = term

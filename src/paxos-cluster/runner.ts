@@ -6,6 +6,7 @@ import {
   MemberRemovedError,
   type MemberStats,
   notify,
+  reportFailure,
 } from '../base/index.ts'
 import { LeaderTasks, NotCommittedError, type ProposeOptions, type Replica } from '../replica/index.ts'
 import type { PaxosMemberEvent, PaxosMemberOptions, PaxosMemberStatus } from './member.ts'
@@ -84,7 +85,7 @@ export class PaxosRunner<C, R> {
     const address = this.#roster.members.get(id) ?? founders.members.get(id) ?? this.#deps.address
     await transport.start({ cluster, id, address, listen }, this.#loop)
     transport.setMembers(this.#roster.members, replica.membership?.index ?? 0)
-    notify(() => observer?.onMemberOpen?.({ log: storage.log.name, stats: () => this.#stats }))
+    notify(() => observer?.onOpen?.({ log: storage.log.name, store: 'member', stats: () => this.#stats }))
   }
 
   tick(): void {
@@ -148,6 +149,8 @@ export class PaxosRunner<C, R> {
       isReady: this.#state === 'ready',
       leaderChanges: this.#leaderChanges,
       stepDowns: 0,
+      voters: this.#roster.members.size,
+      hasQuorum: !this.#stopError && this.#loop.configuration?.reachesQuorum === true,
       learners: 0,
     }
   }
@@ -175,12 +178,19 @@ export class PaxosRunner<C, R> {
   }
 
   #emit(event: PaxosMemberEvent): void {
+    if (event.kind === 'task-failed') this.#reportFailure('task', event.error)
     // Leave the step first, because a listener may call back into the member.
     queueMicrotask(() => notify(() => this.#deps.onEvent(event)))
   }
 
+  #reportFailure(operation: 'task' | 'consensus', error: unknown): void {
+    const { observer, storage } = this.#deps
+    reportFailure(observer, { log: storage.log.name, store: 'member', operation, error })
+  }
+
   #fail(error: unknown): void {
     if (this.#stopError) return
+    this.#reportFailure('consensus', error)
     this.#stop(error).catch(() => undefined)
     notify(() => this.#deps.onFailed(error))
   }
@@ -195,7 +205,7 @@ export class PaxosRunner<C, R> {
   async #close(hasFailed: boolean): Promise<void> {
     const { replica, transport, storage, observer } = this.#deps
     const outcomes = await Promise.allSettled([this.#loop.stop(), replica.close(), transport.close()])
-    notify(() => observer?.onMemberClose?.({ log: storage.log.name, hasFailed }))
+    notify(() => observer?.onClose?.({ log: storage.log.name, store: 'member', hasFailed }))
     this.#emit({ kind: 'shutdown' })
     storage.close()
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason

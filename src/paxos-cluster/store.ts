@@ -51,7 +51,7 @@ export function claimPaxosStore(storage: Storage, owner: Owner): OwnerRecord {
     throw new FormatVersionError(log.name, stored.formatVersion, formatVersion, 'the member record')
   if (describe(stored) !== describe(owner)) throw new IdentityMismatchError(describe(owner), describe(stored))
   const record = { ...stored, starts: stored.starts + 1 }
-  log.commit([{ kind: 'setMeta', key: ownerKey, value: ownerCodec.encode(record) }])
+  log.commit([{ kind: 'setMeta', key: ownerKey, value: ownerCodec.encode(record) }], 'set_metadata')
   // A member that joins later is in configuration 0 until it receives a snapshot.
   if (!storage.getPromise()) storage.setPromise(firstBallot(owner.founders.length > 0 ? 1 : 0))
   return record
@@ -66,7 +66,7 @@ function describe({ cluster, id, founders }: Owner): string {
 export function verifyPeerStore({ log }: Storage, id: number, storageId: number): boolean {
   const [key, value] = [`${ownerKey}.${id}`, Buffer.from(`${storageId}`)]
   const stored = log.getMeta(key)
-  if (stored === undefined) log.commit([{ kind: 'setMeta', key, value }])
+  if (stored === undefined) log.commit([{ kind: 'setMeta', key, value }], 'set_metadata')
   return value.equals(stored ?? value)
 }
 
@@ -112,9 +112,10 @@ function enterConfiguration(
 ): void {
   const ballot = firstBallot(start.configurationId)
   // Keep the current start as well, because the atomic write may fail.
-  storage.log.defer([
-    { kind: 'setMeta', key: startsKey, value: startsCodec.encode([storedStart(storage), start]) },
-  ])
+  storage.log.defer(
+    [{ kind: 'setMeta', key: startsKey, value: startsCodec.encode([storedStart(storage), start]) }],
+    'set_metadata',
+  )
   storage.writeAtomically([
     ...operations,
     { kind: 'setStopsign', stopsign: undefined },

@@ -23,7 +23,7 @@ import {
 } from '../base/index.ts'
 import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
-import type { LogOp, LogStore, WriteMethod } from '../log/index.ts'
+import type { LogOp, LogStore } from '../log/index.ts'
 import {
   assertOwnLog,
   checkCodec,
@@ -364,7 +364,12 @@ export class PaxosStorage<T, S = unknown> {
     const batch = this.#batch
     const method = ops.every(isDeferred) ? 'defer' : batch === undefined ? 'commit' : 'apply'
     try {
-      this.#engineLog.write(operation, method, this.#toLogOps(operation, method, ops))
+      const logOps = this.#toLogOps(operation, ops)
+      const parts =
+        operation === paxosAtomicWriteName
+          ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
+          : undefined
+      this.#engineLog.write(operation, method, logOps, parts)
     } catch (error) {
       // The engine may swallow the error, or wrap it in one of its own.
       if (batch !== undefined) batch.failure ??= { error }
@@ -372,14 +377,14 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
-  #toLogOps(operation: string, method: WriteMethod, ops: readonly PaxosOp<T, S>[]): LogOp[] {
+  #toLogOps(operation: string, ops: readonly PaxosOp<T, S>[]): LogOp[] {
     try {
       const translated = ops.flatMap((op) => this.#translate(op))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
       checkOperations(this.#stored(), ops)
       return translated
     } catch (error) {
-      throw this.#engineLog.reportRejection(operation, method, error)
+      throw this.#engineLog.reportRejection(operation, error)
     }
   }
 

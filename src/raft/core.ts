@@ -105,19 +105,21 @@ export class RaftCore<T> {
     let changed: RaftChange<T>
     let ops: LogOp[]
     let isDeferred: boolean
+    let parts: RaftOperation[] | undefined
     try {
       const before = this.state
       changed = change(before)
       ops = this.#translate(before, changed)
       isDeferred = this.#mayDefer(operation, before, changed)
+      if (operation === 'save') parts = partsOfSave(before, changed)
     } catch (error) {
-      throw this.#engineLog.reportRejection(operation, method, error)
+      throw this.#engineLog.reportRejection(operation, error)
     }
     const number = ++this.#startedWrites
     this.#state = undefined
     this.#runningWrites += 1
     try {
-      this.#engineLog.write(operation, isDeferred ? 'defer' : method, ops)
+      this.#engineLog.write(operation, isDeferred ? 'defer' : method, ops, parts)
     } finally {
       this.#runningWrites -= 1
     }
@@ -243,6 +245,16 @@ export class RaftCore<T> {
     if (terms.length === 0 && index < this.log.nextIndex)
       throw this.#engineLog.reportCorruption({ index }, `the term index does not cover entry ${index}`)
   }
+}
+
+/** Returns the operations that a `save` combines. */
+function partsOfSave(before: RaftState, { state, suffix }: RaftChange<unknown>): RaftOperation[] {
+  const parts: RaftOperation[] = []
+  if (!isSameVote(before.hardState, state.hardState) || before.hardState?.commit !== state.hardState?.commit)
+    parts.push('save_hard_state')
+  if (state.boundary.index !== before.boundary.index) parts.push('install_snapshot')
+  if (suffix?.entries.length) parts.push(suffix.from <= before.lastIndex ? 'replace_suffix' : 'append')
+  return parts
 }
 
 function isSameVote(a: HardState | undefined, b: HardState | undefined): boolean {

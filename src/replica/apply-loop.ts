@@ -1,7 +1,7 @@
 /** The single queue through which batches, restores, checkpoints and reads reach the state machine. */
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
-import { notify, reasonOf, SnapshotError } from '../base/index.ts'
+import { notify, reportFailure, SnapshotError } from '../base/index.ts'
 import type { SnapshotInfo } from '../snapshots/index.ts'
 import { callMachine, isRecoverable } from './compactor.ts'
 import type { ControlState, EntryEffect } from './control-state.ts'
@@ -147,14 +147,14 @@ export class ApplyLoop {
       this.#prepared ??= this.#prepare(Math.min(this.#committedIndex, this.#settings.log.durableIndex))
       await this.#apply(this.#prepared)
     } catch (error) {
-      this.#reportFailure(error, false)
+      this.#reportFailure('apply', error)
       throw error
     }
   }
 
-  #reportFailure(error: unknown, isRetried: boolean): void {
+  #reportFailure(operation: 'apply' | 'install', error: unknown): void {
     const { name, observer } = this.#settings
-    notify(() => observer.onApplyFailure?.({ log: name, isRetried, reason: reasonOf(error), error }))
+    reportFailure(observer, { log: name, store: 'replica', operation, error })
   }
 
   #prepare(lastIndex: number): PreparedBatch {
@@ -185,16 +185,16 @@ export class ApplyLoop {
     } catch (error) {
       if (!isRecoverable(error)) throw error
       this.#stall = { error, retryAt: runtime.now() + stallRetryMs }
-      this.#reportFailure(error, true)
+      this.#reportFailure('apply', error)
       return this.#resumeReads()
     }
     hitFailpoint('replica.apply.after')
     this.#prepared = undefined
     this.#applied = through
     notify(() =>
-      observer.onApply?.({
+      observer.onOperation?.({
         log: name,
-        appliedIndex: through.index,
+        kind: 'apply',
         commands: expected,
         durationMs: runtime.now() - startedAt,
       }),
@@ -236,11 +236,16 @@ export class ApplyLoop {
       this.#applied = this.#control.position
       this.#committedIndex = Math.max(this.#committedIndex, index)
       notify(() =>
-        observer.onInstall?.({ log: name, bytes: snapshot.bytes, durationMs: runtime.now() - startedAt }),
+        observer.onOperation?.({
+          log: name,
+          kind: 'install',
+          bytes: snapshot.bytes,
+          durationMs: runtime.now() - startedAt,
+        }),
       )
       if (!this.#stopError) this.#deps.onRestored(snapshot)
     } catch (error) {
-      notify(() => observer.onInstallFailure?.({ log: name, reason: reasonOf(error), error }))
+      this.#reportFailure('install', error)
       throw error
     }
     this.#resumeReads()

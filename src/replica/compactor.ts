@@ -1,11 +1,10 @@
 /** Writes checkpoints and snapshots, and deletes the log entries and snapshots that they make obsolete. */
 import {
-  type CompactionFailureEvent,
   HoldfastError,
   InvalidArgumentError,
   notify,
   PurgeRefusedError,
-  reasonOf,
+  reportFailure,
   SnapshotError,
   WriteFailedError,
 } from '../base/index.ts'
@@ -112,10 +111,16 @@ export class Compactor {
     hitFailpoint('replica.checkpoint.captured')
     await callMachine(index, () => machine.disk?.sync())
     hitFailpoint('replica.checkpoint.synced')
-    log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }])
+    log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }], 'set_metadata')
     this.#checkpointIndex = index
     hitFailpoint('replica.checkpoint.written')
-    notify(() => observer.onReplicaCheckpoint?.({ log: name, index, durationMs: runtime.now() - startedAt }))
+    notify(() =>
+      observer.onOperation?.({
+        log: name,
+        kind: 'replica_checkpoint',
+        durationMs: runtime.now() - startedAt,
+      }),
+    )
   }
 
   purge(index: number): void {
@@ -139,7 +144,9 @@ export class Compactor {
 
   #enqueue<T>(
     task: () => Promise<T>,
-    operation: CompactionFailureEvent['operation'] = this.#settings.machine.disk ? 'checkpoint' : 'snapshot',
+    operation: 'replica_checkpoint' | 'snapshot' = this.#settings.machine.disk
+      ? 'replica_checkpoint'
+      : 'snapshot',
   ): Promise<T> {
     const { observer, name } = this.#settings
     this.#queued += 1
@@ -148,7 +155,7 @@ export class Compactor {
     })
     this.#queue = result.catch((error) => {
       if (this.#isStopped) return
-      notify(() => observer.onCompactionFailure?.({ log: name, operation, reason: reasonOf(error), error }))
+      reportFailure(observer, { log: name, store: 'replica', operation, error })
       if (!isRecoverable(error) && !(error instanceof SnapshotError)) this.#deps.onFailed(error)
     })
     return result
@@ -164,9 +171,10 @@ export class Compactor {
     else await this.#snapshot()
     const index = this.coveredIndex
     this.#lastCompaction = { index, logBytes }
-    log.metadata.defer([
-      { kind: 'setMeta', key: replicaCompactionKey, value: encodeFields([index, logBytes]) },
-    ])
+    log.metadata.defer(
+      [{ kind: 'setMeta', key: replicaCompactionKey, value: encodeFields([index, logBytes]) }],
+      'set_metadata',
+    )
     const through = Math.min(previous, index)
     this.purge(Math.min(through, this.#deps.limitPurge(through, logBytes)))
     await this.#removeObsoleteSnapshots()

@@ -21,6 +21,7 @@ type BatchKind = 'commands' | 'config' | 'barrier'
 interface Waiter extends EncodedProposal {
   readonly resolve: (result: unknown) => void
   readonly reject: (error: unknown) => void
+  readonly submittedAt: number
   isSettled: boolean
 }
 
@@ -63,7 +64,10 @@ export class Proposals {
   add(kind: BatchKind, { payload, key }: EncodedProposal, signal?: AbortSignal): Promise<unknown> {
     const { maxPendingBytes } = this.#settings
     const bytes = payload.length + overheadBytes
-    if (signal?.aborted) throw new NotCommittedError('it was aborted', { cause: signal.reason })
+    if (signal?.aborted) {
+      if (kind !== 'barrier') this.#report('not_committed', this.#settings.runtime.now())
+      throw new NotCommittedError('it was aborted', { cause: signal.reason })
+    }
     // Exempt membership changes and barriers, so that overload does not block operators or TTL expiry.
     if (kind === 'commands' && this.#bytes > 0 && this.#bytes + bytes > maxPendingBytes) {
       this.#report('not_committed', this.#settings.runtime.now())
@@ -75,7 +79,7 @@ export class Proposals {
     this.#bytes += bytes
     let waiter: Waiter
     const result = new Promise((resolve, reject) => {
-      waiter = { payload, key, resolve, reject, isSettled: false }
+      waiter = { payload, key, resolve, reject, submittedAt: this.#settings.runtime.now(), isSettled: false }
       batch.waiters.push(waiter)
     })
     if (batch !== open) this.#onDue()
@@ -130,7 +134,7 @@ export class Proposals {
       waiter.isSettled = true
       if (results[position] === lostResult) waiter.reject(new ResultLostError())
       else waiter.resolve(results[position])
-      if (batch.kind !== 'barrier') this.#report('applied', batch.createdAt)
+      if (batch.kind !== 'barrier') this.#report('applied', waiter.submittedAt)
     })
   }
 
@@ -226,13 +230,20 @@ export class Proposals {
       if (waiter.isSettled) continue
       waiter.isSettled = true
       waiter.reject(error)
-      if (batch.kind !== 'barrier') this.#report(wasSent ? 'unknown' : 'not_committed', batch.createdAt)
+      if (batch.kind !== 'barrier') this.#report(wasSent ? 'unknown' : 'not_committed', waiter.submittedAt)
     }
   }
 
   #report(outcome: ProposalOutcome, startedAt: number): void {
     const { observer, name, runtime } = this.#settings
-    if (observer.onProposal)
-      notify(() => observer.onProposal?.({ log: name, outcome, durationMs: runtime.now() - startedAt }))
+    if (observer.onOperation)
+      notify(() =>
+        observer.onOperation?.({
+          log: name,
+          kind: 'proposal',
+          outcome,
+          durationMs: runtime.now() - startedAt,
+        }),
+      )
   }
 }

@@ -29,7 +29,10 @@ export async function loadStoreId({ log, runtime }: ReplicaSettings): Promise<st
   const stored = log.metadata.getMeta(replicaStoreIdKey)
   if (stored !== undefined) return Buffer.from(stored).toString()
   const storeId = runtime.random().toString(16)
-  log.metadata.defer([{ kind: 'setMeta', key: replicaStoreIdKey, value: Buffer.from(storeId) }])
+  log.metadata.defer(
+    [{ kind: 'setMeta', key: replicaStoreIdKey, value: Buffer.from(storeId) }],
+    'set_metadata',
+  )
   await log.flush(0)
   return storeId
 }
@@ -79,7 +82,7 @@ export async function recoverControlState(
 export function discardLostCheckpoint({ log, name, machine }: ReplicaSettings, appliedIndex: number): void {
   const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
   if (checkpoint && decodeControlRecord(checkpoint, name).position.index > appliedIndex)
-    log.metadata.defer([{ kind: 'deleteMeta', key: replicaCheckpointKey }])
+    log.metadata.defer([{ kind: 'deleteMeta', key: replicaCheckpointKey }], 'set_metadata')
 }
 
 interface Replay {

@@ -7,6 +7,7 @@ import {
   type LogId,
   messageOf,
   notify,
+  reportFailure,
   reportOpenFailure,
   SnapshotError,
   UnavailableError,
@@ -418,7 +419,7 @@ export class Replica<C, R> {
       pendingBytes: this.pendingBytes,
       hasFailed: this.#failure !== undefined,
     })
-    notify(() => observer.onReplicaOpen?.({ log: name, stats }))
+    notify(() => observer.onOpen?.({ log: name, store: 'replica', stats }))
   }
 
   #encode(command: C): Uint8Array {
@@ -503,7 +504,7 @@ export class Replica<C, R> {
   }
 
   async #close(): Promise<void> {
-    const { log, machine } = this.#settings
+    const { log, machine, name, observer } = this.#settings
     this.#stop()
     await Promise.all([this.#loop.idle(), this.#compactor.stop()])
     try {
@@ -512,6 +513,7 @@ export class Replica<C, R> {
       await this.#compactor.checkpoint(control)
       await log.flush(applied.index)
     } catch (error) {
+      reportFailure(observer, { log: name, store: 'replica', operation: 'replica_checkpoint', error })
       // Closing must work on a full disk. Without the checkpoint, the next start only replays more entries.
       if (!isRecoverable(error)) throw error
     } finally {
@@ -522,7 +524,7 @@ export class Replica<C, R> {
 
   #reportClose(): void {
     const { observer, name } = this.#settings
-    notify(() => observer.onReplicaClose?.({ log: name, hasFailed: this.#failure !== undefined }))
+    notify(() => observer.onClose?.({ log: name, store: 'replica', hasFailed: this.#failure !== undefined }))
   }
 
   #assertOpen(): void {

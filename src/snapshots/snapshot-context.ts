@@ -5,20 +5,12 @@ import {
   hitFailpoint,
   InjectedFailure,
   notify,
-  reasonOf,
-  type SnapshotOperation,
+  ReadFailedError,
+  reportFailure,
   type StoreObserver,
   toRecoverableError,
 } from '../base/index.ts'
 import { isUnusableSnapshotError, unusableSnapshotError } from './snapshot-errors.ts'
-
-/** A snapshot operation to report to the observer. `startedAt` is a `performance.now()` timestamp. */
-export interface ReportedOperation {
-  readonly operation: SnapshotOperation
-  /** Snapshot ID, or `undefined` if the operation failed before the snapshot was created. */
-  readonly snapshot: string | undefined
-  readonly startedAt: number
-}
 
 export class SnapshotContext {
   /** Store name used in errors and events. */
@@ -59,20 +51,15 @@ export class SnapshotContext {
     return toRecoverableError({ log: this.name, operation }, error)
   }
 
-  /** Reports a successful operation on a snapshot with `bytes` bytes of data. */
-  reportDone({ operation, snapshot = '', startedAt }: ReportedOperation, bytes: number): void {
-    const event = { log: this.name, operation, snapshot, bytes, durationMs: performance.now() - startedAt }
-    notify(() => this.#observer.onSnapshot?.(event))
+  /** Reports a durable snapshot of `bytes` bytes. `startedAt` is a `performance.now()` timestamp. */
+  reportWritten(startedAt: number, bytes: number): void {
+    const durationMs = performance.now() - startedAt
+    notify(() => this.#observer.onOperation?.({ log: this.name, kind: 'snapshot', bytes, durationMs }))
   }
 
-  /**
-   * Reports a failed operation. Also reports a read failure if `error` shows that the snapshot is unusable.
-   */
-  reportFailure({ operation, snapshot, startedAt }: ReportedOperation, error: unknown): void {
-    const { name: log } = this
-    if (isUnusableSnapshotError(error)) notify(() => this.#observer.onReadFailure?.({ log, error }))
-    const durationMs = performance.now() - startedAt
-    const event = { log, operation, snapshot, reason: reasonOf(error), durationMs, error }
-    notify(() => this.#observer.onSnapshotFailure?.(event))
+  /** Reports a failure. If `error` shows that stored data is unreadable, the operation is `read`. */
+  reportFailure(error: unknown): void {
+    const operation = isUnusableSnapshotError(error) || error instanceof ReadFailedError ? 'read' : 'snapshot'
+    reportFailure(this.#observer, { log: this.name, store: 'snapshots', operation, error })
   }
 }

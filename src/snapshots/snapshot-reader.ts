@@ -56,7 +56,6 @@ async function* readVerified(
   isDestroyed: () => boolean,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const { context, info, data, onVerified } = deps
-  const reported = { operation: 'open', snapshot: info.id, startedAt: performance.now() } as const
   let nextChunk: Promise<Uint8Array> | undefined
   try {
     const hash = createHash('sha256')
@@ -72,14 +71,13 @@ async function* readVerified(
       if (isAtEnd) onVerified(true)
       if (chunk.length > 0) yield chunk
     }
-    context.reportDone(reported, info.bytes)
   } catch (error) {
     if (isDestroyed()) throw error
     const failure = isDataLoss(error)
       ? unusableSnapshotError(info.id, 'corrupt', 'its data cannot be read', error)
       : toReadError(context.name, error)
     if (isUnusableSnapshotError(failure)) onVerified(false)
-    context.reportFailure(reported, failure)
+    context.reportFailure(failure)
     throw failure
   } finally {
     await nextChunk?.catch(() => undefined)

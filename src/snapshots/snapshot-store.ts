@@ -18,7 +18,6 @@ import {
   InvalidArgumentError,
   invalidArgument,
   resolveFailpoints,
-  type SnapshotOperation,
   type StoreObserver,
   silentObserver,
   snapshotSites,
@@ -50,8 +49,8 @@ export interface SnapshotStoreOptions extends FileSystemOptions {
 
 /** Options for writing a snapshot. */
 export interface CreateSnapshotOptions {
-  /** Operation reported to the observer: `create` (default) for local state, `install` for a leader's. */
-  readonly operation?: Extract<SnapshotOperation, 'create' | 'install'> | undefined
+  /** The operation named in errors: `create` (default) for local state, `install` for a leader's. */
+  readonly operation?: 'create' | 'install' | undefined
   /**
    * Expected SHA-256 in hexadecimal. On a mismatch, `finish` publishes nothing and throws `SnapshotError`.
    */
@@ -176,7 +175,6 @@ export class SnapshotStore {
     checkMeta(meta)
     checkCreateOptions(options)
     const { operation = 'create', sha256 } = options
-    const startedAt = performance.now()
     const { index, term, membership, control } = meta
     const createdAt = Date.now()
     const timestamp = Math.min(Math.max(createdAt, this.#nextTimestamp), Number.MAX_SAFE_INTEGER)
@@ -190,7 +188,7 @@ export class SnapshotStore {
       return this.#track(new SnapshotWriter(deps))
     } catch (error) {
       const failure = this.#context.asWriteFailure(`${operation} a snapshot`, error)
-      this.#context.reportFailure({ operation, snapshot: undefined, startedAt }, failure)
+      this.#context.reportFailure(failure)
       throw failure
     }
   }
@@ -231,7 +229,6 @@ export class SnapshotStore {
     const signal = signalOf(options)
     signal?.throwIfAborted()
     const context = this.#context
-    const startedAt = performance.now()
     try {
       const info = this.#inspectToRead(id)
       const onVerified = (isIntact: boolean): void => {
@@ -244,7 +241,7 @@ export class SnapshotStore {
     } catch (error) {
       if (isUnusableSnapshotError(error)) {
         this.#corruptIds.add(id)
-        context.reportFailure({ operation: 'open', snapshot: id, startedAt }, error)
+        context.reportFailure(error)
       }
       throw error
     }
@@ -440,9 +437,7 @@ export class SnapshotStore {
 
   /** Call it in the same tick as the decision to remove `ids`. */
   async #remove(ids: readonly string[]): Promise<void> {
-    const operation = 'remove'
-    const startedAt = performance.now()
-    const sizes = ids.map((id) => this.#sizeOf(id))
+    for (const id of ids) this.#assertExists(id)
     // Hide them at once, so that neither a purge nor an overlapping removal relies on them.
     for (const id of ids) this.#hiddenIds.add(id)
     try {
@@ -455,24 +450,20 @@ export class SnapshotStore {
       })
     } catch (error) {
       const failure = this.#context.asWriteFailure('remove a snapshot', error)
-      this.#context.reportFailure({ operation, snapshot: ids[0], startedAt }, failure)
+      this.#context.reportFailure(failure)
       throw failure
     } finally {
       for (const id of ids) this.#hiddenIds.delete(id)
     }
-    ids.forEach((snapshot, position) => {
-      this.#context.reportDone({ operation, snapshot, startedAt }, sizes[position] ?? 0)
-    })
   }
 
-  /** Returns the data size in bytes, or 0 for an unusable snapshot. Throws if the snapshot does not exist. */
-  #sizeOf(id: string): number {
+  /** Throws if the snapshot does not exist. It may be unusable. */
+  #assertExists(id: string): void {
     if (this.#hiddenIds.has(id)) throw snapshotNotFound(id, 'remove')
     try {
-      return this.#backend.inspect(id, 'remove').bytes
+      this.#backend.inspect(id, 'remove')
     } catch (error) {
       if (!isUnusableSnapshotError(error)) throw error
-      return 0
     }
   }
 }

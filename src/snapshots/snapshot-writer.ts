@@ -1,9 +1,9 @@
 /** Streaming snapshot writes with atomic publication. */
 import { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import type { SnapshotOperation, SnapshotSite } from '../base/index.ts'
+import type { SnapshotSite } from '../base/index.ts'
 import { HoldfastError } from '../base/index.ts'
-import type { ReportedOperation, SnapshotContext } from './snapshot-context.ts'
+import type { SnapshotContext } from './snapshot-context.ts'
 import { snapshotAborted, unusableSnapshotError } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
 import type { StagedDirectory } from './staged-directory.ts'
@@ -16,7 +16,7 @@ type WriteCallback = (error: Error | null | undefined) => void
 interface SnapshotWriterDeps {
   readonly context: SnapshotContext
   readonly id: string
-  readonly operation: SnapshotOperation & ('create' | 'install')
+  readonly operation: 'create' | 'install'
   readonly sha256: string | undefined
   readonly stage: () => StagedDirectory
   /** IDs that the store must hide because their publication is not known to be durable. */
@@ -139,7 +139,7 @@ export class SnapshotWriter extends Writable {
   /** Reports the failure, destroys the stream, and returns the error for the caller. */
   #fail(error: unknown): Error {
     const failure = this.#asFailure(error)
-    if (!this.destroyed) this.#deps.context.reportFailure(this.#operation, failure)
+    if (!this.destroyed) this.#deps.context.reportFailure(failure)
     this.destroy(failure)
     return failure
   }
@@ -183,7 +183,7 @@ export class SnapshotWriter extends Writable {
       throw error
     }
     hiddenIds.delete(this.id)
-    context.reportDone(this.#operation, info.bytes)
+    context.reportWritten(this.#startedAt, info.bytes)
     return info
   }
 
@@ -220,10 +220,6 @@ export class SnapshotWriter extends Writable {
 
   get #action(): string {
     return `${this.#deps.operation} a snapshot`
-  }
-
-  get #operation(): ReportedOperation {
-    return { operation: this.#deps.operation, snapshot: this.id, startedAt: this.#startedAt }
   }
 }
 

@@ -42,15 +42,16 @@ describe('mutated and malformed inputs', () => {
   })
 
   test.each(['push', 'shorten'])(
-    'stores the original entries when an observer mutates the array (%s)',
+    'stores the original entries when a failpoint callback mutates the array (%s)',
     (mutation) => {
       const directory = temporaryDirectory()
       const entries = [bytes('a'), bytes('b')]
-      const onCommitStart = (): void => {
+      const failpoints = new FailpointRegistry()
+      const log = openLmdbLog(directory, { create: true, failpoints })
+      failpoints.arm('log.commit.before', () => {
         if (mutation === 'push') entries.push(bytes('c'))
         else entries.length = 1
-      }
-      const log = openLmdbLog(directory, { create: true, observer: { onCommitStart } })
+      })
       log.commit([{ kind: 'append', entries }])
       expect(log.nextIndex).toBe(2)
       expect(log.read(0, 2).map(text)).toEqual(['a', 'b'])
@@ -181,10 +182,10 @@ describe('observers', () => {
   test('completes a write when an observer throws an unprintable value or rejects', async () => {
     const warnings = captureWarnings()
     const observer = {
-      onCommitStart: (): void => {
+      onOpen: (): void => {
         throw Object.create(null)
       },
-      onWrite: async (): Promise<void> => {
+      onOperation: async (): Promise<void> => {
         throw new Error('too late')
       },
     }

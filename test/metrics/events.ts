@@ -19,12 +19,13 @@ const emptyStats: LogStats = {
 
 export function openEvent(log: string, stats: Partial<LogStats> = {}, durationMs = 0): OpenEvent {
   const all = { ...emptyStats, ...stats }
-  return { log, durationMs, firstIndex: 0, nextIndex: 0, compactedIndex: 0, stats: () => all }
+  return { log, store: 'log', durationMs, stats: () => all }
 }
 
 export function writeEvent(log: string, event: Partial<WriteEvent> = {}): WriteEvent {
   return {
     log,
+    kind: 'write',
     operation: 'commit',
     class: 'commit',
     durationMs: 1,

@@ -50,11 +50,11 @@ describe.each<[string, (directory: string, options: ReturnType<typeof createFixt
     expect(await failed()).toBe(1)
     expect(() => open(directory, common)).toThrow()
     expect(await failed()).toBe(1)
-    expect(await failures()).toStrictEqual(['1 write io', '1 open io'])
+    expect(await failures()).toStrictEqual(['1 commit io', '1 open io'])
     dead.disarm()
     using _again = open(directory, common)
     expect(await failed()).toBe(0)
-    const age = await valueIn(registry, 'last_failure_age_seconds{log="orders",op="write",reason="io"}')
+    const age = await valueIn(registry, 'last_failure_age_seconds{log="orders",op="commit",reason="io"}')
     expect(age).toBeGreaterThan(0)
   })
 
@@ -80,7 +80,7 @@ test('a write failure is still exported after a clean close', async () => {
   failpoints.arm('log.commit.before', '1*return(ENOSPC)')
   expect(() => log.commit(appendOne)).toThrow()
   log.close()
-  expect([await failed(), await failures()]).toStrictEqual([undefined, ['1 write no_space']])
+  expect([await failed(), await failures()]).toStrictEqual([undefined, ['1 commit no_space']])
 })
 
 test('a log is reported as failed if its directory is removed', async () => {
@@ -134,7 +134,7 @@ test('a state machine failure is exported until the state machine is reopened', 
   await expect(machine.execute([])).rejects.toThrow()
   await machine.close()
   expect(await failed('state')).toBe(1)
-  expect(await failures()).toStrictEqual(['1 checkpoint no_space'])
+  expect(await failures()).toStrictEqual(['1 checkpoint no_space', '1 apply injected'])
   failpoints.arm('state.open', '1*return(EIO)')
   await expect(new FileStateMachine(directory, common).open()).rejects.toThrow()
   expect((await failures()).at(-1)).toBe('1 open io')
@@ -166,16 +166,20 @@ describe('a flush that hangs', () => {
     onTestFinished(() => void vi.useRealTimers())
     observer.onOpen?.(openEvent('orders'))
     for (const emit of [
-      () => observer.onWrite?.(writeEvent('orders', { durationMs: 45_000 })),
+      () => observer.onOperation?.(writeEvent('orders', { durationMs: 45_000 })),
       () =>
-        observer.onWriteFailure?.({
-          ...{ log: 'orders', operation: 'commit', class: 'commit', reason: 'io', error: undefined },
+        observer.onFailure?.({
+          log: 'orders',
+          store: 'log',
+          operation: 'commit',
+          reason: 'io',
+          error: undefined,
           durationMs: 45_000,
         }),
     ]) {
       emit()
       vi.advanceTimersByTime(299_000)
-      observer.onWrite?.(writeEvent('orders', { durationMs: 1 }))
+      observer.onOperation?.(writeEvent('orders', { durationMs: 1 }))
       expect(await longest(registry)).toBe(45)
       vi.advanceTimersByTime(301_000)
       expect(await longest(registry)).toBeLessThan(1)

@@ -76,8 +76,8 @@ describe('several logs under one label', () => {
     const observer = createMetrics({ registry, perLog: false })
     observer.onOpen?.(openEvent('a', { nextIndex: 10, filesystemAvailBytes: 5 }))
     observer.onOpen?.(openEvent('b', { nextIndex: 30, filesystemAvailBytes: 9 }))
-    observer.onWrite?.(writeEvent('a', { appendedEntries: 2 }))
-    observer.onWrite?.(writeEvent('b', { appendedEntries: 3 }))
+    observer.onOperation?.(writeEvent('a', { appendedEntries: 2 }))
+    observer.onOperation?.(writeEvent('b', { appendedEntries: 3 }))
     const series = await scrape(registry)
     const value = (name: string) => series.get(`${name}{log="_all"}`)
     expect([

@@ -51,7 +51,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     readOnlyBatch,
     'log/stored-log.ts',
     'if (this.#isDurable) return\n',
-    'if (this.#unreported.length === 0) return\n',
+    'if (this.flushedCount === this.#reporter.appliedCount) return\nthis.flushedCount = this.#reporter.appliedCount\n',
   ],
   'promised space spent': [
     ['asynchronous-writes', 'overlapping writes'],

@@ -168,7 +168,7 @@ test('applies a nested write made by an observer', () => {
   const node: { log?: RaftLog } = {}
   let isFirst = true
   const observer: StoreObserver = {
-    onWrite: () => {
+    onOperation: () => {
       if (isFirst) {
         isFirst = false
         node.log?.truncate(2)
@@ -185,7 +185,7 @@ test('applies a nested write made by an observer', () => {
 test('accepts writes after a failure, and does not notify the observer after close()', () => {
   const failpoints = new FailpointRegistry()
   const events: unknown[] = []
-  const observer: StoreObserver = { onWriteFailure: (event) => events.push(event) }
+  const observer: StoreObserver = { onFailure: (event) => events.push(event) }
   const log = new RaftLog(new MemoryLog(), { failpoints, observer })
   const armed = failpoints.arm('raft.append', 'return')
   expect(() => log.append(commands(1, [0]))).toThrow()

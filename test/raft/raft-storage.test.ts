@@ -84,12 +84,12 @@ describe('RaftStorage.open()', () => {
 
   test('passes the name, failpoints and observer to each component', () => {
     const failpoints = new FailpointRegistry()
-    const events: string[] = []
-    const observer = { onWrite: (event: { log: string; operation: string }) => events.push(event.operation) }
+    const events: object[] = []
+    const observer = { onOperation: (event: object) => events.push(event) }
     const node = openStorage(temporaryDirectory(), { name: 'node-7', failpoints, observer })
     expect(node.log.name).toBe('node-7')
     node.saveSync({ hardState: first, entries: commands(1, [1]) })
-    expect(events).toEqual(['save'])
+    expect(events).toMatchObject([{ log: 'node-7', operation: 'save' }])
     const sites = failpoints.sites().map(({ name }) => name)
     expect(sites).toEqual(expect.arrayContaining(['log.commit.before', 'raft.append', 'snapshot.create']))
   })

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import type { SnapshotEvent, SnapshotFailureEvent, StoreObserver } from '../../src/base/index.ts'
+import type { FailureEvent, OperationEvent, StoreObserver } from '../../src/base/index.ts'
 import {
   type SnapshotInfo,
   type SnapshotMeta,
@@ -32,13 +32,11 @@ export function createFixture() {
 }
 
 class RecordingObserver implements StoreObserver {
-  readonly done: SnapshotEvent[] = []
-  readonly failed: SnapshotFailureEvent[] = []
-  readonly corrupt: Error[] = []
+  readonly done: OperationEvent[] = []
+  readonly failed: FailureEvent[] = []
 
-  readonly onSnapshot = (event: SnapshotEvent): void => void this.done.push(event)
-  readonly onSnapshotFailure = (event: SnapshotFailureEvent): void => void this.failed.push(event)
-  readonly onReadFailure = ({ error }: { readonly error: Error }): void => void this.corrupt.push(error)
+  readonly onOperation = (event: OperationEvent): void => void this.done.push(event)
+  readonly onFailure = (event: FailureEvent): void => void this.failed.push(event)
 }
 
 export function writeSnapshot(

@@ -90,15 +90,15 @@ describe('writing', () => {
 })
 
 describe('finish()', () => {
-  test('reports the operation, size and duration to the observer', async () => {
+  test('reports the size and duration to the observer', async () => {
     const { store, observer } = createFixture()
-    const { id } = await writeSnapshot(store, first, 'hello')
+    await writeSnapshot(store, first, 'hello')
     const writer = store.create(first, { operation: 'install' })
     writer.write('from a leader')
     await writer.finish()
     expect(observer.done).toMatchObject([
-      { log: 'orders', operation: 'create', snapshot: id, bytes: 5 },
-      { log: 'orders', operation: 'install', snapshot: writer.id, bytes: 13 },
+      { log: 'orders', kind: 'snapshot', bytes: 5 },
+      { log: 'orders', kind: 'snapshot', bytes: 13 },
     ])
     expect(observer.done.every(({ durationMs }) => durationMs >= 0)).toBe(true)
     expect(observer.failed).toStrictEqual([])
@@ -238,7 +238,7 @@ describe.each(writeSites)('failpoint %s', (site) => {
       expect(error).toMatchObject({ reason, log: 'orders', operation: 'create a snapshot', inDoubt: false })
       expect(names()).toStrictEqual([older.id])
       expect(store.list()).toStrictEqual([older])
-      expect(observer.failed).toMatchObject([{ log: 'orders', operation: 'create', reason, error }])
+      expect(observer.failed).toMatchObject([{ log: 'orders', operation: 'snapshot', reason, error }])
       expect(observer.done).toHaveLength(1)
       const next = await writeSnapshot(store, { index: 2 })
       expect(store.list()).toStrictEqual([next, older])

@@ -29,11 +29,10 @@ export class Fixture {
   constructor(api: StoreApi, openStore: OpenBackingStore) {
     this.api = api
     this.#openStore = openStore
-    const record = (event: string) => (details: object) => void this.events.push({ ...details, event })
+    const record = (event: string, details: object) => void this.events.push({ ...details, event })
     const observer: StoreObserver = {
-      onWrite: record('write'),
-      onWriteFailure: record('failure'),
-      onReadFailure: record('corruption'),
+      onOperation: (event) => record(event.kind, event),
+      onFailure: (event) => record(event.operation === 'read' ? 'corruption' : 'failure', event),
     }
     this.#options = { failpoints: this.failpoints, observer }
   }

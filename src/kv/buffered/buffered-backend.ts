@@ -56,6 +56,7 @@ export class BufferedBackend implements StateBackend {
   #timer: NodeJS.Timeout | undefined
   /** Error from a flush that left the on-disk state in doubt. */
   #failure: unknown
+  #onFailure: RecoverOptions['onFailure']
   #isClosed = false
 
   constructor(disk: StateDisk) {
@@ -85,6 +86,7 @@ export class BufferedBackend implements StateBackend {
   }
 
   async recover(options: RecoverOptions): Promise<BackendRecovery> {
+    this.#onFailure = options.onFailure
     await orphanedFlushes.get(this.directory.absolute)
     const recovery = await this.#disk.recover(options)
     this.#resetToDisk()
@@ -252,6 +254,7 @@ export class BufferedBackend implements StateBackend {
     } catch (error) {
       this.#changes.abortFlush()
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#failure = error
+      this.#onFailure?.('state_flush', error)
       throw error
     }
     this.#changes.completeFlush()

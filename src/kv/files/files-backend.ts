@@ -13,7 +13,6 @@ import {
   fileStateSites,
   LogClosedError,
   notify,
-  reasonOf,
   type StoreObserver,
   toRecoverableError,
 } from '../../base/index.ts'
@@ -73,6 +72,7 @@ export class FilesBackend implements StateBackend {
   /** Aborted on close, to cancel a checkpoint in progress. */
   readonly #closing = new AbortController()
   #journal!: StateJournal
+  #onFailure: RecoverOptions['onFailure']
   #state = new MemoryState()
   #durable: AppliedState = this.#state.applied
   #checkpointing: Promise<void> | undefined
@@ -110,7 +110,8 @@ export class FilesBackend implements StateBackend {
     return this.#durable
   }
 
-  async recover({ create, storeId }: RecoverOptions): Promise<BackendRecovery> {
+  async recover({ create, storeId, onFailure }: RecoverOptions): Promise<BackendRecovery> {
+    this.#onFailure = onFailure
     const log = this.name
     const { directory } = this
     const { allowUnlocked } = this.#options
@@ -267,7 +268,12 @@ export class FilesBackend implements StateBackend {
 
   async #flush(operation: string): Promise<void> {
     const { applied } = this.#state
-    await this.#journal.flush(operation)
+    try {
+      await this.#journal.flush(operation)
+    } catch (error) {
+      this.#onFailure?.('state_flush', error)
+      throw error
+    }
     this.#durable = applied
   }
 
@@ -316,11 +322,16 @@ export class FilesBackend implements StateBackend {
       this.#state.releaseFile()
       await this.#activate(checkpoint, from)
       const durationMs = performance.now() - startedAt
-      notify(() => observer?.onCheckpoint?.({ log, durationMs, bytes: checkpointFileBytes(checkpoint) }))
+      notify(() =>
+        observer?.onOperation?.({
+          log,
+          kind: 'checkpoint',
+          durationMs,
+          bytes: checkpointFileBytes(checkpoint),
+        }),
+      )
     } catch (error) {
-      const durationMs = performance.now() - startedAt
-      if (!this.#closing.signal.aborted)
-        notify(() => observer?.onCheckpointFailure?.({ log, durationMs, reason: reasonOf(error), error }))
+      if (!this.#closing.signal.aborted) this.#onFailure?.('checkpoint', error)
       throw error
     }
   }

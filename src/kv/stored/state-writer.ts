@@ -4,7 +4,8 @@ import {
   CorruptionError,
   FormatVersionError,
   hitFailpoint,
-  notify,
+  markReported,
+  reportFailure,
   type StateSite,
   WriteFailedError,
 } from '../../base/index.ts'
@@ -26,6 +27,7 @@ export class StateWriter {
   readonly #watchers: Watchers
   /** The next expiry time, if known. It is cached because a replica asks for it after every batch. */
   #deadline: number | undefined
+  #isInDoubt = false
 
   constructor(
     backend: StateBackend,
@@ -53,6 +55,7 @@ export class StateWriter {
       return plan.results
     } catch (error) {
       if (this.reportIfUnreadable(error)) this.#fail(error)
+      else this.reportFailure('apply', error)
       throw error
     }
   }
@@ -61,7 +64,6 @@ export class StateWriter {
     this.hitFailpoint('state.collect', 'collect')
     const expired = findExpired(this.#backend, limit)
     await this.guard(() => this.#backend.collect(expired))
-    this.#reportCollected(expired)
     return expired.map(({ key }) => key)
   }
 
@@ -95,8 +97,22 @@ export class StateWriter {
   /** Returns whether `error` means that stored data is unreadable, and if so notifies the observer. */
   reportIfUnreadable(error: unknown): boolean {
     if (!(error instanceof CorruptionError || error instanceof FormatVersionError)) return false
-    notify(() => this.#settings.observer.onReadFailure?.({ log: this.#backend.name, error }))
+    this.reportFailure('read', error)
     return true
+  }
+
+  /** Notifies the observer. A backend that is in doubt fails every later write, which is no new failure. */
+  reportFailure(operation: string, error: unknown): void {
+    const { observer } = this.#settings
+    const isInDoubt = error instanceof WriteFailedError && error.inDoubt
+    if (isInDoubt && this.#isInDoubt) markReported(observer, error)
+    this.#isInDoubt ||= isInDoubt
+    reportFailure(observer, { log: this.#backend.name, store: 'state', operation, error })
+  }
+
+  /** Whether the store is unusable. After a background failure, it is so before any call has failed. */
+  get hasFailed(): boolean {
+    return this.#isInDoubt || this.#lifecycle.state === 'failed'
   }
 
   async #write(plan: BatchPlan): Promise<void> {
@@ -109,7 +125,6 @@ export class StateWriter {
     })
     this.#deadline &&= deadlineAfter(plan, this.#deadline)
     this.#watchers.publish(plan)
-    this.#reportCollected(collected)
   }
 
   /** The limit grows with the batch, so that collection keeps up with any rate of expiring writes. */
@@ -127,10 +142,6 @@ export class StateWriter {
       const log = this.#backend.name
       throw new WriteFailedError({ log, operation: 'apply', reason: 'injected', inDoubt: true, cause })
     }
-  }
-
-  #reportCollected({ length: keys }: readonly ExpiryEntry[]): void {
-    if (keys > 0) notify(() => this.#settings.observer.onCollect?.({ log: this.#backend.name, keys }))
   }
 
   #fail(error: unknown): void {

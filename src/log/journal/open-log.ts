@@ -57,11 +57,10 @@ export function openLog(directory: string, options: OpenLogOptions = {}): LogSto
   const failpoints = resolveFailpoints(options.failpoints)
   checkDirectory(directory)
   checkSegmentBytes(segmentBytes)
+  const startedAt = performance.now()
   try {
-    return new StoredLog(openJournalBackend(directory, { ...options, name, failpoints }), {
-      ...options,
-      failpoints,
-    })
+    const backend = openJournalBackend(directory, { ...options, name, failpoints })
+    return new StoredLog(backend, { ...options, failpoints }, startedAt)
   } catch (error) {
     throw reportOpenFailure(options.observer, { log: name, store: 'log' }, error)
   }

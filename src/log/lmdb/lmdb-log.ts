@@ -39,11 +39,12 @@ export interface LmdbLogOptions extends StoredLogOptions, LmdbEnvironmentOptions
 export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): LogStore {
   checkStoreOptions(options, ['name', 'create', 'allowUnlocked', 'failpoints', 'observer'])
   const { create, allowUnlocked } = options
+  const startedAt = performance.now()
   let environment: LmdbEnvironment | undefined
   try {
     const opened = LmdbEnvironment.open(directory, { create, allowUnlocked })
     environment = opened
-    return openIn(opened, 'log', options, () => opened.close())
+    return openIn(opened, 'log', options, () => opened.close(), startedAt)
   } catch (error) {
     environment?.close()
     throw reportOpenFailure(options.observer, { log: options.name ?? 'log', store: 'log' }, error)
@@ -71,7 +72,7 @@ export function openLmdbLogIn(
     )
   }
   try {
-    return openIn(environment, name, options, () => undefined)
+    return openIn(environment, name, options, () => undefined, performance.now())
   } catch (error) {
     throw reportOpenFailure(options.observer, { log: name, store: 'log' }, error)
   }
@@ -82,6 +83,7 @@ function openIn(
   databaseName: string,
   { name = databaseName, create = false, ...options }: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
   onClose: () => void,
+  startedAt: number,
 ): LogStore {
   const database = environment.openDatabase(databaseName, { create })
   if (database === undefined) throw notFound(environment, databaseName)
@@ -98,7 +100,7 @@ function openIn(
       if (!create) throw notFound(environment, databaseName)
       backend.initialize()
     }
-    return new StoredLog(backend, { ...options, failpoints })
+    return new StoredLog(backend, { ...options, failpoints }, startedAt)
   } catch (error) {
     backend.end()
     throw error

@@ -30,7 +30,7 @@ const opening = openKeyValue({
   checkpointAfterEntries: 5,
   snapshotAfterBytes: 20_000,
   maxRetainedLogBytes: 0,
-  observer: { onOpen: ({ stats }) => (logStats = stats) },
+  observer: { onOpen: ({ store, stats }) => (logStats = store === 'log' ? stats : logStats) },
   onFailed(error) {
     writeSync(2, `${error.stack}\n`)
     process.exit(1)

@@ -84,7 +84,7 @@ test('reset() survives a restart', async () => {
 
 test('writes checkpoints while a caller applies batches in a tight loop', async () => {
   let written = 0
-  const observer = { onCheckpoint: () => void written++ }
+  const observer = { onOperation: () => void written++ }
   const options = { create: true, segmentBytes: 4096, observer }
   const file = await started(new FileStateMachine(temporaryDirectory(), options))
   for (let index = 1; index <= 60; index++) await apply(file, [put('a', 'v'.repeat(1000))])

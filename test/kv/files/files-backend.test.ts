@@ -9,6 +9,7 @@ import {
   LogLockedError,
   LogNotFoundError,
   PoisonedError,
+  reasonOf,
   WriteFailedError,
 } from '../../../src/base/index.ts'
 import { Path } from '../../../src/files/index.ts'
@@ -132,10 +133,10 @@ test('writes a checkpoint when the journal has grown, and retries after a failur
   const directory = fastDirectory()
   const events: string[] = []
   const observer: StoreObserver = {
-    onCheckpoint: ({ bytes }) => events.push(bytes > 0 ? 'written' : 'empty'),
-    onCheckpointFailure: ({ reason }) => events.push(reason),
+    onOperation: (event) => events.push(event.kind === 'checkpoint' && event.bytes > 0 ? 'written' : 'empty'),
   }
-  const { backend, failpoints } = await openBackend(directory, { segmentBytes: 4096, observer })
+  const onFailure = (_operation: string, error: unknown) => void events.push(reasonOf(error))
+  const { backend, failpoints } = await openBackend(directory, { segmentBytes: 4096, observer, onFailure })
   failpoints.arm('state.files.checkpoint.written', '1*return(ENOSPC)')
   await fill(backend, 4)
   expect(events).toEqual([])

@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs'
 import { onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import type { BackendRecovery, StateReader } from '../../../src/kv/backend.ts'
+import type { BackendRecovery, RecoverOptions, StateReader } from '../../../src/kv/backend.ts'
 import type { Command } from '../../../src/kv/core/command.ts'
 import { encodeEffect } from '../../../src/kv/core/effects.ts'
 import { planBatch } from '../../../src/kv/core/plan-batch.ts'
@@ -21,11 +21,15 @@ interface OpenedBackend {
 /** Opens a backend, which is closed without flushing when the test finishes. */
 export async function openBackend(
   directory: string,
-  { create = true, ...options }: FilesBackendOptions & { readonly create?: boolean } = {},
+  {
+    create = true,
+    onFailure = () => undefined,
+    ...options
+  }: FilesBackendOptions & Partial<RecoverOptions> = {},
   failpoints: FailpointRegistry = new FailpointRegistry(),
 ): Promise<OpenedBackend> {
   const backend = new FilesBackend(directory, { failpoints, ...options })
-  const recovery = await backend.recover({ create, storeId: 'test' })
+  const recovery = await backend.recover({ create, storeId: 'test', onFailure })
   try {
     onTestFinished(() => backend.simulateCrash())
   } catch {

@@ -14,6 +14,13 @@ export function snippets(name: string): string[] {
   return Array.from(blocks, ([, code = '']) => code).filter((code) => /from 'holdfast['/]/.test(code))
 }
 
+/** Extracts the JavaScript block that is labeled with a file name. Such a block cannot run by itself. */
+export function namedSnippet(name: string, file: string): string {
+  const [, code] = read(name).split(`\`\`\`js ${file}\n`)
+  if (code === undefined) throw new Error(`${name} has no block named ${file}`)
+  return code.slice(0, code.indexOf('```'))
+}
+
 /** Creates a project directory with the package installed. */
 export function newProject(): string {
   const directory = temporaryDirectory()

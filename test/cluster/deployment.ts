@@ -1,25 +1,21 @@
 /** Runs the start script of `docs/deploy.md` in real processes, and administers them as an operator would. */
-import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { copyFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
 import type { TlsIdentity } from '../../src/cluster/index.ts'
 import type { AdminStatus } from '../../src/cluster/internal.ts'
 import { run } from '../cli/command.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { namedSnippet, newProject } from '../document-examples.ts'
 import { MemberProcess } from './member-process.ts'
 
 export class Deployment {
-  readonly #home = temporaryDirectory()
+  readonly #home = newProject()
   readonly #founders: Record<number, string>
   readonly #processes = new Map<number, MemberProcess>()
 
   constructor(founders: Record<number, string>) {
-    const [, code = ''] =
-      /^```js service\.mjs\n(.*?)^```$/ms.exec(readFileSync('docs/deploy.md', 'utf8')) ?? []
     this.#founders = founders
-    mkdirSync(join(this.#home, 'node_modules'))
-    symlinkSync(resolve('.'), join(this.#home, 'node_modules/holdfast'))
-    writeFileSync(join(this.#home, 'service.mjs'), code)
+    writeFileSync(join(this.#home, 'service.mjs'), namedSnippet('docs/deploy.md', 'service.mjs'))
     copyFileSync('test/cluster/children/app.mjs', join(this.#home, 'app.mjs'))
   }
 
@@ -27,9 +23,19 @@ export class Deployment {
     return this.#processes.get(id) as MemberProcess
   }
 
-  start(id: number, address: string = this.process(id).options.address): MemberProcess {
-    const directory = join(this.#home, `node-${id}`)
-    const program = { path: join(this.#home, 'service.mjs'), env: { TLS_DIRECTORY: this.#home } }
+  directory(id: number): string {
+    return join(this.#home, `node-${id}`)
+  }
+
+  /** Starts member `id`. Unless `variables` says otherwise, it exits at once after a fatal failure. */
+  start(
+    id: number,
+    address: string = this.process(id).options.address,
+    variables: Readonly<Record<string, string>> = {},
+  ): MemberProcess {
+    const directory = this.directory(id)
+    const env = { TLS_DIRECTORY: this.#home, LINGER_SECONDS: '0', ...variables }
+    const program = { path: join(this.#home, 'service.mjs'), env }
     const member = new MemberProcess({ id, address, directory, members: this.#founders, program })
     onTestFinished(() => member.kill())
     this.#processes.set(id, member)

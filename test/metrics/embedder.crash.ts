@@ -1,0 +1,73 @@
+/** Runs the program of docs/embed.md that keeps a failure visible. */
+import { spawn } from 'node:child_process'
+import { readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { namedSnippet, userProject } from '../document-examples.ts'
+import { eventually, freeAddress } from '../transport/transports.ts'
+
+/** Appends three entries per run, and then waits. */
+const engine = `export async function runEngine(storage) {
+  const { lastLogId } = await storage.recover()
+  console.log('recovered', lastLogId.index)
+  for (const index of [1, 2, 3].map((step) => lastLogId.index + step)) {
+    const entries = [{ index, term: 1, kind: 'command', data: Buffer.from('a') }]
+    await storage.save({ hardState: { currentTerm: 1, votedFor: undefined }, entries })
+    console.log('ack', index)
+  }
+  await new Promise(() => {})
+}`
+
+async function startNode(project: string, variables: Readonly<Record<string, string>> = {}) {
+  writeFileSync(join(project, 'node.mjs'), namedSnippet('docs/embed.md', 'node.mjs'))
+  writeFileSync(join(project, 'my-engine.mjs'), engine)
+  const url = new URL(`http://${await freeAddress()}/metrics`)
+  const env = { ...process.env, METRICS_PORT: url.port, ...variables }
+  const child = spawn(process.execPath, ['node.mjs'], {
+    cwd: project,
+    env,
+    stdio: ['ignore', 'pipe', 'ignore'],
+  })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  let stdout = ''
+  child.stdout.on('data', (data) => {
+    stdout += data
+  })
+  return {
+    prints: (text: string) => eventually(() => expect(stdout).toBe(text)),
+    exports: (sample: RegExp) =>
+      vi.waitFor(async () => expect(await (await fetch(url)).text()).toMatch(sample), 60_000),
+  }
+}
+
+test.each([
+  ['EIO', /^holdfast_failures_total\{.*reason="io".*\} 2$/m],
+  ['ENOSPC', /^holdfast_failures_total\{.*reason="no_space".*\} 2$/m],
+])(
+  'reopens after each %s, resumes after the last acknowledgment and keeps the count',
+  async (code, count) => {
+    const node = await startNode(userProject(), { FAILPOINTS: `log.commit.before=1*off->2*return(${code})` })
+    await node.prints('recovered 0\nack 1\nrecovered 1\nrecovered 1\nack 2\nack 3\nack 4\n')
+    await node.exports(count)
+    await node.exports(/^holdfast_failed\{.*\} 0$/m)
+  },
+)
+
+test('reports a missing store until its volume is mounted', async () => {
+  const project = userProject()
+  renameSync(join(project, 'node-1'), join(project, 'unmounted'))
+  const node = await startNode(project)
+  await node.exports(/^holdfast_failed\{.*\} 1$/m)
+  renameSync(join(project, 'unmounted'), join(project, 'node-1'))
+  await node.prints('recovered 0\nack 1\nack 2\nack 3\n')
+  await node.exports(/^holdfast_failed\{.*\} 0$/m)
+})
+
+test('keeps serving metrics if the store is corrupt', async () => {
+  const project = userProject()
+  for (const entry of readdirSync(join(project, 'node-1'), { withFileTypes: true }))
+    if (entry.isFile()) writeFileSync(join(project, 'node-1', entry.name), Buffer.alloc(8192, 'x'))
+  const node = await startNode(project)
+  await node.exports(/^holdfast_failures_total\{.*reason="corrupt".*\} 1$/m)
+  await node.exports(/^holdfast_failed\{.*\} 1$/m)
+})

@@ -1,30 +1,45 @@
 # Prometheus alerts for Holdfast's metrics with the default prefix. Load this file with `rule_files`, and
 # prefix each runbook_url with the location of your copy of the documentation.
-# `node scripts/try-alerts.mjs` injects real faults and reports which alerts fire, and when.
+#
+# Scrape at least every 30 seconds. The windows of one minute bridge the moments in which a failing store has
+# just been reopened or its process is restarting. The clauses with `up == 0` keep a failure visible for up to
+# a day after its process has exited. Alerts about a member's symptoms are silent while its store has failed.
 groups:
   - name: holdfast
     rules:
       - alert: HoldfastStoreFailed
-        expr: holdfast_failed > 0
+        expr: |
+          max without (store) (
+            max_over_time(holdfast_failed[1m]) > 0
+            or (last_over_time(holdfast_failed[1d]) > 0 and on (job, instance) up == 0)
+          )
         labels:
           severity: critical
         annotations:
-          summary: The {{ $labels.store }} "{{ $labels.log }}" on {{ $labels.instance }} is out of service
+          summary: Store {{ $labels.log }} on {{ $labels.instance }} is out of service
           description: It has failed and rejects all operations, or it could not be opened.
           runbook_url: docs/operate.md#holdfaststorefailed
 
       # Uses the age because increase() misses failures that precede the first scrape of a series.
+      # Each kind of write has its own `op`, so the selector lists the operations that have other alerts.
       - alert: HoldfastReadsOrWritesFail
-        expr: holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_checkpoint|task", reason!~"injected|invalid|corrupt"} < 300
+        expr: |
+          min_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_checkpoint|task", reason!~"injected|invalid|corrupt"}[1m]) < 60
+          or (
+            last_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_checkpoint|task", reason!~"injected|invalid|corrupt"}[1d]) < 300
+            and on (job, instance) up == 0
+          )
         labels:
           severity: critical
         annotations:
           summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} failed ({{ $labels.reason }})"
-          description: The last failure was less than 5 minutes ago.
+          description: It failed in the last 2 minutes, or shortly before the process went down.
           runbook_url: docs/operate.md#holdfastreadsorwritesfail
 
       - alert: HoldfastCorruption
-        expr: holdfast_last_failure_age_seconds{reason="corrupt"} < 86400
+        expr: |
+          min_over_time(holdfast_last_failure_age_seconds{reason="corrupt"}[1m]) < 86400
+          or (last_over_time(holdfast_last_failure_age_seconds{reason="corrupt"}[1d]) < 86400 and on (job, instance) up == 0)
         labels:
           severity: critical
         annotations:
@@ -41,8 +56,19 @@ groups:
           description: No attempt has succeeded since. The log may grow until the disk is full.
           runbook_url: docs/operate.md#holdfastsnapshotsfail
 
+      - alert: HoldfastLeaderTaskFails
+        expr: min without (reason) (min_over_time(holdfast_last_failure_age_seconds{op="task"}[1m])) < 60
+        labels:
+          severity: warning
+        annotations:
+          summary: A leader task of {{ $labels.log }} on {{ $labels.instance }} failed
+          description: It threw in the last 2 minutes. The member restarts it with backoff.
+          runbook_url: docs/operate.md#holdfastleadertaskfails
+
       - alert: HoldfastApplyStuck
-        expr: holdfast_replica_lag_entries > 0 and changes(holdfast_replica_applied_index[2m]) == 0
+        expr: |
+          holdfast_replica_lag_entries > 0 and changes(holdfast_replica_applied_index[2m]) == 0
+          unless on (job, instance, log) max_over_time(holdfast_failed[1m]) > 0
         for: 3m
         labels:
           severity: critical
@@ -120,7 +146,9 @@ groups:
           runbook_url: docs/operate.md#holdfastspacepredictedfull
 
       - alert: HoldfastNoLeader
-        expr: holdfast_member_leader == 0
+        expr: |
+          holdfast_member_leader == 0
+          unless on (job, instance, log) max_over_time(holdfast_failed[1m]) > 0
         for: 1m
         labels:
           severity: critical
@@ -130,7 +158,9 @@ groups:
           runbook_url: docs/operate.md#holdfastnoleader
 
       - alert: HoldfastMemberStalled
-        expr: holdfast_member_stalled > 0
+        expr: |
+          holdfast_member_stalled > 0
+          unless on (job, instance, log) max_over_time(holdfast_failed[1m]) > 0
         for: 1m
         labels:
           severity: critical
@@ -140,7 +170,9 @@ groups:
           runbook_url: docs/operate.md#holdfastmemberstalled
 
       - alert: HoldfastPeerUnreachable
-        expr: holdfast_member_unreachable_peers > 0
+        expr: |
+          holdfast_member_unreachable_peers > 0
+          unless on (job, instance, log) max_over_time(holdfast_failed[1m]) > 0
         for: 5m
         labels:
           severity: warning

@@ -19,24 +19,125 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
-  - name: fires for a single write failure before the first scrape
-    interval: 1m
+  - name: fires once and without a gap for a member that keeps reopening a full disk
+    interval: 15s
     input_series:
-      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="write", reason="io"}'
-        values: 30+60x20
+      - series: 'holdfast_failed{job="node", instance="a:1", log="cluster-1", store="log"}'
+        values: 0 1 1 1 0 1 1 0 0 1x30 0x20
+      - series: 'holdfast_failed{job="node", instance="a:1", log="cluster-1", store="member"}'
+        values: 0 1 1 1 0 1 1 0 0 1x30 0x20
+      - series: 'holdfast_member_leader{job="node", instance="a:1", log="cluster-1"}'
+        values: 2 0x38 2x20
+      - series: 'holdfast_member_stalled{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 1x38 0x20
+      - series: 'holdfast_member_unreachable_peers{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 2x38 0x20
+      - series: 'holdfast_replica_lag_entries{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 5x38 0x20
+      - series: 'holdfast_replica_applied_index{job="node", instance="a:1", log="cluster-1"}'
+        values: 7x60
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="HoldfastStoreFailed"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="HoldfastStoreFailed"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{alertname="HoldfastStoreFailed"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+  - name: fires for a single failure of any write operation before the first scrape
+    interval: 15s
+    input_series:
+      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="append", reason="io"}'
+        values: 10+15x20
+      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="promise", reason="io"}'
+        values: 10+15x20
+      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="orders", op="trim", reason="io"}'
+        values: 10+15x20
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 0
         exp_samples:
           - labels: '{alertname="HoldfastReadsOrWritesFail"}'
-            value: 1
+            value: 3
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 4m
+        eval_time: 1m
         exp_samples:
+          - labels: '{alertname="HoldfastReadsOrWritesFail"}'
+            value: 3
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+  - name: keeps showing a fatal failure that was scraped once, until a healthy process answers
+    interval: 15s
+    input_series:
+      - series: 'up{job="node", instance="a:1"}'
+        values: 1 1 0x237 1x20
+      - series: 'holdfast_failed{job="node", instance="a:1", log="cluster-1", store="log"}'
+        values: 0 1 stale _x237 0x20
+      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="cluster-1", op="read", reason="corrupt"}'
+        values: _ 3 stale
+      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="cluster-1", op="open", reason="io"}'
+        values: _ 3 stale
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="HoldfastStoreFailed"}'
+            value: 1
+          - labels: '{alertname="HoldfastCorruption"}'
+            value: 1
           - labels: '{alertname="HoldfastReadsOrWritesFail"}'
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 6m
+        eval_time: 59m
+        exp_samples:
+          - labels: '{alertname="HoldfastStoreFailed"}'
+            value: 1
+          - labels: '{alertname="HoldfastCorruption"}'
+            value: 1
+          - labels: '{alertname="HoldfastReadsOrWritesFail"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+  - name: does not revive a failure that had passed when the process went down
+    interval: 1m
+    input_series:
+      - series: 'up{job="node", instance="a:1"}'
+        values: 1x10 0x10
+      - series: 'holdfast_failed{job="node", instance="a:1", log="cluster-1", store="log"}'
+        values: 1 0x9 stale
+      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="cluster-1", op="append", reason="io"}'
+        values: 0+60x10 stale
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+  - name: fires while a leader task keeps failing
+    interval: 15s
+    input_series:
+      - series: 'holdfast_last_failure_age_seconds{job="node", instance="a:1", log="cluster-1", op="task", reason="other"}'
+        values: 1 9 24 9 24 9 24 9+15x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 0
+        exp_samples:
+          - labels: '{alertname="HoldfastLeaderTaskFails"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="HoldfastLeaderTaskFails"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
   - name: ignores injected failures and invalid calls
     interval: 1m
     input_series:

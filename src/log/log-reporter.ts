@@ -168,7 +168,7 @@ export class LogReporter {
     })
   }
 
-  /** Describes a failure that no call has thrown, because it occurred in the background. */
+  /** Describes a failed flush that a refused call noticed before the call that waits for the flush. */
   #causeOf({ cause }: PoisonedError, { operation }: StartedWrite): WriteFailedError {
     const reason = classifyWriteFailure(cause)?.reason ?? reasonOf(cause)
     return new WriteFailedError({ log: this.#log, operation, reason, inDoubt: true, cause })

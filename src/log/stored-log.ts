@@ -291,7 +291,7 @@ export class StoredLog implements LogStore {
       })
       this.#reporter.committed(write, counts)
     } catch (error) {
-      // A poisoned log closes without an error. The attempt only reports a failure that no call has seen.
+      // A poisoned log closes without an error. The attempt only reports the writes that it lost.
       if (!isPoisoned) throw error
     }
   }

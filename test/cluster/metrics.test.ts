@@ -6,7 +6,7 @@ import { openMember } from '../../src/cluster/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
-import { scrape } from '../metrics/scrape.ts'
+import { failuresIn, scrape } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { freeAddress } from '../transport/transports.ts'
 import { caught, type Put, Puts } from './test-cluster.ts'
@@ -41,9 +41,15 @@ engineTest('exports leadership, follower lag, proposal outcomes and failures', a
     expect(series.get(`follower_lag_entries{${log},member="${3 - leader}"}`)).toBe(0)
     expect(series.get(`follower_lag_entries{${log},member="3"}`)).toBeGreaterThanOrEqual(3)
     expect(series.get(`member_ready{${other}}`)).toBe(1)
+    expect(series.get(`member_voters{${log}}`)).toBe(3)
+    expect(series.get(`member_has_quorum{${other}}`)).toBe(1)
     expect(series.get(`member_unreachable_peers{${log}}`)).toBe(1)
     expect(series.get(`follower_lag_entries{${other},member="3"}`)).toBe(undefined)
   }, 60_000)
+
+  const stops = [first, second].map((member) => member.whileLeading(() => Promise.reject(new Error('task'))))
+  await vi.waitFor(async () => expect(`${await failuresIn(registry)}`).toMatch(/\d task other/), 60_000)
+  for (const stop of stops) stop()
 
   const { leader } = first.status
   await caught((leader === 1 ? first : second).propose({ key: 'key', value: 'throw' }))
@@ -61,4 +67,8 @@ engineTest('exports leadership, follower lag, proposal outcomes and failures', a
   // The leader applies the command first and stops, so the follower may never learn that it committed.
   const failed = [1, 2].map((id) => series.get(`failed{log="shop-${id}",store="member"}`))
   expect(failed).toContain(1)
+  const log = `log="shop-${failed.indexOf(1) + 1}"`
+  expect([series.get(`member_has_quorum{${log}}`), series.get(`member_voters{${log}}`)]).toStrictEqual([0, 3])
+  expect(series.get(`failures_total{${log},op="apply",reason="other"}`)).toBe(1)
+  expect([...series.keys()].filter((name) => name.includes('op="consensus"'))).toStrictEqual([])
 })

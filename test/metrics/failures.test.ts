@@ -12,7 +12,7 @@ import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
-import { scrape, seriesWith, valueIn } from './scrape.ts'
+import { failuresIn, seriesWith, valueIn } from './scrape.ts'
 
 function createFixture() {
   const registry = new Registry()
@@ -21,11 +21,7 @@ function createFixture() {
   const instrumented = { name: 'orders', observer, failpoints }
   const common = { ...instrumented, create: true }
   const failed = (store = 'log') => valueIn(registry, `failed{log="orders",store="${store}"}`)
-  const failures = async () =>
-    [...(await scrape(registry))].flatMap(([name, count]) => {
-      const [, op, reason] = /^failures_total\{log="\w+",op="(\w+)",reason="(\w+)"/.exec(name) ?? []
-      return op === undefined ? [] : [`${count} ${op} ${reason}`]
-    })
+  const failures = () => failuresIn(registry)
   return { registry, failpoints, observer, instrumented, common, failed, failures }
 }
 
@@ -134,7 +130,7 @@ test('a state machine failure is exported until the state machine is reopened', 
   await expect(machine.execute([])).rejects.toThrow()
   await machine.close()
   expect(await failed('state')).toBe(1)
-  expect(await failures()).toStrictEqual(['1 checkpoint no_space', '1 apply injected'])
+  expect(await failures()).toStrictEqual(['1 apply injected', '1 checkpoint no_space'])
   failpoints.arm('state.open', '1*return(EIO)')
   await expect(new FileStateMachine(directory, common).open()).rejects.toThrow()
   expect((await failures()).at(-1)).toBe('1 open io')

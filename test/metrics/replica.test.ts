@@ -49,7 +49,7 @@ async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {
   }
   const value = async (name: string, labels = '') =>
     (await scrape(registry)).get(`${name}{log="log"${labels && `,${labels}`}}`)
-  return { replica, failpoints, clock, append, commit, value }
+  return { replica, failpoints, clock, append, commit, value, registry }
 }
 
 test('exports pending bytes, and the commands and time of each batch', async () => {
@@ -62,6 +62,14 @@ test('exports pending bytes, and the commands and time of each batch', async () 
   expect(await value('applied_commands_total')).toBe(3)
   expect(await value('apply_seconds_total')).toBe(0.25)
   expect(await value('replica_checkpoint_index')).toBeUndefined()
+})
+
+test('measures the latency of each proposal from its own submission', async () => {
+  const { replica, clock, commit, registry } = await openLeader()
+  const early = replica.propose('early')
+  clock.now += 1000
+  await Promise.all([early, commit('late')])
+  expect((await scrape(registry)).get('proposal_duration_seconds_sum')).toBe(1.25 + 0.25)
 })
 
 test('exports the version in force before and after an upgrade', async () => {

@@ -25,3 +25,12 @@ export async function valueIn(registry: Scraped, series: string): Promise<number
 export async function seriesWith(registry: Scraped, text: string): Promise<string[]> {
   return [...(await scrape(registry)).keys()].filter((name) => name.includes(text))
 }
+
+/** Returns the failure counters, sorted, as `count op reason`. */
+export async function failuresIn(registry: Scraped): Promise<string[]> {
+  const found = [...(await scrape(registry))].flatMap(([name, count]) => {
+    const [, op, reason] = /^failures_total\{log="[\w-]+",op="(\w+)",reason="(\w+)"/.exec(name) ?? []
+    return op === undefined ? [] : [`${count} ${op} ${reason}`]
+  })
+  return found.sort()
+}

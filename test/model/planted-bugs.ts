@@ -30,6 +30,7 @@ const interrupted = ['tools', 'is interrupted'] as const
 const opens = ['tools', 'verify passes exactly'] as const
 const manifest = ['tools', 'restore rejects'] as const
 const paxos = ['paxos', 'OmniPaxos members agree'] as const
+const failures = ['failures', 'a failure is reported once'] as const
 const repair = ['tools', 'salvage accounts'] as const
 
 export const plantedBugs: Readonly<Record<string, Bug>> = {
@@ -45,6 +46,19 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'raft/raft-log.ts',
     '{ ...firstOfTerm(state, index) }',
     'firstOfTerm(state, index)',
+  ],
+  'a lost deferred operation is not counted': [
+    failures,
+    'log/log-reporter.ts',
+    '[...carried, ...partsOf(write)]',
+    'partsOf(write)',
+  ],
+  'a refused write is counted': [failures, 'log/log-reporter.ts', 'if (!wasRefused) held.push', 'held.push'],
+  'each layer counts a failure': [
+    failures,
+    'base/observer.ts',
+    'markReported(observer, error, origin)\n',
+    '\n',
   ],
   'purged prefix not skipped': [raft, 'raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
   'repeated flush does not wait': [

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished } from 'vitest'
+import { FailpointRegistry } from '../../failpoints/index.ts'
 import { createBackup, restoreBackup } from '../../src/cli/copy-stores.ts'
 import { bytesCodec } from '../../src/codec/index.ts'
 import { Path } from '../../src/files/index.ts'
@@ -20,6 +21,7 @@ import { RaftStorage } from '../../src/raft/index.ts'
 import { paxosLog, Replica } from '../../src/replica/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { paxosTest as test } from '../engines/engine-test.ts'
+import { failuresIn, valueIn } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 function counters() {
@@ -126,6 +128,43 @@ test('exports the member that blocks trimming as a metric', async () => {
   await metrics().toMatch(/^holdfast_trim_blocked{.*member="3".*} 1$/m)
   await one.members.remove(3)
   await metrics().not.toMatch(/^holdfast_trim_blocked/m)
+})
+
+test('counts a failed write of the engine once, under its operation', async () => {
+  const writes = ['set_promise', 'set_accepted_round', 'append_entries', 'set_decided_idx', 'trim']
+  const check = async (write: string) => {
+    const { open } = counters()
+    const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
+    const options = { snapshotAfterBytes: 1, onFailed: () => undefined, onEvent: () => undefined }
+    await open(1, { ...options, observer: createMetrics({ registry }), failpoints })
+    failpoints.arm(`paxos.${write}`, '1*return(ENOSPC)')
+    const [two] = await Promise.all([open(2, options), open(3, options)])
+    while ((await failuresIn(registry)).length === 0) await two.propose(1)
+    // An atomic write may hold other operations too.
+    const failures = await failuresIn(registry)
+    expect(failures).toContain(`1 ${write} no_space`)
+    expect(failures.filter((failure) => !/^1 (set_|append_|trim)/.test(failure))).toStrictEqual([])
+  }
+  await Promise.all(writes.map(check))
+})
+
+test('exports the voters, the quorum and failed leader tasks', async () => {
+  const { open } = counters()
+  const registry = new Registry()
+  const options = { observer: createMetrics({ registry }), cluster: 'shop', onEvent: () => undefined }
+  const value = (name: string) =>
+    expect.poll(() => valueIn(registry, `${name}{log="shop-1"}`), { timeout: 100_000 })
+  const one = await open(1, options)
+  await value('member_voters').toBe(3)
+  await value('member_has_quorum').toBe(0)
+  const two = await open(2, options)
+  await value('member_has_quorum').toBe(1)
+  for (const member of [one, two]) member.whileLeading(() => Promise.reject(new Error('task')))
+  await expect
+    .poll(async () => `${await failuresIn(registry)}`, { timeout: 100_000 })
+    .toMatch(/\d task other/)
+  await two.close()
+  await value('member_has_quorum').toBe(0)
 })
 
 test('without cargo, the build succeeds, the storage works, and the error names what to install', () => {

@@ -16,7 +16,7 @@ const kv = await openKeyValue({
   // Members may use different backends.
   backend: id === 3 ? 'lmdb' : 'file',
   timeoutMs: 3000,
-  // Exit on a fatal error, such as a full disk, so that the process can be restarted.
+  // Exit on a failure that needs an operator, such as corruption. The member outlives a full disk.
   onFailed(error) {
     process.stderr.write(`${error}\n`)
     process.exit(1)

@@ -1,5 +1,6 @@
 /** Errors shared by the members of Raft and Paxos clusters. */
 import { type FailureReason, HoldfastError, messageOf, reasonOf } from './errors.ts'
+import { findStorageFailure } from './write-failure.ts'
 
 /** The member was closed, or stopped after a fatal error. In the latter case, `cause` is that error. */
 export class MemberClosedError extends HoldfastError {
@@ -12,6 +13,30 @@ export class MemberClosedError extends HoldfastError {
     })
     this.reason = reasonOf(cause)
   }
+}
+
+/**
+ * The member is out of service because of the storage failure in `cause`. It reopens its store by itself. A
+ * proposal that is rejected with this error was not submitted, so it is safe to retry on any member.
+ */
+export class MemberFailedError extends HoldfastError {
+  readonly code = 'HOLDFAST_MEMBER_FAILED'
+  readonly reason: FailureReason
+
+  constructor(id: number, cause: unknown) {
+    super(
+      `Member ${id} is out of service until it has reopened its store. Use another member, or retry later. ` +
+        `Cause: ${messageOf(cause)}`,
+      { cause },
+    )
+    this.reason = reasonOf(cause)
+  }
+}
+
+/** Returns the error for the calls that are pending when a member stops because of `cause`, if any. */
+export function toStopError(id: number, cause: unknown): MemberClosedError | MemberFailedError {
+  const failure = findStorageFailure(cause)
+  return failure ? new MemberFailedError(id, failure) : new MemberClosedError(id, cause)
 }
 
 /**
@@ -38,5 +63,15 @@ export class MemberRemovedError extends HoldfastError {
     super(
       `Member ${id} was removed from the cluster. To use this host again, delete its store and add it with a new id`,
     )
+  }
+}
+
+/** An administrative call did not finish in time. It may still take effect, and it is safe to repeat. */
+export class MemberTimeoutError extends HoldfastError {
+  readonly code = 'HOLDFAST_MEMBER_TIMEOUT'
+  readonly reason = 'other'
+
+  constructor(timeoutMs: number, waitingFor: string) {
+    super(`Timed out after ${timeoutMs} ms waiting for ${waitingFor}`)
   }
 }

@@ -86,6 +86,26 @@ export function classifyWriteFailure(error: unknown): WriteFailure | undefined {
   return code === undefined ? undefined : (failures.get(code) ?? { reason: 'other', inDoubt: true })
 }
 
+/** The errors of a failing or full disk, which an application's state machine may pass on unwrapped. */
+const diskErrorCodes: readonly unknown[] = ['EIO', 'ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS']
+/** A limit, because a chain of causes can have a cycle. */
+const maxCauses = 16
+
+/**
+ * Returns the failed read or write that caused `error`, if there is one. Reopening the store cures such an
+ * error once the disk works. Corruption is not such a failure.
+ */
+export function findStorageFailure(error: unknown): Error | undefined {
+  let current = error
+  for (let depth = 0; depth < maxCauses && isNativeError(current); depth++) {
+    if (current instanceof HoldfastError && current.reason === 'corrupt') return undefined
+    if (current instanceof WriteFailedError || current instanceof ReadFailedError) return current
+    if ('code' in current && diskErrorCodes.includes(current.code)) return current
+    current = current.cause
+  }
+  return undefined
+}
+
 /** Returns the numeric errno or LMDB code of `error`. lmdb reports numbers, while Node.js reports names. */
 function systemCode(error: unknown): number | undefined {
   // Under Jest, the errors of Node's own modules belong to another realm and fail `instanceof Error`.

@@ -62,6 +62,7 @@ async function ask(directory: string, request: AdminRequest): Promise<AdminStatu
 function formatState({
   id,
   state,
+  failure,
   isStalled,
   clusterId,
   role,
@@ -71,6 +72,7 @@ function formatState({
 }: AdminStatus): string[] {
   return [
     `member ${id}: ${state}${isStalled ? ' (its disk or state machine has stalled)' : ''}`,
+    ...(failure ? [`cause: ${failure.message}`] : []),
     clusterId === undefined
       ? 'no cluster yet: a founder waits for all other founders, and any other member waits to be added'
       : `cluster ${clusterId}, ${role} in term ${term}, applied index ${applied}`,

@@ -10,7 +10,7 @@ import { resolve } from 'node:path'
 import { HoldfastError, InvalidArgumentError, messageOf } from '../base/index.ts'
 import type { MemberStatus } from './member-status.ts'
 import type { MemberChange } from './membership.ts'
-import type { RunningMember } from './running-member.ts'
+import type { SupervisedMember } from './start-member.ts'
 
 const socketName = 'admin.sock'
 const version = 1
@@ -37,11 +37,9 @@ export interface AdminReply {
   readonly error?: { readonly code: string | undefined; readonly message: string }
 }
 
-type Administered = Pick<RunningMember<never, unknown>, 'status' | 'change' | 'read'>
+type Administered = Pick<SupervisedMember<never, unknown>, 'status' | 'call'>
 
-/**
- * Starts the server, and returns a function that stops it. The caller must hold the store's lock until then.
- */
+/** Starts the server, and returns a function that stops it. The caller must hold the store's lock. */
 export async function serveAdminSocket(directory: string, member: Administered): Promise<() => void> {
   const { path, release } = locateSocket(directory)
   const server = createServer((socket) => void serve(socket, member))
@@ -90,16 +88,17 @@ async function serve(socket: Socket, member: Administered): Promise<void> {
 
 async function perform(request: AdminRequest, member: Administered): Promise<void> {
   const options = { timeoutMs: request.timeoutMs }
+  const change = (change: MemberChange) => member.call((run) => run.change(change, options))
   switch (request.kind) {
     case 'status':
       return
     case 'list':
-      return await member.read(() => undefined, options)
+      return await member.call((run) => run.read(() => undefined, options))
     case 'add':
     case 'update':
-      return await member.change({ kind: request.kind, id: request.id, address: request.address }, options)
+      return await change({ kind: request.kind, id: request.id, address: request.address })
     case 'remove':
-      return await member.change({ kind: request.kind, id: request.id }, options)
+      return await change({ kind: request.kind, id: request.id })
     default:
       throw new InvalidArgumentError(
         'kind',

@@ -29,13 +29,3 @@ export class QuorumLossError extends HoldfastError {
     )
   }
 }
-
-/** An administrative call did not finish in time. It may still take effect, and it is safe to repeat. */
-export class MemberTimeoutError extends HoldfastError {
-  readonly code = 'HOLDFAST_MEMBER_TIMEOUT'
-  readonly reason = 'other'
-
-  constructor(timeoutMs: number, waitingFor: string) {
-    super(`Timed out after ${timeoutMs} ms waiting for ${waitingFor}`)
-  }
-}

@@ -1,4 +1,6 @@
 /** Events of a cluster member. */
+import { messageOf } from '../base/index.ts'
+import type { LifecycleEvent } from '../replica/index.ts'
 
 /** An event of one member. Apart from `error`, it is plain JSON data, suitable for a structured logger. */
 export type MemberEvent =
@@ -26,15 +28,20 @@ export type MemberEvent =
   | { readonly kind: 'stall'; readonly isStalled: boolean }
   /** This member started to hand its leadership to member `to`. */
   | { readonly kind: 'step-down'; readonly to: number; readonly reason: 'requested' | 'closing' | 'stalled' }
-  /** A function passed to `whileLeading` threw before its signal aborted. */
-  | { readonly kind: 'task-failed'; readonly error: unknown }
-  /** The member stopped. This is its last event. */
-  | { readonly kind: 'shutdown'; readonly reason: 'closed' | 'removed' | 'failed'; readonly error?: unknown }
+  /** A function passed to `whileLeading` threw before its signal aborted. It runs again in `retryMs`. */
+  | { readonly kind: 'task-failed'; readonly error: unknown; readonly retryMs: number }
+  | LifecycleEvent
 
 /** The default event handler, which emits a process warning for the events that need attention. */
 export function warnOfProblem(event: MemberEvent): void {
   const type = 'HoldfastMemberWarning'
   if (event.kind === 'peer-rejected')
     process.emitWarning(`Rejected member ${event.peer}: ${event.reason}`, type)
-  if (event.kind === 'task-failed') process.emitWarning(`A whileLeading task failed: ${event.error}`, type)
+  if (event.kind === 'task-failed')
+    process.emitWarning(`A whileLeading task failed: ${messageOf(event.error)}`, type)
+  if (event.kind === 'failed')
+    process.emitWarning(
+      `The member reopens its store in ${event.retryMs} ms: ${messageOf(event.error)}`,
+      type,
+    )
 }

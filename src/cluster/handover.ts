@@ -5,6 +5,7 @@
  */
 import { InvalidArgumentError } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
+import type { LeaderTasks } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { MemberContext } from './member-context.ts'
 import { tickMs } from './member-tuning.ts'
@@ -19,13 +20,23 @@ export class Handover {
   readonly #context: MemberContext
   readonly #peers: Peers
   readonly #catchUp: CatchUp
+  readonly #tasks: LeaderTasks
+  /** The term of the last requested transfer, and the tick at which the leader tasks resume if it fails. */
+  #plan: { readonly term: number; readonly endsAt: number } | undefined
   #attempt: { readonly to: number; readonly term: number; readonly endsAt: number } | undefined
   #stalledTicks = 0
 
-  constructor(context: MemberContext, peers: Peers, catchUp: CatchUp) {
+  constructor(context: MemberContext, peers: Peers, catchUp: CatchUp, tasks: LeaderTasks) {
     this.#context = context
     this.#peers = peers
     this.#catchUp = catchUp
+    this.#tasks = tasks
+  }
+
+  /** Whether a requested transfer is under way, during which no leader task may start. */
+  get isPlanned(): boolean {
+    const { raft, ticks } = this.#context
+    return this.#plan?.term === raft.term && ticks < this.#plan.endsAt
   }
 
   /** Whether the other voters can form a quorum. Otherwise, stepping down gains nothing. */
@@ -91,7 +102,14 @@ export class Handover {
       .sort((a, b) => rank(b) - rank(a))
     if (to === undefined) return
     // Wait one more tick after the engine aborts the transfer, so that pending proposals are accepted.
-    this.#attempt = { to, term: raft.term, endsAt: ticks + electionTicks + 1 }
+    const endsAt = ticks + electionTicks + 1
+    if (reason === 'requested') {
+      this.#plan = { term: raft.term, endsAt }
+      this.#tasks.setTerm(undefined)
+      // Let the tasks finish before the successor starts its own. The request is repeated on every tick.
+      if (!this.#tasks.isIdle) return
+    }
+    this.#attempt = { to, term: raft.term, endsAt }
     emit({ kind: 'step-down', to, reason })
     engine.transferLeader(to)
   }

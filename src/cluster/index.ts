@@ -3,9 +3,15 @@
  * @module holdfast/cluster
  */
 
-export { IdentityMismatchError, MemberClosedError, MemberRemovedError } from '../base/index.ts'
+export {
+  IdentityMismatchError,
+  MemberClosedError,
+  MemberFailedError,
+  MemberRemovedError,
+  MemberTimeoutError,
+} from '../base/index.ts'
 export type { ApplyResult, KeyValueEntry, StateDigest, WatchEvent, WatchOptions } from '../kv/index.ts'
-export type { LeaderTask } from '../replica/index.ts'
+export type { LeaderTask, LifecycleEvent, MemberFailure } from '../replica/index.ts'
 export {
   type CommittedCommand,
   type Machine,

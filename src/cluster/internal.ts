@@ -4,4 +4,4 @@ export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.t
 export { identityCodec, identityKey } from './identity.ts'
 export { reduceMembership } from './membership.ts'
 export { RunningMember } from './running-member.ts'
-export { startMember } from './start-member.ts'
+export { type SupervisedMember, startMember } from './start-member.ts'

@@ -1,6 +1,7 @@
 /** Describes a member for its application and its observer. */
 import type { MemberStats } from '../base/index.ts'
 import type { Role } from '../engines/index.ts'
+import type { MemberFailure } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { MemberEvent } from './events.ts'
 import type { MemberContext } from './member-context.ts'
@@ -13,9 +14,12 @@ export interface MemberStatus {
   /**
    * `ready` means that the member is a voter, is not stalled, and lags by at most two election timeouts. It
    * must also be the leader or have a two-way link to it. `no-leader` means that no leader is reachable, or
-   * that the member has not joined a cluster yet. A member is `stopped` as soon as it starts closing.
+   * that the member has not joined a cluster yet. `failed` means that a read or write has failed, and that
+   * the member will reopen its store. A member is `stopped` once it rejects calls because it is closing.
    */
-  readonly state: 'catching-up' | 'ready' | 'no-leader' | 'removed' | 'stopped'
+  readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'removed' | 'stopped'
+  /** The cause, if the member is `failed`, or `stopped` by a failure that needs an operator. */
+  readonly failure: MemberFailure | undefined
   /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
   readonly clusterId: string | undefined
   readonly role: Role
@@ -62,6 +66,7 @@ export class StatusReporter {
     return {
       id,
       state: this.#state(),
+      failure: undefined,
       clusterId: identity.current.clusterId,
       ...raft,
       applied: replica.applied.index,

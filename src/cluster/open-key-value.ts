@@ -79,7 +79,7 @@ export interface KeyValuePage {
 export interface KeyValue extends AsyncDisposable {
   /** The underlying member, for status, membership and leadership. */
   readonly member: Member<Command, ApplyResult>
-  /** Local reads, which need no quorum and may be stale. */
+  /** Local reads, which need no quorum and may be stale. They throw while the member is `failed`. */
   readonly store: Pick<KeyValueStore, 'applied' | 'get' | 'getMulti' | 'scan' | 'view' | 'size' | 'digest'>
   /** Sets a key, replacing any previous value and TTL. */
   put(key: KeyValueData, value: KeyValueData, options?: PutOptions): Promise<ApplyResult>
@@ -101,7 +101,7 @@ export interface KeyValue extends AsyncDisposable {
   /**
    * Yields a linearizable `reset` with the contents under `prefix`, and then each change as this member
    * applies it. Further resets replace changes that were missed. Ends on {@link close}, and throws if the
-   * member stops.
+   * member fails or stops.
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
   /** Catches up and hashes the entire state. Members at the same index have equal digests. */
@@ -206,9 +206,9 @@ class ReplicatedKeyValue implements KeyValue {
   async *watch(prefix: KeyValueData = '', options: WatchOptions = {}) {
     const bytes = toBytes('prefix', prefix)
     try {
-      yield* await this.member.read(() => this.store.watch(bytes, options), { signal: options?.signal })
-      // The store has closed, so this throws the reason for which the member stopped.
-      await this.member.read(() => undefined)
+      // The watch ends when the store closes. The next read throws the reason, unless the member has reopened.
+      for (;;)
+        yield* await this.member.read(() => this.store.watch(bytes, options), { signal: options?.signal })
     } catch (error) {
       if (!this.#isClosed) throw error
     }

@@ -8,7 +8,6 @@ import {
   invalidArgument,
   LogNotFoundError,
   messageOf,
-  reportOpenFailure,
 } from '../base/index.ts'
 import { RaftStorage } from '../raft/index.ts'
 import type { LeaderTask } from '../replica/index.ts'
@@ -25,8 +24,8 @@ import {
   resolveMemberLimits,
   tickMs,
 } from './member-tuning.ts'
-import type { RunningMember } from './running-member.ts'
-import { startMember } from './start-member.ts'
+import type { MemberChange } from './membership.ts'
+import { type SupervisedMember, startMember } from './start-member.ts'
 import type { CallOptions } from './waits.ts'
 
 /** Options of {@link openMember}. */
@@ -50,13 +49,17 @@ export interface MemberOptions<C, R> extends MemberTuning {
   readonly transport?: Transport | undefined
   /** Opens the store even where locks are unsupported. You must ensure a single owner. Default: false. */
   readonly allowUnlocked?: boolean | undefined
-  /** Called when the member stops after a fatal error. Default: emits a process warning. */
+  /**
+   * Called when the member has stopped for good, after a failure that needs an operator, such as corruption.
+   * A failed write is reported by a `failed` event instead. Default: emits a process warning.
+   */
   readonly onFailed?: ((error: unknown) => void) | undefined
 }
 
 /**
- * A cluster member. Once it is closed or has failed, proposals, reads and membership changes reject with
- * `MemberClosedError`. Administrative calls that exceed their time limit reject with `MemberTimeoutError`.
+ * A cluster member. After a failed write, its calls reject with `MemberFailedError` until it has reopened its
+ * store. Once it has stopped for good, they reject with `MemberClosedError`. Administrative calls that exceed
+ * their time limit reject with `MemberTimeoutError`.
  */
 export interface Member<C, R> {
   /**
@@ -85,6 +88,9 @@ export interface Member<C, R> {
   /**
    * Calls `work` each time this member has become the leader and applied all earlier entries. A paused
    * process learns late that it was deposed, so pass `term` to other systems as a fencing token.
+   *
+   * If `work` throws, it is called again with backoff. {@link close} and a requested handover abort it, and
+   * wait for it to return for up to half of `timeoutMs`.
    *
    * @returns A function that aborts the current run and prevents further ones.
    */
@@ -122,8 +128,8 @@ export interface Member<C, R> {
     remove(id: number, options?: CallOptions): Promise<void>
   }
   /**
-   * Hands over leadership and finishes pending proposals and reads, for up to two election timeouts. Then
-   * rejects those that remain and closes the store. Idempotent.
+   * Waits for the {@link whileLeading} tasks. Then hands over leadership and finishes pending proposals and
+   * reads, for up to two election timeouts, rejects those that remain and closes the store. Idempotent.
    */
   close(): Promise<void>
   /** Releases the resource at the end of an `await using` block. */
@@ -162,34 +168,30 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   checkClusterName(cluster)
   checkFunction('onFailed', onFailed)
   const name = `${cluster}-${id}`
-  const storage = openStorage(options, name)
   const stopped = new AbortController()
-  const running = await startMember({
+  const member = await startMember({
     ...options,
     cluster,
     members,
     address,
-    storage,
+    openStorage: (create) => openStorage(options, name, create),
     machine,
     transport,
     runtime: systemRuntime,
     onFailed,
     onEvent(event) {
       if (event.kind === 'shutdown') stopped.abort()
-      onEvent(event)
+      return onEvent(event)
     },
-  }).catch(async (error) => {
-    await transport.close()
-    storage.close()
-    throw reportOpenFailure(options.observer, { log: name, store: 'member' }, error)
   })
-  await drive(running, directory, stopped.signal)
-  return toMember(running)
+  await drive(member, directory, stopped.signal)
+  return toMember(member)
 }
 
 function openStorage<C, R>(
-  { directory, create, observer, failpoints, allowUnlocked }: MemberOptions<C, R>,
+  { directory, observer, failpoints, allowUnlocked }: MemberOptions<C, R>,
   name: string,
+  create: boolean,
 ): RaftStorage {
   try {
     return RaftStorage.open(directory, {
@@ -197,7 +199,7 @@ function openStorage<C, R>(
       observer,
       failpoints,
       allowUnlocked,
-      create: create !== undefined,
+      create,
     })
   } catch (error) {
     if (!(error instanceof LogNotFoundError)) throw error
@@ -208,41 +210,40 @@ function openStorage<C, R>(
 
 /** Supplies the member with ticks and administrative requests until it has stopped. */
 async function drive<C, R>(
-  running: RunningMember<C, R>,
+  member: SupervisedMember<C, R>,
   directory: string,
   stopped: AbortSignal,
 ): Promise<void> {
+  const timer = setInterval(() => member.tick(), tickMs)
+  void member.ended.then(() => clearInterval(timer))
   if (stopped.aborted) return
-  const timer = setInterval(() => running.tick(), tickMs)
-  const stopServing = await serveAdminSocket(directory, running).catch((error) =>
+  const stopServing = await serveAdminSocket(directory, member).catch((error) =>
     // Some volumes cannot hold sockets, and the member is useful without one.
     warn(`\`holdfast status\` and \`holdfast members\` cannot reach ${directory}: ${messageOf(error)}`),
   )
-  const stop = (): void => {
-    stopServing?.()
-    void Promise.allSettled([running.close()]).then(() => clearInterval(timer))
-  }
-  if (stopped.aborted) stop()
-  else stopped.addEventListener('abort', stop)
+  if (stopped.aborted) stopServing?.()
+  else stopped.addEventListener('abort', () => stopServing?.())
 }
 
-function toMember<C, R>(running: RunningMember<C, R>): Member<C, R> {
+function toMember<C, R>(member: SupervisedMember<C, R>): Member<C, R> {
+  const change = (change: MemberChange, options: CallOptions | undefined) =>
+    member.call((run) => run.change(change, options))
   return {
-    propose: (command, options) => running.propose(command, options),
-    read: (read, options) => running.read(read, options),
-    snapshot: (options) => running.takeSnapshot(options),
+    propose: (command, options) => member.call((run) => run.propose(command, options)),
+    read: (read, options) => member.call((run) => run.read(read, options)),
+    snapshot: (options) => member.call((run) => run.takeSnapshot(options)),
     get status() {
-      return running.status
+      return member.status
     },
-    whileLeading: (work) => running.whileLeading(work),
-    transferLeadership: (to, options) => running.transferLeadership(to, options),
+    whileLeading: (work) => member.whileLeading(work),
+    transferLeadership: (to, options) => member.call((run) => run.transferLeadership(to, options)),
     members: {
-      add: (id, address, options) => running.change({ kind: 'add', id, address }, options),
-      update: (id, address, options) => running.change({ kind: 'update', id, address }, options),
-      remove: (id, options) => running.change({ kind: 'remove', id }, options),
+      add: (id, address, options) => change({ kind: 'add', id, address }, options),
+      update: (id, address, options) => change({ kind: 'update', id, address }, options),
+      remove: (id, options) => change({ kind: 'remove', id }, options),
     },
-    close: () => running.close(),
-    [Symbol.asyncDispose]: () => running.close(),
+    close: () => member.close(),
+    [Symbol.asyncDispose]: () => member.close(),
   }
 }
 

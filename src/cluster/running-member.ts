@@ -1,13 +1,21 @@
 /**
- * Assembles the parts of a member, routes input to them, and stops them.
+ * One run of a member: assembles its parts, routes input to them, and stops them. After a storage failure,
+ * the `Supervisor` replaces it with a new run.
  *
  * A member has no timers: time advances only through {@link RunningMember.tick} and `runtime`. Input that
  * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
-import { MemberClosedError, MemberRemovedError, notify, reportFailure } from '../base/index.ts'
+import {
+  MemberClosedError,
+  type MemberFailedError,
+  MemberRemovedError,
+  notify,
+  reportFailure,
+  toStopError,
+} from '../base/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
 import type { OutgoingSnapshot, ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
-import { type LeaderTask, LeaderTasks } from '../replica/index.ts'
+import { type LeaderTask, LeaderTasks, type RunHooks } from '../replica/index.ts'
 import type { IncomingSnapshot, Transport, TransportReceiver } from '../transport/index.ts'
 import { CatchUp } from './catch-up.ts'
 import type { MemberEvent } from './events.ts'
@@ -26,19 +34,19 @@ import { type CallOptions, Waits } from './waits.ts'
 /** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
 const minListenTicks = 10
 
-export interface MemberDeps extends MemberTuning {
+export interface MemberDeps extends MemberTuning, Pick<RunHooks, 'onStopped'> {
   readonly id: number
   readonly cluster: string
   readonly storage: RaftStorage
   readonly transport: Transport
   readonly runtime: ReplicaRuntime
-  /** Called when the member stops after a fatal error. */
-  readonly onFailed: (error: unknown) => void
 }
 
 type Recovered = Pick<MemberContext, 'identity' | 'engine' | 'replica' | 'membership'>
 
 export class RunningMember<C, R> implements TransportReceiver {
+  /** Resolves once the store, the machine and the transport are closed. Never rejects. */
+  readonly released: Promise<void>
   readonly #deps: MemberDeps
   readonly #context: MemberContext
   readonly #peers: Peers
@@ -49,9 +57,10 @@ export class RunningMember<C, R> implements TransportReceiver {
   readonly #writer: LogWriter
   readonly #loop: ReadyLoop
   readonly #reporter: StatusReporter
-  readonly #tasks = new LeaderTasks((error) => this.#emit({ kind: 'task-failed', error }))
+  readonly #tasks: LeaderTasks
+  #markReleased!: () => void
   #isScheduled = false
-  #stopped: MemberClosedError | undefined
+  #stopped: MemberClosedError | MemberFailedError | undefined
   #closing: Promise<void> | undefined
 
   constructor(deps: MemberDeps, recovered: Recovered) {
@@ -66,7 +75,15 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#catchUp = catchUp
     this.#reads = reads
     this.#writer = new LogWriter({ ...deps, now: () => deps.runtime.now(), onFailed: context.fail })
-    this.#handover = new Handover(context, peers, catchUp)
+    this.released = new Promise((resolve) => {
+      this.#markReleased = resolve
+    })
+    this.#tasks = new LeaderTasks({
+      now: () => deps.runtime.now(),
+      timeoutMs: context.timeoutMs,
+      onError: (error, retryMs) => this.#emit({ kind: 'task-failed', error, retryMs }),
+    })
+    this.#handover = new Handover(context, peers, catchUp, this.#tasks)
     this.#reconfiguration = new Reconfiguration(context, { peers, catchUp, reads, handover: this.#handover })
     this.#loop = new ReadyLoop(context, { peers, catchUp, reads, writer: this.#writer, schedule })
     this.#reporter = new StatusReporter(context, peers, catchUp)
@@ -162,6 +179,7 @@ export class RunningMember<C, R> implements TransportReceiver {
       ])
         part.tick()
     })
+    this.#tasks.tick()
     context.waits.poll()
   }
 
@@ -197,16 +215,21 @@ export class RunningMember<C, R> implements TransportReceiver {
     return this.#catchUp.snapshotToSend()
   }
 
-  /** Hands over leadership, finishes pending calls, and closes the transport and the store. Idempotent. */
+  /**
+   * Waits for the leader tasks, hands over leadership, finishes pending calls, and closes the transport and
+   * the store. Idempotent.
+   */
   close(): Promise<void> {
-    this.#context.isClosing = true
     this.#closing ??= Promise.resolve().then(() => this.#close())
+    this.#tasks.setTerm(undefined)
+    // Keep serving while a task finishes its step, because it may have to record the result.
+    this.#context.isClosing ||= this.#tasks.isIdle
     return this.#closing
   }
 
   /** Stops without flushing, as if killed by SIGKILL. For tests. */
   simulateCrash(): void {
-    this.#stop(undefined)
+    this.#halt(new MemberClosedError(this.#context.id))
     this.#context.replica.simulateCrash()
     this.#context.storage.simulateCrash()
   }
@@ -254,7 +277,11 @@ export class RunningMember<C, R> implements TransportReceiver {
           this.#writer.idle,
           saving,
         ])
-        storage.close()
+        try {
+          storage.close()
+        } finally {
+          void this.#tasks.idle().then(this.#markReleased)
+        }
         for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
       },
     )
@@ -262,8 +289,9 @@ export class RunningMember<C, R> implements TransportReceiver {
 
   async #drain(): Promise<void> {
     const context = this.#context
+    if (!this.#tasks.isIdle) await this.#tasks.idle()
+    context.isClosing = true
     const hadLeader = context.raft.leader !== undefined
-    this.#tasks.setTerm(undefined)
     this.#input(() => {
       this.#peers.broadcastReport()
       this.#handover.stepDown('closing')
@@ -286,29 +314,29 @@ export class RunningMember<C, R> implements TransportReceiver {
     if (this.#stopped) return
     this.#stop(error)
     this.close().catch(() => undefined)
-    if (!(error instanceof MemberRemovedError)) this.#deps.onFailed(error)
   }
 
   #stop(error: unknown): void {
     if (this.#stopped) return
+    this.#halt(toStopError(this.#context.id, error))
+    this.#deps.onStopped(error)
+  }
+
+  #halt(stopError: MemberClosedError | MemberFailedError): void {
+    if (this.#stopped) return
     const context = this.#context
     const { id, membership, raft, storage } = context
-    const isRemoved = error instanceof MemberRemovedError
-    const hasFailed = error !== undefined && !isRemoved
-    this.#emit(
-      hasFailed
-        ? { kind: 'shutdown', reason: 'failed', error }
-        : { kind: 'shutdown', reason: isRemoved ? 'removed' : 'closed' },
-    )
-    this.#stopped = new MemberClosedError(id, error)
+    const isRemoved = stopError.cause instanceof MemberRemovedError
+    const hasFailed = stopError.cause !== undefined && !isRemoved
+    this.#stopped = stopError
     context.isClosing = true
     context.raft = { leader: undefined, term: raft.term, role: 'follower' }
     if (isRemoved) context.membership = changeMembership(membership, { kind: 'remove', id }, membership.index)
-    if (hasFailed) this.#reportFailure('consensus', error)
+    if (hasFailed) this.#reportFailure('consensus', stopError.cause)
     notify(() => this.#deps.observer?.onClose?.({ log: storage.name, store: 'member', hasFailed }))
     this.#tasks.setTerm(undefined)
-    this.#reads.rejectAll(this.#stopped)
-    context.waits.abortCalls(this.#stopped)
+    this.#reads.rejectAll(stopError)
+    context.waits.abortCalls(stopError)
   }
 
   #emit(event: MemberEvent): void {
@@ -323,7 +351,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     reportFailure(this.#deps.observer, { log: this.#context.storage.name, store: 'member', operation, error })
   }
 
-  #closedError(): MemberClosedError {
+  #closedError(): Error {
     return this.#stopped ?? new MemberClosedError(this.#context.id)
   }
 
@@ -357,8 +385,9 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#guard(() => {
       this.#loop.process()
       const { raft, replica, isClosing, waits } = this.#context
-      const isLeading = raft.role === 'leader' && replica.applied.term === raft.term && !isClosing
-      this.#tasks.setTerm(isLeading ? raft.term : undefined)
+      const isLeading = raft.role === 'leader' && replica.applied.term === raft.term
+      const isLeaving = isClosing || this.#closing !== undefined || this.#handover.isPlanned
+      this.#tasks.setTerm(isLeading && !isLeaving ? raft.term : undefined)
       waits.poll()
     })
   }

@@ -1,16 +1,20 @@
-/** Recovers a member from its store, then starts its engine and transport. */
+/** Recovers a member from its store, then starts its engine and transport. Repeats that after a failure. */
 
-import { UnavailableError } from '../base/index.ts'
+import { reportOpenFailure, UnavailableError } from '../base/index.ts'
 import { startEtcdRaft } from '../engines/index.ts'
-import { asEtcdRaftStorage } from '../raft/index.ts'
-import { type Machine, Replica, raftLog, resolveReplicaTuning } from '../replica/index.ts'
+import { asEtcdRaftStorage, type RaftStorage } from '../raft/index.ts'
+import { Replica, raftLog, resolveReplicaTuning, type StateMachine, Supervisor } from '../replica/index.ts'
 import { claimStore, type StoredIdentity } from './identity.ts'
 import { resolveMemberLimits } from './member-tuning.ts'
 import { decodeEngineMembers, decodeMemberIds, membershipCodec, reduceMembership } from './membership.ts'
 import { type MemberDeps, RunningMember } from './running-member.ts'
 
-export interface MemberSettings<C, R> extends MemberDeps {
-  readonly machine: Machine<C, R>
+export interface MemberSettings<C, R> extends Omit<MemberDeps, 'storage' | 'onStopped'> {
+  readonly machine: StateMachine<C, R>
+  /** Opens the store. `create` is true at most for the first call. */
+  readonly openStorage: (create: boolean) => RaftStorage
+  /** Called after a failure that reopening the store cannot cure. */
+  readonly onFailed: (error: unknown) => void
   /** Initial membership. A member that is not listed waits until the cluster adds it. */
   readonly members: ReadonlyMap<number, string>
   /** Advertised address. Default: the one in the stored membership, or else in `members`. */
@@ -19,7 +23,35 @@ export interface MemberSettings<C, R> extends MemberDeps {
   readonly startEngine?: typeof startEtcdRaft | undefined
 }
 
-export async function startMember<C, R>(settings: MemberSettings<C, R>): Promise<RunningMember<C, R>> {
+type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps
+
+/** A member without a timer, so that a simulation can supply the ticks. */
+export type SupervisedMember<C, R> = Supervisor<RunningMember<C, R>>
+
+export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<SupervisedMember<C, R>> {
+  const { id, machine, transport, runtime, observer, onEvent, onFailed } = settings
+  return Supervisor.start({
+    id,
+    machine,
+    timeoutMs: resolveMemberLimits(settings).timeoutMs,
+    now: () => runtime.now(),
+    onEvent: (event) => onEvent?.(event),
+    onFailed,
+    async open({ isReopening, resetMachine, onStopped }) {
+      const storage = settings.openStorage(settings.create !== undefined && !isReopening)
+      try {
+        await resetMachine()
+        return await startRun({ ...settings, storage, onStopped })
+      } catch (error) {
+        // Report the original error, of which a failure to close is usually a consequence.
+        await Promise.allSettled([transport.close(), (async () => storage.close())()])
+        throw reportOpenFailure(observer, { log: storage.name, store: 'member' }, error)
+      }
+    },
+  })
+}
+
+async function startRun<C, R>(settings: RunSettings<C, R>): Promise<RunningMember<C, R>> {
   const { id, cluster, storage, machine, runtime } = settings
   const identity = await claimStore({ ...settings, random: () => runtime.random() })
   const founding = identity.current.bootstrapMembership
@@ -51,7 +83,7 @@ export async function startMember<C, R>(settings: MemberSettings<C, R>): Promise
 }
 
 async function startOnReplica<C, R>(
-  settings: MemberSettings<C, R>,
+  settings: RunSettings<C, R>,
   replica: Replica<C, R>,
   identity: StoredIdentity,
 ): Promise<RunningMember<C, R>> {

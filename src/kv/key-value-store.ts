@@ -62,9 +62,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   readonly codec: Codec<Command>
   /**
    * Called by the replica. `open` throws `StateIdentityMismatchError` for a state that another log created.
+   * It also reopens a store that a replica has closed or failed to open.
    */
   readonly disk: MachineDisk = {
     open: async ({ storeId }) => {
+      if (this.#owner !== undefined && (this.state === 'closed' || this.state === 'created'))
+        await this.#renew()
       this.#owner = storeId
       await this.start()
       // Check again, because the caller may have opened the store already.
@@ -74,26 +77,29 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     sync: () => this.#whenDurable('flush', () => undefined),
     close: () => this.close(),
   }
-  readonly #backend: StateBackend
+  readonly #createBackend: () => StateBackend
   readonly #settings: StateMachineSettings
   readonly #snapshotFormat: ImageFormat
-  readonly #lifecycle: Lifecycle
-  readonly #writer: StateWriter
   readonly #mutex = new Mutex()
   readonly #watchers = new Watchers()
   /** Views and images, which closing releases. */
   readonly #pins = new Set<{ release(): void }>()
+  #backend: StateBackend
+  #lifecycle: Lifecycle
+  #writer: StateWriter
   /** Store ID of the replica that opened this store, if any. */
   #owner: string | undefined
   #opening: Promise<RecoveryInfo> | undefined
   #closing: Promise<void> | undefined
 
   constructor(
-    backend: StateBackend,
+    createBackend: () => StateBackend,
     options: StateMachineOptions = {},
     snapshotFormat: ImageFormat = 'stream',
   ) {
+    const backend = createBackend()
     this.name = backend.name
+    this.#createBackend = createBackend
     this.#backend = backend
     this.#settings = resolveStateMachineOptions(options)
     this.#settings.failpoints.declare(stateSites)
@@ -279,7 +285,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.#exclusive('restore', 'state_restore', async () => {
       checkPosition('at', at)
       this.#writer.hitFailpoint('state.install.build', 'install')
-      const builder = await buildState(this.#backend, this.#whileOpen('restore', data), at)
+      const builder = await buildState(this.#backend, whileOpen(this.#lifecycle, 'restore', data), at)
       await this.#writer.replace(builder, 'install')
     })
   }
@@ -337,6 +343,16 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /** Calls {@link close}. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** Starts over with a new backend, so that nothing in memory survives a failure. */
+  async #renew(): Promise<void> {
+    await Promise.allSettled([this.#opening, this.#closing])
+    this.#backend = this.#createBackend()
+    this.#lifecycle = new Lifecycle(this.name)
+    this.#writer = new StateWriter(this.#backend, this.#settings, this.#lifecycle, this.#watchers)
+    this.#opening = undefined
+    this.#closing = undefined
   }
 
   async #open(): Promise<RecoveryInfo> {
@@ -413,19 +429,10 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       this.#pins.delete(image)
       image.release()
     }
-    return { at: this.#backend.applied, data: this.#whileOpen('read a snapshot', image.chunks), release }
-  }
-
-  /** Passes `chunks` through, so that closing the store interrupts a long transfer with the usual error. */
-  async *#whileOpen(operation: string, chunks: MachineSnapshot['data']): AsyncIterable<Uint8Array> {
-    try {
-      for await (const chunk of chunks) {
-        this.#lifecycle.assertOpen(operation)
-        yield chunk
-      }
-    } catch (error) {
-      this.#lifecycle.assertOpen(operation)
-      throw error
+    return {
+      at: this.#backend.applied,
+      data: whileOpen(this.#lifecycle, 'read a snapshot', image.chunks),
+      release,
     }
   }
 
@@ -475,5 +482,22 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       sizeBytes: this.#backend.sizeBytes(),
       hasFailed: this.#writer.hasFailed,
     }
+  }
+}
+
+/** Passes `chunks` through, so that closing the store interrupts a long transfer with the usual error. */
+async function* whileOpen(
+  lifecycle: Lifecycle,
+  operation: string,
+  chunks: MachineSnapshot['data'],
+): AsyncIterable<Uint8Array> {
+  try {
+    for await (const chunk of chunks) {
+      lifecycle.assertOpen(operation)
+      yield chunk
+    }
+  } catch (error) {
+    lifecycle.assertOpen(operation)
+    throw error
   }
 }

@@ -3,7 +3,13 @@
  * @module holdfast/paxos-cluster
  */
 
-export { IdentityMismatchError, MemberClosedError, MemberRemovedError } from '../base/index.ts'
+export {
+  IdentityMismatchError,
+  MemberClosedError,
+  MemberFailedError,
+  MemberRemovedError,
+  MemberTimeoutError,
+} from '../base/index.ts'
 export {
   type Machine,
   NoQuorumError,

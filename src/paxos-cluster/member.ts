@@ -1,6 +1,13 @@
 /** The public types of `holdfast/paxos-cluster`. They use the names of `holdfast/cluster` where possible. */
 import type { WriteFailedError } from '../base/index.ts'
-import type { LeaderTask, Machine, ProposeOptions, ReplicaTuning } from '../replica/index.ts'
+import type {
+  LeaderTask,
+  LifecycleEvent,
+  Machine,
+  MemberFailure,
+  ProposeOptions,
+  ReplicaTuning,
+} from '../replica/index.ts'
 import type { Transport } from '../transport/index.ts'
 import type { MalformedMessageError } from './packet.ts'
 
@@ -30,7 +37,10 @@ export interface PaxosMemberOptions<C, R> extends ReplicaTuning {
   readonly onEvent?: ((event: PaxosMemberEvent) => void) | undefined
   /** Opens the store even where locks are unsupported. You must ensure a single owner. Default: false. */
   readonly allowUnlocked?: boolean | undefined
-  /** Called when the member stops after a fatal error. Default: emits a process warning. */
+  /**
+   * Called when the member has stopped for good, after a failure that needs an operator, such as corruption.
+   * A failed write is reported by an event instead. Default: emits a process warning.
+   */
   readonly onFailed?: ((error: unknown) => void) | undefined
 }
 
@@ -41,13 +51,16 @@ export type PaxosMemberEvent =
   | { readonly kind: 'trim-blocked'; readonly ids: readonly number[] }
   | { readonly kind: 'message-rejected'; readonly id: number; readonly error: MalformedMessageError }
   | { readonly kind: 'write-failed'; readonly error: WriteFailedError }
-  | { readonly kind: 'task-failed'; readonly error: unknown }
-  | { readonly kind: 'shutdown' }
+  | { readonly kind: 'task-failed'; readonly error: unknown; readonly retryMs: number }
+  | LifecycleEvent
 
 /** One member's view of the cluster. */
 export interface PaxosMemberStatus {
   readonly id: number
-  readonly state: 'catching-up' | 'ready' | 'no-leader' | 'removed' | 'stopped'
+  /** `failed` means that a read or write has failed, and that the member will reopen its store. */
+  readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'removed' | 'stopped'
+  /** The cause, if the member is `failed`, or `stopped` by a failure that needs an operator. */
+  readonly failure: MemberFailure | undefined
   readonly role: 'leader' | 'follower'
   readonly leader: number | undefined
   /** The promised ballot as one integer. It has at most one leader, and increases across configurations. */
@@ -63,8 +76,9 @@ export interface PaxosMemberStatus {
 }
 
 /**
- * A member of an OmniPaxos cluster. Its requests reject with `MemberClosedError` once it is closed or has
- * failed, and with `MemberRemovedError` after a stop sign that excludes it.
+ * A member of an OmniPaxos cluster. Its requests reject with `MemberFailedError` while it is `failed`, with
+ * `MemberClosedError` once it has stopped for good, and with `MemberRemovedError` after a stop sign that
+ * excludes it.
  */
 export interface PaxosMember<C, R> extends AsyncDisposable {
   /**
@@ -84,7 +98,8 @@ export interface PaxosMember<C, R> extends AsyncDisposable {
   snapshot(): Promise<void>
   /**
    * Runs `work` whenever this member leads and has caught up, and aborts its signal when that ends. A paused
-   * process learns late that it was deposed, so use `term` as a fencing token.
+   * process learns late that it was deposed, so use `term` as a fencing token. If `work` throws, it is
+   * called again with backoff.
    *
    * @returns A function that aborts and unregisters `work`.
    */
@@ -105,6 +120,9 @@ export interface PaxosMember<C, R> extends AsyncDisposable {
     /** Removes one member and adds another with a single stop sign. */
     replace(oldId: number, newId: number, address: string): Promise<void>
   }
-  /** Rejects pending requests, completes the write in progress, and closes the store. Idempotent. */
+  /**
+   * Aborts the {@link whileLeading} tasks and waits for them for up to half of `timeoutMs`. Then rejects
+   * pending requests, completes the write in progress, and closes the store. Idempotent.
+   */
   close(): Promise<void>
 }

@@ -15,19 +15,26 @@ import { bytesCodec } from '../codec/index.ts'
 import { loadOmniPaxos } from '../engines/index.ts'
 import { type OpenPaxosStorageOptions, PaxosStorage } from '../paxos/index.ts'
 import {
-  type Machine,
   paxosLog,
   Replica,
-  type ReplicaRuntime,
   type ReplicaTuning,
   replicaTuningNames,
   resolveReplicaTuning,
+  type StateMachine,
+  Supervisor,
   systemRuntime,
   toStateMachine,
 } from '../replica/index.ts'
 import { type Transport, tcpTransport } from '../transport/index.ts'
 import type { PaxosMember, PaxosMemberEvent, PaxosMemberOptions } from './member.ts'
-import { checkRosterChange, type Roster, reduceRoster, rosterCodec, sortedIds } from './roster.ts'
+import {
+  checkRosterChange,
+  type Roster,
+  type RosterChange,
+  reduceRoster,
+  rosterCodec,
+  sortedIds,
+} from './roster.ts'
 import { PaxosRunner, type RunnerDeps } from './runner.ts'
 import { claimPaxosStore, storedStart } from './store.ts'
 
@@ -70,51 +77,71 @@ export async function openPaxosMember<C, R>(options: PaxosMemberOptions<C, R>): 
   const machine = toStateMachine(options.machine)
   const { observer, failpoints } = resolveReplicaTuning(options)
   const name = `${cluster}-${options.id}`
-  const storage = openStorage(options.directory, {
-    name,
-    observer,
-    failpoints,
-    allowUnlocked: options.allowUnlocked,
-  })
-  let timer: NodeJS.Timeout | undefined
-  const runner = await startPaxosRunner({
+  const { directory, allowUnlocked } = options
+  const member = await startPaxosMember({
     ...options,
     cluster,
     founders,
     machine,
-    storage,
+    openStorage: () => openStorage(directory, { name, observer, failpoints, allowUnlocked }),
     transport,
-    onFailed,
     runtime: systemRuntime,
-    onEvent(event) {
-      if (event.kind === 'shutdown') clearInterval(timer)
-      onEvent(event)
-    },
-  }).catch(async (error) => {
-    await transport.close()
-    storage.close()
-    throw reportOpenFailure(observer, { log: name, store: 'member' }, error)
+    onEvent,
+    onFailed,
   })
-  timer = setInterval(() => runner.tick(), electionTimeoutMs / 10)
-  return toMember(runner, transport)
+  const timer = setInterval(() => member.tick(), electionTimeoutMs / 10)
+  void member.ended.then(() => clearInterval(timer))
+  return toMember(member, transport)
 }
 
-export interface RunnerSettings<C, R>
-  extends Omit<RunnerDeps<C, R>, 'replica' | 'startEngine' | 'storageId' | 'starts'>,
+type Derived = 'replica' | 'startEngine' | 'storageId' | 'starts' | 'timeoutMs'
+
+interface MemberSettings<C, R>
+  extends Omit<RunnerDeps<C, R>, Derived | 'storage' | 'onStopped'>,
     ReplicaTuning {
-  readonly machine: Machine<C, R>
-  readonly runtime: ReplicaRuntime
+  readonly machine: StateMachine<C, R>
+  readonly openStorage: () => PaxosStorage<Uint8Array>
+  /** Called after a failure that reopening the store cannot cure. */
+  readonly onFailed: (error: unknown) => void
 }
 
 /** Starts a member without a timer, so that a simulation can supply the ticks. */
-export async function startPaxosRunner<C, R>(settings: RunnerSettings<C, R>): Promise<PaxosRunner<C, R>> {
+export function startPaxosMember<C, R>(
+  settings: MemberSettings<C, R>,
+): Promise<Supervisor<PaxosRunner<C, R>>> {
+  const { id, machine, transport, runtime, observer, onEvent, onFailed } = settings
+  return Supervisor.start({
+    id,
+    machine,
+    timeoutMs: resolveReplicaTuning(settings).timeoutMs,
+    now: () => runtime.now(),
+    onEvent,
+    onFailed,
+    async open({ resetMachine, onStopped }) {
+      const storage = settings.openStorage()
+      try {
+        await resetMachine()
+        return await startRun({ ...settings, storage, onStopped })
+      } catch (error) {
+        // Report the original error, of which a failure to close is usually a consequence.
+        await Promise.allSettled([transport.close(), (async () => storage.close())()])
+        throw reportOpenFailure(observer, { log: storage.log.name, store: 'member' }, error)
+      }
+    },
+  })
+}
+
+async function startRun<C, R>(
+  settings: MemberSettings<C, R> & Omit<RunnerDeps<C, R>, Derived>,
+): Promise<PaxosRunner<C, R>> {
+  const tuning = resolveReplicaTuning(settings)
   const { id, cluster, founders, storage, machine, runtime } = settings
   const startEngine = await loadOmniPaxos()
   const isFounder = founders.members.has(id)
   const owner = { cluster, id, founders: isFounder ? sortedIds(founders) : [], storageId: runtime.random() }
   const { storageId, starts } = claimPaxosStore(storage, owner)
   const replica = await Replica.open({
-    ...resolveReplicaTuning(settings),
+    ...tuning,
     log: paxosLog(storage),
     snapshots: storage.snapshots,
     machine,
@@ -127,7 +154,7 @@ export async function startPaxosRunner<C, R>(settings: RunnerSettings<C, R>): Pr
     memberIds: (bytes) => (bytes ? sortedIds(rosterCodec.decode(bytes)) : []),
   })
   try {
-    const runner = new PaxosRunner({ ...settings, replica, startEngine, storageId, starts })
+    const runner = new PaxosRunner({ ...settings, ...tuning, replica, startEngine, storageId, starts })
     await runner.start()
     return runner
   } catch (error) {
@@ -149,27 +176,27 @@ function openStorage(
   }
 }
 
-function toMember<C, R>(runner: PaxosRunner<C, R>, transport: Transport): PaxosMember<C, R> {
+function toMember<C, R>(member: Supervisor<PaxosRunner<C, R>>, transport: Transport): PaxosMember<C, R> {
   const newcomer = (id: number, address: string) => ({
     id: checkId(id),
     address: checkAddress(address, transport),
   })
+  const change = (change: RosterChange) => member.call((run) => run.change(change))
   return {
-    propose: (command, options) => runner.propose(command, options),
-    read: (read, options) => runner.read(read, options),
-    snapshot: () => runner.snapshot(),
-    whileLeading: (work) => runner.leaderTasks.add(work),
+    propose: (command, options) => member.call((run) => run.propose(command, options)),
+    read: (read, options) => member.call((run) => run.read(read, options)),
+    snapshot: () => member.call((run) => run.snapshot()),
+    whileLeading: (work) => member.whileLeading(work),
     get status() {
-      return runner.status
+      return member.status
     },
     members: {
-      add: async (id, address) => runner.change({ add: newcomer(id, address) }),
-      remove: async (id) => runner.change({ remove: checkId(id) }),
-      replace: async (oldId, id, address) =>
-        runner.change({ remove: checkId(oldId), add: newcomer(id, address) }),
+      add: async (id, address) => change({ add: newcomer(id, address) }),
+      remove: async (id) => change({ remove: checkId(id) }),
+      replace: async (oldId, id, address) => change({ remove: checkId(oldId), add: newcomer(id, address) }),
     },
-    close: () => runner.close(),
-    [Symbol.asyncDispose]: () => runner.close(),
+    close: () => member.close(),
+    [Symbol.asyncDispose]: () => member.close(),
   }
 }
 

@@ -1,14 +1,22 @@
-/** The requests, events and lifecycle of a member. `StepLoop` runs its engine. */
+/** The requests and events of one run of a member. `StepLoop` runs its engine. */
 import {
   checkOptions,
   InvalidArgumentError,
-  MemberClosedError,
   MemberRemovedError,
   type MemberStats,
   notify,
   reportFailure,
+  toStopError,
 } from '../base/index.ts'
-import { LeaderTasks, NotCommittedError, type ProposeOptions, type Replica } from '../replica/index.ts'
+import {
+  type LeaderTask,
+  LeaderTasks,
+  NotCommittedError,
+  type ProposeOptions,
+  type Replica,
+  type ReplicaRuntime,
+  type RunHooks,
+} from '../replica/index.ts'
 import type { PaxosMemberEvent, PaxosMemberOptions, PaxosMemberStatus } from './member.ts'
 import {
   checkRosterChange,
@@ -20,15 +28,20 @@ import {
 import { StepLoop, type StepLoopDeps } from './step-loop.ts'
 
 export interface RunnerDeps<C, R>
-  extends Omit<StepLoopDeps, 'roster' | 'onStep'>,
+  extends Omit<StepLoopDeps, 'roster' | 'onStep' | 'onFailed'>,
+    Pick<RunHooks, 'onStopped'>,
     Pick<PaxosMemberOptions<C, R>, 'address' | 'listen' | 'observer'> {
   readonly cluster: string
   readonly replica: Replica<C, R>
   readonly founders: Roster
+  readonly runtime: ReplicaRuntime
+  readonly timeoutMs: number
 }
 
 export class PaxosRunner<C, R> {
-  readonly leaderTasks: LeaderTasks = new LeaderTasks((error) => this.#emit({ kind: 'task-failed', error }))
+  /** Resolves once the store, the machine and the transport are closed. Never rejects. */
+  readonly released: Promise<void>
+  readonly #tasks: LeaderTasks
   readonly #deps: RunnerDeps<C, R>
   readonly #loop: StepLoop
   #roster: Roster
@@ -38,12 +51,21 @@ export class PaxosRunner<C, R> {
   /** The end of the log when the leader became known. */
   #readyIndex = 0
   #trimBlockedBy: readonly number[] = []
-  #stopError: MemberClosedError | undefined
+  #markReleased!: () => void
+  #stopError: Error | undefined
   #closing: Promise<void> | undefined
 
   constructor(deps: RunnerDeps<C, R>) {
     const { membership } = deps.replica
     this.#deps = deps
+    this.released = new Promise((resolve) => {
+      this.#markReleased = resolve
+    })
+    this.#tasks = new LeaderTasks({
+      now: () => deps.runtime.now(),
+      timeoutMs: deps.timeoutMs,
+      onError: (error, retryMs) => this.#emit({ kind: 'task-failed', error, retryMs }),
+    })
     this.#roster = membership ? rosterCodec.decode(membership.bytes) : deps.founders
     this.#loop = new StepLoop({
       ...deps,
@@ -59,6 +81,7 @@ export class PaxosRunner<C, R> {
     return {
       id,
       state: this.#state,
+      failure: undefined,
       role: this.#leader === id ? 'leader' : 'follower',
       leader: this.#leader,
       term: this.#term,
@@ -89,8 +112,14 @@ export class PaxosRunner<C, R> {
   }
 
   tick(): void {
+    this.#tasks.tick()
+    if (this.#stopError) return
     this.#deps.replica.tick()
     this.#loop.tick()
+  }
+
+  whileLeading(work: LeaderTask): () => void {
+    return this.#tasks.add(work)
   }
 
   async propose(command: C, options?: ProposeOptions): Promise<R> {
@@ -132,7 +161,11 @@ export class PaxosRunner<C, R> {
   }
 
   close(): Promise<void> {
-    return this.#stop(undefined)
+    this.#closing ??= Promise.resolve().then(() => this.#close())
+    this.#updateLeaderTasks()
+    // Keep leading while a task finishes its step, so that no other member starts its own.
+    if (this.#tasks.isIdle) this.#stop(undefined)
+    return this.#closing
   }
 
   get #state(): PaxosMemberStatus['state'] {
@@ -172,9 +205,8 @@ export class PaxosRunner<C, R> {
   }
 
   #updateLeaderTasks(): void {
-    this.leaderTasks.setTerm(
-      this.#leader === this.#deps.id && this.#state === 'ready' ? this.#term : undefined,
-    )
+    const isLeading = this.#leader === this.#deps.id && this.#state === 'ready' && !this.#closing
+    this.#tasks.setTerm(isLeading ? this.#term : undefined)
   }
 
   #emit(event: PaxosMemberEvent): void {
@@ -191,23 +223,30 @@ export class PaxosRunner<C, R> {
   #fail(error: unknown): void {
     if (this.#stopError) return
     this.#reportFailure('consensus', error)
-    this.#stop(error).catch(() => undefined)
-    notify(() => this.#deps.onFailed(error))
+    this.#stop(error)
+    this.close().catch(() => undefined)
   }
 
-  #stop(cause: unknown): Promise<void> {
-    this.#stopError ??= new MemberClosedError(this.#deps.id, cause)
-    this.#closing ??= this.#close(cause !== undefined)
+  #stop(cause: unknown): void {
+    if (this.#stopError) return
+    const { id, storage, observer, onStopped } = this.#deps
+    this.#stopError = toStopError(id, cause)
+    void this.#loop.stop()
     this.#publish()
-    return this.#closing
+    notify(() => observer?.onClose?.({ log: storage.log.name, store: 'member', hasFailed: cause !== undefined }))
+    onStopped(cause)
   }
 
-  async #close(hasFailed: boolean): Promise<void> {
-    const { replica, transport, storage, observer } = this.#deps
+  async #close(): Promise<void> {
+    const { replica, transport, storage } = this.#deps
+    if (!this.#stopError) await this.#tasks.idle()
+    this.#stop(undefined)
     const outcomes = await Promise.allSettled([this.#loop.stop(), replica.close(), transport.close()])
-    notify(() => observer?.onClose?.({ log: storage.log.name, store: 'member', hasFailed }))
-    this.#emit({ kind: 'shutdown' })
-    storage.close()
+    try {
+      storage.close()
+    } finally {
+      void this.#tasks.idle().then(this.#markReleased)
+    }
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 

@@ -36,3 +36,4 @@ export {
 export { maxCommandBytes, type ProposeOptions, Replica } from './replica.ts'
 export { paxosLog, type ReplicaEntry, type ReplicaLog, raftLog } from './replica-log.ts'
 export * from './state-machine.ts'
+export { type LifecycleEvent, type MemberFailure, type RunHooks, Supervisor } from './supervisor.ts'

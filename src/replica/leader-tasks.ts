@@ -1,34 +1,62 @@
 /** Runs the functions passed to `whileLeading`. */
-import { formatValue, InvalidArgumentError } from '../base/index.ts'
+import { checkFunction } from '../base/index.ts'
+import { Backoff } from './backoff.ts'
 
-/** Work for one period of leadership. `signal` aborts when it ends, and `term` is its fencing token. */
+/**
+ * Work for one period of leadership. `signal` aborts when it ends, and `term` is its fencing token. A task
+ * that throws before its signal aborts is called again after 250 ms, doubling to 10 seconds while it keeps
+ * failing. A task that returns is finished for that period.
+ */
 export type LeaderTask = (lead: { readonly term: number; readonly signal: AbortSignal }) => unknown
+
+interface LeaderTasksDeps {
+  /** Returns monotonic time in milliseconds. */
+  readonly now: () => number
+  /** The member's time limit for a call. */
+  readonly timeoutMs: number
+  readonly onError: (error: unknown, retryMs: number) => void
+}
 
 interface Registration {
   readonly work: LeaderTask
-  controller?: AbortController
+  readonly backoff: Backoff
+  /** Set once the task has started in the current term, unless it has thrown since. */
+  controller: AbortController | undefined
+}
+
+/** A call of a task that has not returned yet. */
+interface Call {
+  readonly registration: Registration
+  /** When to stop waiting for it. Set when it is aborted. */
+  deadline: number | undefined
 }
 
 /** Implements `whileLeading` for an engine: starts and aborts tasks as leadership changes. */
 export class LeaderTasks {
+  readonly #deps: LeaderTasksDeps
   readonly #registrations = new Set<Registration>()
-  readonly #onError: (error: unknown) => void
+  readonly #calls = new Set<Call>()
+  readonly #waiters: (() => void)[] = []
   #term: number | undefined
 
-  constructor(onError: (error: unknown) => void) {
-    this.#onError = onError
+  constructor(deps: LeaderTasksDeps) {
+    this.#deps = deps
+  }
+
+  /** Whether no task is running, apart from aborted ones that have exceeded their time to return. */
+  get isIdle(): boolean {
+    return this.#calls.size === 0
   }
 
   /** Runs a task during each leadership. Returns a function that aborts and removes it. */
   add(work: LeaderTask): () => void {
-    if (typeof work !== 'function')
-      throw new InvalidArgumentError('work', `Invalid work: expected a function, got ${formatValue(work)}`)
-    const registration: Registration = { work }
+    checkFunction('work', work)
+    const registration: Registration = { work, backoff: new Backoff(), controller: undefined }
     this.#registrations.add(registration)
-    this.#restart(registration)
+    this.tick()
     return () => {
       this.#registrations.delete(registration)
-      registration.controller?.abort()
+      this.#abort(registration)
     }
   }
 
@@ -36,18 +64,59 @@ export class LeaderTasks {
   setTerm(term: number | undefined): void {
     if (term === this.#term) return
     this.#term = term
-    for (const registration of this.#registrations) this.#restart(registration)
+    for (const registration of this.#registrations) this.#abort(registration)
+    this.tick()
   }
 
-  #restart(registration: Registration): void {
-    registration.controller?.abort()
+  /** Resolves when {@link isIdle} holds. */
+  idle(): Promise<void> {
+    return this.isIdle ? Promise.resolve() : new Promise((resolve) => this.#waiters.push(resolve))
+  }
+
+  /** Drives the retries and the time limit of aborted tasks. */
+  tick(): void {
+    const now = this.#deps.now()
+    for (const call of this.#calls)
+      if (call.deadline !== undefined && now >= call.deadline) this.#calls.delete(call)
+    if (this.isIdle) for (const resolve of this.#waiters.splice(0)) resolve()
     const term = this.#term
-    if (term === undefined || !this.#registrations.has(registration)) return
+    if (term === undefined) return
+    for (const registration of this.#registrations) {
+      if (registration.controller || !registration.backoff.isDue(now)) continue
+      // Wait for the previous call, so that a task does not overlap with itself.
+      if (![...this.#calls].some((call) => call.registration === registration))
+        void this.#call(registration, term)
+    }
+  }
+
+  async #call(registration: Registration, term: number): Promise<void> {
+    const call: Call = { registration, deadline: undefined }
     registration.controller = new AbortController()
     const { signal } = registration.controller
-    // Start in a microtask, so that the work never runs inside the engine's loop.
-    Promise.resolve()
-      .then(() => signal.aborted || registration.work({ term, signal }))
-      .catch((error) => signal.aborted || this.#onError(error))
+    this.#calls.add(call)
+    try {
+      // Start in a microtask, so that the work never runs inside the engine's loop.
+      await Promise.resolve()
+      if (!signal.aborted) await registration.work({ term, signal })
+    } catch (error) {
+      if (signal.aborted) return
+      const retryMs = registration.backoff.fail(this.#deps.now())
+      // End whatever the failed call has left running.
+      this.#abort(registration)
+      this.#deps.onError(error, retryMs)
+    } finally {
+      this.#calls.delete(call)
+      this.tick()
+    }
+  }
+
+  #abort(registration: Registration): void {
+    const { controller } = registration
+    const { now, timeoutMs } = this.#deps
+    registration.controller = undefined
+    // Allow half of the time limit, so that a handover that had to wait can still finish within it.
+    for (const call of this.#calls)
+      if (call.registration === registration) call.deadline ??= now() + timeoutMs / 2
+    controller?.abort()
   }
 }

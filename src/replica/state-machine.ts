@@ -46,12 +46,16 @@ export interface MachineDisk {
   /**
    * Recovers the state and returns the position last stored by `applyBatch` or `restore`.
    *
+   * After a storage failure, a member calls {@link close} and then this method again, until it succeeds. It
+   * must then forget what it holds in memory. After a failed fsync, the page cache can hold data that is not on
+   * the disk, so write the recovered data again or discard it: a second fsync is not enough.
+   *
    * @param owner `storeId` identifies the node's log. A machine can record it to reject another node's log.
    */
   open(owner: { readonly storeId: string }): Awaitable<StoredPosition>
   /** Makes every applied batch durable. The replica may then purge the log entries of those batches. */
   sync(): Awaitable<void>
-  /** Releases the machine's files. Called once if `open` succeeded. */
+  /** Releases the machine's files. Called once for each `open` that succeeded. */
   close(): Awaitable<void>
 }
 

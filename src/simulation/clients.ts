@@ -1,6 +1,6 @@
 /** The clients of a simulated cluster. They record every response in the history. */
 import { messageOf } from '../base/index.ts'
-import { MemberClosedError } from '../cluster/index.ts'
+import { MemberClosedError, MemberFailedError } from '../cluster/index.ts'
 import {
   NoQuorumError,
   NotCommittedError,
@@ -108,7 +108,13 @@ export class Clients {
 
 /** Returns whether `error` says that a call had no effect because the member could not serve it. */
 export function isUnavailable(error: unknown): boolean {
-  return [NoQuorumError, NotCommittedError, OverloadedError, MemberClosedError, ReplicaClosedError].some(
-    (type) => error instanceof type,
-  )
+  const types = [
+    NoQuorumError,
+    NotCommittedError,
+    OverloadedError,
+    MemberClosedError,
+    MemberFailedError,
+    ReplicaClosedError,
+  ]
+  return types.some((type) => error instanceof type)
 }

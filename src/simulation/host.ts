@@ -106,8 +106,7 @@ export class Host {
   /** Ends the process at once. Its remaining code runs on a copy of the disk that nobody reads again. */
   halt(isPowerLost: boolean): void {
     const { volume, process } = this
-    // After a failed fsync the page cache holds data that is not on the disk, so the host needs a reboot.
-    volume.disk = isPowerLost || process?.hasSeenDiskError ? volume.disk.crash() : volume.disk.kill()
+    volume.disk = isPowerLost ? volume.disk.crash() : volume.disk.kill()
     this.process = undefined
     process?.abandon()
   }

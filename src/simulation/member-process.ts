@@ -3,14 +3,20 @@
  */
 import { resolve } from 'node:path'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { messageOf, ReplicaMismatchError, replicaSites, SnapshotError } from '../base/index.ts'
+import {
+  findStorageFailure,
+  messageOf,
+  ReplicaMismatchError,
+  replicaSites,
+  SnapshotError,
+} from '../base/index.ts'
 import {
   type MemberEvent,
   MemberRemovedError,
   MemberTimeoutError,
   StaleStoreError,
 } from '../cluster/index.ts'
-import { type RunningMember, startMember } from '../cluster/internal.ts'
+import { type RunningMember, type SupervisedMember, startMember } from '../cluster/internal.ts'
 import type { DiskCall, DiskFault } from '../disk/index.ts'
 import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
 import { RaftStorage } from '../raft/index.ts'
@@ -48,13 +54,14 @@ export class MemberProcess {
   storage: RaftStorage | undefined
   machine: RecordingMachine | undefined
   hasSeenDiskError = false
-  readonly monitor: LeaderMonitor
+  monitor: LeaderMonitor
   readonly #host: Host
   readonly #transport: Transport
   readonly #calls = new Set<PendingCall>()
   readonly #hasFastDisk: boolean
-  #member: SimulatedMember | undefined
+  #member: SupervisedMember<NumberedCommand, number> | undefined
   #isClosing = false
+  #hasFailed = false
   /** Whether a fault may have delayed the shutdown beyond its timeout. */
   #wasAiling = false
   #nowMs = 0
@@ -65,6 +72,10 @@ export class MemberProcess {
     this.monitor = new LeaderMonitor(host.world, host.id)
     this.#hasFastDisk = host.dice.chance(0.5)
     this.#transport = host.world.network.transport()
+    // A dead process must not return to the network, even if it was in the middle of a recovery.
+    const start = this.#transport.start.bind(this.#transport)
+    this.#transport.start = (self, receiver) =>
+      this.#isAlive ? start(self, receiver) : Promise.reject(new Error('The process has died'))
     // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
     this.#transport.sendSnapshot = (to, message, bytes, read) => {
@@ -74,9 +85,9 @@ export class MemberProcess {
     }
   }
 
-  /** The member, from the end of its recovery until its shutdown. */
+  /** The member, from the end of its recovery until its failure or shutdown. */
   get serving(): SimulatedMember | undefined {
-    return this.#isClosing ? undefined : this.#member
+    return this.#isClosing || this.#hasFailed ? undefined : this.#member?.run
   }
 
   get #isAlive(): boolean {
@@ -139,8 +150,8 @@ export class MemberProcess {
 
   /** Closes the member cleanly, and keeps the host down for `durationSteps` afterward. */
   async shutDown(durationSteps: number): Promise<void> {
-    const member = this.serving
-    if (member === undefined) return
+    const member = this.#member
+    if (member === undefined || this.#isClosing) return
     this.#isClosing = true
     try {
       await member.close()
@@ -160,21 +171,19 @@ export class MemberProcess {
     this.machine?.stopRecording()
     for (const { lose } of this.#calls) lose()
     // The process may have died inside a system call, so let its stack unwind first.
-    queueMicrotask(() => (this.#member ?? this.storage)?.simulateCrash())
+    queueMicrotask(() => {
+      this.#member?.run.simulateCrash()
+      this.storage?.simulateCrash()
+    })
   }
 
-  #open(): Promise<SimulatedMember> {
+  #open(): Promise<SupervisedMember<NumberedCommand, number>> {
     const host = this.#host
     const { id, world, dice, volume } = host
     const failpoints = this.#createFailpoints()
     this.machine = new RecordingMachine(host)
     volume.disk.onCall = (call) => this.#onDiskCall(call)
-    this.storage = RaftStorage.open(storeDirectory, {
-      fileSystem: volume.disk,
-      create: true,
-      segmentBytes: world.schedule.segmentBytes,
-      failpoints,
-    })
+    const { disk } = volume
     return startMember({
       ...world.schedule.tuning,
       id,
@@ -182,7 +191,16 @@ export class MemberProcess {
       members: host.members,
       // Like an operator, set the address only where it is required.
       address: host.members.get(id) === host.address ? undefined : host.address,
-      storage: this.storage,
+      openStorage: (create) => {
+        const { segmentBytes } = world.schedule
+        this.storage = RaftStorage.open(storeDirectory, {
+          fileSystem: disk,
+          create,
+          segmentBytes,
+          failpoints,
+        })
+        return this.storage
+      },
       machine: this.machine,
       transport: this.#transport,
       failpoints,
@@ -204,12 +222,25 @@ export class MemberProcess {
   #onEvent(event: MemberEvent): void {
     const { id, world } = this.#host
     if (event.kind === 'snapshot-installed') world.report.snapshotInstalls += 1
+    if (event.kind === 'failed') this.#onStorageFailure(event.error)
+    if (event.kind === 'reopened') {
+      this.#hasFailed = false
+      world.report.reopens += 1
+    }
     if (this.storage && (event.kind !== 'snapshot-sent' || !this.hasSeenDiskError))
       this.monitor.record(event, this.storage)
     if (event.kind !== 'shutdown' || event.reason !== 'removed') return
     this.#isClosing = true
     // Leave time for the answer to a member that has removed itself.
     world.timeline.after(1, () => this.#exit(new MemberRemovedError(id)))
+  }
+
+  #onStorageFailure(error: unknown): void {
+    const { id, world } = this.#host
+    this.#hasFailed = true
+    this.monitor = new LeaderMonitor(world, id)
+    if (!this.hasSeenDiskError)
+      world.history.fail(`member ${id} failed on a healthy disk: ${messageOf(error)}`)
   }
 
   #startEngine(options: EtcdRaftOptions): Promise<ConsensusEngine> {
@@ -277,6 +308,9 @@ export class MemberProcess {
     if (error instanceof StaleStoreError) return volume.isWrong
     if (error instanceof MemberTimeoutError) return this.#wasAiling
     const lacksSnapshot = error instanceof SnapshotError || error instanceof ReplicaMismatchError
-    return this.hasSeenDiskError || (lacksSnapshot && volume.repair())
+    // A running member must outlive a disk error. Only its first start and its shutdown may report one.
+    const mayReportDiskError = this.#member === undefined || this.#isClosing
+    if (findStorageFailure(error)) return this.hasSeenDiskError && mayReportDiskError
+    return lacksSnapshot && volume.repair()
   }
 }

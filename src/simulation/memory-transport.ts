@@ -49,7 +49,11 @@ export class MemoryTransport implements Transport {
   async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
     this.self = self
     this.#receiver = receiver
-    if (!this.#isClosed) this.#wires.attach(this)
+    this.#isClosed = false
+    this.#members = new Map()
+    this.#membershipIndex = 0
+    this.#addresses.clear()
+    this.#wires.attach(this)
   }
 
   setMembers(members: ReadonlyMap<number, string>, index: number): void {

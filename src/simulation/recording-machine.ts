@@ -122,7 +122,13 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
       open: async (owner) => {
         const stored = await this.#call(() => disk.open(owner))
         this.#resumeAt(stored.index)
-        await this.#observe('after reopening')
+        try {
+          await this.#observe('after reopening')
+        } catch (error) {
+          // The replica closes only a machine that has opened.
+          await this.#call(() => disk.close())
+          throw error
+        }
         return stored
       },
       sync: async () => {
@@ -131,8 +137,11 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
         this.#recordDurable()
       },
       close: async () => {
-        await this.recordState('at shutdown')
-        await this.#call(() => disk.close())
+        try {
+          await this.recordState('at shutdown')
+        } finally {
+          await this.#call(() => disk.close())
+        }
       },
     }
   }

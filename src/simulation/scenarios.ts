@@ -73,7 +73,7 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   pause: [1, ailment('pause', 150)],
   clock: [2, clockJump],
   'full disk': [1, ailment('full disk', 30)],
-  'failing disk': [1, ailment('failing disk', 30)],
+  'failing disk': [3, failingDisk],
   'slow disk': [3, ailment('slow disk', 200)],
   'hung disk': [1, ailment('hung disk', 300)],
   'slow machine': [3, ailment('slow machine', 300)],
@@ -115,6 +115,21 @@ function crash(dice: Dice, details: Partial<CrashEvent> = {}): CrashEvent {
 function ailment(name: Ailment, maxSteps: number): (stage: Stage) => void {
   return ({ add, target, dice }) =>
     add(target, { kind: 'ailment', ailment: name, durationSteps: dice.integer(5, maxSteps) })
+}
+
+/**
+ * After a failed fsync, the page cache holds data that is not on the disk. A member that reopens its store
+ * and builds on that data loses acknowledged writes, but only at the next power failure.
+ */
+function failingDisk(stage: Stage): void {
+  const { add, member, other, dice, request } = stage
+  const durationSteps = dice.integer(5, 30)
+  add(member, { kind: 'ailment', ailment: 'failing disk', durationSteps })
+  if (dice.chance(0.3)) add(member, { kind: 'snapshot' }, dice.integer(0, durationSteps))
+  const powerFailsAfter = durationSteps + dice.integer(20, 120)
+  for (let step = 0; step < powerFailsAfter; step += 8) add(other, { kind: 'propose', ...request() }, step)
+  for (const id of dice.pick([[], [member], [member], stage.ids]))
+    add(id, crash(dice, { isPowerLost: true }), powerFailsAfter)
 }
 
 function crashInWrite({ add, target, dice }: Stage): void {

@@ -121,7 +121,7 @@ export class SimulatedCluster {
 }
 
 function formatHost({ id, status, process }: Host): string {
-  if (status === undefined) return `  member ${id} is ${process ? 'starting or closing' : 'down'}`
+  if (status === undefined) return `  member ${id} is ${process ? 'starting, failed or closing' : 'down'}`
   const { role, term, applied, members, learners } = status
   return `  member ${id} is a ${role} in term ${term} at index ${applied}, with members ${[...members.keys()].map((member) => (learners.includes(member) ? `(${member})` : member))}`
 }

@@ -21,6 +21,8 @@ export interface SimulationReport {
   crashes: number
   /** The crashes that interrupted a write, checkpoint, snapshot or install. */
   crashesInWrites: number
+  /** Times that a member reopened its store after a disk error, without a restart. */
+  reopens: number
   /** Clean shutdowns, including those at the end of each run. */
   shutdowns: number
   /** Snapshots that a member received from another and restored. */
@@ -45,6 +47,7 @@ export function emptyReport(): SimulationReport {
     overloads: 0,
     crashes: 0,
     crashesInWrites: 0,
+    reopens: 0,
     shutdowns: 0,
     snapshotInstalls: 0,
     corruptedSnapshots: 0,

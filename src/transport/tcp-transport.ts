@@ -51,31 +51,33 @@ export function tcpTransport(options: TcpTransportOptions = {}): TcpTransport {
 class SocketTransport implements TcpTransport {
   #tls: TlsIdentity | undefined
   readonly #processId = randomUUID()
-  readonly #listener: Listener
   readonly #peers = new Map<number, Peer>()
   readonly #warnings = new Warnings()
   #members: ReadonlyMap<number, string> = new Map()
   #membershipIndex = 0
-  #isClosed = false
+  /** Set from {@link start} until {@link close}. */
+  #listener: Listener | undefined
   /** Both fields are assigned by {@link start}, which must be called first. */
   #self!: TransportMember
   #receiver!: TransportReceiver
 
   constructor(tls: TlsIdentity | undefined) {
     this.#tls = tls
+  }
+
+  async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
+    this.#self = self
+    this.#receiver = receiver
+    this.#members = new Map()
+    this.#membershipIndex = 0
     this.#listener = new Listener(
-      tls,
+      this.#tls,
       (socket) => void this.#serve(socket),
       ({ message }) =>
         this.#warnings.warn(
           `TLS handshake failed: ${message}. Check that the peer trusts this member's certificate`,
         ),
     )
-  }
-
-  async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
-    this.#self = self
-    this.#receiver = receiver
     const { listen = self.address } = self
     if (listen === undefined) return
     const address = parseAddress(listen)
@@ -99,12 +101,12 @@ class SocketTransport implements TcpTransport {
         'Cannot enable TLS on a running transport. Pass `tls` to tcpTransport()',
       )
     checkTlsIdentity(tls)
-    this.#listener.setTls(tls)
+    this.#listener?.setTls(tls)
     this.#tls = tls
   }
 
   setMembers(members: ReadonlyMap<number, string>, index: number): void {
-    if (this.#isClosed) return
+    if (this.#listener === undefined) return
     const hasMoved = isMoveListed(this.#self, this.#members, members)
     this.#members = members
     this.#membershipIndex = index
@@ -144,9 +146,10 @@ class SocketTransport implements TcpTransport {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true
+    const listener = this.#listener
+    this.#listener = undefined
     for (const [id, peer] of this.#peers) this.#remove(id, peer)
-    await this.#listener.close()
+    await listener?.close()
   }
 
   #add(id: number, address: string): Peer {
@@ -242,7 +245,7 @@ class SocketTransport implements TcpTransport {
     const processId = address === peer?.address ? peer?.processId : undefined
     const context = { self: this.#self, membershipIndex: this.#membershipIndex, address, processId }
     const admitted = admit(hello, socket, context)
-    if (this.#isClosed) throw new Error('the member is shutting down')
+    if (this.#listener === undefined) throw new Error('the member is shutting down')
     if (peer === undefined && this.#peers.size >= this.#members.size + maxGuests)
       throw new Error('too many peers outside the membership are connected')
     this.#listener.admit(socket)

@@ -8,7 +8,10 @@ import type { IncomingSnapshot } from '../snapshots/index.ts'
  * contact, because that peer may have joined recently, or may need to be told that it was removed.
  */
 export interface Transport {
-  /** Starts receiving. Called once. If `self.address` is `undefined`, the member accepts no connections. */
+  /**
+   * Starts receiving. If `self.address` is `undefined`, the member accepts no connections. A member that
+   * reopens its store calls this again, with a new receiver, after {@link close} has resolved.
+   */
   start(self: TransportMember, receiver: TransportReceiver): Promise<void>
   /**
    * Replaces the set of peers.

@@ -99,21 +99,6 @@ engineTest(
   },
 )
 
-engineTest('a member that is restarted in a loop on a full disk recovers once space is freed', async () => {
-  const cluster = await TestCluster.start(1, 2, 3)
-  const [leader, full] = await cluster.ready()
-  full.disk.capacityBytes = full.disk.usedBytes
-  await cluster.write(leader.id, 'x'.repeat(300_000))
-  for (let restarts = 0; restarts < 3; restarts++) {
-    await cluster.while(() => full.member.status.state !== 'stopped')
-    expect(full.failure).toMatchObject({ reason: 'no_space' })
-    await cluster.until(full.member.close())
-    await full.start()
-  }
-  full.disk.capacityBytes = Number.POSITIVE_INFINITY
-  expect(await cluster.write(full.id)).toBe(2)
-})
-
 engineTest('a follower that receives heartbeats but cannot answer them is not ready', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
   const [leader, follower] = await cluster.ready()

@@ -229,12 +229,9 @@ engineTest('loses no data when two of three disks fill up, and resumes once spac
   )) as OutcomeUnknownError
   expect(failed.code).toMatch(/OUTCOME_UNKNOWN|NOT_COMMITTED/)
   const full = [1, 2].map((id) => cluster.node(id))
-  await cluster.while(() => full.some(({ failure }) => failure === undefined))
-  for (const node of full) {
-    expect(node.failure).toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', reason: 'no_space' })
-    node.crash()
-    await node.start()
-  }
+  await cluster.while(() => full.some((node) => node.count('failed') === 0))
+  for (const node of full) node.failpoints.disarmAll()
+  await cluster.ready()
   expect(await cluster.until(cluster.member(1).propose(put('b'), { idempotencyKey: 'b' }))).toBe(2)
   expect(await cluster.until(cluster.member(3).read(() => cluster.machine(3).count))).toBe(2)
 })

@@ -2,8 +2,10 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
+import { FailpointRegistry } from '../../failpoints/index.ts'
 import { LogNotFoundError } from '../../src/base/index.ts'
-import { NoQuorumError, openMember } from '../../src/cluster/index.ts'
+import { MemberFailedError, NoQuorumError, openKeyValue, openMember } from '../../src/cluster/index.ts'
+import { askMember } from '../../src/cluster/internal.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -30,6 +32,43 @@ engineTest('three members replicate over TCP, and a reopened member catches up',
   const reopened = await start(1)
   expect(await reopened.member.read(() => reopened.machine.values.get('more'))).toBe('b')
 })
+
+for (const backend of ['file', 'lmdb'] as const)
+  engineTest(`a ${backend} key-value member outlives a failed write, and rejoins over TCP`, async () => {
+    const directory = temporaryDirectory()
+    const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
+    const failpoints = new FailpointRegistry()
+    const start = async (id: number, options = {}) => {
+      const store = await openKeyValue({
+        directory: join(directory, `${id}`),
+        id,
+        members,
+        backend,
+        create: 'if-cluster-is-new',
+        timeoutMs: 60_000,
+        onEvent: () => undefined,
+        ...options,
+      })
+      onTestFinished(() => store.close())
+      return store
+    }
+    recordedWarnings()
+    const [sick, healthy] = await Promise.all([start(1, { failpoints }), start(2), start(3)])
+    await sick.put('a', '1')
+    const watch = sick.watch()
+    await watch.next()
+    const watchError = caught(watch.next())
+    failpoints.arm('log.commit.before', 'return(EIO)')
+    await healthy.put('b', '2')
+    expect(await watchError).toBeInstanceOf(MemberFailedError)
+    await expect(sick.put('c', '3')).rejects.toThrow(MemberFailedError)
+    const { status } = await askMember(join(directory, '1'), { kind: 'status', timeoutMs: 60_000 })
+    expect(status).toMatchObject({ state: 'failed', failure: { reason: 'io' } })
+    failpoints.disarmAll()
+    await eventually(() => expect(sick.member.status).toMatchObject({ state: 'ready', failure: undefined }))
+    await sick.put('c', '4')
+    expect((await sick.scan()).entries.map(({ key, value }) => `${key}${value}`)).toEqual(['a1', 'b2', 'c4'])
+  })
 
 engineTest('does not create a missing store', async () => {
   const options = { directory: temporaryDirectory(), id: 1, members: { 1: await freeAddress() } }

@@ -86,7 +86,7 @@ export class TestCluster {
   /** Waits until all nodes are ready, and returns them with the leader first. */
   async ready(): Promise<[TestNode, TestNode, TestNode, ...TestNode[]]> {
     const nodes = [...this.nodes.values()] as [TestNode, TestNode, TestNode]
-    await this.while(() => nodes.some(({ member }) => member.status.state !== 'ready'))
+    await this.while(() => nodes.some(({ supervisor }) => supervisor.status.state !== 'ready'))
     const rank = ({ member }: TestNode): number => Number(member.status.role !== 'leader')
     return nodes.sort((a, b) => rank(a) - rank(b))
   }

@@ -3,14 +3,17 @@ import { FailpointRegistry } from '../../failpoints/index.ts'
 import { createRandom } from '../../failpoints/random.ts'
 import type { MemberEvent, Transport } from '../../src/cluster/index.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
-import { type MemberSettings, startMember } from '../../src/cluster/start-member.ts'
+import { type MemberSettings, type SupervisedMember, startMember } from '../../src/cluster/start-member.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { EtcdRaftFactory } from '../../src/engines/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
+import { type Machine, toStateMachine } from '../../src/replica/index.ts'
 import type { MemoryNetwork } from '../../src/simulation/memory-network.ts'
 import type { Put, Puts } from './test-cluster.ts'
 
-export type NodeSettings = Partial<MemberSettings<Put, number>>
+export type NodeSettings = Partial<
+  Omit<MemberSettings<Put, number>, 'machine'> & { machine: Machine<Put, number> }
+>
 
 export class TestNode {
   readonly id: number
@@ -20,7 +23,7 @@ export class TestNode {
   /** The parts of the latest run. */
   storage!: RaftStorage
   machine!: Puts
-  member!: RunningMember<Put, number>
+  supervisor!: SupervisedMember<Put, number>
   /** The last fatal error, if any. */
   failure: unknown
   readonly #network: MemoryNetwork
@@ -37,24 +40,27 @@ export class TestNode {
     this.#random = createRandom(id, 'member')
   }
 
+  /** The latest run. */
+  get member(): RunningMember<Put, number> {
+    return this.supervisor?.run
+  }
+
   async start(overrides: NodeSettings = {}): Promise<RunningMember<Put, number>> {
     const { id, failpoints, disk } = this
     const settings = this.#settings()
-    this.storage = RaftStorage.open('/node', {
-      fileSystem: disk,
-      create: true,
-      segmentBytes: 65_536,
-      failpoints,
-    })
     this.machine = settings.machine
-    this.#transport = this.#network.transport()
-    this.member = await startMember({
+    const transport = this.#network.transport()
+    this.supervisor = await startMember({
       id,
       cluster: 'simulated',
       address: `${id}`,
       members: new Map(),
-      storage: this.storage,
-      transport: this.#transport,
+      openStorage: () => {
+        const options = { fileSystem: disk, create: true, segmentBytes: 65_536, failpoints }
+        this.storage = RaftStorage.open('/node', options)
+        return this.storage
+      },
+      transport,
       snapshotAfterBytes: 10_000,
       startEngine: (options) => this.#engines.start({ ...options, now: () => 0 }),
       runtime: {
@@ -69,18 +75,21 @@ export class TestNode {
       },
       ...settings,
       ...overrides,
+      machine: toStateMachine(overrides.machine ?? settings.machine),
     })
+    this.#transport = transport
     return this.member
   }
 
   tick(): void {
     this.#now += 100
-    this.member?.tick()
+    if (this.#transport) this.supervisor?.tick()
   }
 
   /** Simulates a power failure. The next start uses `disk`, by default the current disk after a crash. */
   crash(disk: SimulatedDisk = this.disk.crash()): void {
     void this.#transport?.close()
+    this.#transport = undefined
     this.member.simulateCrash()
     this.storage.simulateCrash()
     this.failpoints.disarmAll()

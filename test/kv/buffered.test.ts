@@ -60,7 +60,7 @@ function settled(): Promise<void> {
 
 async function start(stored: DiskContents, gate: Gate): Promise<KeyValueStore> {
   const disk = new MemoryStateDisk(stored, gate.pass)
-  const machine = new KeyValueStore(new BufferedBackend(disk), { collectPerApply: 2 })
+  const machine = new KeyValueStore(() => new BufferedBackend(disk), { collectPerApply: 2 })
   await machine.start()
   return machine
 }

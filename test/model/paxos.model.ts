@@ -1,4 +1,4 @@
-/** OmniPaxos members under partitions, unreliable links, power failures, failed writes and stop signs. */
+/** OmniPaxos members under partitions, unreliable links, power failures, failed writes and flushes, and stop signs. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { HoldfastError } from '../../src/base/index.ts'
@@ -10,7 +10,15 @@ import { type PaxosProcess, SimulatedPaxosCluster } from '../paxos-cluster/simul
 import { propertyParameters } from '../property-parameters.ts'
 
 const faultTicks = 80
-const totals = { seeds: 0, commands: 0, reads: 0, powerFailures: 0, stopSigns: 0, trimmedEntries: 0 }
+const totals = {
+  seeds: 0,
+  commands: 0,
+  reads: 0,
+  powerFailures: 0,
+  reopens: 0,
+  stopSigns: 0,
+  trimmedEntries: 0,
+}
 
 class Scenario {
   readonly #cluster: SimulatedPaxosCluster
@@ -49,13 +57,13 @@ class Scenario {
   }
 
   async #start(id: number): Promise<void> {
-    const { storage, runner } = await this.#cluster.start(id)
+    const { storage, supervisor } = await this.#cluster.start(id)
     const promised = this.#promises.get(id)
     assert(
       !promised || compareBallots(storedPromise(storage), promised) >= 0,
       `member ${id} forgot a promise`,
     )
-    runner.leaderTasks.add(({ term }) => {
+    supervisor.whileLeading(({ term }) => {
       if ((this.#leaders.get(term) ?? id) !== id)
         this.#cluster.failures.push(new Error(`Term ${term} has two leaders`))
       this.#leaders.set(term, id)
@@ -92,7 +100,7 @@ class Scenario {
     request.catch((error) => error instanceof HoldfastError || this.#cluster.failures.push(error))
   }
 
-  async #inject({ id, runner, failpoints }: PaxosProcess): Promise<void> {
+  async #inject({ id, runner, failpoints, disk }: PaxosProcess): Promise<void> {
     const { random, network, disks, running } = this.#cluster
     const fault = random.weighted({
       none: 200,
@@ -103,6 +111,7 @@ class Scenario {
       cut: 2,
       link: 6,
       write: 1,
+      flush: 3,
       replace: 3,
       add: 1,
       remove: 1,
@@ -122,6 +131,12 @@ class Scenario {
         `paxos.${random.pick(['append_entries', 'set_promise', 'set_decided_idx', 'write_atomically'])}`,
         '1*return(ENOSPC)',
       )
+    if (fault === 'flush')
+      disk.onCall = ({ syscall }) => {
+        if (syscall !== 'fsync') return undefined
+        if (random.chance(0.7)) disk.onCall = undefined
+        return { kind: 'error', code: 'EIO' }
+      }
     if (fault !== 'replace' && fault !== 'add' && fault !== 'remove') return
     const added = Math.max(...disks.keys()) + 1
     const add = { id: added, address: `${added}` }
@@ -145,7 +160,16 @@ class Scenario {
     cluster.onSend = () => undefined
     cluster.network.heal()
     for (const id of this.#down) await this.#start(id)
-    for (const { failpoints } of cluster.running.values()) failpoints.disarmAll()
+    for (const { failpoints, disk } of cluster.running.values()) {
+      failpoints.disarmAll()
+      disk.onCall = undefined
+    }
+    // A flush that has already failed takes a tick to stop its member.
+    await cluster.tick()
+    const running = [...cluster.running.values()]
+    await cluster.until(() => running.every(({ supervisor }) => supervisor.status.state !== 'failed'))
+    for (const { events } of running)
+      totals.reopens += events.filter(({ kind }) => kind === 'reopened').length
     const applied = cluster.history.length
     const asked = new Set<number>()
     const covered = new Map<number, number>()

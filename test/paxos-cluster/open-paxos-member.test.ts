@@ -183,7 +183,7 @@ test('without cargo, the build succeeds, the storage works, and the error names 
     import { PaxosStorage } from 'holdfast/paxos'
     import { openPaxosMember } from 'holdfast/paxos-cluster'
     PaxosStorage.open('node', { create: true }).close()
-    const machine = { apply() {}, save() {}, load() {} }
+    const machine = { apply() {}, save: () => [], load() {} }
     await openPaxosMember({ directory: 'node', id: 1, members: { 1: 'a:1', 2: 'b:1' }, machine })`
   expect(node('--input-type=module', '-e', script).stderr).toMatch(
     /FeatureDisabledError: .*Install Rust.*wasm32-unknown-unknown/,

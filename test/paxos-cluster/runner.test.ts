@@ -4,7 +4,6 @@ import { bytesCodec } from '../../src/codec/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import {
   MalformedMessageError,
-  MemberClosedError,
   MemberRemovedError,
   NoQuorumError,
 } from '../../src/paxos-cluster/index.ts'
@@ -32,10 +31,44 @@ async function started({ isOnDisk = false } = {}) {
 
 const add = { id: 9, address: '9' }
 
+test('a member outlives a failed flush, and applies no command twice without a snapshot', async () => {
+  const { cluster, one, propose } = await started()
+  one.disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'error', code: 'EIO' } : undefined)
+  await propose(2, 'second')
+  await cluster.until(() => one.events.filter(({ kind }) => kind === 'failed').length === 2)
+  expect(one.supervisor.status).toMatchObject({ state: 'failed', failure: { reason: 'io' } })
+  one.disk.onCall = undefined
+  await cluster.until(() => one.supervisor.status.state === 'ready')
+  expect(one.storage.snapshots.list()).toEqual([])
+  expect(await propose(1, 'third')).toBe(3)
+  expect(one.commands).toEqual(['first', 'second', 'third'])
+})
+
+test('a leader task is restarted after an error, and close() waits for its step', async () => {
+  const { cluster, one, three } = await started()
+  let calls = 0
+  let finishStep: (() => void) | undefined
+  three.supervisor.whileLeading(async () => {
+    if (++calls === 1) throw new Error('bug')
+    await new Promise<void>((resolve) => {
+      finishStep = resolve
+    })
+    await three.runner.propose('last step')
+  })
+  await cluster.until(() => finishStep)
+  const closed = three.supervisor.close()
+  for (let ticks = 0; ticks < 40; ticks++) await cluster.tick()
+  expect(one.runner.status.leader).toBe(3)
+  finishStep?.()
+  await cluster.settle(closed)
+  expect(three.commands).toEqual(['first', 'last step'])
+  expect(calls).toBe(2)
+})
+
 test('an isolated leader steps down, aborts its task and serves no read', async () => {
   const { cluster, one, three, propose } = await started()
   const signals: AbortSignal[] = []
-  three.runner.leaderTasks.add(({ signal }) => signals.push(signal))
+  three.supervisor.whileLeading(({ signal }) => signals.push(signal))
   await cluster.until(() => signals.length > 0)
   const { term } = three.runner.status
   cluster.network.isolate(3)
@@ -282,8 +315,8 @@ test('restarts the engine after a write that had no effect', async () => {
 test('stops after a failed flush, without having sent the entry', async () => {
   const { cluster, three, propose } = await started()
   three.disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'error', code: 'EIO' } : undefined)
-  await expect(propose(3, 'lost')).rejects.toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', inDoubt: true })
-  await expect(propose(3, 'rejected')).rejects.toThrow(MemberClosedError)
+  await expect(propose(3, 'lost')).rejects.toMatchObject({ code: 'HOLDFAST_OUTCOME_UNKNOWN' })
+  await expect(propose(3, 'rejected')).rejects.toMatchObject({ code: 'HOLDFAST_MEMBER_FAILED', reason: 'io' })
   await propose(1, 'second')
   cluster.crash(3)
   await cluster.start(3)

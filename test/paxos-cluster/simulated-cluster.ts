@@ -7,9 +7,9 @@ import { bytesCodec } from '../../src/codec/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import type { PaxosMemberEvent } from '../../src/paxos-cluster/index.ts'
-import { startPaxosRunner } from '../../src/paxos-cluster/open-paxos-member.ts'
+import { startPaxosMember } from '../../src/paxos-cluster/open-paxos-member.ts'
 import type { PaxosRunner } from '../../src/paxos-cluster/runner.ts'
-import type { Machine } from '../../src/replica/index.ts'
+import { type Machine, type Supervisor, toStateMachine } from '../../src/replica/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import type { Transport } from '../../src/transport/index.ts'
 import { ListMachine } from '../replica/test-replica.ts'
@@ -18,6 +18,8 @@ import { SeededRandom } from '../seeded-random.ts'
 /** One run of a member's process. */
 export interface PaxosProcess {
   readonly id: number
+  readonly supervisor: Supervisor<PaxosRunner<string, number>>
+  /** The latest run and its store. */
   readonly runner: PaxosRunner<string, number>
   readonly storage: PaxosStorage<Uint8Array>
   readonly disk: SimulatedDisk
@@ -64,7 +66,8 @@ export class SimulatedPaxosCluster {
     const disk = this.disks.get(id) ?? new SimulatedDisk({ seed: random(), delayTicks: random() % 2 })
     const failpoints = new FailpointRegistry()
     const options = { fileSystem: disk, segmentBytes: 8192, failpoints, entryCodec: bytesCodec }
-    const storage = PaxosStorage.open('/node', { ...options, create: !this.disks.has(id) })
+    let create = !this.disks.has(id)
+    let storage!: PaxosStorage<Uint8Array>
     this.disks.set(id, disk)
     const isAlive = () => this.disks.get(id) === disk
     const [events, commands]: [PaxosMemberEvent[], string[]] = [[], []]
@@ -74,32 +77,54 @@ export class SimulatedPaxosCluster {
       send(to, message)
       if (isAlive()) this.onSend(this.get(id), message)
     }
-    const runner = await startPaxosRunner({
+    // A dead process must not return to the network, even if it was in the middle of a recovery.
+    const start = transport.start.bind(transport)
+    transport.start = (self, receiver) =>
+      isAlive() ? start(self, receiver) : Promise.reject(new Error('The process has died'))
+    const supervisor = await startPaxosMember({
       id,
-      storage,
+      openStorage() {
+        storage = PaxosStorage.open('/node', { ...options, create })
+        create = false
+        return storage
+      },
       transport,
       failpoints,
       cluster: 'simulated',
       address: `${id}`,
       founders: { members: new Map(this.founders.map((founder) => [founder, `${founder}`])), removed: [] },
-      machine: this.isOnDisk ? this.#diskMachine(commands, disk) : this.#machine(commands),
+      machine: toStateMachine(this.isOnDisk ? this.#diskMachine(commands, disk) : this.#machine(commands)),
       snapshotAfterBytes: 1500,
       runtime: { now: () => this.#nowMs, wallTime: () => this.#nowMs, random },
       onEvent: (event) => events.push(event),
       onFailed: (error) => isAlive() && this.failures.push(error),
     })
-    this.running.set(id, { id, runner, storage, disk, transport, failpoints, events, commands })
+    this.running.set(id, {
+      id,
+      supervisor,
+      get runner() {
+        return supervisor.run
+      },
+      get storage() {
+        return storage
+      },
+      disk,
+      transport,
+      failpoints,
+      events,
+      commands,
+    })
     return this.get(id)
   }
 
   /** Cuts the power. The process winds down on the abandoned disk, without a network. */
   crash(id: number): void {
-    const { disk, runner } = this.get(id)
+    const { disk, supervisor } = this.get(id)
     this.disks.set(id, disk.crash())
     this.running.delete(id)
     disk.onCall = () => undefined
     disk.resume()
-    this.#closing.push(runner.close().catch(() => undefined))
+    this.#closing.push(supervisor.close().catch(() => undefined))
   }
 
   /** Makes each asynchronous flush of the running members take `ticks`. */
@@ -116,7 +141,7 @@ export class SimulatedPaxosCluster {
   async tick(): Promise<void> {
     this.#nowMs += 100
     for (const [disk, atMs] of this.#resumeAtMs) if (atMs <= this.#nowMs) disk.resume()
-    for (const { runner } of this.running.values()) runner.tick()
+    for (const { supervisor } of this.running.values()) supervisor.tick()
     for (let step = 0; step < 3; step++) {
       this.network.step()
       for (let turn = 0; turn < 3; turn++) await setImmediate()

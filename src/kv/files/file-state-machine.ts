@@ -24,6 +24,7 @@ export class FileStateMachine extends KeyValueStore {
   constructor(directory: string, options: FileStateMachineOptions = {}) {
     checkOptions(options, [...stateMachineOptionNames, 'fileSystem', 'segmentBytes'])
     const failpoints = resolveFailpoints(options.failpoints)
-    super(new FilesBackend(directory, { ...options, failpoints }), { ...options, failpoints })
+    const settings = { ...options, failpoints }
+    super(() => new FilesBackend(directory, settings), settings)
   }
 }

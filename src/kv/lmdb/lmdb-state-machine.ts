@@ -36,7 +36,7 @@ export class LmdbStateMachine extends KeyValueStore {
         `Invalid snapshotFormat: expected "native" or "stream", got ${formatValue(snapshotFormat)}`,
       )
     const failpoints = resolveFailpoints(options.failpoints)
-    const disk = new LmdbStateDisk({ name, directory, failpoints, allowUnlocked })
-    super(new BufferedBackend(disk), options, snapshotFormat)
+    const diskOptions = { name, directory, failpoints, allowUnlocked }
+    super(() => new BufferedBackend(new LmdbStateDisk(diskOptions)), options, snapshotFormat)
   }
 }

@@ -233,7 +233,9 @@ export class PaxosRunner<C, R> {
     this.#stopError = toStopError(id, cause)
     void this.#loop.stop()
     this.#publish()
-    notify(() => observer?.onClose?.({ log: storage.log.name, store: 'member', hasFailed: cause !== undefined }))
+    notify(() =>
+      observer?.onClose?.({ log: storage.log.name, store: 'member', hasFailed: cause !== undefined }),
+    )
     onStopped(cause)
   }
 

@@ -7,7 +7,7 @@ import { InvalidArgumentError } from '../../src/base/index.ts'
 import {
   type KeyValue,
   type KeyValueOptions,
-  MemberClosedError,
+  MemberFailedError,
   openKeyValue,
 } from '../../src/cluster/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
@@ -192,7 +192,7 @@ test('ends a watch on close, and throws if the member fails', async () => {
   await failed.next()
   failpoints.arm('replica.apply.after', 'return(EIO)')
   await Promise.all([
-    expect(failed.next()).rejects.toThrow(MemberClosedError),
+    expect(failed.next()).rejects.toThrow(MemberFailedError),
     expect(failing.put('k', 'v')).rejects.toThrow(),
   ])
 })

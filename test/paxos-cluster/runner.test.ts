@@ -2,11 +2,7 @@ import assert from 'node:assert/strict'
 import { expect, onTestFinished } from 'vitest'
 import { bytesCodec } from '../../src/codec/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
-import {
-  MalformedMessageError,
-  MemberRemovedError,
-  NoQuorumError,
-} from '../../src/paxos-cluster/index.ts'
+import { MalformedMessageError, MemberRemovedError, NoQuorumError } from '../../src/paxos-cluster/index.ts'
 import { decodePacket, encodePacket, type Packet } from '../../src/paxos-cluster/packet.ts'
 import { reduceRoster } from '../../src/paxos-cluster/roster.ts'
 import { storedPromise } from '../../src/paxos-cluster/store.ts'

@@ -15,7 +15,8 @@ interface ClusterBug {
 }
 
 const syncMachine = 'await callMachine(index, () => machine.disk?.sync())'
-const writeCheckpoint = "log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }])"
+const writeCheckpoint =
+  "log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }], 'set_metadata')"
 const lostEntries = /diverged|stale read|stopped|cannot start|both elected/
 
 export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
@@ -28,6 +29,22 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     edits: [['replica/compactor.ts', writeCheckpoint, '']],
     violation: /cannot start: .*no local snapshot covers the gap/,
     search: { machine: 'disk', faults: ['crash'] },
+  },
+  'a reopened log trusts a second fsync after a failed one': {
+    edits: [
+      [
+        'journal/stabilize-tail.ts',
+        'rewrite(sequence, segment, durableBefore, tornEnd)',
+        "if (tornEnd > end) rewrite(sequence, segment, end, tornEnd); directory.join(segmentName(sequence)).withFile('write', (file) => file.flushSync())",
+      ],
+    ],
+    violation: lostEntries,
+    search: { faults: ['failing disk'] },
+  },
+  'a member ends on a failed write': {
+    edits: [['replica/supervisor.ts', 'if (curable && !this.#closing) {', 'if (false) {']],
+    violation: /stopped: .*EIO/,
+    search: { faults: ['failing disk'] },
   },
   'R4: a snapshot is restored before the log has recorded it durably': {
     edits: [

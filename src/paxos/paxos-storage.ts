@@ -32,7 +32,7 @@ import {
   openLogOptionNames,
   StoredCodec,
 } from '../log/index.ts'
-import { SnapshotStore } from '../snapshots/index.ts'
+import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
 import { checkOperations, type StoredPaxos } from './check-operations.ts'
 import { isDeferred, opFields, type PaxosOp } from './operations.ts'
@@ -133,11 +133,8 @@ export class PaxosStorage<T, S = unknown> {
         observer,
         fileSystem,
       })
-      // A snapshot's index counts the entries that it covers, as in `paxosLog`.
       storage.#snapshots.attachLog({
-        isCompatible: ({ index }) =>
-          log.firstIndex <= index &&
-          index <= Math.max(log.firstIndex, Math.min(storage.getDecidedIdx(), log.nextIndex)),
+        isCompatible: (snapshot) => describeTermlessLog(log, storage.getDecidedIdx()).contains(snapshot),
         needsSnapshot: () => log.firstIndex > 0,
         purgedIndex: () => log.firstIndex,
         sync: () => log.sync(),

@@ -269,6 +269,7 @@ export class RaftStorage<T = Uint8Array> {
   /** Returns the highest index that a snapshot or the state machine durably covers, which limits purging. */
   #coveredIndex(state: RaftState): number {
     // Ignore snapshots that are not installed yet, because they may still conflict with the log.
+    // `usable()` would judge them by the stored state, but this write may also save a snapshot's term.
     const newest = this.snapshots
       .list()
       .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))

@@ -3,7 +3,7 @@ import type { LogId } from '../base/index.ts'
 import type { LogStore } from '../log/index.ts'
 import type { PaxosStorage } from '../paxos/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
-import type { LogTermView } from '../snapshots/index.ts'
+import { describeTermlessLog, type LogTermView } from '../snapshots/index.ts'
 
 /** A log entry. `data` came from `Replica.admit`, or is empty for an entry that the engine created. */
 export interface ReplicaEntry extends LogId {
@@ -76,7 +76,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
  */
 export function paxosLog(storage: PaxosStorage<Uint8Array>): ReplicaLog {
   const { log } = storage
-  const decided = (): number => Math.max(Math.min(storage.getDecidedIdx(), log.nextIndex), log.firstIndex)
+  const view = () => describeTermlessLog(log, storage.getDecidedIdx())
   return {
     name: log.name,
     metadata: log,
@@ -90,7 +90,7 @@ export function paxosLog(storage: PaxosStorage<Uint8Array>): ReplicaLog {
       return log.durableIndex
     },
     get committedIndex() {
-      return decided()
+      return view().committedIndex
     },
     term: () => 0,
     entries(from, to, maxBytes) {
@@ -103,8 +103,7 @@ export function paxosLog(storage: PaxosStorage<Uint8Array>): ReplicaLog {
       }
       return entries
     },
-    // Entries have no terms, so only the decided index proves that they are final.
-    contains: ({ index }) => log.firstIndex <= index && index <= decided(),
+    contains: (id) => view().contains(id),
     async flush(index) {
       if (index > storage.getDecidedIdx()) storage.setDecidedIdx(index)
       await log.sync()

@@ -3,6 +3,7 @@ export { type SnapshotSite, snapshotSites } from '../base/index.ts'
 export { listSnapshotDirectories, stripStateSuffix } from './directory-names.ts'
 export {
   canReplay,
+  describeTermlessLog,
   type LogTermView,
   planRecovery,
   planVerifiedRecovery,

@@ -16,6 +16,30 @@ export interface LogTermView {
   contains(id: LogId): boolean
 }
 
+/**
+ * Describes the current state of a log whose entries have no terms, such as a Paxos log. A position counts the
+ * entries before it. Only `decidedIndex` proves that entries are final, and trimmed entries were decided too.
+ */
+export function describeTermlessLog(
+  {
+    name,
+    firstIndex,
+    nextIndex,
+  }: { readonly name: string; readonly firstIndex: number; readonly nextIndex: number },
+  decidedIndex: number,
+): LogTermView & { readonly committedIndex: number } {
+  // A decided stop sign lies after the last entry.
+  const committedIndex = Math.max(firstIndex, Math.min(decidedIndex, nextIndex))
+  return {
+    name,
+    purgeBoundary: { index: firstIndex, term: 0 },
+    lastIndex: nextIndex,
+    committedIndex,
+    term: () => 0,
+    contains: ({ index }) => firstIndex <= index && index <= committedIndex,
+  }
+}
+
 /** A log, and the layer that opens it. */
 export type RecoveryLog = { readonly view: LogTermView } & (
   | {

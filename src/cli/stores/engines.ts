@@ -24,7 +24,7 @@ import {
   raftMetaKeys,
 } from '../../raft/internal.ts'
 import type { ReplicaEntry } from '../../replica/index.ts'
-import type { LogTermView } from '../../snapshots/index.ts'
+import { describeTermlessLog, type LogTermView } from '../../snapshots/index.ts'
 import { readMeta } from './read-meta.ts'
 import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
 import { type Item, isIntegrityError, tryRead } from './store.ts'
@@ -209,12 +209,8 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     prefix: 'paxos.',
     hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
     positions: {
-      name: view.name,
-      purgeBoundary: { index: view.firstIndex, term: 0 },
-      lastIndex: view.nextIndex,
-      term: () => 0,
+      ...describeTermlessLog(view, decidedIndex),
       indexAfter: ({ index }) => index,
-      contains: ({ index }) => view.firstIndex <= index && index <= Math.max(decidedIndex, view.firstIndex),
       toEntry: ({ index, value }) => ({ index: index + 1, term: 0, data: paxosEntryData(value) }),
     },
     summary: {

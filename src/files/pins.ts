@@ -108,6 +108,11 @@ export class PinnedFiles {
     }
   }
 
+  /** Returns whether {@link pin} had a descriptor for the file. */
+  isPinned(name: string): boolean {
+    return this.#files.has(this.#source.join(name).absolute)
+  }
+
   /** Files opened through {@link directory} stay valid until they are closed. Idempotent. */
   release(): void {
     for (const pin of this.#files.values()) unreference(pin)

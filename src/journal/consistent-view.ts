@@ -1,5 +1,5 @@
 import { CorruptionError, LogLockedError } from '../base/index.ts'
-import { findOwner, hasCode, type Path, PinnedFiles } from '../files/index.ts'
+import { findOwner, hasCode, type Path, PinLostError, PinnedFiles } from '../files/index.ts'
 
 const maxAttempts = 1000
 const repeatsToConfirm = 3
@@ -19,7 +19,8 @@ export function readConsistentView<T>(directory: Path, read: (pins: PinnedFiles)
       return read(pins)
     } catch (error) {
       pins.release()
-      if (!(error instanceof CorruptionError || hasCode(error, 'ENOENT'))) throw error
+      if (!(error instanceof CorruptionError || error instanceof PinLostError || hasCode(error, 'ENOENT')))
+        throw error
       const repeats = (failures.get(String(error)) ?? 0) + 1
       if (repeats === repeatsToConfirm) throw error
       failures.set(String(error), repeats)

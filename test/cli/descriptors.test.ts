@@ -43,6 +43,35 @@ test('a view does not mistake a trimmed segment that it could not pin for corrup
   expect(() => view.get(7)).toThrow(ReadFailedError)
 })
 
+test('a view keeps a large metadata value that it could not pin', () => {
+  const disk = new SimulatedDisk()
+  using log = createLog('/node', 1, disk)
+  const set = (fill: number) =>
+    log.commit([{ kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, fill) }])
+  set(1)
+  using view = openLogView('/node', { fileSystem: decorate(disk, { spareDescriptorsSync: () => 0 }) })
+  set(2)
+  log.close()
+  expect(view.getMeta('large')).toEqual(new Uint8Array(5000).fill(1))
+})
+
+test('a backup that purges always overtake fails, and names the limit to raise', async () => {
+  const disk = new SimulatedDisk({ capacityBytes: 2 ** 24 })
+  createLog('/node', 3, disk).close()
+  const racing = decorate<FileSystem>(disk, {
+    spareDescriptorsSync: () => 0,
+    mkdirSync(path) {
+      disk.mkdirSync(path)
+      using log = createLog('/node', 3, disk)
+      log.commit([{ kind: 'trim', upTo: log.nextIndex - 3 }])
+    },
+  })
+  await expect(createBackup(new Path('/node', racing), new Path('/backup', racing))).rejects.toThrow(
+    /removes files faster .* Raise "ulimit -n"/,
+  )
+  expect(new Path('/', disk).names()).toEqual(['node'])
+})
+
 test('a backup starts again if a purge overtakes it', async () => {
   const disk = new SimulatedDisk({ capacityBytes: 2 ** 24 })
   const log = createLog('/node', 10, disk)

@@ -71,12 +71,10 @@ function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: S
     for (const node of nodes) for (const action of round()) await node.act(action)
   }
   const spareDescriptors = pick([0, 68, Number.POSITIVE_INFINITY], random)
-  // Without pins, every read opens a file. A node that wrote in proportion would outgrow any reader.
-  let interruptions = spareDescriptors === Number.POSITIVE_INFINITY ? Number.POSITIVE_INFINITY : 20
   return decorate<FileSystem>(disk, {
     spareDescriptorsSync: () => spareDescriptors,
     openSync(path, mode) {
-      if (random(12) === 0 && interruptions-- > 0) pick(nodes, random).actSync(pick(actions, random))
+      if (random(12) === 0) pick(nodes, random).actSync(pick(actions, random))
       const file = disk.openSync(path, mode)
       return decorate(file, {
         async read(buffer, position) {

@@ -57,6 +57,7 @@ export async function withCapture<T>(
   options: CaptureOptions,
   use: (capture: Capture) => Promise<T>,
 ): Promise<T> {
+  let lostPin: PinLostError | undefined
   for (let attempt = 1; attempt <= maxAttempts; attempt++) {
     const opened: OpenStore[] = []
     try {
@@ -66,10 +67,15 @@ export async function withCapture<T>(
       return await use(capture)
     } catch (error) {
       if (!(error instanceof PinLostError)) throw error
+      lostPin = error
     } finally {
       for (const { store } of opened) store.close()
     }
   }
+  if (lostPin)
+    throw new InconclusiveError(
+      `A node in ${root} removes files faster than they can be read, and there are too few descriptors to keep them open. Raise "ulimit -n", or retry when it is less busy`,
+    )
   throw new InconclusiveError(
     `A log in ${root} is trimmed continuously, so no view of it matches its state or snapshots. Retry when it is less busy`,
   )

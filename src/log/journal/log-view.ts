@@ -56,9 +56,12 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   const content = recoverLogContent(log, readSegment, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   // Pins are limited. Any commit can replace a value file, whereas a purge starts with the oldest segments.
-  for (const { number } of [...content.meta.values()].filter(isFile)) {
-    const file = valueFileName(number)
+  // A value without a pin is read now: it would be gone after every pass over a long log, however often retried.
+  const values = new ValueFiles(directory, log)
+  for (const value of [...content.meta.values()].filter(isFile)) {
+    const file = valueFileName(value.number)
     if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
+    if (!pins.isPinned(file)) values.load(value)
   }
   for (const sequence of needed)
     if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
@@ -67,7 +70,6 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
     fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
     usedBytes: sealed.reduce((sum, file) => sum + file.end, end),
   }
-  const values = new ValueFiles(directory, log)
   return new ContentBackend({
     name: log,
     directory,

@@ -28,6 +28,8 @@ export class ValueFiles {
   readonly #log: string
   /** The values whose files are not durable yet, by file number. */
   readonly #unwritten = new Map<number, Uint8Array>()
+  /** The unverified contents of the files passed to {@link load}, by file number. */
+  readonly #loaded = new Map<number, Uint8Array | undefined>()
   #last = 0
 
   constructor(directory: Path, log: string) {
@@ -86,11 +88,16 @@ export class ValueFiles {
     bestEffort(() => removeFile(this.#directory.join(valueFileName(number))))
   }
 
+  /** Keeps a file in memory, so that a view can read the value after the owner has replaced it. */
+  load({ number }: ValueFile): void {
+    this.#loaded.set(number, this.#readFile(valueFileName(number)))
+  }
+
   /** Returns a copy. @throws {CorruptionError} If the file is missing or fails its checksum. */
   read(key: string, value: MetaValue): Uint8Array {
     if (!isFile(value)) return new Uint8Array(value)
     const file = valueFileName(value.number)
-    const bytes = this.#unwritten.get(value.number) ?? this.#readFile(file)
+    const bytes = this.#unwritten.get(value.number) ?? this.#loaded.get(value.number) ?? this.#readFile(file)
     if (bytes?.length === value.bytes && crc32(bytes) === value.checksum) return new Uint8Array(bytes)
     const problem = bytes === undefined ? 'is missing' : 'fails its checksum'
     throw new CorruptionError({ log: this.#log, file }, `${file}, with the metadata "${key}", ${problem}`)

@@ -58,6 +58,11 @@ export function checkFunction(argument: string, value: unknown): void {
   if (typeof value !== 'function') throw invalidArgument(argument, 'a function', value)
 }
 
+/** @throws {InvalidArgumentError} If `value` is not a boolean. */
+export function checkBoolean(argument: string, value: unknown): asserts value is boolean {
+  if (typeof value !== 'boolean') throw invalidArgument(argument, 'a boolean', value)
+}
+
 /** @throws {InvalidArgumentError} If `cluster` is not a name that fits in a handshake. */
 export function checkClusterName(cluster: unknown): void {
   if (typeof cluster === 'string' && cluster !== '' && cluster.length <= 255) return

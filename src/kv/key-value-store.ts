@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import {
   CorruptionError,
+  checkBoolean,
   checkOptions,
   notify,
   ReadFailedError,
@@ -13,7 +14,7 @@ import type { Codec } from '../codec/index.ts'
 import type { MachineDisk, MachineSnapshot, StateMachine } from '../replica/index.ts'
 import type { BackendRecovery, StateBackend, StateImage, StateReader } from './backend.ts'
 import { type BatchCommand, checkCommandList, checkPosition } from './core/check-batch.ts'
-import { type Command, checkNoTtl, createCommandCodec } from './core/command.ts'
+import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './core/command.ts'
 import type { ApplyResult } from './core/plan-batch.ts'
 import type { AppliedState, StatePosition } from './core/values.ts'
 import { StateIdentityMismatchError } from './errors.ts'
@@ -171,6 +172,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * call order. The changes become durable in the background or at the next {@link flush}.
    *
    * @param commands Revisions must be consecutive. Indexes may have gaps, and may repeat within the batch.
+   *   Neither argument is copied, so leave them unchanged until the promise settles.
    * @throws {InvalidArgumentError} If an argument has the wrong type. Nothing is applied.
    * @throws {BatchRejectedError} If the batch does not continue from {@link applied}. Nothing is applied.
    * @throws {CorruptionError} If a stored row is corrupt. Nothing is applied and the store fails.
@@ -187,27 +189,30 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * Like {@link applyBatch}, but assigns the positions itself, for a store without a consensus log. Keys
    * expire only when a call advances the time, which an empty list also does.
    *
+   * @param commands They are copied, so the caller may reuse its buffers at once.
    * @param options `time` is in milliseconds. Default: `Date.now()`.
    * @throws {StateIdentityMismatchError} If the state belongs to a replica.
    */
-  execute(
+  async execute(
     commands: readonly Command[],
     options: { readonly time?: number | undefined } = {},
   ): Promise<readonly ApplyResult[]> {
-    return this.#mutex.run(() => {
+    this.#lifecycle.assertServing('execute')
+    checkCommandList(commands)
+    checkOptions(options, ['time'])
+    const copies = Array.from(commands, copyCommand)
+    const { time = Date.now() } = options
+    return await this.#mutex.run(() => {
       this.#lifecycle.assertServing('execute')
-      checkCommandList(commands)
-      checkOptions(options, ['time'])
       if (this.#backend.storeId !== '')
         throw new StateIdentityMismatchError(
           this.name,
           'it belongs to a replica. Propose the commands instead',
         )
-      if (!this.#settings.isTtlEnabled) commands.forEach(checkNoTtl)
-      const { time = Date.now() } = options
+      if (!this.#settings.isTtlEnabled) copies.forEach(checkNoTtl)
       const index = this.#backend.applied.index + 1
       let { term, revision } = this.#backend.applied
-      const batch = commands.map((command) => ({ index, term, time, revision: ++revision, command }))
+      const batch = copies.map((command) => ({ index, term, time, revision: ++revision, command }))
       return this.#writer.apply(batch, { index, term, time, revision })
     })
   }
@@ -281,11 +286,13 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * @throws {FormatVersionError} If the snapshot has another format version.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
    */
-  restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
-    return this.#exclusive('restore', 'state_restore', async () => {
-      checkPosition('at', at)
+  async restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
+    this.#lifecycle.assertOpen('restore')
+    checkPosition('at', at)
+    const position = { index: at.index, term: at.term, time: at.time, revision: at.revision }
+    await this.#exclusive('restore', 'state_restore', async () => {
       this.#writer.hitFailpoint('state.install.build', 'install')
-      const builder = await buildState(this.#backend, whileOpen(this.#lifecycle, 'restore', data), at)
+      const builder = await buildState(this.#backend, whileOpen(this.#lifecycle, 'restore', data), position)
       await this.#writer.replace(builder, 'install')
     })
   }
@@ -326,8 +333,11 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** Returns checksums for comparing replicas. They depend on neither the backend nor batch boundaries. */
   async digest(options: DigestOptions = {}): Promise<StateDigest> {
+    checkOptions(options, ['deep'])
+    const { deep = false } = options
+    checkBoolean('deep', deep)
     const applied = this.applied()
-    if (options.deep !== true) return { at: applied, rollingChecksum: applied.rollingChecksum }
+    if (!deep) return { at: applied, rollingChecksum: applied.rollingChecksum }
     const { at, data, release } = await this.#whenDurable('compute a digest', () =>
       this.#track(this.#encodePinned(encodeBlocks)),
     )

@@ -7,7 +7,7 @@ import { BatchRejectedError } from '../errors.ts'
 import { type Command, checkCommand } from './command.ts'
 import { positionFields, type StatePosition } from './values.ts'
 
-/** A command and its position. The store neither modifies its bytes nor retains them after the call. */
+/** A command and its position. The store never modifies it, and reads it until `applyBatch` settles. */
 export interface BatchCommand extends StatePosition {
   readonly command: Command
 }

@@ -1,5 +1,5 @@
 /** Key-value commands and their encoding in the log. See `docs/state-machine-format.md`. */
-import { checkIndex, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { checkIndex, findUnknownField, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import { type Codec, readU32, readU64, writeU32, writeU64 } from '../../codec/index.ts'
 
 /** An operation on the key-value store, as carried by the log. */
@@ -50,6 +50,7 @@ const headerBytes = 3
 const kinds: readonly Command['kind'][] = ['noop', 'put', 'delete', 'cas', 'touch']
 /** Fields in encoding order. Bit N of the flags byte is set if field N is present. */
 const fieldNames = ['ttlMs', 'key', 'expected', 'value'] as const
+const propertyNames = ['kind', ...fieldNames]
 
 type FieldName = (typeof fieldNames)[number]
 type Shape = Partial<Record<FieldName, 'required' | 'optional' | 'nullable'>>
@@ -66,13 +67,23 @@ const shapes = new Map<unknown, Shape>([
 /**
  * Validates the shape of a command, but not its size or TTL limits.
  *
- * @throws {InvalidArgumentError} If the kind is unknown, or a field is missing, misplaced or of the wrong
- *   type.
+ * @throws {InvalidArgumentError} If the kind is unknown, or a field is unknown, missing, misplaced or of the
+ *   wrong type.
  */
 export function checkCommand(command: CommandFields): asserts command is Command {
   const shape = shapes.get(command?.kind)
   if (shape === undefined) throw invalidKind(command?.kind)
   for (const name of fieldNames) checkField(command, name, shape[name])
+  const unknown = findUnknownField(command, propertyNames)
+  if (unknown !== undefined) throw invalid(`${command.kind} does not accept ${unknown}`)
+}
+
+/** Validates a command like {@link checkCommand}, and returns a copy that shares no bytes with it. */
+export function copyCommand(command: Command): Command {
+  checkCommand(command)
+  const { kind, key, expected, value, ttlMs }: CommandFields = command
+  const copy = (bytes: CommandFields['expected']) => bytes && Buffer.from(bytes)
+  return { kind, key: copy(key), expected: copy(expected), value: copy(value), ttlMs } as Command
 }
 
 function checkField(command: CommandFields, name: FieldName, rule: Shape[FieldName]): void {

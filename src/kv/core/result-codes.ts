@@ -12,6 +12,7 @@ export const resultCodes = [
   'TTL_INVALID',
   'MALFORMED',
 ] as const
+Object.freeze(resultCodes)
 
 /** The outcome of a command. It is the same on every replica. */
 export type ResultCode = (typeof resultCodes)[number]

@@ -1,4 +1,4 @@
-import { checkOptions, resolveFailpoints } from '../../base/index.ts'
+import { checkStoreOptions, resolveFailpoints } from '../../base/index.ts'
 import type { StoreOptions } from '../../journal/index.ts'
 import { KeyValueStore } from '../key-value-store.ts'
 import { type StateMachineOptions, stateMachineOptionNames } from '../stored/options.ts'
@@ -22,7 +22,7 @@ export class FileStateMachine extends KeyValueStore {
    * @throws {InvalidArgumentError} If an option is unknown or out of range.
    */
   constructor(directory: string, options: FileStateMachineOptions = {}) {
-    checkOptions(options, [...stateMachineOptionNames, 'fileSystem', 'segmentBytes'])
+    checkStoreOptions(options, [...stateMachineOptionNames, 'fileSystem', 'segmentBytes'])
     const failpoints = resolveFailpoints(options.failpoints)
     const settings = { ...options, failpoints }
     super(() => new FilesBackend(directory, settings), settings)

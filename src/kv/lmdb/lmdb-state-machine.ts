@@ -1,4 +1,4 @@
-import { checkOptions, formatValue, InvalidArgumentError, resolveFailpoints } from '../../base/index.ts'
+import { checkStoreOptions, formatValue, InvalidArgumentError, resolveFailpoints } from '../../base/index.ts'
 import { BufferedBackend } from '../buffered/buffered-backend.ts'
 import { KeyValueStore } from '../key-value-store.ts'
 import { type StateMachineOptions, stateMachineOptionNames } from '../stored/options.ts'
@@ -28,7 +28,7 @@ export class LmdbStateMachine extends KeyValueStore {
    * @throws {InvalidArgumentError} If an option is unknown or out of range.
    */
   constructor(directory: string, options: LmdbStateMachineOptions = {}) {
-    checkOptions(options, [...stateMachineOptionNames, 'snapshotFormat'])
+    checkStoreOptions(options, [...stateMachineOptionNames, 'snapshotFormat'])
     const { name = 'state', allowUnlocked = false, snapshotFormat = 'native' } = options
     if (snapshotFormat !== 'native' && snapshotFormat !== 'stream')
       throw new InvalidArgumentError(

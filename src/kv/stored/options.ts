@@ -1,6 +1,7 @@
 /** Options shared by all key-value store backends. */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
+  checkBoolean,
   checkIndex,
   checkPositive,
   resolveFailpoints,
@@ -63,6 +64,7 @@ export interface StateMachineSettings {
 export function resolveStateMachineOptions(options: StateMachineOptions): StateMachineSettings {
   const { create, isTtlEnabled = true, collectPerApply = 64, maxViewAgeMs = 10_000 } = options
   const { observer = silentObserver } = options
+  checkBoolean('isTtlEnabled', isTtlEnabled)
   checkIndex('collectPerApply', collectPerApply)
   checkIndex('maxViewAgeMs', maxViewAgeMs)
   checkPositive('maxViewAgeMs', maxViewAgeMs)

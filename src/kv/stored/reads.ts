@@ -1,5 +1,5 @@
 /** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
-import { checkObject, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { checkBoolean, checkOptions, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import type { RowRange, StateReader } from '../backend.ts'
 import { maxKeyBytes } from '../core/limits.ts'
 import { isVisible, keyAfter, type Row } from '../core/values.ts'
@@ -42,9 +42,10 @@ export function readMany(state: StateReader, keys: readonly Uint8Array[]): GetMu
 }
 
 export function scanState(state: StateReader, options: ScanOptions): ScanResult {
-  checkObject('options', options, '{ limit, gte?, lt?, prefix?, reverse? }')
+  checkOptions(options, ['limit', 'gte', 'lt', 'prefix', 'reverse'])
   checkLimit(options.limit)
   const { limit, reverse = false } = options
+  checkBoolean('reverse', reverse)
   const items: [Uint8Array, ReadValue][] = []
   let next: Uint8Array | undefined
   for (const row of visibleRows(state, { ...toRowRange(options), reverse }, limit + 1)) {

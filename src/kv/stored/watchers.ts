@@ -1,5 +1,5 @@
 /** Delivers changes to consumers without ever making a write wait for them. */
-import { checkOptions, checkPositive } from '../../base/index.ts'
+import { checkOptions, checkPositive, invalidArgument } from '../../base/index.ts'
 import type { StateReader } from '../backend.ts'
 import type { BatchPlan, KeyChange } from '../core/plan-batch.ts'
 import type { ReadValue } from '../types.ts'
@@ -43,7 +43,7 @@ export class Watchers {
   }
 
   /** @param state Returns the live state, or `undefined` once the store is closed. */
-  async *watch(
+  watch(
     state: () => StateReader | undefined,
     prefix: Uint8Array,
     options: WatchOptions,
@@ -52,7 +52,17 @@ export class Watchers {
     checkOptions(options, ['signal', 'maxBufferBytes'])
     const { signal, maxBufferBytes = 16 * 1024 * 1024 } = options
     checkPositive('maxBufferBytes', maxBufferBytes)
-    const watcher = new Watcher(new Uint8Array(prefix), maxBufferBytes)
+    if (signal !== undefined && !(signal instanceof AbortSignal))
+      throw invalidArgument('signal', 'an `AbortSignal`', signal)
+    // A generator runs only from its first `next()`, when the caller may already have reused `prefix`.
+    return this.#events(state, new Watcher(new Uint8Array(prefix), maxBufferBytes), signal)
+  }
+
+  async *#events(
+    state: () => StateReader | undefined,
+    watcher: Watcher,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<WatchEvent, void, undefined> {
     const detach = (): void => {
       this.#watchers.delete(watcher)
       watcher.invalidate()

@@ -1,6 +1,7 @@
 /** Tests `holdfast doctor`, and the error reported when a native module fails to load. */
-import { chownSync, existsSync, readdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { spawnSync } from 'node:child_process'
+import { chownSync, cpSync, existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { diagnoseDirectory } from '../../src/cli/diagnose-directory.ts'
 import { LogOnDisk } from '../../src/cli/stores/log-store.ts'
@@ -78,6 +79,21 @@ test('a command that needs lmdb exits with 3 if the native module fails to load'
     code: 3,
     stderr: 'holdfast: Cannot load lmdb. Run "holdfast doctor" for the cause and a fix\n',
   })
+})
+
+test('warns of a missing engine, and names the toolchain to install', async () => {
+  const installed = temporaryDirectory()
+  for (const path of ['package.json', 'dist/src', 'dist/failpoints'])
+    cpSync(path, join(installed, path), { recursive: true })
+  symlinkSync(resolve('node_modules'), join(installed, 'node_modules'))
+  const { status, stdout } = spawnSync(
+    process.execPath,
+    [join(installed, 'dist/src/cli/main.js'), 'doctor'],
+    { encoding: 'utf8' },
+  )
+  expect(stdout).toMatch(/^warn +etcd-raft +.*etcd-raft\.wasm\. Install Go/m)
+  expect(stdout).toMatch(/^warn +omnipaxos +.*omnipaxos\.wasm\. Install Rust/m)
+  expect(status).toBe(0)
 })
 
 test('closes a corrupt store', async () => {

@@ -1,8 +1,11 @@
 import { execFile } from 'node:child_process'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { plantedBugs } from './planted-bugs.ts'
 
-test.for(Object.entries(plantedBugs))(
+// Each bug keeps one core busy in a process of its own.
+vi.setConfig({ maxConcurrency: 2 })
+
+test.concurrent.for(Object.entries(plantedBugs))(
   'the generated tests find: %s',
   async ([bug, [[file, name]]], { annotate }) => {
     const { HOLDFAST_TEST_REPORT: _, ...inherited } = process.env

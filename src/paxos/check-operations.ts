@@ -18,8 +18,8 @@ export interface StoredPaxos {
 /**
  * Validates an atomic group of operations against the stored state.
  *
- * @throws {InvalidArgumentError} If it would break a promise, replace a decided entry, or decide an entry
- *   that was not accepted.
+ * @throws {InvalidArgumentError} If it would break a promise, replace a decided entry, lower the decided
+ *   index, or decide an entry that was not accepted.
  */
 export function checkOperations(stored: StoredPaxos, ops: readonly PaxosOp<unknown, unknown>[]): void {
   let { nextIndex } = stored
@@ -33,6 +33,7 @@ export function checkOperations(stored: StoredPaxos, ops: readonly PaxosOp<unkno
     }
   }
   checkRounds(stored, ops)
+  checkStaysDecided(stored, ops)
   checkDecided(stored, ops, nextIndex)
 }
 
@@ -73,6 +74,16 @@ function checkNotBefore(
     'ballot',
     `Cannot ${action} round ${formatBallot(ballot)} on log "${log}" after round ${formatBallot(before)}: ` +
       'returning to a lower round could give two leaders a quorum. Continue from the stored ballot',
+  )
+}
+
+function checkStaysDecided(stored: StoredPaxos, ops: readonly PaxosOp<unknown, unknown>[]): void {
+  const index = ops.findLast((op) => op.kind === 'setDecidedIdx')?.index
+  if (index === undefined || index >= stored.decidedIdx()) return
+  throw new InvalidArgumentError(
+    'index',
+    `Cannot lower the decided index of log "${stored.log}" from ${stored.decidedIdx()} to ${index}: decided entries could then be replaced. ` +
+      'Keep the stored index if the leader reports a lower one',
   )
 }
 

@@ -70,8 +70,8 @@ export const paxosMetaKeys = {
  *
  * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
  * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
- * - `InvalidArgumentError` if a write violates Paxos: it lowers the promise or accepted round, accepts in a
- *   round that was not promised, replaces a decided entry, or decides an entry that was not accepted.
+ * - `InvalidArgumentError` if a write violates Paxos: it lowers the promise, accepted round or decided index,
+ *   accepts in a round that was not promised, replaces a decided entry, or decides one that was not accepted.
  * - `LogClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
  * - `ReadFailedError` if a disk read fails.
@@ -205,7 +205,7 @@ export class PaxosStorage<T, S = unknown> {
     return this.#readMeta(paxosMetaKeys.acceptedRound, decodeBallot)
   }
 
-  /** Stores the index after the last decided entry. Deferred. */
+  /** Stores the index after the last decided entry, which may not decrease. Deferred. */
   setDecidedIdx(index: number): void {
     this.#writeOne({ kind: 'setDecidedIdx', index })
   }

@@ -97,6 +97,7 @@ test('an engine can start after a crash at any point in any history of accepted 
     }
     for (const each of draws) {
       calls += 1
+      const decided = storage.getDecidedIdx()
       try {
         const ops = toOperations(storage, each)
         if (each.kind === 'crash') crash(each.back + 2)
@@ -106,6 +107,7 @@ test('an engine can start after a crash at any point in any history of accepted 
       } catch (error) {
         assert(error instanceof HoldfastError, error as Error)
       }
+      if (each.kind !== 'crash') expect(storage.getDecidedIdx()).toBeGreaterThanOrEqual(decided)
     }
     crash(flushDraw)
   })

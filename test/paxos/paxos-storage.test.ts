@@ -49,6 +49,11 @@ test.each<[string, (storage: PaxosStorage<string>) => void, RegExp]>([
     /at or above index 2 .* before index 3 is decided/,
   ],
   [
+    'lowers the decided index',
+    (storage) => storage.setDecidedIdx(2),
+    /lower the decided index .* from 3 to 2/,
+  ],
+  [
     'decides past the accepted index',
     (storage) => storage.setDecidedIdx(6),
     /decided index 6 .* accepted index is 5/,

@@ -114,7 +114,7 @@ const paxos: StoreApi = {
       'writeAtomically',
       [
         { kind: 'appendEntry', entry: value },
-        { kind: 'setDecidedIdx', index: 1 },
+        { kind: 'setDecidedIdx', index: 3 },
       ],
     ],
   ],

@@ -1,6 +1,6 @@
 /** Failpoint actions and their implementation. */
 
-import { FailpointError } from './errors.ts'
+import { FailpointError, FailpointHoldError } from './errors.ts'
 import { blockThread, writeLineToStderr } from './stderr.ts'
 
 /** The result of a `return` or `return(value)` action. Each site documents its effect in `onReturn`. */
@@ -24,6 +24,7 @@ export type ParsedAction =
   | { readonly kind: 'print'; readonly message: string | undefined }
   | { readonly kind: 'sleep'; readonly durationMs: number }
   | { readonly kind: 'delay'; readonly durationMs: number }
+  | { readonly kind: 'pause' }
   | { readonly kind: 'crash' }
   | { readonly kind: 'exit'; readonly code: number }
 
@@ -31,7 +32,14 @@ export type FailpointAction =
   | ParsedAction
   | { readonly kind: 'callback'; readonly callback: FailpointCallback }
 
-/** Performs `action` and returns the result of the hit. May instead throw or terminate the process. */
+/** Returns whether `action` holds an operation without blocking the event loop. */
+export function isHold(
+  action: FailpointAction,
+): action is Extract<ParsedAction, { kind: 'pause' | 'delay' }> {
+  return action.kind === 'pause' || action.kind === 'delay'
+}
+
+/** Performs `action` for a blocking call and returns the result. May instead throw or terminate the process. */
 export function perform(action: FailpointAction, site: string): FailpointReturn | undefined {
   switch (action.kind) {
     case 'off':
@@ -44,11 +52,11 @@ export function perform(action: FailpointAction, site: string): FailpointReturn 
       writeLineToStderr(`failpoint ${site}${action.message === undefined ? '' : `: ${action.message}`}`)
       return undefined
     case 'sleep':
+    case 'delay':
       blockThread(action.durationMs)
       return undefined
-    case 'delay':
-      spin(action.durationMs)
-      return undefined
+    case 'pause':
+      throw new FailpointHoldError(site, 'call')
     case 'crash':
       return crash()
     case 'exit':
@@ -58,12 +66,6 @@ export function perform(action: FailpointAction, site: string): FailpointReturn 
     default:
       return action satisfies never
   }
-}
-
-/** Busy-waits for `durationMs`. */
-function spin(durationMs: number): void {
-  const start = performance.now()
-  while (performance.now() - start < durationMs);
 }
 
 /** Kills the process without running exit handlers or flushing user-space buffers. */

@@ -23,6 +23,16 @@ export class FailpointChain {
     this.#random = random
   }
 
+  /** Returns whether the next hit can select an action of this kind. Changes nothing. */
+  maySelect(kind: FailpointAction['kind']): boolean {
+    for (const { term, remaining } of this.#links) {
+      if (remaining === 0 || term.percent === 0) continue
+      if (term.action.kind === kind) return true
+      if ((term.percent ?? 100) === 100) return false
+    }
+    return false
+  }
+
   /** Returns the action for this hit, or `undefined` if no term fires. */
   next(): FailpointAction | undefined {
     for (const link of this.#links) {

@@ -55,6 +55,24 @@ export class FailpointDeclarationError extends FailpointRegistryError {
   }
 }
 
+/** An operation cannot be held, because the site is in synchronous code or a blocking call reached it. */
+export class FailpointHoldError extends FailpointRegistryError {
+  override readonly name: string = 'FailpointHoldError'
+  readonly code: 'FAILPOINT_CANNOT_HOLD' = 'FAILPOINT_CANNOT_HOLD'
+  readonly site: string
+
+  constructor(site: string, synchronous: 'site' | 'call') {
+    super(
+      synchronous === 'site'
+        ? `Cannot hold an operation at failpoint "${site}": the site is synchronous. ` +
+            'Use sleep(ms) to block the thread, or a site with `canHold`, such as "log.journal.write"'
+        : `Cannot pause a blocking call at failpoint "${site}": nothing could release it. ` +
+            'Use the asynchronous call, such as write(), save() or batch(), or disarm the site first',
+    )
+    this.site = site
+  }
+}
+
 /** The error injected by the `throw` action. Handle it like a real failure at that site. */
 export class FailpointError extends Error {
   override readonly name: string = 'FailpointError'

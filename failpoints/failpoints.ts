@@ -1,4 +1,4 @@
-import { FailpointRegistryError, FailpointUnknownSiteError } from './errors.ts'
+import { FailpointRegistryError } from './errors.ts'
 import { FailpointRegistry, type FailpointSite } from './registry.ts'
 import { writeLineToStderr } from './stderr.ts'
 
@@ -11,17 +11,15 @@ import { writeLineToStderr } from './stderr.ts'
 export const failpoints: FailpointRegistry = new FailpointRegistry({ environment: process.env })
 
 /**
- * Declares the program's remaining sites in {@link failpoints} and lists the armed ones on standard error.
+ * Declares the program's own sites in {@link failpoints} and lists the armed ones on standard error.
  *
  * Exits with code 1 if FAILPOINTS is malformed or names an undeclared site, so that a fault injection run
  * cannot silently proceed without its faults.
  */
-export function startFailpoints(sites: readonly FailpointSite[]): void {
+export function startFailpoints(sites: readonly FailpointSite[] = []): void {
   try {
     failpoints.declare(sites)
-    const [unknown] = failpoints.pending()
-    if (unknown !== undefined)
-      throw new FailpointUnknownSiteError(unknown, failpoints.nearestDeclared(unknown))
+    failpoints.assertNonePending()
   } catch (error) {
     if (!(error instanceof FailpointRegistryError)) throw error
     writeLineToStderr(`failpoints: cannot start with FAILPOINTS: ${error.message}`)

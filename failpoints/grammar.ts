@@ -34,6 +34,7 @@ const ACTION_KINDS: readonly ParsedAction['kind'][] = [
   'print',
   'sleep',
   'delay',
+  'pause',
   'crash',
   'exit',
 ]
@@ -128,6 +129,7 @@ function formatTerm({ percent, count, action }: ParsedTerm): string {
 function argumentOf(action: ParsedAction): string | number | undefined {
   switch (action.kind) {
     case 'off':
+    case 'pause':
     case 'crash':
       return undefined
     case 'return':
@@ -199,6 +201,7 @@ function readAction(scanner: Scanner): ParsedAction {
   scanner.skipSpaces()
   switch (kind) {
     case 'off':
+    case 'pause':
     case 'crash':
       if (scanner.isAt('(')) scanner.fail(`"${kind}" takes no argument`)
       return { kind }

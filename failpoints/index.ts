@@ -4,9 +4,11 @@
  */
 
 export type { FailpointCallback, FailpointReturn } from './actions.ts'
+export { type BuiltInSite, builtInSites, type FailpointEffect } from './built-in-sites.ts'
 export {
   FailpointDeclarationError,
   FailpointError,
+  FailpointHoldError,
   FailpointRegistryError,
   FailpointSyntaxError,
   FailpointUnknownSiteError,

@@ -6,9 +6,16 @@
  */
 
 import { fail } from 'node:assert/strict'
-import { type FailpointCallback, type FailpointReturn, perform } from './actions.ts'
+import {
+  type FailpointAction,
+  type FailpointCallback,
+  type FailpointReturn,
+  isHold,
+  perform,
+} from './actions.ts'
+import { builtInSites } from './built-in-sites.ts'
 import { FailpointChain, type FailpointTerm } from './chain.ts'
-import { FailpointDeclarationError, FailpointUnknownSiteError } from './errors.ts'
+import { FailpointDeclarationError, FailpointHoldError, FailpointUnknownSiteError } from './errors.ts'
 import {
   type FailpointSetting,
   formatActions,
@@ -19,6 +26,7 @@ import {
   parseSettings,
   UINT32_MAX,
 } from './grammar.ts'
+import { Holds } from './holds.ts'
 import { nearestName } from './nearest-name.ts'
 import { createRandom, type Random } from './random.ts'
 import { writeLineToStderr } from './stderr.ts'
@@ -31,12 +39,16 @@ export interface FailpointSite {
   readonly description: string
   /** The effect of the `return` action at this site. */
   readonly onReturn: string
+  /** Whether the site calls {@link FailpointRegistry.hitAsync}, and so accepts `pause` and `delay`. Default: `false`. */
+  readonly canHold?: boolean
 }
 
 /** A declared site and its current state. */
 export interface FailpointSiteStatus extends FailpointSite {
   /** The number of hits while the site was armed or {@link FailpointRegistry.countHits} was enabled. */
   readonly hits: number
+  /** The number of operations that `pause` or `delay` is holding now. */
+  readonly held: number
   /** The armed actions with their initial counts, `callback` for a function, or `undefined` if disarmed. */
   readonly armed: string | undefined
 }
@@ -81,14 +93,18 @@ interface Arming {
 }
 
 interface SiteState {
-  readonly site: FailpointSite
+  readonly site: Required<FailpointSite>
   /** The site's random stream. It survives rearming, or `10%crash` would make the same choice each time. */
-  readonly random: Random
+  random?: Random
   hits: number
   arming: Arming | undefined
+  holds?: Holds
 }
 
-/** Tracks failpoint sites and their armed actions. See `docs/failpoints.md` for the syntax. */
+/**
+ * Tracks failpoint sites and their armed actions. Holdfast's own sites are declared from the start. See
+ * `docs/failpoints.md` for the syntax.
+ */
 export class FailpointRegistry {
   readonly #sites = new Map<string, SiteState>()
   /** Settings for sites that are not declared yet. The keys are disjoint from those of `#sites`. */
@@ -113,6 +129,7 @@ export class FailpointRegistry {
     this.#seed = seed
     this.#environment = environment
     if (environment !== undefined) this.#slowPathReasons += 1
+    for (const site of builtInSites) this.#add(site)
   }
 
   /** The seed in use. Pass it as the `seed` option or in FAILPOINTS_SEED to replay a run. */
@@ -133,25 +150,34 @@ export class FailpointRegistry {
    * has no effect.
    *
    * @throws {FailpointDeclarationError} If a name is malformed or conflicts with an earlier declaration.
+   * @throws {FailpointHoldError} If a pending setting would hold an operation at a synchronous site.
    */
   declare(sites: readonly FailpointSite[]): void {
     this.#readEnvironment()
     const added = new Map<string, FailpointSite>()
-    for (const { name, description, onReturn } of sites) {
+    for (const site of sites) {
+      const { name, description, onReturn, canHold = false } = site
       if (!isSiteName(name))
         throw new FailpointDeclarationError(
           name,
           'expected dot-separated words of letters, digits, "_" and "-"',
         )
       const known = this.#sites.get(name)?.site ?? added.get(name)
-      if (known === undefined) added.set(name, { name, description, onReturn })
-      else if (known.description !== description || known.onReturn !== onReturn) {
-        throw new FailpointDeclarationError(name, 'already declared with a different description or onReturn')
+      checkHolds(site, this.#pending.get(name) ?? [])
+      if (known === undefined) added.set(name, { name, description, onReturn, canHold })
+      else if (
+        known.description !== description ||
+        known.onReturn !== onReturn ||
+        known.canHold !== canHold
+      ) {
+        throw new FailpointDeclarationError(
+          name,
+          'already declared with a different description, onReturn or canHold',
+        )
       }
     }
     for (const [name, site] of added) {
-      const random = createRandom(this.seed, name)
-      this.#sites.set(name, { site, random, hits: 0, arming: undefined })
+      this.#add(site)
       this.#armPending(name)
     }
   }
@@ -160,16 +186,22 @@ export class FailpointRegistry {
   sites(): readonly FailpointSiteStatus[] {
     this.#readEnvironment()
     return [...this.#sites.values()]
-      .map(({ site, hits, arming }) => ({ ...site, hits, armed: arming?.text }))
+      .map(({ site, hits, holds, arming }) => ({
+        ...site,
+        hits,
+        held: holds?.count ?? 0,
+        armed: arming?.text,
+      }))
       .sort((left, right) => (left.name < right.name ? -1 : 1))
   }
 
   /**
-   * Arms `site`, replacing any previous actions and their remaining counts.
+   * Arms `site`, replacing any previous actions and their remaining counts, and releasing held operations.
    *
    * @param actions A chain such as `2*off->crash`, or a callback.
    * @throws {FailpointSyntaxError} If `actions` is malformed.
    * @throws {FailpointUnknownSiteError} If the site is not declared.
+   * @throws {FailpointHoldError} If `actions` has `pause` or `delay`, and the site is synchronous.
    */
   arm(site: string, actions: string | FailpointCallback): ArmedFailpoint {
     const state = this.#stateOf(site)
@@ -197,14 +229,16 @@ export class FailpointRegistry {
    * undeclared site stays pending until the site is declared.
    *
    * @throws {FailpointSyntaxError} If `settings` is malformed. No site is armed in that case.
+   * @throws {FailpointHoldError} If `pause` or `delay` is set at a synchronous site. Likewise.
    */
   configure(settings: string): void {
     this.#readEnvironment()
-    this.#apply(parseSettings(settings))
+    this.#apply(this.#parseSettings(settings))
   }
 
   /**
-   * Disarms `site` or discards its pending setting. Has no effect on a declared site that is not armed.
+   * Disarms `site` and releases its held operations, or discards its pending setting. Has no effect on a
+   * declared site that is not armed.
    *
    * @throws {FailpointUnknownSiteError} If the site is neither declared nor pending.
    */
@@ -213,7 +247,7 @@ export class FailpointRegistry {
     if (!this.#pending.delete(site)) this.#disarm(this.#stateOf(site))
   }
 
-  /** Disarms every site and discards all pending settings. */
+  /** Disarms every site, releases all held operations and discards all pending settings. */
   disarmAll(): void {
     this.#readEnvironment()
     this.#pending.clear()
@@ -226,12 +260,58 @@ export class FailpointRegistry {
    *
    * @returns The result of a `return` action or a callback, and otherwise `undefined`.
    * @throws {FailpointError} If a `throw` action fires.
+   * @throws {FailpointHoldError} If a `pause` action fires. A `delay` blocks the thread, like `sleep`.
    * @throws {AssertionError} If the site is not declared. Checked only while a site is armed or hits are
    *   counted.
    */
   hit(site: string): FailpointReturn | undefined {
     if (this.#slowPathReasons === 0) return undefined
-    return this.#hitSlowPath(site)
+    const action = this.#select(site)
+    return action && perform(action, site)
+  }
+
+  /**
+   * Like {@link hit}, for a site with `canHold` in asynchronous code. It returns a promise only if `pause` or
+   * `delay` fires, so a caller that checks before it awaits pays no tick otherwise.
+   *
+   * @param releaseSignal Abort it when the operation's owner closes. That releases the operation, and later
+   *   hits with this signal are not held.
+   * @returns As for `hit`, or a promise that resolves when the operation may continue and never rejects.
+   */
+  hitAsync(site: string, releaseSignal?: AbortSignal): FailpointReturn | undefined | Promise<undefined> {
+    if (this.#slowPathReasons === 0) return undefined
+    const action = this.#select(site)
+    if (action === undefined || !isHold(action)) return action && perform(action, site)
+    // An `onPerformed` listener may have disarmed the site, after which nothing would release the operation.
+    if (releaseSignal?.aborted || this.#stateOf(site).arming === undefined) return undefined
+    return this.#holdsAt(site).add(action.kind === 'delay' ? action.durationMs : undefined, releaseSignal)
+  }
+
+  /** Returns whether the next hit at `site` can perform `action`, so that a caller can avoid a blocking call. */
+  mayPerform(site: string, action: 'pause' | 'delay'): boolean {
+    if (this.#slowPathReasons === 0) return false
+    return this.#stateOf(site).arming?.chain.maySelect(action) ?? false
+  }
+
+  /**
+   * Resolves as soon as an operation is held at `site`, which may already be the case.
+   *
+   * @param options.signal Rejects the promise with its reason. For a time limit, use `AbortSignal.timeout`.
+   * @throws {FailpointUnknownSiteError} If the site is not declared.
+   * @throws {FailpointHoldError} If the site is synchronous.
+   */
+  async whenHeld(site: string, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    await this.#holdsAt(site).whenHeld(options.signal)
+  }
+
+  /**
+   * Lets the operations that are held at `site` continue, and returns their number. The site stays armed.
+   *
+   * @throws {FailpointUnknownSiteError} If the site is not declared.
+   * @throws {FailpointHoldError} If the site is synchronous.
+   */
+  release(site: string): number {
+    return this.#holdsAt(site).releaseAll()
   }
 
   /**
@@ -269,13 +349,31 @@ export class FailpointRegistry {
     return [...this.#pending.keys()].sort()
   }
 
+  /** @throws {FailpointUnknownSiteError} If a setting is {@link pending}. */
+  assertNonePending(): void {
+    const [site] = this.pending()
+    if (site !== undefined) throw new FailpointUnknownSiteError(site, this.nearestDeclared(site))
+  }
+
   /** Returns the declared name most similar to `site`, or `undefined` if none is close. */
   nearestDeclared(site: string): string | undefined {
     this.#readEnvironment()
     return nearestName(site, [...this.#sites.keys()].sort())
   }
 
-  #hitSlowPath(site: string): FailpointReturn | undefined {
+  #add({ name, description, onReturn, canHold = false }: FailpointSite): void {
+    this.#sites.set(name, { site: { name, description, onReturn, canHold }, hits: 0, arming: undefined })
+  }
+
+  #holdsAt(site: string): Holds {
+    const state = this.#stateOf(site)
+    if (!state.site.canHold) throw new FailpointHoldError(site, 'site')
+    state.holds ??= new Holds()
+    return state.holds
+  }
+
+  /** Counts a hit and returns the action to perform, if any. */
+  #select(site: string): FailpointAction | undefined {
     this.#readEnvironment()
     if (this.#slowPathReasons === 0) return undefined
     const state = this.#sites.get(site)
@@ -288,11 +386,20 @@ export class FailpointRegistry {
     const action = arming.chain.next()
     if (action === undefined) return undefined
     if (action.kind !== 'off') this.#report({ site, action: action.kind })
-    return perform(action, site)
+    return action
   }
 
   #report(event: FailpointEvent): void {
     for (const { listener } of [...this.#listeners]) listener(event)
+  }
+
+  #parseSettings(text: string): readonly FailpointSetting[] {
+    const settings = parseSettings(text)
+    for (const { site, terms } of settings) {
+      const state = this.#sites.get(site)
+      if (state !== undefined) checkHolds(state.site, terms)
+    }
+    return settings
   }
 
   #apply(settings: readonly FailpointSetting[]): void {
@@ -312,17 +419,21 @@ export class FailpointRegistry {
   }
 
   #armTerms(state: SiteState, terms: readonly ParsedTerm[]): Arming {
+    checkHolds(state.site, terms)
     return this.#arm(state, formatActions(terms), terms)
   }
 
   #arm(state: SiteState, text: string, terms: readonly FailpointTerm[]): Arming {
     if (state.arming === undefined) this.#slowPathReasons += 1
+    state.holds?.releaseAll()
+    state.random ??= createRandom(this.seed, state.site.name)
     state.arming = { text, chain: new FailpointChain(terms, state.random), hits: 0 }
     return state.arming
   }
 
   #disarm(state: SiteState): void {
     if (state.arming === undefined) return
+    state.holds?.releaseAll()
     state.arming = undefined
     this.#slowPathReasons -= 1
   }
@@ -341,7 +452,7 @@ export class FailpointRegistry {
   #readEnvironment(): void {
     const environment = this.#environment
     if (environment === undefined) return
-    const settings = parseSettings(environment.FAILPOINTS ?? '')
+    const settings = this.#parseSettings(environment.FAILPOINTS ?? '')
     const seed = environment.FAILPOINTS_SEED ?? ''
     if (seed !== '') this.#seed ??= parseSeed(seed)
     this.#environment = undefined
@@ -350,4 +461,8 @@ export class FailpointRegistry {
     const usesRandom = settings.some(({ terms }) => terms.some(({ percent }) => percent !== undefined))
     if (usesRandom) writeLineToStderr(`failpoints: replay this run with FAILPOINTS_SEED=${this.seed}`)
   }
+}
+
+function checkHolds({ name, canHold }: FailpointSite, terms: readonly ParsedTerm[]): void {
+  if (!canHold && terms.some(({ action }) => isHold(action))) throw new FailpointHoldError(name, 'site')
 }

@@ -8,19 +8,8 @@ const HITS_PER_ROUND = 1_000_000
 const ROUNDS = 101
 const WARM_UP_ROUNDS = 5
 
-/** Creates a registry with two declared sites. */
-function createRegistry() {
-  const registry = new FailpointRegistry({ seed: 1 })
-  const text = { description: 'A benchmark site', onReturn: 'Nothing' }
-  registry.declare([
-    { name: SITE, ...text },
-    { name: 'log.commit.after', ...text },
-  ])
-  return registry
-}
-
-const disarmed = createRegistry()
-const armedElsewhere = createRegistry()
+const disarmed = new FailpointRegistry({ seed: 1 })
+const armedElsewhere = new FailpointRegistry({ seed: 1 })
 armedElsewhere.arm('log.commit.after', 'throw(never hit)')
 
 // Each contender has its own copy of the loop, so that V8 optimizes it separately. The sums are checked, so

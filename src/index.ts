@@ -67,7 +67,6 @@ export {
   type LogStore,
   type LogView,
   type LogViewOptions,
-  logSites,
   MemoryLog,
   type MemoryLogOptions,
   maxLogValueBytes,

@@ -5,13 +5,16 @@ import type { FailpointRegistry, FailpointSiteStatus } from '../registry.ts'
 import { checkAccess } from './access.ts'
 
 const maxBodyBytes = 64 * 1024
+const resources = ['count', 'held', 'release'] as const
 
 export function createHandler(registry: FailpointRegistry, token: string | undefined): RequestListener {
   return (request, response) => {
     const rejection = checkAccess(request.headers, token)
+    const disconnected = new AbortController()
+    response.once('close', () => disconnected.abort())
     const pendingReply =
       rejection === undefined
-        ? handleRequest(registry, request)
+        ? handleRequest(registry, request, disconnected.signal)
         : Promise.resolve({ ...rejection, challenge: true })
     pendingReply.then(
       (reply) => send(response, reply),
@@ -30,14 +33,27 @@ interface Reply {
   readonly challenge?: boolean
 }
 
-async function handleRequest(registry: FailpointRegistry, request: IncomingMessage): Promise<Reply> {
+async function handleRequest(
+  registry: FailpointRegistry,
+  request: IncomingMessage,
+  signal: AbortSignal,
+): Promise<Reply> {
   const route = parseRoute(request.url ?? '/')
-  if (route === undefined) return { status: 400, text: 'Invalid path: expected /, /SITE or /SITE/count' }
+  if (route === undefined)
+    return { status: 400, text: 'Invalid path: expected /, /SITE, /SITE/count, /SITE/held or /SITE/release' }
   const body = await readBody(request)
   if (body === undefined)
     return { status: 413, text: `Request body exceeds the limit of ${maxBodyBytes} bytes` }
   try {
-    return respond(registry, request, { ...route, body })
+    const { site, resource } = route
+    if (resource === undefined) return respond(registry, request, { site, body })
+    const status = findStatus(registry, site)
+    const allow = resource === 'release' ? 'POST' : 'GET'
+    if (request.method !== allow) return { status: 405, allow }
+    if (resource === 'count') return { status: 200, text: String(status.hits) }
+    if (resource === 'release') return { status: 200, text: String(registry.release(site)) }
+    await registry.whenHeld(site, { signal })
+    return { status: 204 }
   } catch (error) {
     if (error instanceof FailpointUnknownSiteError) return { status: 404, text: error.message }
     if (error instanceof FailpointRegistryError) return { status: 400, text: error.message }
@@ -48,15 +64,16 @@ async function handleRequest(registry: FailpointRegistry, request: IncomingMessa
 interface Route {
   /** The site name, or an empty string for all sites. */
   readonly site: string
-  readonly isCount: boolean
+  readonly resource: (typeof resources)[number] | undefined
 }
 
 function parseRoute(url: string): Route | undefined {
   const [path = ''] = url.split('?')
   const [, site = '', last, ...rest] = path.split('/')
-  if (rest.length > 0 || (last !== undefined && last !== 'count')) return undefined
+  const resource = resources.find((name) => name === last)
+  if (rest.length > 0 || resource !== last) return undefined
   try {
-    return { site: decodeURIComponent(site), isCount: last === 'count' }
+    return { site: decodeURIComponent(site), resource }
   } catch {
     return undefined
   }
@@ -65,10 +82,10 @@ function parseRoute(url: string): Route | undefined {
 function respond(
   registry: FailpointRegistry,
   { method, headers }: IncomingMessage,
-  { site, isCount, body }: Route & { readonly body: string },
+  { site, body }: { readonly site: string; readonly body: string },
 ): Reply {
   const wantsJson = headers.accept?.includes('application/json') ?? false
-  if (site === '' && !isCount) {
+  if (site === '') {
     if (method !== 'GET') return { status: 405, allow: 'GET' }
     const sites = registry.sites()
     return wantsJson
@@ -76,8 +93,6 @@ function respond(
       : { status: 200, text: sites.map(formatSetting).join('\n') }
   }
   const status = findStatus(registry, site)
-  if (isCount)
-    return method === 'GET' ? { status: 200, text: String(status.hits) } : { status: 405, allow: 'GET' }
   switch (method) {
     case 'GET':
       return wantsJson ? { status: 200, json: status } : { status: 200, text: status.armed ?? '' }

@@ -1,7 +1,6 @@
 // A key-value member started by large-state.mjs. It answers each request with its measurements.
 
 import { failpoints } from '../../dist/failpoints/index.js'
-import { snapshotSites } from '../../dist/src/base/index.js'
 import { openKeyValue } from '../../dist/src/cluster/index.js'
 
 const valueBytes = 4096
@@ -16,7 +15,6 @@ function sampleMemory() {
 }
 
 setInterval(sampleMemory, 10)
-failpoints.declare(snapshotSites)
 failpoints.arm('snapshot.open', () => void measured.snapshotReads++)
 const opening = openKeyValue({
   ...JSON.parse(process.argv[2]),

@@ -73,6 +73,20 @@ export function hitSite(failpoints: FailpointRegistry | undefined, site: string)
 }
 
 /**
+ * Like {@link hitSite}, at a site that can hold the operation until `closing` aborts. Returns a promise only
+ * if it does. Check before awaiting, so that a disarmed site costs no tick.
+ */
+export function holdAtSite(
+  failpoints: FailpointRegistry | undefined,
+  site: string,
+  closing: AbortSignal | undefined,
+): Promise<undefined> | undefined {
+  const result = failpoints?.hitAsync(site, closing)
+  if (result === undefined || 'then' in result) return result
+  throw new InjectedFailure(site, result)
+}
+
+/**
  * Classifies an error thrown during a write. Returns `undefined` if it is not a storage error (for example an
  * invalid argument or a bug), in which case it must be rethrown unchanged.
  */

@@ -3,7 +3,7 @@
  *
  * While the disk is fast, small writes are synchronous, because a round trip to another thread takes longer
  * than the write itself. After a slow write, writes are asynchronous until one is fast again, so that a slow
- * disk does not block the event loop.
+ * disk does not block the event loop. So is a write that a failpoint may hold.
  */
 import type { RaftSave, RaftStorage } from '../raft/index.ts'
 
@@ -67,7 +67,8 @@ export class LogWriter {
     const { storage, now, blockingWrites = true } = this.#options
     try {
       const needed = this.#changesToWrite(changes)
-      const canWriteSync = needed === undefined || (blockingWrites && isSmall(needed) && this.#isFast)
+      const canWriteSync =
+        needed === undefined || (blockingWrites && isSmall(needed) && this.#isFast && !storage.mayBeHeld)
       if (this.#inFlight === 0 && canWriteSync) {
         if (needed !== undefined) {
           const startedAt = now()

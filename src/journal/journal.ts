@@ -11,7 +11,8 @@
  * range.
  */
 import assert from 'node:assert/strict'
-import { classifyWriteFailure, InvalidArgumentError } from '../base/index.ts'
+import { FailpointHoldError, type FailpointRegistry } from '../../failpoints/index.ts'
+import { classifyWriteFailure, hitSite, holdAtSite, InvalidArgumentError } from '../base/index.ts'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../files/index.ts'
 import { Batch } from './batch.ts'
 import { DurableEndRecorder } from './durable-end.ts'
@@ -40,8 +41,8 @@ import {
 import { defaultSegmentBytes, maxCommitBytes, maxReserveBytes } from './segment-size.ts'
 import { stabilizeTail } from './stabilize-tail.ts'
 
-/** Failpoints, which each kind of store exposes under its own prefix. */
-type JournalSite = 'segment.next' | 'segment.remove'
+/** The names of the failpoints, which differ for each kind of store. */
+type JournalSites = Readonly<Record<'write' | 'flush' | 'nextSegment' | 'removeSegment', string>>
 
 interface JournalOptions {
   readonly directory: Path
@@ -55,7 +56,8 @@ interface JournalOptions {
   readonly segmentBytes: number | undefined
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentCheckpoint: () => Uint8Array
-  readonly onSite: (site: JournalSite) => void
+  readonly failpoints: FailpointRegistry | undefined
+  readonly sites: JournalSites
 }
 
 /**
@@ -123,6 +125,9 @@ export class Journal {
   readonly #prerequisites: Prerequisite[] = []
   #waiting = new Batch()
   #inFlight: Batch | undefined
+  /** Whether a failpoint holds the batch in flight, which then has no I/O in progress. */
+  #isHeld = false
+  readonly #closing = new AbortController()
   #lastWriteMs = Number.POSITIVE_INFINITY
   #isScheduled = false
   readonly #obsolete: number[]
@@ -132,6 +137,7 @@ export class Journal {
   #hasCloseMarker: boolean
   #isInCommit = false
   #isEnded = false
+  #hasClosedFiles = false
   #failure: { readonly cause: unknown } | undefined
 
   /**
@@ -269,15 +275,33 @@ export class Journal {
     return offset
   }
 
+  /**
+   * Call it before a commit that ends in {@link flushSync}, where the same error would poison the journal.
+   * @throws {FailpointHoldError} If a failpoint could pause that flush.
+   */
+  assertCanBlock(): void {
+    const { failpoints, sites } = this.#options
+    if (failpoints === undefined || failpoints.armedCount === 0 || this.#closing.signal.aborted) return
+    for (const site of [sites.write, sites.flush])
+      if (failpoints.mayPerform(site, 'pause')) throw new FailpointHoldError(site, 'call')
+  }
+
+  /** Releases a write that a failpoint holds, and lets no later one be held. */
+  releaseHolds(): void {
+    this.#closing.abort()
+  }
+
   /** Makes all records durable. It cannot wait for a write in flight, so it writes those same bytes again. */
   flushSync(): void {
     if (this.#failure !== undefined) throw this.#failure.cause
     try {
       this.#checkLinks()
       this.allocatePendingSync()
+      this.#hitBlocking(this.#options.sites.write)
       for (const segment of this.#open) {
         const { image, durableEnd, end } = segment
         if (durableEnd < end) this.#fileOf(segment).writeSync(image.bytes, durableEnd, end)
+        if (segment === this.#tail) this.#hitBlocking(this.#options.sites.flush)
         this.#markDurable(segment, end)
       }
     } catch (cause) {
@@ -359,6 +383,7 @@ export class Journal {
 
   /** Flushes, then appends an empty record that proves to recovery that all earlier ones were durable. */
   close(): void {
+    this.releaseHolds()
     try {
       if (!this.isDurable) this.flushSync()
       if (!this.#hasCloseMarker) {
@@ -374,9 +399,11 @@ export class Journal {
 
   /** Closes the files as SIGKILL would. */
   simulateCrash(): void {
+    this.releaseHolds()
+    if (this.#isHeld) this.fail(new Error('the journal was closed while a failpoint held its write'))
     // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's
     // records.
-    if (this.#inFlight !== undefined && !this.#isEnded) this.#tryTo(() => this.flushSync())
+    else if (this.#inFlight !== undefined && !this.#isEnded) this.#tryTo(() => this.flushSync())
     this.#end()
   }
 
@@ -446,7 +473,7 @@ export class Journal {
   }
 
   #rotate(bytes: number, priority: WritePriority, allocation: Allocation): void {
-    this.#options.onSite('segment.next')
+    hitSite(this.#options.failpoints, this.#options.sites.nextSegment)
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
     const sealed = new Map([...this.#sealed, [this.sequence, previous]])
     const segmentCheckpoint = encodeSegmentCheckpoint({ sealed, body: this.#options.segmentCheckpoint() })
@@ -479,15 +506,20 @@ export class Journal {
     while (this.#waiting.awaitedSinceMs !== undefined && !this.isDurable && this.#isWritable) {
       const batch = this.#takeWaiting()
       const ranges = this.#open.map((segment) => ({ segment, to: segment.end }))
+      const last = this.#tail
       this.#inFlight = batch
       const startedAtMs = this.#clock.now()
       try {
         this.#checkLinks()
         if (this.#prerequisites.length > 0) await this.#runPrerequisites()
+        const writeHold = this.#holdAt(this.#options.sites.write)
+        if (writeHold !== undefined) await writeHold
         for (const { segment, to } of ranges) {
           if (segment.file === undefined && this.#isWritable) await this.#allocate(segment)
           if (segment.durableEnd < to && this.#isWritable)
             await this.#fileOf(segment).write(segment.image.bytes, segment.durableEnd, to)
+          const flushHold = segment === last ? this.#holdAt(this.#options.sites.flush) : undefined
+          if (flushHold !== undefined) await flushHold
           if (!this.#isWritable) break
           this.#markDurable(segment, to)
         }
@@ -501,6 +533,20 @@ export class Journal {
     if (this.#isEnded) this.#closeFiles()
     // If no records were added during the last write, that write also satisfies the waiting flushes.
     else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
+  }
+
+  #hitBlocking(site: string): void {
+    if (!this.#closing.signal.aborted) hitSite(this.#options.failpoints, site)
+  }
+
+  #holdAt(site: string): Promise<void> | undefined {
+    if (!this.#isWritable) return undefined
+    const hold = holdAtSite(this.#options.failpoints, site, this.#closing.signal)
+    if (hold === undefined) return undefined
+    this.#isHeld = true
+    return hold.then(() => {
+      this.#isHeld = false
+    })
   }
 
   /** Each stays in the list until it is complete, so that {@link allocatePendingSync} can take it over. */
@@ -589,7 +635,7 @@ export class Journal {
   #dispose(sequence: number): void {
     assert(sequence < this.sequence && !this.#sealed.has(sequence), 'only obsolete segments are deleted')
     const isDisposed = this.#tryTo(() => {
-      this.#options.onSite('segment.remove')
+      hitSite(this.#options.failpoints, this.#options.sites.removeSegment)
       return this.#allocator.dispose(sequence)
     })
     if (!isDisposed) this.#undisposed.push(sequence)
@@ -614,7 +660,7 @@ export class Journal {
     this.#allocator.close()
     this.#durableEnd.stop()
     this.#takeWaiting().fail(new Error('the journal was closed without a flush'))
-    if (this.#inFlight === undefined) this.#closeFiles()
+    if (this.#inFlight === undefined || this.#isHeld) this.#closeFiles()
     // After a failure the write in flight may change the file, so the lock is kept until it completes.
     else if (this.#failure === undefined) {
       for (const { file } of this.#open) file?.pin()
@@ -623,6 +669,8 @@ export class Journal {
   }
 
   #closeFiles(): void {
+    if (this.#hasClosedFiles) return
+    this.#hasClosedFiles = true
     for (const { file } of this.#open) file?.close()
     this.#options.lock.release()
   }

@@ -140,6 +140,8 @@ export interface RecoverOptions {
   readonly storeId: string
   /** Receives every later failure of a flush or checkpoint, because in the background no caller does. */
   readonly onFailure?: (operation: 'state_flush' | 'checkpoint', error: unknown) => void
+  /** Aborted when the store starts to close, to release the operations that failpoints hold. */
+  readonly closing?: AbortSignal
 }
 
 export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'> {

@@ -3,7 +3,6 @@
  * @module holdfast/kv
  */
 
-export { fileStateSites, lmdbStateSites, stateSites } from '../base/index.ts'
 export { findLimitViolation } from './core/apply.ts'
 export type { BatchCommand } from './core/check-batch.ts'
 export { type Command, decodeCommand, encodeCommand } from './core/command.ts'

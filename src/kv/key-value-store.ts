@@ -8,7 +8,6 @@ import {
   ReadFailedError,
   reportOpenFailure,
   type StateStats,
-  stateSites,
 } from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
 import type { MachineDisk, MachineSnapshot, StateMachine } from '../replica/index.ts'
@@ -81,6 +80,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   readonly #createBackend: () => StateBackend
   readonly #settings: StateMachineSettings
   readonly #snapshotFormat: ImageFormat
+  /** Aborted when the current backend starts to close. */
+  #releaseHolds = new AbortController()
   readonly #mutex = new Mutex()
   readonly #watchers = new Watchers()
   /** Views and images, which closing releases. */
@@ -103,7 +104,6 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     this.#createBackend = createBackend
     this.#backend = backend
     this.#settings = resolveStateMachineOptions(options)
-    this.#settings.failpoints.declare(stateSites)
     this.#snapshotFormat = snapshotFormat
     this.#lifecycle = new Lifecycle(this.name)
     this.#writer = new StateWriter(backend, this.#settings, this.#lifecycle, this.#watchers)
@@ -388,10 +388,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   async #recover(create: boolean): Promise<BackendRecovery> {
     try {
+      this.#releaseHolds = new AbortController()
       return await this.#backend.recover({
         create,
         storeId: this.#owner ?? '',
         onFailure: (operation, error) => this.#writer.reportFailure(operation, error),
+        closing: this.#releaseHolds.signal,
       })
     } catch (cause) {
       if (!(cause instanceof CorruptionError)) throw cause
@@ -422,6 +424,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const { state, name: log } = this
     const { hasFailed } = this.#writer
     this.#lifecycle.transitionTo('closed')
+    this.#releaseHolds.abort()
     this.#watchers.invalidate()
     for (const pin of this.#pins) pin.release()
     if (state !== 'created' && state !== 'closed')

@@ -257,12 +257,14 @@ export class LmdbEnvironment {
    * Commits `writes` in one transaction on a background thread. They are durable and visible when the promise
    * resolves. Until then, the caller must not modify their buffers or start another transaction.
    *
+   * @param holdAt Hits the failpoint of a step, and returns a promise if that holds the transaction.
    * @throws {WriteFailedError} If the write fails. A failure after submission to LMDB poisons the
    *   environment.
    */
   async transactAsync(
     { log, operation }: Pick<Transaction, 'log' | 'operation'>,
     writes: readonly LmdbWrite[],
+    holdAt?: (step: 'write' | 'flush') => Promise<void> | undefined,
   ): Promise<void> {
     this.assertUsable(log, operation)
     let committed: Promise<unknown> | undefined
@@ -274,11 +276,15 @@ export class LmdbEnvironment {
         this.#preallocator.reserve(bytesToWrite(value))
         if (slice.isOver) await slice.next()
       }
+      const writeHold = holdAt?.('write')
+      if (writeHold !== undefined) await writeHold.then(() => this.assertUsable(log, operation))
       committed = this.#root.batch(() => {
         for (const { database, key, value } of writes) database.queueWrite(key, value)
       })
       await committed
       this.#lastTransactionId = this.#root.env.info().lastTxnId
+      const flushHold = holdAt?.('flush')
+      if (flushHold !== undefined) await flushHold.then(() => this.assertUsable(log, operation))
     } catch (cause) {
       const failure = classifyWriteFailure(cause)
       const inDoubt = committed !== undefined || failure?.inDoubt === true

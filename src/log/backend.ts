@@ -82,6 +82,9 @@ export interface LogBackend {
   /** Flushes without blocking the event loop. Concurrent callers share one flush (group commit). */
   flush(operation: string): Promise<void>
 
+  /** Releases a flush that a failpoint holds, and lets no later one be held. */
+  releaseHolds?(): void
+
   /** Returns the audit findings that have no entry index, such as malformed keys. */
   auditKeys(): AuditFinding[]
 

@@ -17,6 +17,7 @@ import {
   silentObserver,
 } from '../base/index.ts'
 import type { DeferrableOp, LogOp, LogStore } from './index.ts'
+import { journalLogSites } from './journal/open-log.ts'
 
 interface EngineLogOptions {
   readonly failpoints: FailpointRegistry | undefined
@@ -44,9 +45,19 @@ export class EngineLog {
     checkObject('log', log, 'a log store, such as the result of `openLog`')
     this.log = log
     this.#failpoints = resolveFailpoints(failpoints)
-    this.#failpoints.declare(sites.all)
     this.#observer = observer ?? silentObserver
     this.#sites = sites
+  }
+
+  /** Whether a failpoint may hold the next flush of a log that shares this registry. */
+  get mayBeHeld(): boolean {
+    const failpoints = this.#failpoints
+    return (
+      failpoints.armedCount > 0 &&
+      [journalLogSites.write, journalLogSites.flush].some(
+        (site) => failpoints.mayPerform(site, 'pause') || failpoints.mayPerform(site, 'delay'),
+      )
+    )
   }
 
   /**

@@ -1,4 +1,3 @@
-export { logSites } from '../base/index.ts'
 export { maxLogValueBytes, maxMetaKeyBytes } from './check-arguments.ts'
 export { assertOwnLog, EngineLog, type WriteMethod } from './engine-log.ts'
 export { type CorruptLog, type LogCut, openCorruptLog } from './journal/corrupt-log.ts'

@@ -12,8 +12,6 @@ import {
   hitFailpoint,
   InjectedFailure,
   LogClosedError,
-  type LogSite,
-  logSites,
   type StoreObserver,
   silentObserver,
   type WriteClass,
@@ -256,6 +254,7 @@ export class StoredLog implements LogStore {
   close(): void {
     if (this.#isClosed) return
     this.#guard.assertOutside('close')
+    this.#backend.releaseHolds?.()
     try {
       this.#closingFlush()
     } finally {
@@ -275,7 +274,6 @@ export class StoredLog implements LogStore {
   }
 
   #recover(): LogWriteBuffer {
-    this.#failpoints?.declare(logSites)
     this.#hitFailpoint('log.open', 'open')
     return withOpenErrors(this.name, () => new LogWriteBuffer(this.#backend))
   }
@@ -334,7 +332,7 @@ export class StoredLog implements LogStore {
     })
   }
 
-  #hitFailpoint(site: LogSite, operation: string): void {
+  #hitFailpoint(site: string, operation: string): void {
     hitFailpoint(this.#failpoints, site, { log: this.name, operation })
   }
 

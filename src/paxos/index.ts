@@ -3,7 +3,6 @@
  * @module holdfast/paxos
  */
 
-export { paxosSites } from '../base/index.ts'
 export type { Ballot } from './ballot.ts'
 export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp, PaxosOpKind } from './operations.ts'
 export { type OpenPaxosStorageOptions, PaxosStorage, type PaxosStorageOptions } from './paxos-storage.ts'

@@ -126,6 +126,12 @@ export class RaftCore<T> {
     if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
   }
 
+  get mayBeHeld(): boolean {
+    // Like every other call, throw if the log store is closed or poisoned.
+    void this.log.nextIndex
+    return this.#engineLog.mayBeHeld
+  }
+
   /** Hits the read failpoint. */
   assertReadable(index?: number): void {
     this.#engineLog.assertReadable(index)

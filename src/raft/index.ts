@@ -3,7 +3,7 @@
  * @module holdfast/raft
  */
 
-export { type LogId, type RaftOperation, raftOperations, raftSites } from '../base/index.ts'
+export { type LogId, type RaftOperation, raftOperations } from '../base/index.ts'
 export {
   type CreateSnapshotOptions,
   type LatestSnapshot,
@@ -16,11 +16,9 @@ export {
   type SnapshotLog,
   type SnapshotMeta,
   type SnapshotReader,
-  type SnapshotSite,
   SnapshotStore,
   type SnapshotStoreOptions,
   type SnapshotWriter,
-  snapshotSites,
   type UnusableSnapshot,
 } from '../snapshots/index.ts'
 export { asDEngineStorage, type DEngineStorage } from './as-d-engine-storage.ts'

@@ -146,6 +146,11 @@ export class RaftStorage<T = Uint8Array> {
     return this.#core.log
   }
 
+  /** Whether a `pause` or `delay` failpoint may hold the next write. If so, use `save` instead of `saveSync`. */
+  get mayBeHeld(): boolean {
+    return this.#core.mayBeHeld
+  }
+
   /**
    * Registers a state machine that persists its own state, replacing any previous one. Entries that it has
    * durably applied can then be purged without a snapshot. Call this before {@link recover}, which otherwise

@@ -3,7 +3,7 @@
  * @module holdfast/replica
  */
 
-export { PurgeRefusedError, type ReplicaMismatch, ReplicaMismatchError, replicaSites } from '../base/index.ts'
+export { PurgeRefusedError, type ReplicaMismatch, ReplicaMismatchError } from '../base/index.ts'
 export {
   type IncomingSnapshot,
   type OutgoingSnapshot,

@@ -8,8 +8,6 @@ import {
   formatValue,
   hitFailpoint,
   InvalidArgumentError,
-  type ReplicaSite,
-  replicaSites,
   resolveFailpoints,
   type StoreObserver,
   silentObserver,
@@ -124,7 +122,7 @@ export interface ReplicaSettings
   readonly version: number
   readonly minVersion: number
   readonly initialMembership: ReplicaMembership | undefined
-  hitFailpoint(site: ReplicaSite): void
+  hitFailpoint(site: string): void
 }
 
 /**
@@ -175,7 +173,6 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
       `Cannot upgrade to machine version ${version} without knowing the members. Pass id and memberIds`,
     )
   const { failpoints, ...tuning } = resolveReplicaTuning(options)
-  failpoints.declare(replicaSites)
   return {
     ...tuning,
     name: log.name,

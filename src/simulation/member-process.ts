@@ -3,13 +3,7 @@
  */
 import { resolve } from 'node:path'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import {
-  findStorageFailure,
-  messageOf,
-  ReplicaMismatchError,
-  replicaSites,
-  SnapshotError,
-} from '../base/index.ts'
+import { findStorageFailure, messageOf, ReplicaMismatchError, SnapshotError } from '../base/index.ts'
 import {
   type MemberEvent,
   MemberRemovedError,
@@ -254,7 +248,6 @@ export class MemberProcess {
   #createFailpoints(): FailpointRegistry {
     const host = this.#host
     const failpoints = new FailpointRegistry({ seed: 0 })
-    failpoints.declare(replicaSites)
     for (const site of crashSites)
       failpoints.arm(site, () => {
         if (!this.#isAlive || host.pendingCrash?.site !== site) return

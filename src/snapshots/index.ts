@@ -1,5 +1,4 @@
 /** Snapshot storage with atomic publication and checksummed reads. See `docs/snapshots.md`. */
-export { type SnapshotSite, snapshotSites } from '../base/index.ts'
 export { listSnapshotDirectories, stripStateSuffix } from './directory-names.ts'
 export {
   canReplay,

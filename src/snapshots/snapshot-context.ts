@@ -1,8 +1,8 @@
 /** The name, failpoints and observer shared by a snapshot store and its streams. */
 import { FailpointError, type FailpointRegistry } from '../../failpoints/index.ts'
-import type { SnapshotSite } from '../base/index.ts'
 import {
   hitFailpoint,
+  holdAtSite,
   InjectedFailure,
   notify,
   ReadFailedError,
@@ -25,12 +25,17 @@ export class SnapshotContext {
   }
 
   /** @throws {WriteFailedError} If the failpoint triggers. */
-  hitFailpoint(site: SnapshotSite, operation: string): void {
+  hitFailpoint(site: string, operation: string): void {
     hitFailpoint(this.#failpoints, site, { log: this.name, operation })
   }
 
+  /** See {@link holdAtSite}. */
+  holdAt(site: string, closing: AbortSignal): Promise<undefined> | undefined {
+    return holdAtSite(this.#failpoints, site, closing)
+  }
+
   /** @throws {SnapshotError} With kind `corrupt` if the failpoint triggers. */
-  hitReadFailpoint(site: SnapshotSite, id: string): void {
+  hitReadFailpoint(site: string, id: string): void {
     let cause: unknown
     try {
       const injected = this.#failpoints?.hit(site)

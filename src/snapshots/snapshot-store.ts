@@ -20,7 +20,6 @@ import {
   resolveFailpoints,
   type StoreObserver,
   silentObserver,
-  snapshotSites,
 } from '../base/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
 import { type FileSystemOptions, Path } from '../files/index.ts'
@@ -115,7 +114,6 @@ export class SnapshotStore {
     checkStoreOptions(options, ['name', 'observer', 'failpoints', 'fileSystem'])
     const { name = 'log', observer = silentObserver } = options
     const failpoints = resolveFailpoints(options.failpoints)
-    failpoints.declare(snapshotSites)
     this.#context = new SnapshotContext(name, failpoints, observer)
     try {
       this.#backend = openBackend(name)

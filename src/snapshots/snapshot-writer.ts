@@ -1,7 +1,6 @@
 /** Streaming snapshot writes with atomic publication. */
 import { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import type { SnapshotSite } from '../base/index.ts'
 import { HoldfastError } from '../base/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import { snapshotAborted, unusableSnapshotError } from './snapshot-errors.ts'
@@ -38,6 +37,7 @@ export class SnapshotWriter extends Writable {
   /** Promise that resolves after cleanup, with the cleanup error if there was one. */
   readonly #ended: Promise<Error | undefined>
   #end: (problem: Error | undefined) => void = () => undefined
+  readonly #releaseHolds = new AbortController()
   #cause: Error | null = null
   #finishing: Promise<SnapshotInfo> | undefined
 
@@ -47,7 +47,7 @@ export class SnapshotWriter extends Writable {
     // `#fail` destroys the stream.
     super({ autoDestroy: false, highWaterMark: maxBufferedBytes })
     this.#deps = deps
-    this.#hitFailpoint('snapshot.create')
+    deps.context.hitFailpoint('snapshot.create', this.#action)
     this.#staged = deps.stage()
     this.#ended = new Promise((resolve) => {
       this.#end = resolve
@@ -119,6 +119,7 @@ export class SnapshotWriter extends Writable {
   /** @hidden */
   override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
     this.#cause = error
+    this.#releaseHolds.abort()
     const problem = this.#discard()
     void this.#staged.close().then(() => {
       this.#end(problem)
@@ -128,7 +129,8 @@ export class SnapshotWriter extends Writable {
 
   async #append(chunks: readonly Uint8Array[], done: (error?: Error) => void): Promise<void> {
     try {
-      this.#hitFailpoint('snapshot.write')
+      const hold = this.#holdAt('snapshot.write')
+      if (hold !== undefined) await hold
       await this.#staged.append(chunks)
       done()
     } catch (error) {
@@ -161,7 +163,8 @@ export class SnapshotWriter extends Writable {
 
   async #publish(): Promise<SnapshotInfo> {
     const { context, hiddenIds, sha256 } = this.#deps
-    this.#hitFailpoint('snapshot.finish.before_sync')
+    const syncHold = this.#holdAt('snapshot.finish.before_sync')
+    if (syncHold !== undefined) await syncHold
     const info = await this.#staged.seal()
     if (sha256 !== undefined && info.sha256 !== sha256)
       throw unusableSnapshotError(
@@ -169,14 +172,16 @@ export class SnapshotWriter extends Writable {
         'corrupt',
         `its data has SHA-256 ${info.sha256}, expected ${sha256}`,
       )
-    this.#hitFailpoint('snapshot.finish.before_publish')
+    const publishHold = this.#holdAt('snapshot.finish.before_publish')
+    if (publishHold !== undefined) await publishHold
     // Do not await between this check and the rename: once the store closes, the directory may have a new
     // owner.
     if (this.destroyed) throw snapshotAborted(this.id)
     hiddenIds.add(this.id)
     this.#staged.publish()
     try {
-      this.#hitFailpoint('snapshot.finish.after_publish')
+      const flushHold = this.#holdAt('snapshot.finish.after_publish')
+      if (flushHold !== undefined) await flushHold
       await this.#staged.flushParent()
     } catch (error) {
       this.#unpublish()
@@ -214,8 +219,11 @@ export class SnapshotWriter extends Writable {
     }
   }
 
-  #hitFailpoint(site: SnapshotSite): void {
-    this.#deps.context.hitFailpoint(site, this.#action)
+  /** Hits a failpoint. If that holds the snapshot, returns a promise, which rejects if it is aborted meanwhile. */
+  #holdAt(site: string): Promise<void> | undefined {
+    return this.#deps.context.holdAt(site, this.#releaseHolds.signal)?.then(() => {
+      if (this.destroyed) throw snapshotAborted(this.id)
+    })
   }
 
   get #action(): string {

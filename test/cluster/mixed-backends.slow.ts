@@ -5,14 +5,8 @@
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
-import {
-  fileStateSites,
-  type LogStats,
-  lmdbStateSites,
-  replicaSites,
-  snapshotSites,
-  stateSites,
-} from '../../src/base/index.ts'
+import { builtInSites } from '../../failpoints/index.ts'
+import type { LogStats } from '../../src/base/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { testSeed } from '../property-parameters.ts'
@@ -30,21 +24,17 @@ const clockErrorMs = 20
 
 /** The sites that each trigger reaches. They are selected by pattern, so that new sites are included. */
 const triggers = {
-  load: /^replica\.(checkpoint|purge)\.|^state\.(files\.flush|lmdb\.commit)/,
+  load: /^replica\.(checkpoint|purge)\.|^state\.(files\.(write|flush)|lmdb\.commit)/,
   checkpoint: /^state\.files\.checkpoint\./,
   snapshot: /^(replica|state)\.snapshot\./,
   install: /\.install\.|^snapshot\.(write|finish)|^state\.(files\.checkpoint|lmdb\.(build|publish|remove))/,
 }
 
 function stepsFor({ options }: KeyValueProcess): { trigger: string; site: string }[] {
-  const sites = [
-    replicaSites,
-    snapshotSites,
-    stateSites,
-    options.backend === 'lmdb' ? lmdbStateSites : fileStateSites,
-  ]
+  const otherBackend = options.backend === 'lmdb' ? 'state.files.' : 'state.lmdb.'
+  const sites = builtInSites.filter(({ name }) => !name.startsWith(otherBackend))
   return Object.entries(triggers).flatMap(([trigger, pattern]) =>
-    sites.flat().flatMap(({ name: site }) => (pattern.test(site) ? [{ trigger, site }] : [])),
+    sites.flatMap(({ name: site }) => (pattern.test(site) ? [{ trigger, site }] : [])),
   )
 }
 

@@ -20,7 +20,10 @@ const optionalArgument = fc.option(argument, { nil: undefined })
 const durationMs = fc.integer({ min: 0, max: 2 ** 31 - 1 })
 
 const action: fc.Arbitrary<ParsedAction> = fc.oneof(
-  fc.record({ kind: fc.constantFrom('off' as const, 'crash' as const) }, { noNullPrototype: true }),
+  fc.record(
+    { kind: fc.constantFrom('off' as const, 'pause' as const, 'crash' as const) },
+    { noNullPrototype: true },
+  ),
   fc.record({ kind: fc.constant('return' as const), value: optionalArgument }, { noNullPrototype: true }),
   fc.record(
     { kind: fc.constantFrom('throw' as const, 'print' as const), message: optionalArgument },

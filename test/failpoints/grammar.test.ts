@@ -99,7 +99,7 @@ describe('parseActions()', () => {
     [
       'explode',
       1,
-      '"explode" is not an action: expected one of off, return, throw, print, sleep, delay, crash, exit',
+      '"explode" is not an action: expected one of off, return, throw, print, sleep, delay, pause, crash, exit',
     ],
     ['OFF', 1, '"OFF" is not an action'],
     ['toString', 1, '"toString" is not an action'],

@@ -8,13 +8,9 @@ import {
   type FailpointServerOptions,
   serveFailpoints,
 } from '../../failpoints/http/index.ts'
-import { FailpointRegistry } from '../../failpoints/index.ts'
+import { builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
 
 const token = 'a-token-of-tests-0123456789'
-const sites = [
-  { name: 'log.commit.before', description: 'Before.', onReturn: 'it fails' },
-  { name: 'log.flush', description: 'A flush.', onReturn: 'it fails' },
-]
 
 interface Reply {
   readonly status: number | undefined
@@ -30,7 +26,6 @@ interface RequestOptions {
 
 async function serve(options: Partial<FailpointServerOptions> = {}) {
   const registry = new FailpointRegistry({ seed: 0 })
-  registry.declare(sites)
   const server = await serveFailpoints({ registry, port: 0, ...options })
   onTestFinished(() => server.close())
   const send = (path: string, init: RequestOptions = {}): Promise<Reply> => sendRequest(server, path, init)
@@ -60,7 +55,7 @@ describe('GET /', () => {
     registry.arm('log.flush', '2*off->return(EIO)')
     expect(await send('/')).toMatchObject({
       status: 200,
-      body: 'log.commit.before=\nlog.flush=2*off->return(EIO)\n',
+      body: expect.stringContaining('\nlog.defer=\nlog.flush=2*off->return(EIO)\n'),
     })
   })
 
@@ -70,14 +65,32 @@ describe('GET /', () => {
     registry.hit('log.flush')
     const { body, headers } = await send('/', { headers: { Accept: 'application/json' } })
     expect(headers['content-type']).toBe('application/json')
-    expect(JSON.parse(body)).toEqual([
-      { ...sites[0], hits: 0 },
-      { ...sites[1], hits: 1, armed: 'off' },
-    ])
+    expect(JSON.parse(body)).toHaveLength(builtInSites.length)
+    expect(JSON.parse(body)).toContainEqual(
+      expect.objectContaining({ name: 'log.flush', description: expect.any(String), hits: 1, armed: 'off' }),
+    )
   })
 })
 
 describe('/SITE', () => {
+  test('GET held waits for a paused operation, and POST release lets it continue', async () => {
+    const { registry, send } = await serve()
+    await send('/log.journal.write', { method: 'PUT', body: 'pause' })
+    const held = send('/log.journal.write/held')
+    expect((await send('/log.journal.write/release', { method: 'POST' })).body).toBe('0\n')
+    const hold = registry.hitAsync('log.journal.write')
+    expect((await held).status).toBe(204)
+    expect((await send('/log.journal.write/release')).status).toBe(405)
+    expect((await send('/log.journal.write/release', { method: 'POST' })).body).toBe('1\n')
+    await hold
+  })
+
+  test('returns 400 for holding a synchronous site', async () => {
+    const { send } = await serve()
+    expect((await send('/log.flush', { method: 'PUT', body: 'pause' })).status).toBe(400)
+    expect((await send('/log.flush/held')).status).toBe(400)
+  })
+
   test('PUT arms the site, GET shows its actions and DELETE disarms it', async () => {
     const { registry, send } = await serve()
     expect(await send('/log.flush', { method: 'PUT', body: '1*return(EIO)\n' })).toMatchObject({

@@ -138,6 +138,12 @@ describe('a store with the default registry', () => {
     expect(child.stderr).toContain('"log.comit.before" is declared: did you mean "log.commit.before"?')
   })
 
+  test('exits at startup if a synchronous site is paused', () => {
+    const child = commitThrice('log.commit.before=pause')
+    expect([child.status, child.stdout]).toStrictEqual([1, ''])
+    expect(child.stderr).toContain('the site is synchronous')
+  })
+
   test('exits at startup if FAILPOINTS is malformed', () => {
     const child = commitThrice('log.commit.before=crsh')
     expect([child.status, child.stdout]).toStrictEqual([1, ''])

@@ -1,6 +1,7 @@
 import { AssertionError } from 'node:assert'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import {
+  builtInSites,
   type FailpointCallback,
   FailpointDeclarationError,
   FailpointError,
@@ -39,16 +40,20 @@ function outcomes(registry: FailpointRegistry, site: string, count: number): str
   return output
 }
 
+function ownSites(registry: FailpointRegistry) {
+  return registry.sites().filter(({ name }) => !builtInSites.some((site) => site.name === name))
+}
+
 function hitsOf(registry: FailpointRegistry, site: string): number | undefined {
-  return registry.sites().find(({ name }) => name === site)?.hits
+  return ownSites(registry).find(({ name }) => name === site)?.hits
 }
 
 describe('declare()', () => {
   test('lists sites in name order with their descriptions', () => {
     const registry = createRegistry('b.two', 'a.one')
-    expect(registry.sites()).toStrictEqual([
-      { ...siteNamed('a.one'), hits: 0, armed: undefined },
-      { ...siteNamed('b.two'), hits: 0, armed: undefined },
+    expect(ownSites(registry)).toStrictEqual([
+      { ...siteNamed('a.one'), canHold: false, hits: 0, held: 0, armed: undefined },
+      { ...siteNamed('b.two'), canHold: false, hits: 0, held: 0, armed: undefined },
     ])
   })
 
@@ -57,7 +62,9 @@ describe('declare()', () => {
     registry.arm('a', 'return(x)')
     registry.hit('a')
     registry.declare([siteNamed('a'), siteNamed('a')])
-    expect(registry.sites()).toStrictEqual([{ ...siteNamed('a'), hits: 1, armed: 'return(x)' }])
+    expect(ownSites(registry)).toStrictEqual([
+      { ...siteNamed('a'), canHold: false, hits: 1, held: 0, armed: 'return(x)' },
+    ])
   })
 
   test.each([
@@ -68,14 +75,14 @@ describe('declare()', () => {
     const error = errorOf(() => registry.declare([siteNamed('b'), site]))
     expect(error).toBeInstanceOf(FailpointDeclarationError)
     expect(error).toMatchObject({ code: 'FAILPOINT_DECLARATION', site: 'a' })
-    expect(registry.sites().map(({ name }) => name)).toStrictEqual(['a'])
+    expect(ownSites(registry).map(({ name }) => name)).toStrictEqual(['a'])
   })
 
   test('rejects conflicting declarations in one call', () => {
     const registry = new FailpointRegistry()
     const sites = [siteNamed('a'), { ...siteNamed('a'), description: 'Another' }]
     expect(() => registry.declare(sites)).toThrow(FailpointDeclarationError)
-    expect(registry.sites()).toStrictEqual([])
+    expect(ownSites(registry)).toStrictEqual([])
   })
 
   test('rejects a malformed name', () => {
@@ -147,16 +154,6 @@ describe('hit()', () => {
     expect(registry.hit('a')).toBeUndefined()
     expect(wait.mock.calls.map((call) => call[3])).toStrictEqual([250])
   })
-
-  test('delay(ms) busy-waits for the given time', () => {
-    let now = 1000
-    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now++)
-    onTestFinished(() => clock.mockRestore())
-    const registry = createRegistry('a')
-    registry.arm('a', 'delay(5)')
-    expect(registry.hit('a')).toBeUndefined()
-    expect(now).toBe(1006)
-  })
 })
 
 describe('a chain', () => {
@@ -203,7 +200,7 @@ describe('a chain', () => {
 
 describe('arm()', () => {
   test('rejects an unknown site and suggests the nearest name', () => {
-    const registry = createRegistry('log.commit.after', 'log.commit.before')
+    const registry = createRegistry()
     const error = errorOf(() => registry.arm('log.comit.before', 'off'))
     expect(error).toBeInstanceOf(FailpointUnknownSiteError)
     expect(error).toMatchObject({
@@ -216,7 +213,7 @@ describe('arm()', () => {
   })
 
   test('makes no suggestion if no name is similar', () => {
-    expect(errorOf(() => createRegistry('log.commit').arm('x', 'off'))).toMatchObject({ nearest: undefined })
+    expect(errorOf(() => createRegistry().arm('x', 'off'))).toMatchObject({ nearest: undefined })
   })
 
   test('keeps the previous actions on a syntax error', () => {
@@ -240,7 +237,7 @@ describe('arm()', () => {
     registry.arm('a', ' 2 * return ( x ) -> off ')
     registry.arm('b', () => undefined)
     registry.hit('a')
-    expect(registry.sites().map(({ armed }) => armed)).toStrictEqual([
+    expect(ownSites(registry).map(({ armed }) => armed)).toStrictEqual([
       '2*return( x )->off',
       'callback',
       undefined,
@@ -360,7 +357,7 @@ describe('configure()', () => {
 
 describe('nearestDeclared()', () => {
   test('suggests a correction for a misspelled pending site', () => {
-    const registry = createRegistry('log.commit.after', 'log.commit.before')
+    const registry = createRegistry()
     registry.configure('log.commit.befor=off')
     expect(registry.pending().map((site) => registry.nearestDeclared(site))).toStrictEqual([
       'log.commit.before',

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { openLog } from '../../src/index.ts'
-import { replicaSites } from '../../src/replica/index.ts'
 
 test('removes obsolete segments during recovery while an unrelated failpoint is armed', () => {
   const disk = new SimulatedDisk()
@@ -13,7 +12,6 @@ test('removes obsolete segments during recovery while an unrelated failpoint is 
   log.close()
 
   const failpoints = new FailpointRegistry()
-  failpoints.declare(replicaSites)
   failpoints.arm('replica.apply.after', () => undefined)
   const countSegments = (): number =>
     fileSystem.readdirSync('/log').filter(({ name }) => name.startsWith('segment-')).length

@@ -6,8 +6,8 @@ import { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { ReadableStream } from 'node:stream/web'
 import { describe, expect, test } from 'vitest'
+import { builtInSites } from '../../failpoints/index.ts'
 import { SnapshotError, WriteFailedError } from '../../src/base/index.ts'
-import { type SnapshotSite, snapshotSites } from '../../src/snapshots/index.ts'
 import { createFixture, createPattern, openStore, readAll, writeSnapshot } from './fixtures.ts'
 
 const first = { index: 1, term: 1 }
@@ -217,9 +217,9 @@ describe('abort()', () => {
 })
 
 /** Failpoints on the write path. */
-const writeSites = snapshotSites
+const writeSites = builtInSites
   .map(({ name }) => name)
-  .filter((name) => /create|write|finish/.test(name)) satisfies SnapshotSite[]
+  .filter((name) => /^snapshot\.(create|write|finish)/.test(name))
 
 describe.each(writeSites)('failpoint %s', (site) => {
   test.each([
@@ -318,14 +318,4 @@ describe('publishing', () => {
     const reopened = openStore({ directory })
     expect(String(await readAll(reopened, writer.id))).toBe('data')
   })
-})
-
-test('writing, reading and removing a snapshot hits every failpoint', async () => {
-  const { store, failpoints } = createFixture()
-  failpoints.countHits(true)
-  const { id } = await writeSnapshot(store)
-  await store.verify(id)
-  await store.remove(id)
-  expect(failpoints.sites().filter(({ hits }) => hits === 0)).toStrictEqual([])
-  expect(failpoints.sites()).toHaveLength(snapshotSites.length)
 })

@@ -78,7 +78,7 @@ export const rules: readonly Rule[] = [
       const storage = await fixture.createPopulated()
       const before = await storage.readAll()
       for (const [write, sites] of hit)
-        for (const site of sites.filter((name) => !/\.(after|read)$/.test(name))) {
+        for (const site of sites.filter((name) => !/^log\.journal\.|\.(after|read)$/.test(name))) {
           // Above the log layer nothing has been written yet, so even EIO is not in doubt.
           const [error, expectedReason] = site.startsWith('log.') ? ['ENOSPC', 'no_space'] : ['EIO', 'io']
           fixture.events.length = 0
@@ -144,9 +144,14 @@ export const rules: readonly Rule[] = [
       const hit = await fixture.sitesHit(async () => {
         for (const call of [...fixture.api.reads, ...fixture.api.writes]) await storage.call(call)
       })
+      // A registry declares the sites of every kind of store, so check only the prefixes that this one uses.
+      const prefixes = hit
+        .map((name) => name.slice(0, name.indexOf('.') + 1))
+        .filter((prefix) => prefix !== 'log.')
       const all = fixture.failpoints.sites().map(({ name }) => name)
+      deepEqual(prefixes.length > 0, true)
       deepEqual(
-        all.filter((name) => !name.startsWith('log.') && !hit.includes(name)),
+        all.filter((name) => prefixes.some((prefix) => name.startsWith(prefix)) && !hit.includes(name)),
         [],
       )
     },

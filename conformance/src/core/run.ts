@@ -218,7 +218,7 @@ export class Run {
     else this.#emit({ kind: 'opened', ...observation })
   }
 
-  /** Arms new failpoints. Called after each open, because that is when a store declares them. */
+  /** Arms new failpoints. Called after each open, because a store may declare its own then. */
   #armAll(): void {
     for (const { name, armed } of this.#failpoints.sites())
       if (armed === undefined) this.#failpoints.arm(name, () => this.#hit(name))

@@ -1,5 +1,4 @@
 /** Failpoint sites of Paxos storage. */
-import type { FailpointSite } from '../../../failpoints/index.ts'
 import { createEngineSites, type EngineSites } from './engine-sites.ts'
 
 /** The name of each write operation in metrics, errors and failpoint sites. */
@@ -18,11 +17,4 @@ export const paxosOperationNames = {
 
 export const paxosAtomicWriteName = 'write_atomically'
 
-export const paxosEngineSites: EngineSites = createEngineSites({
-  prefix: 'paxos',
-  operations: [...Object.values(paxosOperationNames), paxosAtomicWriteName],
-  readDescription: 'Before any read from the log.',
-})
-
-/** The failpoints of Paxos storage, by name. */
-export const paxosSites: readonly FailpointSite[] = paxosEngineSites.all
+export const paxosEngineSites: EngineSites = createEngineSites('paxos')

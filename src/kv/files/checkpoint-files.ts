@@ -1,7 +1,7 @@
 /** Manages checkpoint files. Each holds a complete state, and takes effect once the journal references it. */
 
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { hitSite } from '../../base/index.ts'
+import { holdAtSite } from '../../base/index.ts'
 import { crc32, GrowingBuffer } from '../../codec/index.ts'
 import {
   assertSpace,
@@ -24,9 +24,16 @@ export class CheckpointFiles {
   readonly #directory: Path
   readonly #log: string
   readonly #failpoints: FailpointRegistry | undefined
+  readonly #closing: AbortSignal | undefined
   #lastNumber = 0
 
-  constructor(directory: Path, log: string, failpoints: FailpointRegistry | undefined) {
+  constructor(
+    directory: Path,
+    log: string,
+    failpoints: FailpointRegistry | undefined,
+    closing?: AbortSignal,
+  ) {
+    this.#closing = closing
     this.#directory = directory
     this.#log = log
     this.#failpoints = failpoints
@@ -52,7 +59,8 @@ export class CheckpointFiles {
     const number = ++this.#lastNumber
     const file = new GrowingFile(this.#filePath(number))
     const append = async (chunks: readonly Uint8Array[]): Promise<void> => {
-      hitSite(this.#failpoints, 'state.files.checkpoint.write')
+      const hold = holdAtSite(this.#failpoints, 'state.files.checkpoint.write', this.#closing)
+      if (hold !== undefined) await hold.then(() => signal.throwIfAborted())
       await file.append(chunks)
       signal.throwIfAborted()
     }
@@ -64,7 +72,8 @@ export class CheckpointFiles {
       await file.seal()
       await flushDirectory(this.#directory)
       signal.throwIfAborted()
-      hitSite(this.#failpoints, 'state.files.checkpoint.written')
+      const hold = holdAtSite(this.#failpoints, 'state.files.checkpoint.written', this.#closing)
+      if (hold !== undefined) await hold.then(() => signal.throwIfAborted())
       return { number, index: extent, applied, counts }
     } catch (error) {
       // After an abort the directory may have a new owner, so leave the cleanup to its recovery.

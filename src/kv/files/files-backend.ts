@@ -10,7 +10,6 @@ import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   checkDirectory,
-  fileStateSites,
   LogClosedError,
   notify,
   type StoreObserver,
@@ -89,10 +88,9 @@ export class FilesBackend implements StateBackend {
    * @throws {InvalidArgumentError} If an option is out of range.
    */
   constructor(directory: string, options: FilesBackendOptions = {}) {
-    const { name = 'state', failpoints, segmentBytes } = options
+    const { name = 'state', segmentBytes } = options
     checkDirectory(directory)
     checkSegmentBytes(segmentBytes)
-    failpoints?.declare(fileStateSites)
     this.name = name
     this.directory = new Path(directory, options.fileSystem)
     this.#options = options
@@ -110,7 +108,7 @@ export class FilesBackend implements StateBackend {
     return this.#durable
   }
 
-  async recover({ create, storeId, onFailure }: RecoverOptions): Promise<BackendRecovery> {
+  async recover({ create, storeId, onFailure, closing }: RecoverOptions): Promise<BackendRecovery> {
     this.#onFailure = onFailure
     const log = this.name
     const { directory } = this
@@ -133,7 +131,7 @@ export class FilesBackend implements StateBackend {
       })
       try {
         removeImportedImage(directory)
-        return { isNew, ...(await this.#recover(lock)) }
+        return { isNew, ...(await this.#recover(lock, closing)) }
       } catch (error) {
         if (this.#isOpen) this.simulateCrash()
         else lock.release()
@@ -236,16 +234,16 @@ export class FilesBackend implements StateBackend {
     this.#journal.simulateCrash()
   }
 
-  async #recover(lock: OwnerLock): Promise<Omit<BackendRecovery, 'isNew'>> {
+  async #recover(lock: OwnerLock, closing: AbortSignal | undefined): Promise<Omit<BackendRecovery, 'isNew'>> {
     const log = this.name
     const directory = guardDirectory(this.directory)
     const { failpoints } = this.#options
-    this.#checkpoints = new CheckpointFiles(directory, log, failpoints)
+    this.#checkpoints = new CheckpointFiles(directory, log, failpoints, closing)
     const context = { directory, log, checkpoints: this.#checkpoints }
     const recovered = await recoverState(context, findJournal(directory, { log, kind: 'state machine' }))
     const { segmentBytes } = this.#options
     try {
-      this.#journal = new StateJournal(recovered, { ...context, lock, segmentBytes, failpoints })
+      this.#journal = new StateJournal(recovered, { ...context, lock, segmentBytes, failpoints, closing })
     } catch (error) {
       recovered.state.release()
       throw error

@@ -3,7 +3,6 @@
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   classifyWriteFailure,
-  hitSite,
   PoisonedError,
   toRecoverableError,
   WriteFailedError,
@@ -21,6 +20,14 @@ interface StateJournalOptions {
   readonly checkpoints: CheckpointFiles
   readonly segmentBytes: number | undefined
   readonly failpoints: FailpointRegistry | undefined
+  readonly closing: AbortSignal | undefined
+}
+
+const sites = {
+  write: 'state.files.write',
+  flush: 'state.files.flush',
+  nextSegment: 'state.files.segment.next',
+  removeSegment: 'state.files.segment.remove',
 }
 
 export class StateJournal {
@@ -39,8 +46,9 @@ export class StateJournal {
       kind: 'state machine',
       needed: new Set(journal.older.filter((sequence) => sequence >= recoveryPoint.from.sequence)),
       segmentCheckpoint: () => encodeRecoveryPoint(this.#recoveryPoint),
-      onSite: (site) => hitSite(options.failpoints, `state.files.${site}`),
+      sites,
     })
+    options.closing?.addEventListener('abort', () => this.#journal.releaseHolds())
   }
 
   get recoveryPoint(): RecoveryPoint {
@@ -99,10 +107,9 @@ export class StateJournal {
    * @throws {WriteFailedError} If the flush fails. `inDoubt` is set and the journal is poisoned.
    */
   async flush(operation: string): Promise<void> {
-    const { log, failpoints } = this.#options
+    const { log } = this.#options
     this.#assertUsable(operation)
     try {
-      hitSite(failpoints, 'state.files.flush')
       await this.#journal.flush()
     } catch (cause) {
       this.#journal.fail(cause)

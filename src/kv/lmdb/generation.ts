@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { hitFailpoint, TimeSlice } from '../../base/index.ts'
+import { hitFailpoint, holdAtSite, TimeSlice } from '../../base/index.ts'
 import { encodeFrame } from '../../codec/index.ts'
 import { type LmdbDatabase, LmdbEnvironment, type LmdbPin, type LmdbWrite } from '../../lmdb/index.ts'
 import type { FlushBatch, PinnedState } from '../backend.ts'
@@ -97,13 +97,16 @@ export class LmdbGeneration {
   }
 
   /** Commits the changes in one background transaction. They are durable and visible when it resolves. */
-  async write({ applied, counts, rows }: FlushBatch): Promise<void> {
+  async write({ applied, counts, rows }: FlushBatch, closing: AbortSignal | undefined): Promise<void> {
     const { meta } = this.tables
     const writes = await this.#encodeWrites(rows)
     writes.push(framedWrite(meta, stateMetaKeys.applied, encodeAppliedRecord(applied, counts)))
     const transaction = { log: this.#context.name, operation: 'apply' }
-    hitFailpoint(this.#context.failpoints, 'state.lmdb.commit.before', transaction)
-    await this.environment.transactAsync(transaction, writes)
+    const { failpoints } = this.#context
+    hitFailpoint(failpoints, 'state.lmdb.commit.before', transaction)
+    await this.environment.transactAsync(transaction, writes, (step) =>
+      holdAtSite(failpoints, `state.lmdb.commit.${step}`, closing),
+    )
     this.#applied = applied
     this.#counts = counts
   }

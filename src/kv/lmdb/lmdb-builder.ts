@@ -1,6 +1,5 @@
 /** Populates a new generation and activates it. */
 import { setImmediate as nextTick } from 'node:timers/promises'
-import type { LmdbStateSite } from '../../base/index.ts'
 import { classifyWriteFailure, hitFailpoint, InjectedFailure, WriteFailedError } from '../../base/index.ts'
 import type { DiskBuilder } from '../backend.ts'
 import type { AppliedState, Row } from '../core/values.ts'
@@ -102,11 +101,11 @@ export class LmdbBuilder implements DiskBuilder {
     return new WriteFailedError({ log: this.#context.name, operation: 'publish', reason, inDoubt, cause })
   }
 
-  #hitFailpoint(site: LmdbStateSite): void {
+  #hitFailpoint(site: string): void {
     hitFailpoint(this.#context.failpoints, site, { log: this.#context.name, operation: 'publish' })
   }
 
-  #hit(site: LmdbStateSite): void {
+  #hit(site: string): void {
     const injected = this.#context.failpoints?.hit(site)
     if (injected !== undefined) throw new InjectedFailure(site, injected)
   }

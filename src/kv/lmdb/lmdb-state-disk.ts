@@ -6,13 +6,7 @@
 
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import {
-  CorruptionError,
-  checkDirectory,
-  LogNotFoundError,
-  lmdbStateSites,
-  withOpenErrors,
-} from '../../base/index.ts'
+import { CorruptionError, checkDirectory, LogNotFoundError, withOpenErrors } from '../../base/index.ts'
 import {
   flushDirectorySync,
   flushFilesSync,
@@ -43,6 +37,7 @@ export class LmdbStateDisk implements StateDisk {
   #storeId = ''
   #generation: LmdbGeneration | undefined
   #lock: OwnerLock | undefined
+  #closing: AbortSignal | undefined
   #lastNumber = 0
   /** Removals of replaced generations that are still in progress. */
   readonly #removals = new Set<Promise<void>>()
@@ -52,7 +47,6 @@ export class LmdbStateDisk implements StateDisk {
     this.name = context.name
     this.directory = new Path(context.directory)
     this.#context = { ...context, directory: this.directory.absolute }
-    context.failpoints?.declare(lmdbStateSites)
     this.native = new LmdbImages(this.#context, {
       current: () => this.#current(),
       builder: (generation) => this.#createBuilder(generation),
@@ -68,7 +62,8 @@ export class LmdbStateDisk implements StateDisk {
     return this.#current().applied
   }
 
-  recover({ create, storeId }: RecoverOptions): BackendRecovery {
+  recover({ create, storeId, closing }: RecoverOptions): BackendRecovery {
+    this.#closing = closing
     return withOpenErrors(this.name, () => {
       if (listSegments(this.directory).length > 0)
         throw new StateIdentityMismatchError(
@@ -107,7 +102,7 @@ export class LmdbStateDisk implements StateDisk {
   }
 
   write(step: FlushBatch): Promise<void> {
-    return this.#current().write(step)
+    return this.#current().write(step, this.#closing)
   }
 
   counts(): StoredCounts {

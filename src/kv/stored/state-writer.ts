@@ -6,7 +6,6 @@ import {
   hitFailpoint,
   markReported,
   reportFailure,
-  type StateSite,
   WriteFailedError,
 } from '../../base/index.ts'
 import type { StateBackend, StateBuilder } from '../backend.ts'
@@ -90,7 +89,7 @@ export class StateWriter {
     }
   }
 
-  hitFailpoint(site: StateSite, operation: string): void {
+  hitFailpoint(site: string, operation: string): void {
     hitFailpoint(this.#settings.failpoints, site, { log: this.#backend.name, operation })
   }
 

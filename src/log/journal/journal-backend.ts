@@ -1,7 +1,6 @@
 /** The writable backend of a journal-backed log. It encodes each commit as one or more journal records. */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import type { LogSite } from '../../base/index.ts'
 import {
   classifyWriteFailure,
   hitSite,
@@ -55,6 +54,7 @@ export class JournalBackend extends ContentBackend {
 
   override write(writes: LogWrites, operation: string, allocation: Allocation): void {
     const { journal, content } = this.#deps
+    if (allocation === 'blocking') journal.assertCanBlock()
     this.#hitFailpoint('log.commit.before', operation)
     const change = content.onlyAppends(writes)
       ? undefined
@@ -82,6 +82,7 @@ export class JournalBackend extends ContentBackend {
   }
 
   override flushSync(operation: string): void {
+    this.#deps.journal.assertCanBlock()
     try {
       this.#deps.journal.flushSync()
       hitSite(this.#deps.failpoints, 'log.commit.after')
@@ -97,6 +98,10 @@ export class JournalBackend extends ContentBackend {
     } catch (cause) {
       throw this.#failInDoubt(cause, operation)
     }
+  }
+
+  releaseHolds(): void {
+    this.#deps.journal.releaseHolds()
   }
 
   override stats(): BackendStats {
@@ -225,7 +230,7 @@ export class JournalBackend extends ContentBackend {
    * Evaluates a failpoint before the write. An injected error is classified like a real one, so it may poison
    * the log even though nothing was written.
    */
-  #hitFailpoint(site: LogSite, operation: string): void {
+  #hitFailpoint(site: string, operation: string): void {
     try {
       hitSite(this.#deps.failpoints, site)
     } catch (cause) {

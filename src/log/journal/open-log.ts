@@ -3,8 +3,6 @@
 import {
   checkDirectory,
   checkStoreOptions,
-  hitSite,
-  logSites,
   reportOpenFailure,
   resolveFailpoints,
   withOpenErrors,
@@ -66,12 +64,17 @@ export function openLog(directory: string, options: OpenLogOptions = {}): LogSto
   }
 }
 
+export const journalLogSites = {
+  write: 'log.journal.write',
+  flush: 'log.journal.flush',
+  nextSegment: 'log.segment.next',
+  removeSegment: 'log.segment.remove',
+} as const
+
 type BackendOptions = OpenLogOptions & { readonly name: string }
 
 /** Locks and recovers the log's files. */
 export function openJournalBackend(directory: string, options: BackendOptions): JournalBackend {
-  // Declare the failpoints first, because recovery hits them when it removes obsolete segments.
-  options.failpoints?.declare(logSites)
   return withOpenErrors(options.name, () => recover(new Path(directory, options.fileSystem), options))
 }
 
@@ -98,7 +101,8 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       needed: content.entries.sequences,
       segmentBytes,
       segmentCheckpoint: () => content.encodeCheckpoint(),
-      onSite: (site) => hitSite(failpoints, `log.${site}`),
+      failpoints,
+      sites: journalLogSites,
     })
     try {
       // This must follow the rewrite of the tail. Until then, a crash could revert to an older value file.

@@ -4,7 +4,12 @@ import { failpoints } from '../../../dist/failpoints/index.js'
 
 process.on('exit', () => writeSync(1, 'exit handlers ran\n'))
 failpoints.declare([
-  { name: 'child.site', description: 'Before a line is written', onReturn: 'Prints the value' },
+  {
+    name: 'child.site',
+    description: 'Before a line is written',
+    onReturn: 'Prints the value',
+    canHold: true,
+  },
 ])
 for (let hit = 1; hit <= Number(process.argv[2]); hit++) {
   const returned = failpoints.hit('child.site')

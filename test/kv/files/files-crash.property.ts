@@ -3,12 +3,14 @@ import { copyFileSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { fileStateSites } from '../../../src/base/index.ts'
+import { builtInSites } from '../../../failpoints/index.ts'
 import type { Command } from '../../../src/kv/core/command.ts'
 import type { FilesBackend } from '../../../src/kv/files/files-backend.ts'
 import { removeDirectory, temporaryDirectory } from '../../log/temporary-directories.ts'
 import { propertyParameters } from '../../property-parameters.ts'
 import { applyCommands, bytes, openBackend, put, serializeState } from './fixtures.ts'
+
+const fileStateSites = builtInSites.filter(({ name }) => name.startsWith('state.files.'))
 
 type Step =
   | { readonly kind: 'apply'; readonly commands: readonly Command[] }

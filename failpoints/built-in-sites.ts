@@ -1,0 +1,203 @@
+/**
+ * Holdfast's own sites, which every registry declares. The table in `docs/failpoints.md` is generated from
+ * this one, and `test/failpoints/built-in-sites.test.ts` checks each effect.
+ */
+
+/** What an injected error does to an operation and its store. */
+export interface FailpointEffect {
+  /** The name of the error that the caller or the observer gets, if any. */
+  readonly error: 'WriteFailedError' | 'CorruptionError' | 'SnapshotError' | undefined
+  /** The error's `inDoubt`. */
+  readonly inDoubt: boolean
+  /** A `poisoned` store rejects calls until it is reopened. */
+  readonly store: 'usable' | 'poisoned' | 'closed'
+  /** Whether a reopened store has the operation's change. `undefined` if the operation changes nothing. */
+  readonly change: 'lost' | 'kept' | undefined
+}
+
+/** One of Holdfast's own sites. */
+export interface BuiltInSite {
+  readonly name: string
+  readonly description: string
+  /** The effects as a sentence. */
+  readonly onReturn: string
+  readonly canHold: boolean
+  /** The effect of `return` and `return(ENOSPC)`. */
+  readonly effect: FailpointEffect
+  /** The effect of `return(EIO)`. */
+  readonly effectOfEio: FailpointEffect
+}
+
+const rejected: FailpointEffect = {
+  error: 'WriteFailedError',
+  inDoubt: false,
+  store: 'usable',
+  change: 'lost',
+}
+const reportedAsFailed: FailpointEffect = { ...rejected, change: 'kept' }
+const readFails: FailpointEffect = { ...rejected, change: undefined }
+const openFails: FailpointEffect = { ...readFails, store: 'closed' }
+const inDoubtLost: FailpointEffect = { ...rejected, inDoubt: true, store: 'poisoned' }
+const inDoubtKept: FailpointEffect = { ...inDoubtLost, change: 'kept' }
+const replicaFails: FailpointEffect = { ...reportedAsFailed, store: 'poisoned' }
+const corrupt: FailpointEffect = { ...readFails, error: 'CorruptionError' }
+const corruptSnapshot: FailpointEffect = { ...readFails, error: 'SnapshotError' }
+const ignored: FailpointEffect = { ...reportedAsFailed, error: undefined }
+
+const canHold = true
+const staysOnDisk = 'After a failure it stays on disk for now.'
+
+/** Holdfast's own sites. Every registry declares them, so they can be armed before a store opens. */
+export const builtInSites: readonly BuiltInSite[] = [
+  site('log.open', 'After the owner lock is acquired, before the log is handed to its caller.', openFails),
+  site('log.commit.before', 'After a commit is planned, before it changes anything.', rejected, {
+    effectOfEio: inDoubtLost,
+  }),
+  site('log.commit.inside', 'After a commit has its disk space, before it becomes visible.', rejected, {
+    effectOfEio: inDoubtLost,
+  }),
+  site('log.journal.write', 'In the write of a group commit, before any byte. Not in LMDB.', inDoubtLost, {
+    canHold,
+  }),
+  site(
+    'log.journal.flush',
+    'In the flush of a group commit, after the last byte. Not in LMDB.',
+    inDoubtKept,
+    {
+      canHold,
+    },
+  ),
+  site('log.commit.after', 'After a commit is durable, before its caller is told.', inDoubtKept),
+  site('log.segment.next', 'Before a commit moves on to the next segment. Not in LMDB.', rejected),
+  site('log.segment.remove', `Before an obsolete segment is removed. ${staysOnDisk} Not in LMDB.`, ignored),
+  site('log.defer', 'Before deferred operations become visible.', rejected),
+  site(
+    'log.flush',
+    'When `flush()` has something to write. After a failure it stays pending.',
+    reportedAsFailed,
+  ),
+  site('log.close', 'Before `close()` flushes the pending writes.', { ...rejected, store: 'closed' }),
+  site('log.read', 'Before an entry or a metadata value is read.', corrupt),
+
+  ...engineSites('raft', [
+    'append',
+    'replace_suffix',
+    'truncate',
+    'purge',
+    'install_snapshot',
+    'save_hard_state',
+    'save',
+  ]),
+  ...engineSites('paxos', [
+    'append_entry',
+    'append_entries',
+    'append_on_prefix',
+    'set_promise',
+    'set_accepted_round',
+    'set_stopsign',
+    'set_decided_idx',
+    'set_compacted_idx',
+    'trim',
+    'set_snapshot',
+    'write_atomically',
+  ]),
+
+  site('snapshot.create', 'Before the staging directory of a snapshot is created.', rejected),
+  site('snapshot.write', 'In the write of each chunk of snapshot data.', rejected, { canHold }),
+  site('snapshot.finish.before_sync', 'After all data is written, before it is flushed.', rejected, {
+    canHold,
+  }),
+  site('snapshot.finish.before_publish', 'After the files are flushed, before the rename.', rejected, {
+    canHold,
+  }),
+  site('snapshot.finish.after_publish', 'After the rename, before the directory is flushed.', rejected, {
+    canHold,
+  }),
+  site('snapshot.open', 'Before a snapshot is opened for reading.', corruptSnapshot),
+  site('snapshot.read', 'Before a chunk of snapshot data is read.', corruptSnapshot),
+  site('snapshot.remove', 'Before a snapshot is renamed for deletion.', rejected),
+
+  site('state.open', 'Before a key-value store starts recovery.', openFails),
+  site('state.apply.before', 'After a batch is validated and planned, before it is written.', rejected),
+  site('state.apply.after', 'After a batch becomes visible, before its caller is told.', inDoubtKept),
+  site('state.collect', 'Before `collectExpired()` removes rows.', readFails),
+  site('state.snapshot.begin', 'Before a snapshot of the state is taken.', readFails),
+  site('state.install.build', 'Before a new state is built from a snapshot.', rejected),
+  site('state.install.publish', 'After the new state is durable, before it is activated.', rejected),
+  site('state.reset.publish', 'After the empty state is durable, before it is activated.', rejected),
+
+  site('state.files.write', 'In the write of applied batches, before any byte.', inDoubtLost, { canHold }),
+  site('state.files.flush', 'In the flush of applied batches, after the last byte.', inDoubtKept, {
+    canHold,
+  }),
+  site('state.files.segment.next', 'Before a batch moves on to the next segment.', rejected),
+  site('state.files.segment.remove', `Before an obsolete segment is removed. ${staysOnDisk}`, ignored),
+  site('state.files.checkpoint.write', 'In the write of each chunk of a checkpoint.', rejected, { canHold }),
+  site('state.files.checkpoint.written', 'After a checkpoint is durable, before it is activated.', rejected, {
+    canHold,
+  }),
+
+  site(
+    'state.lmdb.commit.before',
+    'Before the transaction that stores applied batches. After a failure they stay pending.',
+    reportedAsFailed,
+  ),
+  site('state.lmdb.commit.write', 'In that transaction, before any page is written.', reportedAsFailed, {
+    effectOfEio: inDoubtLost,
+    canHold,
+  }),
+  site('state.lmdb.commit.flush', 'In that transaction, after the last page.', inDoubtKept, { canHold }),
+  site('state.lmdb.copy.after', 'After the last chunk of a native snapshot is read.', readFails),
+  site('state.lmdb.build.rows', 'Before rows are written to a new generation.', rejected),
+  site(
+    'state.lmdb.publish.before_rename',
+    'After the new CURRENT file is flushed, before its rename.',
+    rejected,
+  ),
+  site('state.lmdb.publish.after_rename', 'After that rename, before the directory is flushed.', inDoubtKept),
+  site(
+    'state.lmdb.publish.after_sync',
+    'After that flush, before reads use the new generation.',
+    inDoubtKept,
+  ),
+  site('state.lmdb.remove_generation', `Before a replaced generation is removed. ${staysOnDisk}`, ignored),
+
+  site('replica.open.checked', 'After the log and the state machine are found consistent.', openFails),
+  site('replica.apply.before', 'Before a batch is applied. After a failure it is retried.', reportedAsFailed),
+  site('replica.apply.after', 'After a batch is applied, before its results are delivered.', replicaFails),
+  site('replica.checkpoint.captured', 'Before a checkpoint syncs the state machine.', rejected),
+  site('replica.checkpoint.synced', 'After that sync, before the control record is written.', rejected),
+  site('replica.checkpoint.written', 'After the control record is written, deferred.', reportedAsFailed),
+  site('replica.snapshot.before', 'Before a snapshot is taken.', rejected),
+  site('replica.snapshot.after', 'After a snapshot is durable, before the log is purged.', reportedAsFailed),
+  site('replica.purge.before', 'Before the log is purged.', rejected),
+  site('replica.purge.after', 'After the log is purged.', reportedAsFailed),
+  site('replica.install.before', 'After a received snapshot is stored, before it is installed.', rejected),
+  site('replica.install.committed', 'After the log durably starts at a received snapshot.', replicaFails),
+  site('replica.install.after', 'After the state machine is restored from that snapshot.', replicaFails),
+]
+
+function engineSites(prefix: string, operations: readonly string[]): BuiltInSite[] {
+  return [
+    ...operations.map((name) =>
+      site(`${prefix}.${name}`, 'Before this operation reaches the log.', rejected),
+    ),
+    site(`${prefix}.deferred_write`, 'Before any deferred write reaches the log.', rejected),
+    site(`${prefix}.read`, 'Before an entry or stored protocol state is read.', corrupt),
+  ]
+}
+
+function site(
+  name: string,
+  description: string,
+  effect: FailpointEffect,
+  { effectOfEio = effect, canHold = false }: Partial<Pick<BuiltInSite, 'effectOfEio' | 'canHold'>> = {},
+): BuiltInSite {
+  const onEio = effectOfEio === effect ? '' : ` With EIO: ${describe(effectOfEio)}`
+  return { name, description, onReturn: describe(effect) + onEio, canHold, effect, effectOfEio }
+}
+
+function describe({ error, inDoubt, store, change }: FailpointEffect): string {
+  const parts = [error ?? 'No error', inDoubt && 'in doubt', store, change && `change ${change}`]
+  return `${parts.filter(Boolean).join(', ')}.`
+}

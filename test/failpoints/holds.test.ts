@@ -1,0 +1,135 @@
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { FailpointHoldError, FailpointRegistry, FailpointUnknownSiteError } from '../../failpoints/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { openLog } from '../../src/index.ts'
+import { TestCluster } from '../cluster/test-cluster.ts'
+import { engineTest } from '../engines/engine-test.ts'
+
+const site = 'log.journal.write'
+const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
+const heldAt = (registry: FailpointRegistry) => registry.sites().find(({ name }) => name === site)?.held
+
+describe('the registry', () => {
+  test.each<[string, (registry: FailpointRegistry, closing: AbortController) => unknown]>([
+    ['release()', (registry) => registry.release(site)],
+    ['disarm()', (registry) => registry.disarm(site)],
+    ['disarmAll()', (registry) => registry.disarmAll()],
+    ['rearming', (registry) => registry.arm(site, 'pause')],
+    ['the release signal', (_, closing) => closing.abort()],
+  ])('%s releases every paused operation', async (_, release) => {
+    const [registry, closing] = [new FailpointRegistry(), new AbortController()]
+    registry.arm(site, 'pause')
+    const reached = registry.whenHeld(site)
+    const holds = [1, 2].map(() => registry.hitAsync(site, closing.signal))
+    await Promise.all([reached, registry.whenHeld(site)])
+    expect(heldAt(registry)).toBe(2)
+    release(registry, closing)
+    await Promise.all(holds)
+    expect(heldAt(registry)).toBe(0)
+  })
+
+  test('delay(ms) holds an operation on a timer', async () => {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    const registry = new FailpointRegistry()
+    registry.arm(site, 'delay(500)')
+    const hold = registry.hitAsync(site)
+    vi.advanceTimersByTime(499)
+    expect(heldAt(registry)).toBe(1)
+    vi.advanceTimersByTime(1)
+    await hold
+    expect(vi.getTimerCount()).toBe(0)
+  })
+
+  test('hitAsync() returns no promise unless it holds', () => {
+    const registry = new FailpointRegistry()
+    expect(registry.hitAsync(site)).toBeUndefined()
+    registry.arm(site, '1*off->1*return(EIO)->pause')
+    expect([registry.hitAsync(site), registry.hitAsync(site)]).toEqual([undefined, { value: 'EIO' }])
+    expect(registry.hitAsync(site, AbortSignal.abort())).toBeUndefined()
+  })
+
+  test('whenHeld() rejects for an aborted signal, a misspelled site and a synchronous site', async () => {
+    const [registry, controller] = [new FailpointRegistry(), new AbortController()]
+    const waiting = registry.whenHeld(site, { signal: controller.signal })
+    controller.abort('enough')
+    await expect(waiting).rejects.toBe('enough')
+    await expect(registry.whenHeld('log.journal.wrte')).rejects.toThrow(FailpointUnknownSiteError)
+    await expect(registry.whenHeld('log.read')).rejects.toThrow(FailpointHoldError)
+  })
+
+  test('rejects settings that pause a synchronous site, and arms none of them', () => {
+    const registry = new FailpointRegistry()
+    expect(() => registry.configure('log.open=off;log.read=pause')).toThrow(FailpointHoldError)
+    expect(registry.armedCount).toBe(0)
+    registry.configure('own=pause')
+    expect(() => registry.declare([{ name: 'own', description: '', onReturn: '' }])).toThrow(
+      FailpointHoldError,
+    )
+  })
+})
+
+describe('a log', () => {
+  function open(failpoints = new FailpointRegistry()) {
+    const log = openLog('/log', { fileSystem: new SimulatedDisk(), create: true, failpoints })
+    onTestFinished(() => log.close())
+    return { log, failpoints }
+  }
+
+  test('reports a misspelled site in its own registry when it opens', () => {
+    const failpoints = new FailpointRegistry()
+    failpoints.configure('log.journal.wrte=pause')
+    expect(() => open(failpoints)).toThrow('did you mean "log.journal.write"?')
+  })
+
+  describe.each([site, 'log.journal.flush'])('at %s', (site) => {
+    test('rejects a blocking call that would pause, and changes nothing', () => {
+      const { log, failpoints } = open()
+      failpoints.arm(site, '1*off->pause')
+      log.commit(append)
+      expect(() => log.commit(append)).toThrow(FailpointHoldError)
+      expect(log.nextIndex).toBe(1)
+      log.apply(append)
+      expect(() => log.flush()).toThrow(FailpointHoldError)
+      failpoints.disarm(site)
+      log.flush()
+      expect(log.durableIndex).toBe(2)
+    })
+
+    test('is poisoned by an error in a blocking call', () => {
+      const { log, failpoints } = open()
+      failpoints.arm(site, '1*return(EIO)')
+      expect(() => log.commit(append)).toThrow(expect.objectContaining({ reason: 'io', inDoubt: true }))
+      expect(log.stats().isPoisoned).toBe(true)
+    })
+
+    test('queues later writes behind a held one, until a blocking call makes all durable', async () => {
+      const { log, failpoints } = open()
+      failpoints.arm(site, '1*pause')
+      const first = log.write(append)
+      await failpoints.whenHeld(site)
+      const second = log.write(append)
+      expect([log.nextIndex, log.durableIndex]).toEqual([2, 0])
+      log.flush()
+      await Promise.all([first, second])
+      expect(log.durableIndex).toBe(2)
+    })
+  })
+})
+
+engineTest('a member on a fast disk acknowledges nothing while its write is held', async () => {
+  const cluster = await TestCluster.start(1, 2, 3)
+  const [leader, ...followers] = await cluster.ready()
+  for (const { failpoints } of followers) failpoints.arm('log.journal.flush', 'pause')
+  let isCommitted = false
+  const proposal = leader.member.propose({ key: 'a', value: 'a' }).then(() => {
+    isCommitted = true
+  })
+  await cluster.until(
+    Promise.all(followers.map(({ failpoints }) => failpoints.whenHeld('log.journal.flush'))),
+  )
+  await cluster.ticks(3)
+  expect(isCommitted).toBe(false)
+  for (const { failpoints } of followers) failpoints.disarmAll()
+  await cluster.until(proposal)
+})

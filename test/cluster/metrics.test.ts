@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished, vi } from 'vitest'
+import { FailpointRegistry } from '../../failpoints/index.ts'
 import { openMember } from '../../src/cluster/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
@@ -71,4 +72,32 @@ engineTest('exports leadership, follower lag, proposal outcomes and failures', a
   expect([series.get(`member_has_quorum{${log}}`), series.get(`member_voters{${log}}`)]).toStrictEqual([0, 3])
   expect(series.get(`failures_total{${log},op="apply",reason="other"}`)).toBe(1)
   expect([...series.keys()].filter((name) => name.includes('op="consensus"'))).toStrictEqual([])
+})
+
+engineTest('counts a failed write once, and keeps its counters when the member reopens', async () => {
+  const [registry, failpoints, directory] = [new Registry(), new FailpointRegistry(), temporaryDirectory()]
+  RaftStorage.open(directory, { create: true }).close()
+  const member = await openMember<Put, number>({
+    directory,
+    id: 1,
+    members: { 1: await freeAddress() },
+    machine: new Puts(),
+    observer: createMetrics({ registry }),
+    failpoints,
+    onEvent: () => undefined,
+  })
+  onTestFinished(() => member.close())
+  const series = async () => Object.fromEntries(await scrape(registry))
+  await member.propose({ key: 'key', value: 'a' })
+  failpoints.arm('raft.append', '1*return(ENOSPC)')
+  await caught(member.propose({ key: 'key', value: 'b' }))
+  await expect.poll(series, { timeout: 60_000 }).toMatchObject({
+    'failed{log="cluster-1",store="member"}': 0,
+    'member_ready{log="cluster-1"}': 1,
+    'leader_changes_total{log="cluster-1"}': 2,
+    'proposals_total{log="cluster-1",outcome="applied"}': 1,
+  })
+  // The write may also have held a new commit index.
+  const failures = (await failuresIn(registry)).filter((failure) => failure !== '1 save_hard_state no_space')
+  expect(failures).toStrictEqual(['1 append no_space'])
 })

@@ -292,9 +292,14 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
         } else if (kind === 'fullDirectory') {
           // The one exception: a vote that needs a new file name may be rejected, but only while this lasts.
           disk.renameNeedsSpace = true
+          const before = rejections
           for (let round = 0; round < repeats; round++)
             mayBeRejected(() => log.commit([setMeta('vote', 200)]))
-          log.close()
+          const isEveryVoteRejected = rejections - before === repeats
+          // Deferred writes that no vote flushed can need a name too. Closing reports their loss, and unlocks.
+          const hasDeferred = history.slice(0, at).some((earlier) => earlier.kind === 'defer')
+          if (hasDeferred && isEveryVoteRejected) mayBeRejected(() => log.close())
+          else log.close()
           log = open()
           disk.renameNeedsSpace = false
         } else if (kind === 'trim') log.commit([{ kind: 'trim', upTo: Math.max(0, log.nextIndex - repeats) }])

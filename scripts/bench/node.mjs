@@ -7,8 +7,8 @@ import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import { openLog } from '../../dist/src/index.js'
 import { encodeCommand, FileStateMachine, LmdbStateMachine } from '../../dist/src/kv/index.js'
 import { RaftStorage } from '../../dist/src/raft/index.js'
-import { openSoleLeader } from '../sole-leader.mjs'
 import { installPeers, peers } from './peers.mjs'
+import { openSoleLeader } from './sole-leader.mjs'
 import { quantileOf } from './statistics.mjs'
 
 const keys = 100_000

@@ -44,6 +44,10 @@ export class MemberProcess {
     return this.#child !== undefined
   }
 
+  get pid(): number | undefined {
+    return this.#child?.pid
+  }
+
   start(): void {
     const { directory, id, members, address, program } = this.options
     const env = {

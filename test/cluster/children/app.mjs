@@ -1,5 +1,6 @@
 /** The application behind the start script of docs/deploy.md: registers that the parent reaches over IPC. */
 import { json } from 'node:stream/consumers'
+import { failpoints } from 'holdfast/failpoints'
 
 let values = new Map()
 
@@ -15,6 +16,7 @@ export function serve(member) {
   const calls = {
     write: ({ key, value }) => member.propose({ key, value }),
     read: ({ key }) => member.read(() => values.get(key)),
+    arm: ({ site, actions }) => void failpoints.arm(site, actions),
     ping: () => undefined,
   }
   process.on('message', async ({ call, kind, ...payload }) => {

@@ -1,5 +1,5 @@
 // The smallest engine for a Replica: a single voter, whose entries are committed once they are durable.
-import { Replica, raftLog } from '../dist/src/replica/index.js'
+import { Replica, raftLog } from '../../dist/src/replica/index.js'
 
 const term = 1
 

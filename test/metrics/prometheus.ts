@@ -1,0 +1,52 @@
+/** Runs a real Prometheus with the shipped configuration and rules. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { onTestFinished } from 'vitest'
+import { read, root } from '../document-examples.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { freeAddress } from '../transport/transports.ts'
+
+interface Sample {
+  readonly labels: Readonly<Record<string, string>>
+  readonly value: number
+}
+
+/** Evaluates a PromQL expression at the current time. */
+export type Query = (expression: string) => Promise<Sample[]>
+
+/** Starts a Prometheus that scrapes `targets` and evaluates the rules every two seconds. */
+export async function startPrometheus(targets: readonly string[]): Promise<Query> {
+  const directory = temporaryDirectory()
+  const address = await freeAddress()
+  const configuration = read('monitoring/prometheus.yml')
+    .replaceAll('_interval: 15s', '_interval: 2s')
+    .replace(/targets: .*/, `targets: ${JSON.stringify(targets)}`)
+  writeFileSync(join(directory, 'prometheus.yml'), configuration)
+  copyFileSync(join(root, 'monitoring/holdfast.rules.yml'), join(directory, 'holdfast.rules.yml'))
+  const child = spawn(
+    'prometheus',
+    [
+      '--config.file=prometheus.yml',
+      '--storage.tsdb.path=data',
+      `--web.listen-address=${address}`,
+      '--log.level=error',
+    ],
+    { cwd: directory, stdio: ['ignore', 'ignore', 'inherit'] },
+  )
+  await once(child, 'spawn')
+  const exited = once(child, 'exit')
+  onTestFinished(async () => {
+    child.kill('SIGKILL')
+    await exited
+  })
+  return async (query) => {
+    const response = await fetch(`http://${address}/api/v1/query?${new URLSearchParams({ query })}`)
+    if (!response.ok) throw new Error(`${query}: ${await response.text()}`)
+    const { data } = (await response.json()) as {
+      data: { result: { metric: Sample['labels']; value: [number, string] }[] }
+    }
+    return data.result.map(({ metric, value }) => ({ labels: metric, value: Number(value[1]) }))
+  }
+}

@@ -1,5 +1,4 @@
 /** The public types of `holdfast/paxos-cluster`. They use the names of `holdfast/cluster` where possible. */
-import type { WriteFailedError } from '../base/index.ts'
 import type {
   LeaderTask,
   LifecycleEvent,
@@ -50,7 +49,6 @@ export type PaxosMemberEvent =
   | { readonly kind: 'membership'; readonly members: Readonly<Record<number, string>> }
   | { readonly kind: 'trim-blocked'; readonly ids: readonly number[] }
   | { readonly kind: 'message-rejected'; readonly id: number; readonly error: MalformedMessageError }
-  | { readonly kind: 'write-failed'; readonly error: WriteFailedError }
   | { readonly kind: 'task-failed'; readonly error: unknown; readonly retryMs: number }
   | LifecycleEvent
 

@@ -3,7 +3,7 @@
  * Input that arrives during the flush forms the next step (group commit).
  */
 import { setImmediate } from 'node:timers/promises'
-import { type MemberStats, WriteFailedError } from '../base/index.ts'
+import type { MemberStats } from '../base/index.ts'
 import type { IncomingSnapshot } from '../replica/index.ts'
 import type { Transport, TransportReceiver } from '../transport/index.ts'
 import { Configuration, type ConfigurationDeps } from './configuration.ts'
@@ -15,7 +15,6 @@ import { isStopSignDecided, passStopSign, skipToSnapshot, storedPromise, verifyP
 
 const maxInboxBytes = 64 * 1024 * 1024
 const epochsPerStart = 2 ** 28
-const retryTicks = 10
 const stallTicks = 50
 /** Interval for refreshing the covered index, which lists the snapshot directory. */
 const coverTicks = 10
@@ -48,7 +47,6 @@ export class StepLoop implements TransportReceiver {
   #ticks = 0
   #handledTicks = 0
   #coverAtTick = 0
-  #resumeAtTick = 0
   #hasInput = false
   #isStopped = false
   #running: Promise<void> | undefined
@@ -63,7 +61,7 @@ export class StepLoop implements TransportReceiver {
     })
   }
 
-  /** Absent before joining, after removal, between configurations, and after a failed write. */
+  /** Absent before joining, after removal, between configurations, and after stopping. */
   get configuration(): Configuration | undefined {
     return this.#configuration
   }
@@ -119,12 +117,13 @@ export class StepLoop implements TransportReceiver {
   async #run(): Promise<void> {
     await setImmediate()
     try {
-      while (this.#hasInput && !this.#isStopped && this.#ticks >= this.#resumeAtTick) {
+      while (this.#hasInput && !this.#isStopped) {
         this.#hasInput = false
-        await (this.#hasEntered ? this.#step() : this.#enter()).catch((error) => this.#recover(error))
+        await (this.#hasEntered ? this.#step() : this.#enter())
         this.#deps.onStep()
       }
     } catch (error) {
+      // Even a write without effect ends the run, because the engine's cache is then ahead of the store.
       this.#deps.onFailed(error)
     }
     this.#running = undefined
@@ -259,14 +258,5 @@ export class StepLoop implements TransportReceiver {
     this.#hasEntered = false
     this.#hasInput = true
     this.#deps.replica.leaderChanged(false)
-  }
-
-  /** Restarts the engine after a rejected write, because its cache is then ahead of the store. */
-  #recover(error: unknown): void {
-    if (!(error instanceof WriteFailedError) || error.inDoubt) throw error
-    this.#held.length = 0
-    this.#resumeAtTick = this.#ticks + retryTicks
-    this.#leave()
-    this.#deps.onEvent({ kind: 'write-failed', error })
   }
 }

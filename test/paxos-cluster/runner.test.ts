@@ -299,13 +299,13 @@ test('installs no snapshot from a member that runs on the store of another clust
   expect(await propose(1, 'third')).toBe(3)
 })
 
-test('restarts the engine after a write that had no effect', async () => {
-  const { three, propose } = await started()
+test('reopens its store after a write that had no effect', async () => {
+  const { cluster, three, propose } = await started()
   three.failpoints.arm('paxos.append_entries', '1*return(ENOSPC)')
+  await expect(propose(3, 'rejected')).rejects.toMatchObject({ code: 'HOLDFAST_OUTCOME_UNKNOWN' })
+  expect(three.supervisor.status).toMatchObject({ state: 'failed', failure: { reason: 'no_space' } })
+  await cluster.until(() => three.supervisor.status.state === 'ready')
   expect(await propose(3, 'second')).toBe(2)
-  expect(three.events.filter(({ kind }) => kind === 'write-failed')).toMatchObject([
-    { error: { code: 'HOLDFAST_WRITE_FAILED', reason: 'no_space' } },
-  ])
 })
 
 test('stops after a failed flush, without having sent the entry', async () => {

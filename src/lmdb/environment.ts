@@ -8,6 +8,7 @@
 import { strict as assert } from 'node:assert'
 import { type Stats, statSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   checkDirectory,
@@ -285,7 +286,8 @@ export class LmdbEnvironment {
       this.#lastTransactionId = this.#root.env.info().lastTxnId
       const flushHold = holdAt?.('flush')
       if (flushHold !== undefined) await flushHold.then(() => this.assertUsable(log, operation))
-    } catch (cause) {
+    } catch (error) {
+      const cause = await unwrapCommitError(error)
       const failure = classifyWriteFailure(cause)
       const inDoubt = committed !== undefined || failure?.inDoubt === true
       if (inDoubt) this.#poison ??= { cause }
@@ -422,4 +424,14 @@ function isLmdbError(error: unknown): boolean {
 
 function hit(sites: TransactionSites | undefined, step: 'before' | 'inside' | 'after'): void {
   if (sites !== undefined) hitSite(sites.failpoints, sites[step])
+}
+
+/**
+ * Returns the system error behind a failed batch. lmdb-js reports it through a second promise, which ends the
+ * process unless it is handled, and which stays pending if the error was reported before the batch failed.
+ */
+async function unwrapCommitError(error: unknown): Promise<unknown> {
+  const { commitError } = Object(error) as { readonly commitError?: Promise<never> }
+  if (commitError === undefined) return error
+  return await Promise.race([commitError.catch((cause: unknown) => cause), setImmediate(error)])
 }

@@ -244,8 +244,14 @@ export class ReplicaMismatchError extends HoldfastError {
   /** The index of the mismatch, or `undefined` if `kind` is `cluster`. */
   readonly index: number | undefined
 
-  constructor(kind: ReplicaMismatch, log: string, index: number | undefined, detail: string) {
-    super(`Cannot use log "${log}" with this state: ${detail}`)
+  constructor(
+    kind: ReplicaMismatch,
+    log: string,
+    index: number | undefined,
+    detail: string,
+    options?: ErrorOptions,
+  ) {
+    super(`Cannot use log "${log}" with this state: ${detail}`, options)
     this.kind = kind
     this.log = log
     this.index = index

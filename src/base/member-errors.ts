@@ -1,6 +1,6 @@
 /** Errors shared by the members of Raft and Paxos clusters. */
 import { type FailureReason, HoldfastError, messageOf, reasonOf } from './errors.ts'
-import { findStorageFailure } from './write-failure.ts'
+import { classifyWriteFailure, findStorageFailure } from './write-failure.ts'
 
 /** The member was closed, or stopped after a fatal error. In the latter case, `cause` is that error. */
 export class MemberClosedError extends HoldfastError {
@@ -29,7 +29,8 @@ export class MemberFailedError extends HoldfastError {
         `Cause: ${messageOf(cause)}`,
       { cause },
     )
-    this.reason = reasonOf(cause)
+    this.reason =
+      cause instanceof HoldfastError ? cause.reason : (classifyWriteFailure(cause)?.reason ?? 'other')
   }
 }
 

@@ -7,7 +7,13 @@
 import { constants } from 'node:os'
 import { isNativeError } from 'node:util/types'
 import { FailpointError, type FailpointRegistry, type FailpointReturn } from '../../failpoints/index.ts'
-import { type FailureReason, HoldfastError, ReadFailedError, WriteFailedError } from './errors.ts'
+import {
+  CorruptionError,
+  type FailureReason,
+  HoldfastError,
+  ReadFailedError,
+  WriteFailedError,
+} from './errors.ts'
 
 interface WriteFailure {
   readonly reason: FailureReason
@@ -112,7 +118,7 @@ const maxCauses = 16
 export function findStorageFailure(error: unknown): Error | undefined {
   let current = error
   for (let depth = 0; depth < maxCauses && isNativeError(current); depth++) {
-    if (current instanceof HoldfastError && current.reason === 'corrupt') return undefined
+    if (current instanceof CorruptionError) return undefined
     if (current instanceof WriteFailedError || current instanceof ReadFailedError) return current
     if ('code' in current && diskErrorCodes.includes(current.code)) return current
     current = current.cause

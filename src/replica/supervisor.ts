@@ -23,7 +23,6 @@ import {
   MemberTimeoutError,
   messageOf,
   notify,
-  reasonOf,
 } from '../base/index.ts'
 import { Backoff } from './backoff.ts'
 import { toMachineFailure } from './errors.ts'
@@ -130,7 +129,7 @@ export class Supervisor<Run extends MemberRun> {
     const code = cause instanceof HoldfastError ? cause.code : undefined
     return Object.assign(status, {
       state: this.#error instanceof MemberFailedError ? 'failed' : 'stopped',
-      failure: { code, reason: reasonOf(cause), message: messageOf(cause) },
+      failure: { code, reason: this.#error?.reason ?? 'other', message: messageOf(cause) },
     })
   }
 
@@ -254,7 +253,7 @@ export class Supervisor<Run extends MemberRun> {
 function findConflict(error: unknown): Error | undefined {
   if (error instanceof LogLockedError) return error
   if (!(error instanceof InvalidArgumentError)) return undefined
-  return (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EADDRINUSE' ? error : undefined
+  return (error.cause as NodeJS.ErrnoException | undefined)?.syscall === 'listen' ? error : undefined
 }
 
 async function* copyChunks(data: Iterable<unknown> | AsyncIterable<unknown>): AsyncGenerator<Uint8Array> {

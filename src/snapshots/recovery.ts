@@ -1,7 +1,7 @@
 /** Decides whether a node can start, and from what. Raft storage, the replica and the CLI all follow this rule. */
 
 import { type LogId, ReplicaMismatchError, SnapshotError } from '../base/index.ts'
-import { isUnusableSnapshotError } from './snapshot-errors.ts'
+import { isUnusableSnapshotError, mayBeIntact } from './snapshot-errors.ts'
 import type { SnapshotInfo, UnusableSnapshot } from './snapshot-info.ts'
 import type { ReadSnapshotOptions, SnapshotStore } from './snapshot-store.ts'
 
@@ -119,7 +119,9 @@ export function planRecovery(
       : `the state at index ${index} is older than the last checkpoint`
   const reasons = unusable.map(({ id, error }) => `; snapshot ${id} cannot be used: ${error.message}`)
   const detail = `${problem}, and no local snapshot covers the gap${reasons.join('')}. Restore the missing state or snapshot, or rebuild this node`
-  throw new ReplicaMismatchError('gap', view.name, index + 1, detail)
+  // The cause tells a member that the gap may close once the disk can be read again.
+  const cause = unusable.find(({ error }) => mayBeIntact(error))?.error
+  throw new ReplicaMismatchError('gap', view.name, index + 1, detail, cause && { cause })
 }
 
 /** Returns whether a replica's control state at `state` follows from the log and the control record at `record`. */

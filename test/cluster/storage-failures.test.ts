@@ -76,6 +76,17 @@ engineTest('corruption that is found while reopening ends the member', async () 
   await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(MemberClosedError)
 })
 
+engineTest('a snapshot that cannot be read during a recovery does not end the member', async () => {
+  const { cluster, sick } = await withFailedFollower()
+  sick.disk.onCall = ({ syscall, path }) =>
+    syscall === 'read' && path.includes('snapshots') ? { kind: 'error', code: 'EIO' } : undefined
+  await cluster.while(() => sick.count('failed') < 3)
+  expect(sick.supervisor.status).toMatchObject({ state: 'failed', failure: { reason: 'io' } })
+  sick.disk.onCall = undefined
+  await cluster.ready()
+  expect(await cluster.write(sick.id)).toBe(3)
+})
+
 engineTest('close() ends the attempts to reopen, at whichever step it is called', async () => {
   for (let steps = 0; steps < 24; steps += 2) {
     const { cluster, sick } = await withFailedFollower()

@@ -263,28 +263,17 @@ export class RunningMember<C, R> implements TransportReceiver {
   }
 
   async #close(): Promise<void> {
-    const { replica, transport, storage, waits } = this.#context
+    const { replica, transport, storage } = this.#context
     if (!this.#stopped) await this.#drain()
     const saving = this.#stopped ? undefined : this.#peers.records.save()
     this.#stop(undefined)
-    await waits.limit(
-      'the disk or the state machine. The store stays locked until it responds',
-      {},
-      async () => {
-        const outcomes = await Promise.allSettled([
-          replica.close(),
-          transport.close(),
-          this.#writer.idle,
-          saving,
-        ])
-        try {
-          storage.close()
-        } finally {
-          void this.#tasks.idle().then(this.#markReleased)
-        }
-        for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
-      },
-    )
+    const outcomes = await Promise.allSettled([replica.close(), transport.close(), this.#writer.idle, saving])
+    try {
+      storage.close()
+    } finally {
+      void this.#tasks.idle().then(this.#markReleased)
+    }
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 
   async #drain(): Promise<void> {

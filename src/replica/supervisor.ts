@@ -93,7 +93,9 @@ export class Supervisor<Run extends MemberRun> {
   #transition: Promise<void> | undefined
   #initialState: readonly Uint8Array[] | undefined
   #closing: Promise<void> | undefined
-  #closeTimeout: { readonly at: number; readonly expire: () => void } | undefined
+  /** The time by which a member that has stopped for good must have released its store. */
+  #closeDeadline = Number.POSITIVE_INFINITY
+  #rejectClose: ((error: Error) => void) | undefined
   #end!: () => void
 
   /** Starts the first run. Rejects if it cannot be opened, because the cause is usually the configuration. */
@@ -153,14 +155,21 @@ export class Supervisor<Run extends MemberRun> {
   tick(): void {
     const now = this.#deps.now()
     this.#run.tick()
-    if (this.#closeTimeout && now >= this.#closeTimeout.at) this.#closeTimeout.expire()
+    if (now >= this.#closeDeadline) {
+      const waitingFor = 'the disk or the state machine. The store stays locked until it responds'
+      this.#rejectClose?.(new MemberTimeoutError(this.#deps.timeoutMs, waitingFor))
+    }
     if (this.#error instanceof MemberFailedError && !this.#transition && this.#backoff.isDue(now))
       this.#beginTransition(this.#open(true).catch((error) => this.#stopped(error)))
   }
 
-  /** Closes the current run, or abandons the attempts to reopen. Idempotent. */
+  /**
+   * Closes the current run, or abandons the attempts to reopen. Idempotent.
+   *
+   * @throws {MemberTimeoutError} If the store is still in use `timeoutMs` after the member has stopped.
+   */
   close(): Promise<void> {
-    this.#closing ??= (this.#error ? this.#closeStopped() : this.#run.close()).finally(this.#end)
+    this.#closing ??= this.#close().finally(this.#end)
     return this.#closing
   }
 
@@ -202,7 +211,7 @@ export class Supervisor<Run extends MemberRun> {
 
   /** Handles the end of a run or of an attempt to open one. */
   #stopped(error: unknown): void {
-    const { id, now, onFailed } = this.#deps
+    const { id, now, timeoutMs, onFailed } = this.#deps
     if (this.#error instanceof MemberClosedError) return
     const curable = findStorageFailure(error) ?? findConflict(error)
     if (curable && !this.#closing) {
@@ -212,6 +221,7 @@ export class Supervisor<Run extends MemberRun> {
       return
     }
     this.#error = new MemberClosedError(id, error)
+    this.#closeDeadline = now() + timeoutMs
     // Leave the stack first, because a run that reports a failure has not started to close yet.
     queueMicrotask(() => void this.close().catch(() => undefined))
     if (error === undefined) this.#emit({ kind: 'shutdown', reason: 'closed' })
@@ -229,18 +239,14 @@ export class Supervisor<Run extends MemberRun> {
     this.#transition = transition
   }
 
-  /** Waits until the store is released. Errors of a run that has failed are consequences, and not reported. */
-  #closeStopped(): Promise<void> {
-    const { now, timeoutMs } = this.#deps
-    this.#stopped(undefined)
-    return new Promise((resolve, reject) => {
-      const waitingFor = 'the disk or the state machine. The store stays locked until it responds'
-      this.#closeTimeout = {
-        at: now() + timeoutMs,
-        expire: () => reject(new MemberTimeoutError(timeoutMs, waitingFor)),
-      }
-      void Promise.all([this.#transition, this.#run.released]).then(() => resolve())
+  async #close(): Promise<void> {
+    const expired = new Promise<never>((_, reject) => {
+      this.#rejectClose = reject
     })
+    if (this.#error === undefined) return await Promise.race([this.#run.close(), expired])
+    // Do not report the errors of a run that has failed, because they are consequences of that failure.
+    this.#stopped(undefined)
+    await Promise.race([Promise.all([this.#transition, this.#run.released]), expired])
   }
 
   #emit(event: LifecycleEvent): void {

@@ -57,7 +57,7 @@ engineTest('a leader with a hung disk steps down, and recovers with the disk', a
 
 engineTest('a leader with a hung machine steps down, and all of its calls end', async () => {
   const cluster = await TestCluster.start(1, 2, 3)
-  const [{ member, machine, events }, follower] = await cluster.ready()
+  const [{ member, supervisor, machine, events }, follower] = await cluster.ready()
   vi.spyOn(machine, 'apply').mockReturnValue(new Promise(() => undefined) as never)
   await cluster.write(follower.id)
   const callAll = (options: object) =>
@@ -78,7 +78,7 @@ engineTest('a leader with a hung machine steps down, and all of its calls end', 
     ...Array(3).fill(expect.any(MemberTimeoutError)),
   ])
   expect(events).toContainEqual({ kind: 'step-down', reason: 'stalled', to: member.status.leader })
-  await expect(cluster.until(member.close())).rejects.toThrow(MemberTimeoutError)
+  await expect(cluster.until(supervisor.close())).rejects.toThrow(MemberTimeoutError)
 })
 
 engineTest(

@@ -61,6 +61,14 @@ test('a leader task is restarted after an error, and close() waits for its step'
   expect(calls).toBe(2)
 })
 
+test('close() times out on a disk that hangs', async () => {
+  const { cluster, one, propose } = await started()
+  one.disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'hang' } : undefined)
+  await propose(2, 'second')
+  const closed = one.supervisor.close()
+  await expect(cluster.settle(closed)).rejects.toMatchObject({ code: 'HOLDFAST_MEMBER_TIMEOUT' })
+})
+
 test('an isolated leader steps down, aborts its task and serves no read', async () => {
   const { cluster, one, three, propose } = await started()
   const signals: AbortSignal[] = []

@@ -28,8 +28,8 @@ export type MemberEvent =
   | { readonly kind: 'stall'; readonly isStalled: boolean }
   /** This member started to hand its leadership to member `to`. */
   | { readonly kind: 'step-down'; readonly to: number; readonly reason: 'requested' | 'closing' | 'stalled' }
-  /** A function passed to `whileLeading` threw before its signal aborted. It runs again in `retryMs`. */
-  | { readonly kind: 'task-failed'; readonly error: unknown; readonly retryMs: number }
+  /** A function passed to `whileLeading` threw. It runs again in `retryMs`, unless its signal had aborted. */
+  | { readonly kind: 'task-failed'; readonly error: unknown; readonly retryMs: number | undefined }
   | LifecycleEvent
 
 /** The default event handler, which emits a process warning for the events that need attention. */

@@ -49,7 +49,7 @@ export type PaxosMemberEvent =
   | { readonly kind: 'membership'; readonly members: Readonly<Record<number, string>> }
   | { readonly kind: 'trim-blocked'; readonly ids: readonly number[] }
   | { readonly kind: 'message-rejected'; readonly id: number; readonly error: MalformedMessageError }
-  | { readonly kind: 'task-failed'; readonly error: unknown; readonly retryMs: number }
+  | { readonly kind: 'task-failed'; readonly error: unknown; readonly retryMs: number | undefined }
   | LifecycleEvent
 
 /** One member's view of the cluster. */

@@ -64,7 +64,9 @@ export class PaxosRunner<C, R> {
     this.#tasks = new LeaderTasks({
       now: () => deps.runtime.now(),
       timeoutMs: deps.timeoutMs,
-      onError: (error, retryMs) => this.#emit({ kind: 'task-failed', error, retryMs }),
+      onError: (error, retryMs) => {
+        if (!this.#stopError) this.#emit({ kind: 'task-failed', error, retryMs })
+      },
     })
     this.#roster = membership ? rosterCodec.decode(membership.bytes) : deps.founders
     this.#loop = new StepLoop({

@@ -14,7 +14,8 @@ interface LeaderTasksDeps {
   readonly now: () => number
   /** The member's time limit for a call. */
   readonly timeoutMs: number
-  readonly onError: (error: unknown, retryMs: number) => void
+  /** `retryMs` is `undefined` if the task had been aborted, and so is not called again. */
+  readonly onError: (error: unknown, retryMs: number | undefined) => void
 }
 
 interface Registration {
@@ -22,6 +23,8 @@ interface Registration {
   readonly backoff: Backoff
   /** Set once the task has started in the current term, unless it has thrown since. */
   controller: AbortController | undefined
+  /** The last term in which the task returned without having been aborted. */
+  finishedTerm?: number
 }
 
 /** A call of a task that has not returned yet. */
@@ -82,7 +85,8 @@ export class LeaderTasks {
     const term = this.#term
     if (term === undefined) return
     for (const registration of this.#registrations) {
-      if (registration.controller || !registration.backoff.isDue(now)) continue
+      const { controller, finishedTerm, backoff } = registration
+      if (controller || finishedTerm === term || !backoff.isDue(now)) continue
       // Wait for the previous call, so that a task does not overlap with itself.
       if (![...this.#calls].some((call) => call.registration === registration))
         void this.#call(registration, term)
@@ -98,8 +102,12 @@ export class LeaderTasks {
       // Start in a microtask, so that the work never runs inside the engine's loop.
       await Promise.resolve()
       if (!signal.aborted) await registration.work({ term, signal })
+      if (!signal.aborted) registration.finishedTerm = term
     } catch (error) {
-      if (signal.aborted) return
+      if (signal.aborted) {
+        if (!isAbortError(error)) this.#deps.onError(error, undefined)
+        return
+      }
       const retryMs = registration.backoff.fail(this.#deps.now())
       // End whatever the failed call has left running.
       this.#abort(registration)
@@ -119,4 +127,9 @@ export class LeaderTasks {
       if (call.registration === registration) call.deadline ??= now() + timeoutMs / 2
     controller?.abort()
   }
+}
+
+/** Recognizes the signal's reason, and the errors with which Node's own functions report it. */
+function isAbortError(error: unknown): boolean {
+  return (error as Partial<Error> | null | undefined)?.name === 'AbortError'
 }

@@ -1,7 +1,8 @@
 /** Tasks of `whileLeading` that throw, or are in the middle of a step when the leader changes. */
+import { once } from 'node:events'
 import { expect } from 'vitest'
 import { engineTest } from '../engines/engine-test.ts'
-import { TestCluster } from './test-cluster.ts'
+import { caught, TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
 
 /** Starts a cluster whose task waits in its first step until `finishStep`, and then records the result. */
@@ -74,4 +75,31 @@ engineTest('a task that throws is restarted with backoff and a new signal, until
   expect(signals.map(({ aborted }) => aborted)).toEqual([true, true, true, false])
   const delays = node.events.flatMap((event) => (event.kind === 'task-failed' ? [event.retryMs] : []))
   expect(delays).toEqual([250, 500, 1000])
+})
+
+engineTest('after an abort, only an error other than the abort itself is reported', async () => {
+  const cluster = await TestCluster.start(1)
+  const [node] = await cluster.ready()
+  const error = new Error('cannot record the last step')
+  const stops = [error, undefined].map((thrown) =>
+    node.supervisor.whileLeading(async ({ signal }) => {
+      await once(signal, 'abort')
+      throw thrown ?? signal.reason
+    }),
+  )
+  await cluster.ticks(2)
+  for (const stop of stops) stop()
+  await cluster.ticks(10)
+  const failures = node.events.filter(({ kind }) => kind === 'task-failed')
+  expect(failures).toEqual([{ kind: 'task-failed', error, retryMs: undefined }])
+})
+
+engineTest('a task that has returned is not called again after an abandoned transfer', async () => {
+  const { cluster, leader } = await withBusyTask()
+  let calls = 0
+  leader.supervisor.whileLeading(() => calls++)
+  await cluster.ticks(1)
+  await caught(cluster.until(leader.member.transferLeadership(undefined, { timeoutMs: 500 })))
+  await cluster.ticks(25)
+  expect([leader.member.status.role, calls]).toEqual(['leader', 1])
 })

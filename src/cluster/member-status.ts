@@ -5,7 +5,7 @@ import type { MemberFailure } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { MemberEvent } from './events.ts'
 import type { MemberContext } from './member-context.ts'
-import { isVoter } from './membership.ts'
+import { hasQuorum, isVoter } from './membership.ts'
 import type { Peers } from './peers.ts'
 
 /** One member's view of itself and its cluster. It may be out of date. */
@@ -13,7 +13,8 @@ export interface MemberStatus {
   readonly id: number
   /**
    * `ready` means that the member is a voter, is not stalled, and lags by at most two election timeouts. It
-   * must also be the leader or have a two-way link to it. `no-leader` means that no leader is reachable, or
+   * must also have a two-way link to the leader, or lead a quorum that is not stalled.
+   * `no-leader` means that no leader is reachable, or
    * that the member has not joined a cluster yet. `failed` means that a read or write has failed, and that
    * the member will reopen its store. A member is `stopped` once it rejects calls because it is closing.
    */
@@ -90,7 +91,6 @@ export class StatusReporter {
     const others = [...progress].filter(([member]) => member !== id)
     const { membership, isClosing } = this.#context
     const voters = [...membership.members.keys()].filter((member) => isVoter(membership, member))
-    const reached = voters.filter((voter) => !unreachable.includes(voter))
     return {
       ...this.#counts,
       role,
@@ -99,12 +99,18 @@ export class StatusReporter {
       isReady: state === 'ready',
       isStalled,
       voters: voters.length,
-      hasQuorum: !isClosing && 2 * reached.length > voters.length,
+      hasQuorum: !isClosing && this.#hasQuorum,
       learners: learners.length,
       unreachablePeers: unreachable.length,
       rejectedPeers: rejected.size,
       followerLags: new Map(others.map(([member, matchIndex]) => [member, last - matchIndex])),
     }
+  }
+
+  /** Whether this member reaches a majority of the voters that are neither stalled nor closing. */
+  get #hasQuorum(): boolean {
+    const { id, membership, isStalled } = this.#context
+    return hasQuorum(membership, (voter) => (voter === id ? !isStalled : this.#peers.isAvailable(voter)))
   }
 
   #state(): MemberStatus['state'] {
@@ -113,6 +119,7 @@ export class StatusReporter {
     // Heartbeats also arrive over a link that works in only one direction.
     if (raft.leader !== id && !this.#peers.isReachable(raft.leader ?? 0)) return 'no-leader'
     const isCurrent = replica.applied.term === raft.term && this.#catchUp.isCaughtUp(id)
-    return isCurrent && !isStalled && isVoter(membership, id) ? 'ready' : 'catching-up'
+    const canCommit = raft.leader !== id || this.#hasQuorum
+    return isCurrent && canCommit && !isStalled && isVoter(membership, id) ? 'ready' : 'catching-up'
   }
 }

@@ -251,7 +251,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   memberGauge({
     name: 'member_has_quorum',
     aggregator: 'min',
-    help: '1 if the member runs and reaches a majority of the voters, including itself if it votes.',
+    help: '1 if the member runs and reaches a majority of the voters. Under Raft, stalled ones do not count.',
     read: ({ hasQuorum }) => Number(hasQuorum),
   }),
   memberGauge({
@@ -316,7 +316,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   },
   {
     ...gauge('failpoints_armed', 'sum', []),
-    help: 'Failpoints armed in this process. Should be 0 in production.',
+    help: 'Failpoints armed in the process-wide registry. Should be 0 in production.',
     collect: () => [[{}, failpoints.armedCount]],
   },
   {

@@ -178,14 +178,15 @@ export class PaxosRunner<C, R> {
   }
 
   get #stats(): MemberStats {
+    const { isStalled } = this.#loop.stats
     return {
       ...this.status,
       ...this.#loop.stats,
-      isReady: this.#state === 'ready',
+      isReady: this.#state === 'ready' && !isStalled,
       leaderChanges: this.#leaderChanges,
       stepDowns: 0,
       voters: this.#roster.members.size,
-      hasQuorum: !this.#stopError && this.#loop.configuration?.reachesQuorum === true,
+      hasQuorum: !this.#stopError && !isStalled && this.#loop.configuration?.reachesQuorum === true,
       learners: 0,
     }
   }

@@ -108,3 +108,14 @@ engineTest('a follower that receives heartbeats but cannot answer them is not re
   cluster.network.heal()
   await cluster.ready()
 })
+
+engineTest('a leader whose followers are all stalled is not ready', async () => {
+  const cluster = new TestCluster([1, 2, 3], { blockingWrites: false })
+  for (const id of [1, 2, 3]) await cluster.add(id)
+  const [leader, ...followers] = await cluster.ready()
+  for (const { disk } of followers)
+    disk.onCall = ({ syscall }) => (syscall === 'write' ? { kind: 'hang' } : undefined)
+  void caught(leader.member.propose({ key: 'a', value: 'a' }))
+  await cluster.ticks(25)
+  expect(leader.member.status).toMatchObject({ role: 'leader', state: 'catching-up' })
+})

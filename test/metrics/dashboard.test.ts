@@ -37,7 +37,7 @@ const store = (id: number) => `${target(id)}, log="cluster-${id}"`
 /** Returns the series of a member that followed member 1 until minute 5, and is in `state` from then on. */
 function member(
   id: number,
-  state: 'leads' | 'follows' | 'alone' | 'leads-alone' | 'failed' | 'dead',
+  state: 'leads' | 'follows' | 'alone' | 'leads-alone' | 'stalled' | 'failed' | 'dead',
 ): Series {
   const values = (before: number, after: number) => `${before}x4 ${state === 'dead' ? 'stale' : `${after}x9`}`
   const hasQuorum = state === 'leads' || state === 'follows'
@@ -48,6 +48,7 @@ function member(
     [`holdfast_failed{${store(id)}, store="log"}`]: values(0, Number(state === 'failed')),
     [`holdfast_failed{${store(id)}, store="member"}`]: values(0, Number(state === 'failed')),
     [`holdfast_member_ready{${store(id)}}`]: values(1, Number(hasQuorum)),
+    [`holdfast_member_stalled{${store(id)}}`]: values(0, Number(state === 'stalled')),
     [`holdfast_member_voters{${store(id)}}`]: values(3, 3),
     [`holdfast_member_has_quorum{${store(id)}}`]: values(1, Number(hasQuorum)),
     [`holdfast_member_leader{${store(id)}}`]: values(1, leads ? id : Number(state === 'follows') * 2),
@@ -78,6 +79,7 @@ describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtoo
     { states: ['dead', 'leads', 'follows'], row: [2, 2, 1, 0, 1, 1] },
     { states: ['dead', 'failed', 'alone'], row: [1, 0, 0, 0, 1, 2] },
     { states: ['leads-alone', 'dead', 'dead'], row: [1, 0, 0, 0, 2, 2] },
+    { states: ['leads-alone', 'stalled', 'stalled'], row: [1, 0, 0, 0, 0, 0] },
     { states: ['failed', 'failed', 'failed'], row: [0, 0, 0, 0, 0, 3] },
     { states: ['dead', 'dead', 'dead'], row: [0, 0, 0, undefined, 3, 3] },
   ] as const)('the first row of $states is $row', ({ states, row }) => {
@@ -104,6 +106,14 @@ describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtoo
     ['a first failure whose process has died', '_x60 1 stale', '_x60 5 stale', 1, undefined, 605],
     ['further failures', '1x69 3', '0+60x69 5', 2, 2, 5],
     ['a failure that repeats after a restart', '1x69 1', '0+60x69 5', 1, 1, 5],
+    [
+      'no old failure after a gap in the scrapes',
+      '1x8 stale _x2 1x59',
+      '0+60x8 stale _x2 720+60x59',
+      undefined,
+      undefined,
+      4200,
+    ],
     ['no old failure', '1x70', '0+60x70', undefined, undefined, 4200],
   ])('shows %s', (_name, counts, ages, lastHour, lastMinute, age) => {
     const series = {

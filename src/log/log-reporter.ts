@@ -47,6 +47,7 @@ export class LogReporter {
   /** The writes that wait for a flush, oldest first. */
   readonly #applied: AppliedWrite[] = []
   #appliedCount = 0
+  #isCorrupt = false
 
   /** @param log The log's name. */
   constructor(log: string, observer: StoreObserver) {
@@ -120,13 +121,16 @@ export class LogReporter {
     } catch (cause) {
       // Include system errors, because a failed read is often the first sign of a failing disk.
       const error = toReadError(this.#log, cause)
+      this.#isCorrupt ||= error instanceof CorruptionError
       if (error instanceof CorruptionError || error instanceof ReadFailedError)
         reportFailure(this.#observer, { log: this.#log, store: 'log', operation: 'read', error })
       throw error
     }
   }
 
-  ended(hasFailed: boolean): void {
+  /** A log that is closed after a corrupt read is out of service too, although it was not poisoned. */
+  ended(isPoisoned: boolean): void {
+    const hasFailed = isPoisoned || this.#isCorrupt
     this.#applied.length = 0
     this.#takeDeferred()
     notify(() => this.#observer.onClose?.({ log: this.#log, store: 'log', hasFailed }))

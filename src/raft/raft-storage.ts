@@ -6,14 +6,17 @@
 import { join } from 'node:path'
 import type { LogId } from '../base/index.ts'
 import {
+  CorruptionError,
   checkDirectory,
   checkFunction,
   checkObject,
   checkStoreOptions,
   type DiscardedTail,
   formatValue,
+  ReplicaMismatchError,
   reportOpenFailure,
   SnapshotError,
+  type StoreObserver,
 } from '../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import { checkCodec, type LogStore, openLog, openLogOptionNames } from '../log/index.ts'
@@ -81,6 +84,7 @@ export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
   readonly hardState: HardStateStore<T>
   readonly snapshots: SnapshotStore
+  readonly #observer: StoreObserver | undefined
   readonly #core: RaftCore<T>
   #stateMachine: DurableState | undefined
 
@@ -93,6 +97,7 @@ export class RaftStorage<T = Uint8Array> {
   constructor(deps: RaftStorageDeps, options: RaftLogOptions<T> = {}) {
     checkObject('deps', deps, '{ log, snapshots } (use `RaftStorage.open` to open a directory)')
     checkObject('deps.snapshots', deps.snapshots, 'a `SnapshotStore`')
+    this.#observer = options.observer
     this.#core = new RaftCore(deps.log, options, (state) => this.#coveredIndex(state))
     this.log = new RaftLog(this.#core)
     this.hardState = this.log.hardState
@@ -190,6 +195,17 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {CorruptionError} If the log store has lost a vote or committed entries. Rebuild the node.
    */
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
+    try {
+      return await this.#recover(options)
+    } catch (error) {
+      // The node cannot start, although its log has opened.
+      if (error instanceof CorruptionError || error instanceof ReplicaMismatchError)
+        reportOpenFailure(this.#observer, { log: this.name, store: 'log' }, error)
+      throw error
+    }
+  }
+
+  async #recover(options: ReadSnapshotOptions): Promise<RaftRecovery> {
     assertRaftStateIntact(this.#core.state)
     const stored = this.#stateMachine?.durableApplied()
     const log = toRecoveryLog(this.#core.state)

@@ -1,8 +1,9 @@
 /** Runs the program of docs/embed.md that keeps a failure visible. */
 import { spawn } from 'node:child_process'
-import { readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { RaftStorage } from '../../src/raft/index.ts'
 import { namedSnippet, userProject } from '../document-examples.ts'
 import { eventually, freeAddress } from '../transport/transports.ts'
 
@@ -69,5 +70,20 @@ test('keeps serving metrics if the store is corrupt', async () => {
     if (entry.isFile()) writeFileSync(join(project, 'node-1', entry.name), Buffer.alloc(8192, 'x'))
   const node = await startNode(project)
   await node.exports(/^holdfast_failures_total\{.*reason="corrupt".*\} 1$/m)
+  await node.exports(/^holdfast_failed\{.*\} 1$/m)
+})
+
+test('keeps serving metrics if the snapshot that covers the purged entries is lost', async () => {
+  const project = userProject()
+  const storage = RaftStorage.open(join(project, 'node-1'))
+  const entries = [{ index: 1, term: 1, kind: 'command', data: Buffer.from('a') }] as const
+  await storage.save({ hardState: { currentTerm: 1, votedFor: undefined, commit: 1 }, entries })
+  await storage.snapshots.create({ index: 1, term: 1 }).finish()
+  storage.log.purge({ index: 1, term: 1 })
+  storage.close()
+  for (const id of readdirSync(join(project, 'node-1/snapshots'), { withFileTypes: true }))
+    if (id.isDirectory()) rmSync(join(project, 'node-1/snapshots', id.name), { recursive: true })
+  const node = await startNode(project)
+  await node.exports(/^holdfast_failures_total\{.*op="open".*\} 1$/m)
   await node.exports(/^holdfast_failed\{.*\} 1$/m)
 })

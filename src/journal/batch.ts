@@ -4,7 +4,7 @@ export class Batch {
   readonly onDurable: (() => void)[] = []
   /** See `Journal.trackIndex`. */
   lowestPendingIndex: number = Number.POSITIVE_INFINITY
-  /** The time of the first call to {@link wait}. */
+  /** The time of the first call to {@link wait}, until the batch is durable. */
   awaitedSinceMs: number | undefined
   #written: Promise<void> | undefined
   #resolve: (() => void) | undefined
@@ -22,6 +22,7 @@ export class Batch {
 
   /** Idempotent. */
   succeed(): void {
+    this.awaitedSinceMs = undefined
     this.lowestPendingIndex = Number.POSITIVE_INFINITY
     this.#resolve?.()
     if (this.onDurable.length > 0) for (const callback of this.onDurable.splice(0)) callback()

@@ -342,7 +342,7 @@ export class Journal {
 
   /** Age of the oldest pending {@link flush}, or 0. */
   get longestWaitMs(): number {
-    const { awaitedSinceMs } = this.#inFlight ?? this.#waiting
+    const awaitedSinceMs = this.#inFlight?.awaitedSinceMs ?? this.#waiting.awaitedSinceMs
     return awaitedSinceMs === undefined ? 0 : this.#clock.now() - awaitedSinceMs
   }
 
@@ -536,7 +536,10 @@ export class Journal {
   }
 
   #hitBlocking(site: string): void {
-    if (!this.#closing.signal.aborted) hitSite(this.#options.failpoints, site)
+    const { signal } = this.#closing
+    // While closing, an injected error still counts, but the aborted signal skips a hold.
+    if (signal.aborted) void holdAtSite(this.#options.failpoints, site, signal)
+    else hitSite(this.#options.failpoints, site)
   }
 
   #holdAt(site: string): Promise<void> | undefined {

@@ -133,3 +133,12 @@ engineTest('a member on a fast disk acknowledges nothing while its write is held
   for (const { failpoints } of followers) failpoints.disarmAll()
   await cluster.until(proposal)
 })
+
+test('close() skips a hold, but not an injected error', async () => {
+  const failpoints = new FailpointRegistry()
+  const log = openLog('/log', { fileSystem: new SimulatedDisk(), create: true, failpoints })
+  failpoints.arm(site, 'return(EIO)')
+  const written = log.write(append)
+  expect(() => log.close()).toThrow(/EIO/)
+  await expect(written).rejects.toMatchObject({ reason: 'io' })
+})

@@ -5,6 +5,7 @@ import {
   FormatVersionError,
   hitFailpoint,
   markReported,
+  reasonOf,
   reportFailure,
   WriteFailedError,
 } from '../../base/index.ts'
@@ -139,7 +140,7 @@ export class StateWriter {
       this.hitFailpoint('state.apply.after', 'apply')
     } catch (cause) {
       const log = this.#backend.name
-      throw new WriteFailedError({ log, operation: 'apply', reason: 'injected', inDoubt: true, cause })
+      throw new WriteFailedError({ log, operation: 'apply', reason: reasonOf(cause), inDoubt: true, cause })
     }
   }
 

@@ -35,6 +35,9 @@ class DiskLedger extends Ledger {
 
   disk = {
     open: async () => {
+      // After a disk error the same machine is opened again, so forget what is in memory.
+      this.state = new Ledger().state
+      this.#position = { index: 0, term: 0, time: 0 }
       const stats = this.#fileSystem.statSync(`${this.#directory}/ledger`)
       if (stats === undefined) return this.#position
       const bytes = Buffer.alloc(stats.size)

@@ -203,6 +203,7 @@ export class SimulatedPaxosCluster {
       disk: {
         ...lifecycle,
         async open(owner) {
+          commands.length = 0
           const position = await lifecycle.open(owner)
           return observe(position, position.time)
         },

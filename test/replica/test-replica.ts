@@ -58,6 +58,7 @@ export class ListMachine implements StateMachine<string, number> {
   }
 
   #load(file: Path): StoredPosition {
+    this.list = []
     if (!file.exists()) return { index: 0, term: 0, time: 0 }
     const { list, at } = JSON.parse(Buffer.from(readFileSync(file)).toString())
     this.list = list

@@ -273,12 +273,25 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       log.commit([setMeta('vote', 10)])
       // Another process takes every byte that is freed.
       disk.capacityBytes = 0
+      let mayBeAllocating = false
+      /** A background allocation that loses its space fails in doubt. Everything must work after a reopen. */
+      const limitSpace = async (capacityBytes: number): Promise<void> => {
+        disk.capacityBytes = capacityBytes
+        if (!mayBeAllocating) return
+        mayBeAllocating = false
+        await setImmediate()
+        await disk.idle()
+        if (!log.stats().isPoisoned) return
+        log.close()
+        log = open()
+      }
       for (const [at, { kind, bytes, repeats }] of history.entries()) {
-        if (kind === 'space')
-          disk.capacityBytes = disk.capacityBytes > 0 ? 0 : disk.usedBytes + bytes * repeats
+        // A large `defer` is written in the background, and is the only write that this test does not await.
+        mayBeAllocating ||= kind === 'defer' && disk.capacityBytes > 0
+        if (kind === 'space') await limitSpace(disk.capacityBytes > 0 ? 0 : disk.usedBytes + bytes * repeats)
         else if (kind === 'grow') {
           // Space is available for one bulky commit only, and may run out while the reserve grows.
-          disk.capacityBytes = disk.usedBytes + 1000 * repeats
+          await limitSpace(disk.usedBytes + 1000 * repeats)
           mayBeRejected(() => log.commit([0, 1].map((key) => setMeta(`${at}.${key}`, 4000))))
           disk.capacityBytes = 0
         } else if (kind === 'copy') {

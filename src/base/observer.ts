@@ -119,6 +119,7 @@ export interface MemberStats {
 /** Outcomes of a proposal. `not_committed` guarantees that it had no effect, and `unknown` does not. */
 export const proposalOutcomes = ['applied', 'not_committed', 'unknown'] as const
 
+/** The outcome of a proposal, as in the `outcome` label of the metrics. */
 export type ProposalOutcome = (typeof proposalOutcomes)[number]
 
 /** The kinds of store that report when they open and close. */
@@ -216,8 +217,11 @@ export interface FailureEvent {
  * updated its state. An error thrown by an observer is emitted as a process warning and never fails the write.
  */
 export interface StoreObserver {
+  /** Called after a store has been opened and recovered. */
   onOpen?(event: OpenEvent): void
+  /** Called when a store closes, stops on an error, or fails to open. */
   onClose?(event: CloseEvent): void
+  /** Called after an operation has completed. */
   onOperation?(event: OperationEvent): void
   /**
    * Called once per failure, by the lowest store that detects it. Not called if the caller aborts, or if a

@@ -57,6 +57,7 @@ export interface MemberRun {
   close(): Promise<void>
 }
 
+/** What a {@link Supervisor} passes to the function that opens a run. */
 export interface RunHooks {
   /** False for the first run, which alone may create the store. */
   readonly isReopening: boolean
@@ -79,6 +80,7 @@ interface SupervisorDeps<Run> {
   readonly onFailed: (error: unknown) => void
 }
 
+/** Runs a member, and replaces its run after each storage failure. The Raft and Paxos members share it. */
 export class Supervisor<Run extends MemberRun> {
   /** Resolves when the member has stopped for good and needs no more ticks. */
   readonly ended: Promise<void>

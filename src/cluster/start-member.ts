@@ -4,6 +4,7 @@ import { reportOpenFailure, UnavailableError } from '../base/index.ts'
 import { startEtcdRaft } from '../engines/index.ts'
 import { asEtcdRaftStorage, type RaftStorage } from '../raft/index.ts'
 import { Replica, raftLog, resolveReplicaTuning, type StateMachine, Supervisor } from '../replica/index.ts'
+import { StaleStoreError } from './errors.ts'
 import { claimStore, type StoredIdentity } from './identity.ts'
 import { resolveMemberLimits } from './member-tuning.ts'
 import { decodeEngineMembers, decodeMemberIds, membershipCodec, reduceMembership } from './membership.ts'
@@ -29,19 +30,22 @@ type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps
 export type SupervisedMember<C, R> = Supervisor<RunningMember<C, R>>
 
 export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<SupervisedMember<C, R>> {
-  const { id, machine, transport, runtime, observer, onEvent, onFailed } = settings
+  const { id, transport, runtime, observer, onEvent, onFailed } = settings
+  let previous: RunningMember<C, R> | undefined
   return Supervisor.start({
     id,
-    machine,
     timeoutMs: resolveMemberLimits(settings).timeoutMs,
     now: () => runtime.now(),
     onEvent: (event) => onEvent?.(event),
     onFailed,
-    async open({ isReopening, resetMachine, onStopped }) {
+    async open({ isReopening, onStopped }) {
       const storage = settings.openStorage(settings.create !== undefined && !isReopening)
       try {
-        await resetMachine()
-        return await startRun({ ...settings, storage, onStopped })
+        // A machine that has applied entries must be restored from a snapshot. Its store was purged by then.
+        if (previous && previous.status.applied > 0 && storage.log.purgeBoundary.index === 0)
+          throw new StaleStoreError(id, 'it lacks the entries that this process has applied')
+        previous = await startRun({ ...settings, storage, onStopped })
+        return previous
       } catch (error) {
         // Report the original error, of which a failure to close is usually a consequence.
         await Promise.allSettled([transport.close(), (async () => storage.close())()])
@@ -74,7 +78,10 @@ async function startRun<C, R>(settings: RunSettings<C, R>): Promise<RunningMembe
   })
   try {
     // Purge the first entry, so that every later member starts from a snapshot and learns the founders there.
-    if (founding && storage.log.purgeBoundary.index === 0) replica.purge((await replica.takeSnapshot()).index)
+    if (founding && storage.log.purgeBoundary.index === 0) {
+      replica.purge((await replica.takeSnapshot()).index)
+      await storage.logStore.sync()
+    }
     return await startOnReplica(settings, replica, identity)
   } catch (error) {
     await Promise.allSettled([replica.close()])

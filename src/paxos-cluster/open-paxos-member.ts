@@ -26,6 +26,7 @@ import {
   toStateMachine,
 } from '../replica/index.ts'
 import { type Transport, tcpTransport } from '../transport/index.ts'
+import { keepInitialState } from './initial-state.ts'
 import type { PaxosMember, PaxosMemberEvent, PaxosMemberOptions } from './member.ts'
 import {
   checkRosterChange,
@@ -110,14 +111,14 @@ export function startPaxosMember<C, R>(
   settings: MemberSettings<C, R>,
 ): Promise<Supervisor<PaxosRunner<C, R>>> {
   const { id, machine, transport, runtime, observer, onEvent, onFailed } = settings
+  const resetMachine = keepInitialState(machine)
   return Supervisor.start({
     id,
-    machine,
     timeoutMs: resolveReplicaTuning(settings).timeoutMs,
     now: () => runtime.now(),
     onEvent,
     onFailed,
-    async open({ resetMachine, onStopped }) {
+    async open({ onStopped }) {
       const storage = settings.openStorage()
       try {
         await resetMachine()

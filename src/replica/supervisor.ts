@@ -25,10 +25,7 @@ import {
   notify,
 } from '../base/index.ts'
 import { Backoff } from './backoff.ts'
-import { toMachineFailure } from './errors.ts'
 import type { LeaderTask } from './leader-tasks.ts'
-import { checkSnapshotData } from './machine-output.ts'
-import { type StateMachine, withMinVersion } from './state-machine.ts'
 
 /** The events of a member's lifecycle. */
 export type LifecycleEvent =
@@ -61,15 +58,12 @@ export interface MemberRun {
 export interface RunHooks {
   /** False for the first run, which alone may create the store. */
   readonly isReopening: boolean
-  /** Returns an in-memory machine to its initial state. Call it before opening the replica. */
-  readonly resetMachine: () => Promise<void>
   /** Called once when the run stops, with the error if it was not closed. The run then closes itself. */
   readonly onStopped: (error: unknown) => void
 }
 
 interface SupervisorDeps<Run> {
   readonly id: number
-  readonly machine: Omit<StateMachine<unknown, unknown>, 'applyBatch' | 'codec'>
   readonly timeoutMs: number
   /** Returns monotonic time in milliseconds. */
   readonly now: () => number
@@ -93,7 +87,6 @@ export class Supervisor<Run extends MemberRun> {
   #error: MemberFailedError | MemberClosedError | undefined
   /** Pending while a failed run closes or the next one opens. Never rejects. */
   #transition: Promise<void> | undefined
-  #initialState: readonly Uint8Array[] | undefined
   #closing: Promise<void> | undefined
   /** The time by which a member that has stopped for good must have released its store. */
   #closeDeadline = Number.POSITIVE_INFINITY
@@ -182,33 +175,13 @@ export class Supervisor<Run extends MemberRun> {
       if (isOpen) this.#stopped(error)
       else early = { error }
     }
-    this.#run = await this.#deps.open({ isReopening, resetMachine: () => this.#resetMachine(), onStopped })
+    this.#run = await this.#deps.open({ isReopening, onStopped })
     isOpen = true
     if (this.#closing) return await this.#run.close()
     this.#error = undefined
     for (const task of this.#tasks) task.remove = this.#run.whileLeading(task.work)
     if (early) onStopped(early.error)
     else if (isReopening) this.#emit({ kind: 'reopened' })
-  }
-
-  /** Recovery may replay the log from its first entry, which assumes a machine that has applied nothing. */
-  async #resetMachine(): Promise<void> {
-    const { machine } = this.#deps
-    if (machine.disk) return
-    const at = withMinVersion({ index: 0, term: 0, time: 0, revision: 0, version: 1 }, machine)
-    try {
-      if (this.#initialState) return await machine.restore(copyChunks(this.#initialState), at)
-      const image = await machine.snapshot(at)
-      const chunks: Uint8Array[] = []
-      try {
-        for await (const chunk of copyChunks(checkSnapshotData(image))) chunks.push(chunk)
-      } finally {
-        await image?.release?.()
-      }
-      this.#initialState = chunks
-    } catch (error) {
-      throw toMachineFailure(0, error)
-    }
   }
 
   /** Handles the end of a run or of an attempt to open one. */
@@ -262,11 +235,4 @@ function findConflict(error: unknown): Error | undefined {
   if (error instanceof LogLockedError) return error
   if (!(error instanceof InvalidArgumentError)) return undefined
   return (error.cause as NodeJS.ErrnoException | undefined)?.syscall === 'listen' ? error : undefined
-}
-
-async function* copyChunks(data: Iterable<unknown> | AsyncIterable<unknown>): AsyncGenerator<Uint8Array> {
-  for await (const chunk of data) {
-    if (!(chunk instanceof Uint8Array)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
-    yield Buffer.from(chunk)
-  }
 }

@@ -1,7 +1,13 @@
 /** A member outlives a failed write, and ends only on a failure that needs an operator. */
 import { expect } from 'vitest'
 import { CorruptionError } from '../../src/base/index.ts'
-import { MemberClosedError, MemberFailedError, MemberTimeoutError } from '../../src/cluster/index.ts'
+import {
+  MemberClosedError,
+  MemberFailedError,
+  MemberTimeoutError,
+  StaleStoreError,
+} from '../../src/cluster/index.ts'
+import { Path } from '../../src/files/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
@@ -85,6 +91,16 @@ engineTest('a snapshot that cannot be read during a recovery does not end the me
   sick.disk.onCall = undefined
   await cluster.ready()
   expect(await cluster.write(sick.id)).toBe(3)
+})
+
+engineTest('a store that was replaced by an empty one meanwhile ends the member', async () => {
+  const { cluster, sick } = await withFailedFollower()
+  sick.disk.onCall = undefined
+  await cluster.until(sick.member.released, false)
+  new Path('/node', sick.disk).renameTo(new Path('/old', sick.disk))
+  await cluster.until(sick.supervisor.ended)
+  expect(sick.failure).toBeInstanceOf(StaleStoreError)
+  expect(String(sick.failure)).toContain('this process has applied')
 })
 
 engineTest('close() ends the attempts to reopen, at whichever step it is called', async () => {

@@ -24,6 +24,8 @@ export interface Verdict {
   readonly timeline?: readonly TimelineMark[] | undefined
   /** The files on which the store failed. */
   readonly disk?: DiskState | undefined
+  /** Saves those files, and all else that the check needs, in the empty directory `root`. Default: only `disk`. */
+  readonly keep?: ((root: string) => void) | undefined
 }
 
 /** One unit of work, such as a history or a crash state. */

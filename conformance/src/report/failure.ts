@@ -61,7 +61,7 @@ export function formatFinding({ id, storage }: TestResult, finding: Finding): st
   return [
     `${storage}: ${headlineOf(finding)} (${id})`,
     `  Finding ${finding.id}: ${finding.cause}`,
-    ...(finding.isStrictPosix
+    ...(!finding.fileSystems.includes('ext4')
       ? ['  Strict POSIX only: a file system that journals directory changes in order prevents this.']
       : []),
     ...(earlier > 0 ? [`  (${earlier} earlier steps are below)`] : []),

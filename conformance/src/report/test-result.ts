@@ -21,16 +21,22 @@ export interface TestResult {
   readonly warnings: readonly string[]
   /** Counters of the work done, such as `{ histories: 12, kills: 30 }`. */
   readonly counts: Readonly<Record<string, number>>
+  /** The number of distinct crash states, of which `counts['crash states']` were checked. Not every mode knows it. */
+  readonly possibleStates?: number | 'too many' | undefined
   readonly seconds: number
 }
 
 /** The violations that share a cause, represented by the shortest one. */
-export interface Finding extends Pick<Trial, 'trace' | 'timeline' | 'isStrictPosix'> {
+export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   /** A hash of the storage kind and the cause, independent of the seed and the fault mode. */
   readonly id: string
   readonly cause: string
   readonly violation: NonNullable<Trial['violation']>
   readonly occurrences: number
+  /** The file system models that allow it. */
+  readonly fileSystems: readonly ('posix' | 'ext4')[]
+  /** Other causes that this one explains. */
+  readonly related: readonly string[]
   /** The command that reproduces it. */
   readonly replay: string
   /** The note with which the user has muted it. */

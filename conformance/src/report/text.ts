@@ -24,8 +24,8 @@ export function formatTotals(results: readonly TestResult[], host: HostInfo): st
 /** Lists the findings and the total work. */
 export function formatSummary(results: readonly TestResult[], host: HostInfo): string {
   const findings = distinctFindings(results).map(
-    ({ finding: { id, cause, known, isStrictPosix } }) =>
-      `${known === undefined ? 'finding' : 'known  '} ${id}  ${cause}${isStrictPosix ? ' (strict POSIX only)' : ''}`,
+    ({ finding: { id, cause, known, fileSystems } }) =>
+      `${known === undefined ? 'finding' : 'known  '} ${id}  ${cause}${fileSystems.includes('ext4') ? '' : ' (strict POSIX only)'}`,
   )
   const totals: Record<string, number> = {}
   for (const [name, count] of results.flatMap(({ counts }) => Object.entries(counts)))

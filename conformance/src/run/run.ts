@@ -19,6 +19,10 @@ export interface JobOptions {
   readonly known: KnownFindings
   /** The directory in which to keep the files of each finding. */
   readonly keep?: string | undefined
+  /** Whether to stop at the first finding that is not known. */
+  readonly bail?: boolean | undefined
+  /** Stops the search for violations. */
+  readonly signal?: AbortSignal | undefined
   /** Builds the shell command that replays a token. */
   readonly replayCommand: (token: string) => string
   readonly onProgress?: ((id: string, search: Search) => void) | undefined
@@ -113,7 +117,8 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
   const cause = causeOf(trial) as string
   const id = findingId(target, cause)
   const finding = {
-    ...{ id, cause, violation, trace, timeline, isStrictPosix, occurrences: 1 },
+    ...{ id, cause, violation, trace, timeline, occurrences: 1, related: [] },
+    fileSystems: isStrictPosix ? (['posix'] as const) : (['posix', 'ext4'] as const),
     ...{ known: options.known[id], replay: options.replayCommand(token) },
   }
   if (options.keep === undefined || disk === undefined) return [finding]

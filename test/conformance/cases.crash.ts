@@ -4,8 +4,8 @@ import { describe, expect, test } from 'vitest'
 // Test the compiled package, as users run it.
 const built = (file: string): string => new URL(`../../conformance/dist/${file}`, import.meta.url).href
 const { cases } = (await import(
-  built('cases/index.js')
-)) as typeof import('../../conformance/src/cases/index.ts')
+  built('holdfast/cases/index.js')
+)) as typeof import('../../conformance/src/holdfast/cases/index.ts')
 
 describe.each(['memory-log', 'log', 'file-state-machine', 'lmdb-state-machine'])('%s', (store) => {
   const isStateMachine = store.endsWith('state-machine')
@@ -13,7 +13,7 @@ describe.each(['memory-log', 'log', 'file-state-machine', 'lmdb-state-machine'])
   test.each(cases.filter(({ kind }) => (kind === 'state-machine') === isStateMachine))(
     '$id',
     async (testCase) => {
-      expect((await testCase.run(built(`stores/${store}.js`))).violation).toBeUndefined()
+      expect((await testCase.run(built(`holdfast/stores/${store}.js`))).violation).toBeUndefined()
     },
   )
 })

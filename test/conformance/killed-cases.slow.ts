@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 
 const built = (file: string): string => new URL(`../../conformance/dist/${file}`, import.meta.url).href
 const { cases } = (await import(
-  built('cases/index.js')
-)) as typeof import('../../conformance/src/cases/index.ts')
+  built('holdfast/cases/index.js')
+)) as typeof import('../../conformance/src/holdfast/cases/index.ts')
 const { killMode } = (await import(
   built('faults/kill.js')
 )) as typeof import('../../conformance/src/faults/kill.ts')
@@ -16,6 +16,6 @@ describe.each(['log', 'file-state-machine', 'lmdb-state-machine'])('%s', (store)
   )
 
   test.each(crashCases)('$id', async (testCase) => {
-    expect((await testCase.run(built(`stores/${store}.js`), killMode)).violation).toBeUndefined()
+    expect((await testCase.run(built(`holdfast/stores/${store}.js`), killMode)).violation).toBeUndefined()
   })
 })

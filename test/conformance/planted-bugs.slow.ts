@@ -9,10 +9,10 @@ register('./bug-loader.mjs', import.meta.url)
 
 const maxTrials = { 'in-process': 80, failpoints: 800 }
 
-/** @param store The name of an adapter in conformance/src/stores. */
+/** @param store The name of an adapter in conformance/src/holdfast/stores. */
 async function find(store: string, kind: Kind, { caughtBy, ...bug }: PlantedBug, trials?: number) {
   const modeName: keyof typeof maxTrials = caughtBy ?? 'in-process'
-  const adapterUrl = new URL(`../../conformance/dist/stores/${store}.js`, import.meta.url)
+  const adapterUrl = new URL(`../../conformance/dist/holdfast/stores/${store}.js`, import.meta.url)
   adapterUrl.searchParams.set('bug', JSON.stringify(bug))
   const mode = faultModes.find(({ name }) => name === modeName)
   let remaining = trials ?? maxTrials[modeName]

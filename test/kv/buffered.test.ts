@@ -1,13 +1,17 @@
 /** Tests that write buffering is invisible to readers. */
 import fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { applyModelEntries, put, text } from '../../conformance/src/subjects/state-machine-entries.ts'
+import {
+  applyModelEntries,
+  put,
+  text,
+} from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import {
   applyEntry,
   emptyModelView,
   type ModelEntry,
   type ModelView,
-} from '../../conformance/src/subjects/state-machine-model.ts'
+} from '../../conformance/src/holdfast/subjects/state-machine-model.ts'
 import { WriteFailedError } from '../../src/base/index.ts'
 import { BufferedBackend } from '../../src/kv/buffered/buffered-backend.ts'
 import { ChangeBuffer } from '../../src/kv/buffered/change-buffer.ts'

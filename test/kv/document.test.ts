@@ -1,7 +1,7 @@
 /** Checks the example in docs/state-machine-format.md against the implementation, byte for byte. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { exportSnapshot } from '../../conformance/src/subjects/state-machine-driver.ts'
+import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import { type Command, encodeCommand, resultCodes } from '../../src/kv/index.ts'
 import { fileAdapter, startStore } from './adapters.ts'
 import { bytes, put } from './files/fixtures.ts'

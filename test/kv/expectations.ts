@@ -5,8 +5,8 @@ import {
   type CommandStep,
   entriesFrom,
   readModelView,
-} from '../../conformance/src/subjects/state-machine-entries.ts'
-import type { ModelView } from '../../conformance/src/subjects/state-machine-model.ts'
+} from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
+import type { ModelView } from '../../conformance/src/holdfast/subjects/state-machine-model.ts'
 import type { ApplyResult, KeyValueStore } from '../../src/kv/index.ts'
 
 /** Applies `steps` as one batch starting at the next index. */

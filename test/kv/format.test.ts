@@ -1,8 +1,8 @@
 /** Checks the encodings against an independent implementation of docs/state-machine-format.md. */
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { exportSnapshot } from '../../conformance/src/subjects/state-machine-driver.ts'
-import { applyModelEntries, bytes } from '../../conformance/src/subjects/state-machine-entries.ts'
+import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
+import { applyModelEntries, bytes } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { encodeCommand } from '../../src/kv/index.ts'
 import { lmdbStreamAdapter, startStore } from './adapters.ts'
 

@@ -2,7 +2,7 @@
  * Generates random logs. The key set is small, so that commands conflict, and time advances, so that keys
  * expire.
  */
-import type { ModelCommand, ModelEntry } from '../../conformance/src/subjects/state-machine-model.ts'
+import type { ModelCommand, ModelEntry } from '../../conformance/src/holdfast/subjects/state-machine-model.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 
 const weights = {

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { noop } from '../../conformance/src/subjects/state-machine-entries.ts'
+import { noop } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { backends, startStore } from './adapters.ts'
 import { applySteps } from './expectations.ts'

@@ -9,7 +9,7 @@ import {
   put,
   remove,
   touch,
-} from '../../conformance/src/subjects/state-machine-entries.ts'
+} from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { PoisonedError } from '../../src/base/index.ts'
 import type { WatchEvent } from '../../src/kv/index.ts'

@@ -3,7 +3,7 @@
  */
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { recorded, seeded } from '../core/draw.ts'
-import { runOnSimulatedDisk, type SimulationResult } from '../simulated/simulated-run.ts'
+import { runOnSimulatedDisk, type SimulationResult } from '../holdfast/simulated/simulated-run.ts'
 import type { FaultMode, Trial } from './fault-mode.ts'
 
 const stepsPerHistory = 50

@@ -5,10 +5,10 @@ import { availableParallelism, release } from 'node:os'
 import { dirname } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
-import { cases, listCases, supportsCases } from '../cases/index.ts'
 import { IncompleteError } from '../faults/fault-mode.ts'
 import { faultModes } from '../faults/index.ts'
 import { workloadMode } from '../faults/workload.ts'
+import { cases, listCases, supportsCases } from '../holdfast/cases/index.ts'
 import {
   distinctFindings,
   formatCounts,
@@ -100,7 +100,9 @@ async function resolveAdapterUrls({ adapter, command }: Options): Promise<string
       ? adapter && new URL(adapter, pathToFileURL(`${process.cwd()}/`)).href
       : await commandUrl(command)
   if (url === undefined)
-    return ['log', 'file-state-machine'].map((name) => new URL(`../stores/${name}.js`, import.meta.url).href)
+    return ['log', 'file-state-machine'].map(
+      (name) => new URL(`../holdfast/stores/${name}.js`, import.meta.url).href,
+    )
   await checkAdapter(url)
   return [url]
 }

@@ -1,6 +1,7 @@
 /** Reproduces a finding from a replay token or case ID. */
-import { cases } from '../cases/index.ts'
+
 import { IncompleteError } from '../faults/fault-mode.ts'
+import { cases } from '../holdfast/cases/index.ts'
 import type { TestResult } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'

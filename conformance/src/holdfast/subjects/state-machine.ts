@@ -2,7 +2,7 @@
  * Subject for the key-value state machine. Its state must depend only on the log, regardless of batch
  * boundaries and maintenance operations.
  */
-import type { Model, Subject, Transition } from '../core/subject.ts'
+import type { Model, Subject, Transition } from '../../core/subject.ts'
 import {
   entriesToFill,
   type MachineCall,

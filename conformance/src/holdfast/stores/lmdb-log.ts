@@ -1,6 +1,6 @@
 /** Adapter for the LMDB log. It cannot detect all corruption because LMDB has no page checksums. */
 import { openLmdbLog } from 'holdfast/lmdb'
-import type { Adapter } from '../core/adapter.ts'
+import type { Adapter } from '../../core/adapter.ts'
 import { logAdapter } from '../subjects/index.ts'
 import type { OpenLog } from '../subjects/log.ts'
 

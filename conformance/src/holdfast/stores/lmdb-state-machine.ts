@@ -1,6 +1,6 @@
 /** Adapter for the LMDB state machine. It cannot detect all corruption because LMDB has no page checksums. */
 import { LmdbStateMachine } from 'holdfast/kv'
-import type { Adapter } from '../core/adapter.ts'
+import type { Adapter } from '../../core/adapter.ts'
 import { stateMachineAdapter } from '../subjects/index.ts'
 import type { CreateStateMachine } from '../subjects/state-machine.ts'
 

@@ -1,6 +1,6 @@
 /** Model and driver for the log and hard state of a Raft node. */
 import { type HardState, type LogId, MemorySnapshotStore, type RaftEntry, RaftStorage } from 'holdfast/raft'
-import type { Draw } from '../core/draw.ts'
+import type { Draw } from '../../core/draw.ts'
 import {
   type Model,
   type ObservedState,
@@ -8,9 +8,9 @@ import {
   type StoreDriver,
   type Subject,
   type Transition,
-} from '../core/subject.ts'
+} from '../../core/subject.ts'
+import { consume, lend, valueName, valueToBytes } from '../../subjects/values.ts'
 import { consumeValue, type OpenLog, observeAudit, openOnLog } from './log.ts'
-import { consume, lend, valueName, valueToBytes } from './values.ts'
 
 interface Entry extends LogId {
   readonly value: string

@@ -1,7 +1,7 @@
 /** Model and driver for Paxos storage. Reuses the log model, with the Paxos state stored as metadata. */
 import { bytesCodec } from 'holdfast'
 import { type Ballot, type PaxosOp, PaxosStorage } from 'holdfast/paxos'
-import type { Draw } from '../core/draw.ts'
+import type { Draw } from '../../core/draw.ts'
 import {
   type Model,
   type ObservedState,
@@ -9,7 +9,8 @@ import {
   type StoreDriver,
   type Subject,
   type Transition,
-} from '../core/subject.ts'
+} from '../../core/subject.ts'
+import { consume, expandNames, lend, valueName, valueToBytes } from '../../subjects/values.ts'
 import {
   consumeValue,
   drawIndex,
@@ -29,7 +30,6 @@ import {
   observeModelLog,
   readLog,
 } from './log-state.ts'
-import { consume, expandNames, lend, valueName, valueToBytes } from './values.ts'
 
 type Write = PaxosOp<string, string>
 type Call =

@@ -1,7 +1,7 @@
 /** Builds model entries, and converts between the model's strings and the state machine's bytes. */
 import type { ApplyResult, BatchCommand, Command, KeyValueStore } from 'holdfast/kv'
+import { identifyValue, overwrite, valueToBytes } from '../../subjects/values.ts'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
-import { identifyValue, overwrite, valueToBytes } from './values.ts'
 
 /** A command with an optional timestamp. */
 export type CommandStep = ModelCommand | { readonly time: number; readonly command: ModelCommand }

@@ -1,5 +1,5 @@
 /** Named cases for the key-value state machine, whose state must be a deterministic function of its log. */
-import type { ObservedState } from '../core/subject.ts'
+import type { ObservedState } from '../../core/subject.ts'
 import type { MachineCall } from '../subjects/state-machine.ts'
 import {
   at,

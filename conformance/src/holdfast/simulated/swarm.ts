@@ -5,7 +5,7 @@
  */
 import { crc32 } from 'node:zlib'
 import type { DiskCall, DiskFault } from 'holdfast/disk'
-import { Draw, type Source, seeded } from '../core/draw.ts'
+import { Draw, type Source, seeded } from '../../core/draw.ts'
 
 export type Swarm = ReturnType<typeof drawSwarm>
 

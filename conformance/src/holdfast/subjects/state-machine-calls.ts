@@ -1,7 +1,7 @@
 /** Generates the calls that a consensus engine makes on a state machine. */
-import type { Draw } from '../core/draw.ts'
+import type { Draw } from '../../core/draw.ts'
+import { valueName } from '../../subjects/values.ts'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
-import { valueName } from './values.ts'
 
 export interface MachineState {
   /** Every applied entry, starting at index 1. */

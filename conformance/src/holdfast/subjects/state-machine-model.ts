@@ -1,6 +1,6 @@
 /** A naive reference model of the key-value state machine: a sorted array of rows with string values. */
 
-import type { ObservedState } from '../core/subject.ts'
+import type { ObservedState } from '../../core/subject.ts'
 
 export type ModelCommand =
   | { readonly kind: 'noop' }

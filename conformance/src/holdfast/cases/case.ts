@@ -2,8 +2,8 @@
  * A named case is a rule and a hand-written history that demonstrates it. The model checks every call as
  * usual. Cases add explicit expectations for subtle rules, to catch bugs that the store and the model share.
  */
-import type { Action } from '../core/oracle.ts'
-import type { AnySubject, CallResult, ObservedState } from '../core/subject.ts'
+import type { Action } from '../../core/oracle.ts'
+import type { AnySubject, CallResult, ObservedState } from '../../core/subject.ts'
 
 export interface NamedCase {
   /** A stable ID such as `LOG-APPEND-002`. The IDs of deleted cases are never reused. */

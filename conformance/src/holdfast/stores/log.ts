@@ -1,7 +1,7 @@
 /** Adapter for the default file-based log. */
 
 import { openLog } from 'holdfast'
-import type { Adapter } from '../core/adapter.ts'
+import type { Adapter } from '../../core/adapter.ts'
 import { logAdapter } from '../subjects/index.ts'
 import type { OpenLog } from '../subjects/log.ts'
 

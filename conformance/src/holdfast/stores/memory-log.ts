@@ -2,7 +2,7 @@
 
 import { MemoryLog } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'
-import type { Adapter } from '../core/adapter.ts'
+import type { Adapter } from '../../core/adapter.ts'
 import { logAdapter } from '../subjects/index.ts'
 import type { OpenLog } from '../subjects/log.ts'
 

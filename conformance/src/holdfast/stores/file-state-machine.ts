@@ -1,7 +1,7 @@
 /** Adapter for the in-memory state machine backed by a write-ahead log and checkpoint files. */
 
 import { FileStateMachine } from 'holdfast/kv'
-import type { Adapter } from '../core/adapter.ts'
+import type { Adapter } from '../../core/adapter.ts'
 import { stateMachineAdapter } from '../subjects/index.ts'
 import type { CreateStateMachine } from '../subjects/state-machine.ts'
 import { segmentBytes } from './log.ts'

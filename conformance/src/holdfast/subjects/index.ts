@@ -2,7 +2,7 @@
  * Adapters for stores that implement Holdfast's own interfaces. To add a storage kind, create a subject in
  * this folder and list its name in `core/adapter.ts`.
  */
-import type { Adapter } from '../core/adapter.ts'
+import type { Adapter } from '../../core/adapter.ts'
 import { logSubject, type OpenLog } from './log.ts'
 import { paxosSubject } from './paxos.ts'
 import { raftSubject } from './raft.ts'

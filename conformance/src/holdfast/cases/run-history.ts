@@ -1,7 +1,7 @@
 /** Runs a history-based case under a fault mode. */
-import type { Action } from '../core/oracle.ts'
-import { choicesForAction } from '../core/run.ts'
-import type { FaultMode, Target, Trial } from '../faults/index.ts'
+import type { Action } from '../../core/oracle.ts'
+import { choicesForAction } from '../../core/run.ts'
+import type { FaultMode, Target, Trial } from '../../faults/index.ts'
 import { histories } from './histories.ts'
 
 /** @param at The index of the case in `histories[kind]`. */

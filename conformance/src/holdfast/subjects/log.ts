@@ -1,7 +1,7 @@
 /** Model and driver for the `LogStore` interface. */
 import type { AuditFinding, DeferrableOp, LogOp, LogStore } from 'holdfast'
 import type { FailpointRegistry } from 'holdfast/failpoints'
-import type { Draw } from '../core/draw.ts'
+import type { Draw } from '../../core/draw.ts'
 import {
   type Environment,
   type Model,
@@ -10,7 +10,17 @@ import {
   type StoreDriver,
   type Subject,
   type Transition,
-} from '../core/subject.ts'
+} from '../../core/subject.ts'
+import {
+  consume,
+  expandNames,
+  identifyValue,
+  lend,
+  overwrite,
+  valueName,
+  valueRange,
+  valueToBytes,
+} from '../../subjects/values.ts'
 import {
   applyOps,
   emptyModelLog,
@@ -22,16 +32,6 @@ import {
   observeModelLog,
   readLog,
 } from './log-state.ts'
-import {
-  consume,
-  expandNames,
-  identifyValue,
-  lend,
-  overwrite,
-  valueName,
-  valueRange,
-  valueToBytes,
-} from './values.ts'
 
 export type { ModelLog, Op } from './log-state.ts'
 

@@ -2,9 +2,9 @@
  * Named cases specify the contracts of Holdfast's store interfaces. Each has a stable ID and is checked by a
  * short history or a function, so that a report can name the exact rule that an implementation violates.
  */
-import type { Kind } from '../core/adapter.ts'
-import { inProcessMode } from '../faults/in-process.ts'
-import type { FaultMode, Trial } from '../faults/index.ts'
+import type { Kind } from '../../core/adapter.ts'
+import { inProcessMode } from '../../faults/in-process.ts'
+import type { FaultMode, Trial } from '../../faults/index.ts'
 import { Fixture } from './fixture.ts'
 import { histories } from './histories.ts'
 import { logRules } from './log-rules.ts'

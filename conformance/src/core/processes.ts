@@ -1,6 +1,7 @@
 /** Observes and stops the processes that run a store. */
 import type { ChildProcess } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
+import type { Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
 
 /** The line protocol programs that this process has started. */
@@ -50,5 +51,19 @@ function isLiveMember(pid: string, group: number | undefined): boolean {
     return Number(ownGroup) === group && (state !== 'Z' || Number(threads) > 1)
   } catch {
     return false
+  }
+}
+
+/**
+ * Yields newline-terminated lines. Chunks are joined only at a newline, because a line can be megabytes long.
+ */
+export async function* readLines(stream: Readable): AsyncGenerator<string> {
+  let chunks: string[] = []
+  for await (const chunk of stream.setEncoding('utf8') as AsyncIterable<string>) {
+    chunks.push(chunk)
+    if (!chunk.includes('\n')) continue
+    const lines = chunks.join('').split('\n')
+    chunks = [lines.pop() ?? '']
+    yield* lines
   }
 }

@@ -42,11 +42,6 @@ export interface Trial extends Verdict {
 /** A trial without a check, to which a mode adds counters or a warning. */
 export const emptyTrial: Trial = { violation: undefined, trace: [], steps: [], faultParams: [], counts: {} }
 
-/** A fault mode applies to the store, but cannot test it. The message says why. */
-export class IncompleteError extends Error {
-  override readonly name = 'IncompleteError'
-}
-
 export interface FaultMode {
   /** The unique name used in `--fault`, reports and replay tokens. */
   readonly name: string

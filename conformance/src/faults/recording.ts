@@ -1,9 +1,11 @@
 /** Runs a history under strace, and pairs each crash point with the oracle at that moment. */
+
 import { join } from 'node:path'
 import { DiskState, rootInode } from 'holdfast/disk'
 import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { formatModelCall } from '../core/format-events.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { isHang } from '../core/watchdog.ts'
@@ -13,7 +15,7 @@ import { straceCommand } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
-import { IncompleteError, type Target } from './fault-mode.ts'
+import type { Target } from './fault-mode.ts'
 import { messageSink, StorageProcess } from './storage-process.ts'
 
 interface Promises {

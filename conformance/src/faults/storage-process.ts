@@ -9,7 +9,7 @@ import type { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
-import { describeExit, killGroup, waitForGroup } from '../core/processes.ts'
+import { describeExit, killGroup, readLines, waitForGroup } from '../core/processes.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
 import { loadDisk, storeName } from '../trace/disk-image.ts'
@@ -150,18 +150,4 @@ export async function runInChild(
     else oracle.record({ kind: 'unusable', text: `the process ${(await process.exited).description}` })
     return { oracle, hits: hits ?? [], disk: loadDisk(root, volatileFiles) }
   })
-}
-
-/**
- * Yields newline-terminated lines. Chunks are joined only at a newline, because a line can be megabytes long.
- */
-export async function* readLines(stream: Readable): AsyncGenerator<string> {
-  let chunks: string[] = []
-  for await (const chunk of stream.setEncoding('utf8') as AsyncIterable<string>) {
-    chunks.push(chunk)
-    if (!chunk.includes('\n')) continue
-    const lines = chunks.join('').split('\n')
-    chunks = [lines.pop() ?? '']
-    yield* lines
-  }
 }

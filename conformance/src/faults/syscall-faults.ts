@@ -2,10 +2,12 @@
  * Injects an error or SIGKILL at one system call per run. Fault-free recordings first list the sites at which
  * the store makes calls, so that a rare rename is hit as surely as the write of an append.
  */
+
 import { join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { choicesForAction } from '../core/run.ts'
 import { correctModel } from '../trace/disk-image.ts'
 import { pathPattern } from '../trace/recorder.ts'
@@ -14,14 +16,7 @@ import { CoverageSampler } from './coverage-sampler.ts'
 import { decodeSamples, encodeSample, groupBy, type Sample, seedFor, shuffle } from './crash-states.ts'
 import { describeEffect, describeSymptom } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
-import {
-  emptyTrial,
-  type FaultMode,
-  IncompleteError,
-  type Target,
-  type Trial,
-  type Verdict,
-} from './fault-mode.ts'
+import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { checkCrash, locateFault, recordedTrial, replayScenario, sampleRestarts } from './power-loss.ts'
 import {
   isCommonSyscall,

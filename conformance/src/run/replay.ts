@@ -1,6 +1,6 @@
 /** Reproduces a finding from a replay token or case ID. */
 
-import { IncompleteError } from '../faults/fault-mode.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { cases } from '../holdfast/cases/index.ts'
 import type { TestResult } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'

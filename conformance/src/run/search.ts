@@ -1,10 +1,12 @@
 /** Runs one fault mode against one target, groups the violations by cause, and shrinks one of each. */
+
 import { setImmediate } from 'node:timers/promises'
 import { AdapterError } from '../adapters/index.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
 import { isHang } from '../core/watchdog.ts'
 import { describeSymptom } from '../faults/diagnose.ts'
-import { type FaultMode, IncompleteError, type Target, type Trial } from '../faults/fault-mode.ts'
+import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
 
 export interface Search {
   readonly counts: Record<string, number>

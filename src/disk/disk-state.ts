@@ -16,6 +16,9 @@ export const rootInode: Inode = 0
 /** The unit that a disk writes atomically. */
 export const sectorBytes = 512
 
+/** The rules for what a power failure can leave. `posix` allows every outcome that `ext4` does. */
+export type FileSystemModel = 'posix' | 'ext4'
+
 type Mutation =
   | { readonly kind: 'data'; readonly offset: number; readonly bytes: Uint8Array }
   | { readonly kind: 'size'; readonly size: number }
@@ -66,20 +69,18 @@ export class DiskState {
   readonly #nodes: ReadonlyMap<Inode, DiskNode>
   /** The number that the next change gets. */
   readonly changeCount: number
-  readonly #isJournaled: boolean
+  /** The change count at the last flush that committed ext4's journal. */
+  readonly committedCount: number
 
-  private constructor(nodes: ReadonlyMap<Inode, DiskNode>, changeCount: number, isJournaled: boolean) {
+  private constructor(nodes: ReadonlyMap<Inode, DiskNode>, changeCount: number, committedCount: number) {
     this.#nodes = nodes
     this.changeCount = changeCount
-    this.#isJournaled = isJournaled
+    this.committedCount = committedCount
   }
 
-  /**
-   * Returns a disk that holds only a durable root directory.
-   * @param isJournaled Directory changes persist in order and with any flush, as in ext4, XFS and Btrfs.
-   */
-  static empty(isJournaled = false): DiskState {
-    return new DiskState(new Map([[rootInode, durableNode(new Map())]]), 0, isJournaled)
+  /** Returns a disk that holds only a durable root directory. */
+  static empty(): DiskState {
+    return new DiskState(new Map([[rootInode, durableNode(new Map())]]), 0, 0)
   }
 
   /** Returns the changes that a power failure could undo, in order. Omits unreachable files. */
@@ -103,14 +104,14 @@ export class DiskState {
       // Data beyond the surviving size is lost.
       nodes.set(number, durableNode(state instanceof Content ? state.resize(state.size) : state))
     }
-    return new DiskState(nodes, this.changeCount, this.#isJournaled)
+    return new DiskState(nodes, this.changeCount, this.committedCount)
   }
 
-  /** Adds to `chosen` the changes that a journaling file system persists before them. */
-  complete(chosen: Survivors): Survivors {
-    if (!this.#isJournaled) return chosen
+  /** Returns the nearest outcome that `model` allows, by adding the changes that must persist with `chosen`. */
+  complete(chosen: Survivors, model: FileSystemModel): Survivors {
+    if (model === 'posix') return chosen
     const names = this.pending().filter(({ kind }) => kind === 'name')
-    const last = names.findLastIndex(({ number }) => chosen.has(number))
+    const last = names.findLastIndex(({ number }) => number < this.committedCount || chosen.has(number))
     return new Map([...chosen, ...names.slice(0, last + 1).map(({ number }) => [number, 'whole'] as const)])
   }
 
@@ -186,7 +187,8 @@ export class DiskState {
 
   /** Makes the covered changes durable, except those whose flush failed earlier. */
   flush(covers: (change: DiskChange) => boolean): DiskState {
-    return this.#update(covers, (change) => ({ ...change, isDurable: true }))
+    const flushed = this.#update(covers, (change) => ({ ...change, isDurable: true }))
+    return new DiskState(flushed.#nodes, this.changeCount, this.changeCount)
   }
 
   /**
@@ -204,7 +206,7 @@ export class DiskState {
   /** Frees the memory of files that are neither `open` nor reachable after any crash. */
   collectGarbage(open: readonly Inode[]): DiskState {
     const nodes = new Map([...this.#reachable(), ...open].map((node) => [node, this.#get(node)]))
-    return new DiskState(nodes, this.changeCount, this.#isJournaled)
+    return new DiskState(nodes, this.changeCount, this.committedCount)
   }
 
   #reachable(): Set<Inode> {
@@ -226,7 +228,7 @@ export class DiskState {
   }
 
   #with(number: Inode, node: DiskNode, changeCount = this.changeCount): DiskState {
-    return new DiskState(new Map(this.#nodes).set(number, node), changeCount, this.#isJournaled)
+    return new DiskState(new Map(this.#nodes).set(number, node), changeCount, this.committedCount)
   }
 
   #change(node: Inode, mutation: Mutation, text: string, number = this.changeCount): DiskState {
@@ -241,7 +243,7 @@ export class DiskState {
     for (const { changes } of this.#nodes.values())
       for (const change of changes) {
         if (change.isDurable || change.hasFailed) continue
-        if (covers(change) || (this.#isJournaled && change.kind === 'name')) chosen.add(change.number)
+        if (covers(change)) chosen.add(change.number)
       }
     const nodes = new Map(this.#nodes)
     for (const [number, node] of this.#nodes) {
@@ -256,7 +258,7 @@ export class DiskState {
         nodes.set(number, { durable, changes, visible: node.visible })
       }
     }
-    return new DiskState(nodes, this.changeCount, this.#isJournaled)
+    return new DiskState(nodes, this.changeCount, this.committedCount)
   }
 }
 

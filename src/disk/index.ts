@@ -7,6 +7,7 @@ export { Content } from './content.ts'
 export {
   type DiskChange,
   DiskState,
+  type FileSystemModel,
   type Inode,
   type Link,
   rootInode,

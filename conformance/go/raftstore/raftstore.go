@@ -28,7 +28,7 @@ type vote struct {
 
 var termKey, voteKey = []byte("CurrentTerm"), []byte("LastVote")
 
-// Serve runs the adapter. Options such as {"needsJournal": true} are added to the handshake.
+// Serve runs the adapter. Options such as {"syncsOnOpen": true} are added to the handshake.
 func Serve(name string, open func(directory string, segmentBytes int) (Store, error), options ...protocol.Reply) {
 	calls := []string{"truncate", "trim", "readRange"}
 	hello := protocol.Reply{"name": name, "kind": "raft", "calls": calls, "anyFirstIndex": true}

@@ -61,7 +61,7 @@ export type Definition<H> = {
 const optionTypes: Readonly<Record<string, string>> = {
   ...{ name: 'string', kind: 'string', open: 'function', close: 'function', simulateCrash: 'function' },
   ...{ isAtomic: 'boolean', anyFirstIndex: 'boolean', canBeEmptied: 'boolean', syncsOnOpen: 'boolean' },
-  ...{ detectsCorruption: 'boolean', needsJournal: 'boolean', volatileFiles: 'array' },
+  ...{ detectsCorruption: 'boolean', volatileFiles: 'array' },
   ignoresReadErrors: 'boolean',
   ...{ binaryValues: 'boolean', minValueBytes: 'number', maxValueBytes: 'number' },
 }
@@ -81,7 +81,7 @@ const segmentBytes = 8192
  */
 export function defineAdapter<H>(definition: Definition<H>): Adapter {
   const { name, kind, isAtomic = false, anyFirstIndex = false, canBeEmptied = true } = definition
-  const { syncsOnOpen, detectsCorruption, needsJournal, ignoresReadErrors, volatileFiles } = definition
+  const { syncsOnOpen, detectsCorruption, ignoresReadErrors, volatileFiles } = definition
   checkNames(methodsOf(definition), findKind(kind).calls)
   const model = findKind(kind).model({
     ...{ isAtomic, anyFirstIndex, canBeEmptied },
@@ -100,7 +100,7 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
   }
   return {
     ...{ name, subjects: { [kind]: subject }, needsDirectory: true, needsIsolation: true },
-    ...{ syncsOnOpen, detectsCorruption, needsJournal, ignoresReadErrors, volatileFiles },
+    ...{ syncsOnOpen, detectsCorruption, ignoresReadErrors, volatileFiles },
   }
 }
 

@@ -8,7 +8,7 @@ const kinds = ['log', 'key-value', 'paxos', 'raft', 'state-machine', 'program'] 
 
 export type Kind = (typeof kinds)[number]
 
-/** The store's crash guarantees and its assumptions about the file system. */
+/** The store's crash guarantees. */
 export interface Guarantees {
   /**
    * Whether all data visible after opening is durable, even if the previous process was killed before syncing
@@ -21,11 +21,6 @@ export interface Guarantees {
    * which skips the `corruption` fault mode.
    */
   readonly detectsCorruption?: boolean | undefined
-  /**
-   * Whether the store needs a file system that persists directory operations in order, such as ext4, XFS or
-   * Btrfs. Default: `false`, so the store must fsync the parent directory after creating or renaming a file.
-   */
-  readonly needsJournal?: boolean | undefined
   /**
    * Whether the store skips data that it fails to read. Default: `false`. `true` injects no errors into reads
    * or read-only opens.

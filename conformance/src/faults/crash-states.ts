@@ -1,6 +1,6 @@
 /** Chooses the crash states to check. Rare sites are sampled as often as common ones. */
 import { crc32 } from 'node:zlib'
-import { type DiskChange, partialSurvivors, type Survivors } from 'holdfast/disk'
+import { type DiskChange, type FileSystemModel, partialSurvivors, type Survivors } from 'holdfast/disk'
 import { type Source, seeded } from '../core/draw.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import type { CoverageSampler } from './coverage-sampler.ts'
@@ -23,16 +23,12 @@ export const seedFor = (variant: Variant, draw: Source): number =>
 export const withChanges = (survivors: Survivors, changes: readonly DiskChange[]): Survivors =>
   new Map([...survivors, ...changes.map(({ number }) => [number, 'whole'] as const)])
 
-/** Adds the directory changes that a journaling file system would have persisted. */
-export function withJournal({ disk, journaledCount }: CrashPoint<unknown>, survivors: Survivors): Survivors {
-  const names = disk.pending().filter(({ kind }) => kind === 'name')
-  const last = names.findLastIndex(({ number }) => number < journaledCount || survivors.has(number))
-  return withChanges(survivors, names.slice(0, last + 1))
-}
-
-export function survivorsOf({ point, seed }: Sample<CrashPoint<unknown>>): Survivors {
+export function survivorsOf(
+  { point, seed }: Sample<CrashPoint<unknown>>,
+  model: FileSystemModel = 'posix',
+): Survivors {
   const [variant, pending] = [variantOf(seed), point.disk.pending()]
-  if (variant === 'all lost') return new Map()
+  if (variant === 'all lost') return point.disk.complete(new Map(), model)
   if (variant === 'kill') return withChanges(new Map(), pending)
   if (variant === 'failed writes lost')
     return withChanges(
@@ -40,7 +36,7 @@ export function survivorsOf({ point, seed }: Sample<CrashPoint<unknown>>): Survi
       pending.filter(({ hasFailed }) => !hasFailed),
     )
   const partial = partialSurvivors(pending, seeded(seed))
-  return variant === 'partial' ? point.disk.complete(partial) : withJournal(point, partial)
+  return point.disk.complete(partial, variant === 'partial' ? model : 'ext4')
 }
 
 export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {

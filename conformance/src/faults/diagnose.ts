@@ -3,7 +3,7 @@ import type { DiskChange, DiskState, Survivors } from 'holdfast/disk'
 import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'
 import { type CrashPoint, changePattern, pathPattern, type TimelineMark } from '../trace/recorder.ts'
-import { groupBy, withChanges, withJournal } from './crash-states.ts'
+import { groupBy, withChanges } from './crash-states.ts'
 import type { Verdict } from './fault-mode.ts'
 
 type Point = CrashPoint<unknown>
@@ -56,7 +56,7 @@ export async function diagnose(
     return next.violation !== undefined
   }
   await failsWith(withChanges(survivors, pending))
-  const isJournaled = await failsWith(withJournal(point, survivors))
+  const failsOnExt4 = await failsWith(point.disk.complete(survivors, 'ext4'))
   const marks = point.marks()
   const groups = groupBy(
     lostIn(survivors),
@@ -64,10 +64,10 @@ export async function diagnose(
   )
   for (const group of groups.size > 1 ? [...groups.values()].reverse() : []) {
     const kept = withChanges(survivors, group)
-    if (lostIn(kept).length > 0) await failsWith(isJournaled ? withJournal(point, kept) : kept)
+    if (lostIn(kept).length > 0) await failsWith(failsOnExt4 ? point.disk.complete(kept, 'ext4') : kept)
   }
   const lost = lostIn(survivors)
-  const isStrictPosix = lostIn(withJournal(point, survivors)).length < lost.length
+  const isStrictPosix = lostIn(point.disk.complete(survivors, 'ext4')).length < lost.length
   const fateOf = ({ number }: DiskChange) => (survivors.has(number) ? 'torn' : 'lost')
   const fates = new Map(lost.toReversed().map((change) => [markOf(marks, change), fateOf(change)] as const))
   const details = pending.map(

@@ -1,5 +1,5 @@
 /** Interface for fault modes. Each mode runs histories against a store while injecting one class of fault. */
-import type { DiskState } from 'holdfast/disk'
+import type { DiskState, FileSystemModel } from 'holdfast/disk'
 import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import type { Violation } from '../core/oracle.ts'
@@ -9,6 +9,8 @@ import type { TimelineMark } from '../trace/recorder.ts'
 export interface Target {
   readonly kind: Kind
   readonly adapterUrl: string
+  /** Limits the crash states to those that this model allows. Default: `posix`. */
+  readonly fileSystem?: FileSystemModel | undefined
 }
 
 /** The outcome of a check, and the evidence for a violation. */

@@ -19,7 +19,6 @@ import {
   seedFor,
   survivorsOf,
   variantOf,
-  withJournal,
 } from './crash-states.ts'
 import { describeSymptom, diagnose } from './diagnose.ts'
 import { drawHistory, drawSteps } from './draw-steps.ts'
@@ -49,10 +48,10 @@ function oracleAfter(point: StorePoint, crash: string): Oracle {
 export function checkCrash(target: Target, sample: Sample<StorePoint>, fault?: string): Promise<Verdict> {
   const check = (disk: DiskState, crash: string) =>
     checkRecovery(target, disk, oracleAfter(sample.point, crash), sample.seed)
-  const chosen = survivorsOf(permitted(sample))
+  const chosen = survivorsOf(permitted(sample), target.fileSystem)
   // After an injected fault, assume a journaling file system. Stores deliberately ignore a failure to open or
   // sync a directory, because some file systems do not support that.
-  const survivors = fault === undefined ? chosen : withJournal(sample.point, chosen)
+  const survivors = fault === undefined ? chosen : sample.point.disk.complete(chosen, 'ext4')
   return diagnose(sample.point, survivors, check, fault)
 }
 
@@ -94,7 +93,7 @@ async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Pr
   const { target } = recording.scenario
   const { point, seed } = permitted(sample)
   const isKill = variantOf(seed) === 'kill'
-  const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivorsOf(sample))
+  const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivorsOf(sample, target.fileSystem))
   const crash = isKill ? 'kill' : 'power failure'
   const oracle = oracleAfter(point, crash)
   const { violation, recovered: start } = await checkRecovery(target, disk, oracle, sample.seed)

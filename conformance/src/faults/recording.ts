@@ -72,8 +72,8 @@ export interface Tampering {
 }
 
 export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
-  const { needsJournal, needsDirectory } = await loadAdapter(target.adapterUrl)
-  const empty = DiskState.empty(needsJournal)
+  const { needsDirectory } = await loadAdapter(target.adapterUrl)
+  const empty = DiskState.empty()
   const disk = needsDirectory ? empty.create(rootInode, storeName, new Map(), '').flush(() => true) : empty
   return {
     target,
@@ -125,7 +125,7 @@ export class Recording {
       const recording = new Recording(scenario, adapter, root, tampering)
       saveDisk(scenario.disk, root)
       await recording.#run(root)
-      recording.files = loadDisk(root, adapter.volatileFiles, adapter.needsJournal)
+      recording.files = loadDisk(root, adapter.volatileFiles)
       recording.blindSpot = recording.recorder.findBlindSpot(recording.files)
       return recording
     })
@@ -273,7 +273,10 @@ export class Recording {
       recorder.phase = (call as { kind?: string } | undefined)?.kind ?? (kind === 'crash' ? 'recovery' : kind)
       recorder.mark('call', formatModelCall(call ?? kind).slice(0, 200))
     } else if (event.kind === 'opened') {
-      const mayRegress = !this.#adapter.syncsOnOpen && recorder.replayer.disk.pending().length > 0
+      const { disk } = recorder.replayer
+      const certain = disk.complete(new Map(), this.scenario.target.fileSystem ?? 'posix')
+      const mayRegress =
+        !this.#adapter.syncsOnOpen && disk.pending().some(({ number }) => certain.get(number) !== 'whole')
       if (mayRegress && (isFaulted || oracle.showsUnacknowledged())) this.#coversPowerLoss = false
       recorder.addPoint('opened', true)
     } else if (oracle.acknowledged > acknowledged || event.kind === 'closed') {

@@ -1,5 +1,6 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
-import { CommandLineError, parsePositive } from './options.ts'
+import type { FileSystemModel } from 'holdfast/disk'
+import { CommandLineError, parseFileSystem, parsePositive } from './options.ts'
 
 export interface CrashTest {
   /** The fault mode and storage kind, such as `kill log`. */
@@ -15,6 +16,8 @@ export interface CrashTestOptions {
   readonly faultModes?: readonly string[] | undefined
   /** A positive factor for the amount of work. Default: 1. */
   readonly effort?: number | undefined
+  /** The model of what a power failure can leave. Default: `posix`. */
+  readonly fileSystem?: FileSystemModel | undefined
   /** Findings to tolerate: a note for each finding ID. Default: none. */
   readonly known?: Readonly<Record<string, string>> | undefined
   /** The seed for generating histories, from 0 to 2^32 - 1. Default: 1. */
@@ -31,10 +34,13 @@ export async function crashTests(
   adapterUrl: URL | string,
   options: CrashTestOptions = {},
 ): Promise<CrashTest[]> {
-  const { effort = 1, seed = 1, known = {}, faultModes: names, ...unknown } = options
+  const { effort = 1, seed = 1, known = {}, faultModes: names, fileSystem, ...unknown } = options
   for (const name of Object.keys(unknown))
-    throw new CommandLineError(`Unknown option "${name}": expected faultModes, effort, seed or known`)
+    throw new CommandLineError(
+      `Unknown option "${name}": expected faultModes, fileSystem, effort, seed or known`,
+    )
   parsePositive('effort', String(effort))
+  parseFileSystem('fileSystem', fileSystem)
   // Load the runner late, because every child process imports this module through its adapter.
   const { faultModes } = await import('../faults/index.ts')
   const { formatProblems } = await import('../report/index.ts')
@@ -43,8 +49,10 @@ export async function crashTests(
   const chosen = names?.map(findFaultMode) ?? faultModes
   await checkAdapter(String(adapterUrl))
   const targets = await loadTargets([String(adapterUrl)])
-  const jobs = targets.flatMap((target) => chosen.map((mode) => ({ ...target, mode })))
-  const replayCommand = (token: string): string => `npx holdfast-conformance ${adapterUrl} --replay ${token}`
+  const jobs = targets.flatMap((target) => chosen.map((mode) => ({ ...target, mode, fileSystem })))
+  const flags = fileSystem === undefined ? '' : ` --filesystem ${fileSystem}`
+  const replayCommand = (token: string): string =>
+    `npx holdfast-conformance ${adapterUrl}${flags} --replay ${token}`
   return Promise.all(
     jobs.map(async (job) => ({
       name: `${job.mode.name} ${job.kind}`,

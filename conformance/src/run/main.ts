@@ -80,10 +80,10 @@ async function listTests(options: Options, jobOptions: JobOptions): Promise<(() 
 }
 
 async function listJobs(options: Options): Promise<Job[]> {
-  const { workload, check, setup, volatile: volatileFiles, 'needs-journal': needsJournal } = options
+  const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem } = options
   if (workload !== undefined && check !== undefined) {
-    const mode = workloadMode({ workload, check, setup, volatileFiles, needsJournal })
-    return [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', isSimulated: false }]
+    const mode = workloadMode({ workload, check, setup, volatileFiles })
+    return [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', isSimulated: false, fileSystem }]
   }
   const skipped = options.skip?.map(findFaultMode) ?? []
   const modes = (options.fault?.map(findFaultMode) ?? faultModes).filter((mode) => !skipped.includes(mode))
@@ -91,7 +91,7 @@ async function listJobs(options: Options): Promise<Job[]> {
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
   // Order by mode, so that the most effective mode runs on every target first.
-  return modes.flatMap((mode) => targets.map((target) => ({ ...target, mode })))
+  return modes.flatMap((mode) => targets.map((target) => ({ ...target, mode, fileSystem })))
 }
 
 async function resolveAdapterUrls({ adapter, command }: Options): Promise<string[]> {

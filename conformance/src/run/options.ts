@@ -1,5 +1,6 @@
 /** Command-line parsing and help text. */
 import { parseArgs } from 'node:util'
+import type { FileSystemModel } from 'holdfast/disk'
 
 /** Invalid command-line usage. Results in exit code 2. */
 export class CommandLineError extends Error {}
@@ -17,6 +18,7 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
                       FAULT_MODES
   --skip MODE         leave out this fault mode (repeatable)
   --kind KIND         test only this storage kind (repeatable)
+  --filesystem MODEL  what a power failure can leave: posix (default) or ext4
   --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1)
   --timeout SECONDS   time limit for one call (default: 30, and 10 for the first calls)
   --seed N            seed for generating histories (default: random, printed in the summary)
@@ -33,12 +35,11 @@ To test an unmodified program, give shell commands. They run in the data directo
   --check COMMAND     exits with 0 if a crash state is valid; reads the output so far from standard input
   --setup COMMAND     prepares the directory, without crashes
   --volatile NAME     a file that need not survive a power failure (repeatable)
-  --needs-journal     assume that directory changes persist in order, as on ext4
 
 Exit codes: 0 passed, 1 new findings, 2 invalid usage or adapter, 3 a test could not do its work.
 `
 
-const programOptions = ['check', 'setup', 'volatile', 'needs-journal'] as const
+const programOptions = ['check', 'setup', 'volatile'] as const
 
 export type Options = ReturnType<typeof parseOptions>
 
@@ -57,6 +58,7 @@ export function parseOptions(args: readonly string[]) {
   return {
     ...values,
     adapter: positionals[0],
+    filesystem: parseFileSystem('--filesystem', values.filesystem),
     effort: parsePositive('--effort', values.effort) ?? 1,
     timeout: parsePositive('--timeout', values.timeout),
     seed: parseIntegerOption('seed', values.seed, Math.floor(Math.random() * 2 ** 32)),
@@ -74,7 +76,7 @@ function parse(args: readonly string[]) {
         ...{ command: text, effort: text, timeout: text, seed: text, replay: text, known: text },
         ...{ junit: text, json: text, html: text, keep: text, workload: text, check: text, setup: text },
         ...{ fault: texts, skip: texts, kind: texts, volatile: texts },
-        'needs-journal': { type: 'boolean' },
+        filesystem: text,
         help: { type: 'boolean', default: false },
       },
     })
@@ -95,11 +97,14 @@ export function parsePositive(name: string, text: string | undefined): number | 
   throw new CommandLineError(`Invalid ${name} "${text}": expected a positive number`)
 }
 
+export function parseFileSystem(name: string, text: string | undefined): FileSystemModel | undefined {
+  if (text === undefined || text === 'posix' || text === 'ext4') return text
+  throw new CommandLineError(`Invalid ${name} "${text}": expected posix or ext4`)
+}
+
 export function formatReplayCommand(options: Options, token: string): string {
-  const flags = (['command', 'workload', ...programOptions] as const).flatMap((name) =>
-    [options[name] ?? []]
-      .flat()
-      .flatMap((value) => (value === true ? `--${name}` : [`--${name}`, `${value}`])),
+  const flags = (['command', 'workload', ...programOptions, 'filesystem'] as const).flatMap((name) =>
+    [options[name] ?? []].flat().flatMap((value) => [`--${name}`, value]),
   )
   const quote = (word: string) => (/^[\w./:,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)
   return ['npx', 'holdfast-conformance', options.adapter ?? [], flags, '--replay', token]

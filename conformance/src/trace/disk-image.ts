@@ -28,8 +28,8 @@ export class SymbolicLink extends Content {
 }
 
 /** Loads a directory tree as fully durable, omitting sockets, pipes and files with `excluded` names. */
-export function loadDisk(root: string, excluded: readonly string[] = [], isJournaled = false): DiskState {
-  let disk = DiskState.empty(isJournaled)
+export function loadDisk(root: string, excluded: readonly string[] = []): DiskState {
+  let disk = DiskState.empty()
   const loaded = new Map<number, Inode | undefined>()
   const load = (directory: string, inode: Inode): void => {
     for (const name of fs.readdirSync(directory)) {

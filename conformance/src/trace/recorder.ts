@@ -22,8 +22,6 @@ export interface CrashPoint<T> {
   readonly isAcknowledgement: boolean
   readonly disk: DiskState
   readonly promises: T
-  /** The disk's change count at the last sync of any file. */
-  readonly journaledCount: number
   marks(): TimelineMark[]
 }
 
@@ -51,7 +49,6 @@ export class Recorder<T> {
   /** @param origin The crash from which the store restarts, if any. */
   constructor(options: SyscallReplayerOptions, promises: () => T, origin?: CrashPoint<T>) {
     this.replayer = new SyscallReplayer(options)
-    this.replayer.journaledCount = origin?.journaledCount ?? 0
     this.#promises = promises
     this.#marks = origin?.marks() ?? []
     if (origin === undefined) return
@@ -85,14 +82,13 @@ export class Recorder<T> {
   }
 
   addPoint(name: string, isAcknowledgement: boolean, disk: DiskState = this.replayer.disk): CrashPoint<T> {
-    const { journaledCount } = this.replayer
     // Omit old directory changes, because they accumulate if a store never syncs its directory.
     const unsynced = disk
       .pending()
-      .filter(({ kind, number }) => kind !== 'name' || number >= journaledCount || isAcknowledgement)
+      .filter(({ kind, number }) => kind !== 'name' || number >= disk.committedCount || isAcknowledgement)
     const markCount = this.#marks.length
     const point = {
-      ...{ phase: this.phase, isAcknowledgement, disk, journaledCount, promises: this.#promises() },
+      ...{ phase: this.phase, isAcknowledgement, disk, promises: this.#promises() },
       site: `${this.phase}: ${name}, ${[...new Set(unsynced.map(changePattern))].sort()}`,
       marks: () => this.#marks.slice(0, markCount),
     }

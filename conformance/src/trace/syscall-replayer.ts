@@ -86,8 +86,6 @@ export class SyscallReplayer {
   /** The paths of files that were mapped for writing. Such writes do not appear in the trace. */
   readonly mappedFiles: Map<Inode, string> = new Map()
   readonly syncedFiles: Set<Inode> = new Set()
-  /** The disk's change count at the last sync. A journal would have persisted all names before it. */
-  journaledCount = 0
   /** The file offset at which the last write ended. */
   lastWriteEnd = 0
   readonly #mappings: Mapping[] = []
@@ -203,13 +201,8 @@ export class SyscallReplayer {
     if (args[2]?.includes('PROT_WRITE')) this.mappedFiles.set(node, this.#formatPath(args[4]))
   }
 
-  #flush(covers: Sync['covers']): void {
-    this.#disk = this.#disk.flush(covers)
-    this.journaledCount = this.#disk.changeCount
-  }
-
   #endSync({ covers }: Sync, result: string): void {
-    if (result.startsWith('0')) this.#flush(covers)
+    if (result.startsWith('0')) this.#disk = this.#disk.flush(covers)
     else if (result.includes('EIO')) this.#disk = this.#disk.failFlush(covers)
   }
 
@@ -218,7 +211,7 @@ export class SyscallReplayer {
     this.lastWriteEnd = offset + count
     if (explicitOffset === undefined) file.position = offset + count
     this.#disk = this.#disk.write(file.node, offset, bytes.subarray(0, count), text)
-    if (isSynced) this.#flush(({ number }) => number >= changeCount)
+    if (isSynced) this.#disk = this.#disk.flush(({ number }) => number >= changeCount)
   }
 
   #applyCompleted(call: TracedCall, result: number): void {

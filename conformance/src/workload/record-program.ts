@@ -85,7 +85,7 @@ export const recordProgram = (program: Program): Promise<RecordedProgram> =>
     const volatileFiles = [outputName, ...(program.volatileFiles ?? [])]
     mkdirSync(join(root, storeName))
     requireSuccess('The setup', await runShell(program.setup ?? '', root))
-    const disk = loadDisk(root, volatileFiles, program.needsJournal)
+    const disk = loadDisk(root, volatileFiles)
     // Take the output from the trace, because reopening /dev/stdout truncates the file.
     const chunks: Buffer[] = []
     let printed = 0

@@ -1,5 +1,5 @@
 /** Tests an unmodified program: records it once, and runs a checker on each crash state. */
-import type { DiskState } from 'holdfast/disk'
+import type { DiskState, FileSystemModel } from 'holdfast/disk'
 import { seeded } from '../core/draw.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import { type Program, type RecordedProgram, recordProgram } from '../workload/record-program.ts'
@@ -8,7 +8,11 @@ import { decodeSamples, encodeSample, type Sample, sampleCrashes, survivorsOf } 
 import { diagnose } from './diagnose.ts'
 import { emptyTrial, type FaultMode, type Trial, type Verdict } from './fault-mode.ts'
 
-async function runCrash(recorded: RecordedProgram, sample: Sample<CrashPoint<number>>): Promise<Trial> {
+async function runCrash(
+  recorded: RecordedProgram,
+  sample: Sample<CrashPoint<number>>,
+  fileSystem: FileSystemModel | undefined,
+): Promise<Trial> {
   const { points, output } = recorded
   const printed = output.subarray(0, sample.point.promises)
   const check = async (disk: DiskState, crash: string): Promise<Verdict> => {
@@ -21,7 +25,7 @@ async function runCrash(recorded: RecordedProgram, sample: Sample<CrashPoint<num
     ]
     return { violation: { rule: 'unusable', text: `the checker ${failure}` }, trace }
   }
-  const verdict = await diagnose(sample.point, survivorsOf(sample), check)
+  const verdict = await diagnose(sample.point, survivorsOf(sample, fileSystem), check)
   return { ...verdict, steps: [], faultParams: encodeSample(points, sample), counts: { 'crash states': 1 } }
 }
 
@@ -31,7 +35,7 @@ export const workloadMode = (program: Program): FaultMode => ({
   shrinkAttempts: 0,
   needsStrace: true,
   skipReason: async () => undefined,
-  async *trials(_target, seed, effort) {
+  async *trials(target, seed, effort) {
     const recorded = await recordProgram(program)
     const outputs = recorded.points.filter(({ isAcknowledgement }) => isAcknowledgement).length
     yield {
@@ -40,11 +44,11 @@ export const workloadMode = (program: Program): FaultMode => ({
     }
     for (const warning of recorded.warnings) yield { ...emptyTrial, warning }
     for (const sample of sampleCrashes(recorded.points, 500 * effort, new CoverageSampler(), seeded(seed)))
-      yield await runCrash(recorded, sample)
+      yield await runCrash(recorded, sample, target.fileSystem)
   },
-  async replay(_target, _steps, faultParams) {
+  async replay(target, _steps, faultParams) {
     const recorded = await recordProgram(program)
     const [sample] = decodeSamples(recorded.points, faultParams)
-    return sample === undefined ? emptyTrial : await runCrash(recorded, sample)
+    return sample === undefined ? emptyTrial : await runCrash(recorded, sample, target.fileSystem)
   },
 })

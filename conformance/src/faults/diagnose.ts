@@ -2,7 +2,8 @@
 import type { DiskChange, DiskState, Survivors } from 'holdfast/disk'
 import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'
-import { type CrashPoint, changePattern, pathPattern, type TimelineMark } from '../trace/recorder.ts'
+import { maskNumbers } from '../trace/file-roles.ts'
+import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { groupBy, withChanges } from './crash-states.ts'
 import type { Verdict } from './fault-mode.ts'
 
@@ -18,7 +19,7 @@ export function describeSymptom({ rule, text }: Violation): string {
       found.endsWith('/') ? '' : 'Error: ',
     )
     .replaceAll(/ Error:|(?<!\w)b?["'].*|\n.*/gs, '')
-  return `"${pathPattern(general.replaceAll(/0x[\da-f]+/g, '#'))
+  return `"${maskNumbers(general.replaceAll(/0x[\da-f]+/g, '#'))
     .slice(0, 120)
     .trim()}"`
 }
@@ -60,7 +61,7 @@ export async function diagnose(
   const marks = point.marks()
   const groups = groupBy(
     lostIn(survivors),
-    (change) => `${changePattern(change)} ${acknowledgedPhase(marks, change)}`,
+    (change) => `${point.roles.ofChange(change)} ${acknowledgedPhase(marks, change)}`,
   )
   for (const group of groups.size > 1 ? [...groups.values()].reverse() : []) {
     const kept = withChanges(survivors, group)
@@ -78,7 +79,7 @@ export async function diagnose(
     ...verdict,
     isStrictPosix,
     cause: name
-      ? `no directory sync after the ${changePattern(name)}`
+      ? `no directory sync after the ${point.roles.ofChange(name)}`
       : describeCause(point, lost, verdict.violation as Violation, fault),
     trace: [...verdict.trace, ...new Set(lost.length > 0 ? details : [])],
     timeline: marks.map((mark) => ({ ...mark, fate: fates.get(mark) })),
@@ -100,8 +101,8 @@ function describeCause(
   const during = point.phase === 'creation' || !symptom.startsWith('"') ? ` during ${point.phase}` : ''
   if (first === undefined) return `${symptom} after a kill${during}`
   const phase = acknowledgedPhase(point.marks(), first)
-  if (phase !== undefined) return `${phase} leaves its ${changePattern(first)} unsynced`
-  return `${describeEffect(violation)} after an interrupted ${changePattern(first)} during ${point.phase}`
+  if (phase !== undefined) return `${phase} leaves its ${point.roles.ofChange(first)} unsynced`
+  return `${describeEffect(violation)} after an interrupted ${point.roles.ofChange(first)} during ${point.phase}`
 }
 
 const markOf = (marks: readonly TimelineMark[], { number }: DiskChange): TimelineMark | undefined =>

@@ -7,7 +7,7 @@ import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
-import { pathPattern } from '../trace/recorder.ts'
+import { maskNumbers } from '../trace/file-roles.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import {
@@ -181,7 +181,7 @@ export const powerLossMode: FaultMode = {
       for await (const scenario of sampleRestarts(recording, work.restartsPerHistory * scale, restarts, draw))
         yield* checkRecording(await Recording.of(scenario), work.statesPerRestart, crashes, draw)
     }
-    const hasRotated = groupBy([...paths], pathPattern).size < paths.size
+    const hasRotated = groupBy([...paths], maskNumbers).size < paths.size
     if (!hasRotated && (await loadAdapter(target.adapterUrl)).needsDirectory)
       yield {
         ...emptyTrial,

@@ -10,7 +10,7 @@ import { type Event, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { isHang } from '../core/watchdog.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
-import { type CrashPoint, pathPattern, Recorder } from '../trace/recorder.ts'
+import { type CrashPoint, Recorder } from '../trace/recorder.ts'
 import { straceCommand } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
@@ -67,6 +67,8 @@ export interface Tampering {
   /** Returns extra arguments for strace. */
   strace(root: string): readonly string[]
   readonly request?: Partial<RunRequest>
+  /** The run of the same history without the fault. */
+  readonly baseline?: Recording
   /** The system call at which strace kills the store. */
   readonly killsAt?: string | undefined
 }
@@ -149,6 +151,7 @@ export class Recording {
       promises,
       origin?.point,
     )
+    this.recorder.roles.baseline = tampering?.baseline?.recorder.roles
   }
 
   /** The crash points up to the first violation. */
@@ -211,7 +214,7 @@ export class Recording {
 
   #onStoreSyscall(call: TracedCall, path: string, result: string): void {
     const { name, thread, args } = call
-    const { phase, replayer } = this.recorder
+    const { phase, replayer, roles } = this.recorder
     const effect = syscallEffects.get(name)
     const isPassive =
       !/write|sync|resize|allocate|re(move|name)|link|make/.test(`${effect}`) &&
@@ -220,8 +223,15 @@ export class Recording {
     if (!isPassive) this.#previousChanges.set(thread, name)
     const written = effect === 'write' && Number(result) > 1 ? Number(result) : undefined
     const syscall = {
-      ...{ name, path, phase, isPassive, at: this.#at, ...this.#count(call) },
-      site: `${phase.replace('reopen', 'recovery')}: ${name} ${pathPattern(path)} ${context}`,
+      name,
+      path,
+      phase,
+      isPassive,
+      at: this.#at,
+      ...this.#count(call),
+      get site() {
+        return `${phase.replace('reopen', 'recovery')}: ${name} ${roles.ofPath(path)} ${context}`
+      },
       pathOrdinal: this.#count({ name: `${name} ${path}`, thread }).ordinal,
       middle: written && replayer.lastWriteEnd - Math.floor(written / 2),
     }

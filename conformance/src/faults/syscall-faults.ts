@@ -10,7 +10,6 @@ import { type Source, seeded } from '../core/draw.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { choicesForAction } from '../core/run.ts'
 import { correctModel } from '../trace/disk-image.ts'
-import { pathPattern } from '../trace/recorder.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { decodeSamples, encodeSample, groupBy, type Sample, seedFor, shuffle } from './crash-states.ts'
@@ -82,6 +81,7 @@ function tamperingFor({ point: injection, seed }: Sample<Injection>): Tampering 
         (path) => ['-P', path],
       ),
     ],
+    baseline,
     killsAt: fault === 'SIGKILL' ? call.name : undefined,
     request: {
       ...{ hasExternalFaults: true, killsOnCrash: true },
@@ -120,7 +120,9 @@ async function* checkAftermath(
   const describeFault = ({ promises }: StorePoint): string | undefined => {
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
     const { path, phase } = repeated ?? hit
-    return fault === 'SIGKILL' ? undefined : `a ${operation} of ${pathPattern(path)} during ${phase}`
+    return fault === 'SIGKILL'
+      ? undefined
+      : `a ${operation} of ${run.recorder.roles.ofPath(path)} during ${phase}`
   }
   const end = run.recorder.addPoint('end', false, finalDisk(run, injection))
   const text = describeFault(end)

@@ -1,5 +1,6 @@
 /** Turns a trace into crash points and a timeline. */
-import type { DiskChange, DiskState } from 'holdfast/disk'
+import type { DiskState } from 'holdfast/disk'
+import { FileRoles } from './file-roles.ts'
 import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'
 import type { TracedCall } from './traced-call.ts'
 
@@ -16,30 +17,20 @@ export interface TimelineMark {
 
 /** A point at which the store can crash. `T` describes the writes that it has acknowledged by then. */
 export interface CrashPoint<T> {
-  /** Shared by points that the same code probably produced. */
+  /** Shared by points that the same code probably produced. Read it only after the recording has ended. */
   readonly site: string
   readonly phase: string
   readonly isAcknowledgement: boolean
   readonly disk: DiskState
   readonly promises: T
+  readonly roles: FileRoles
   marks(): TimelineMark[]
-}
-
-/** Replaces sequence numbers and random suffixes, so that all files with one role get one name. */
-export const pathPattern = (path: string): string =>
-  path.replaceAll(/(?<=te?mp)[.\w-]\w{5,}|\b[\da-f]*\d[\da-f-]*\b|\d+/g, '#')
-
-/** Describes a change without its offsets, as in `write to store/#.wal`. */
-export function changePattern({ kind, text }: DiskChange): string {
-  const [, syscall = '', path = ''] = /^(\w+) ([^,]*)/.exec(text) ?? []
-  const operation =
-    kind === 'name' ? `${syscall.replace(/^(open|creat).*/, 'creation').replace(/at2?$/, '')} of` : 'write to'
-  return `${operation} ${pathPattern(path)}`
 }
 
 export class Recorder<T> {
   readonly points: CrashPoint<T>[] = []
   readonly replayer: SyscallReplayer
+  readonly roles: FileRoles
   /** The activity of the store, such as `append` or `recovery`. */
   phase = 'creation'
   readonly #marks: TimelineMark[]
@@ -49,6 +40,7 @@ export class Recorder<T> {
   /** @param origin The crash from which the store restarts, if any. */
   constructor(options: SyscallReplayerOptions, promises: () => T, origin?: CrashPoint<T>) {
     this.replayer = new SyscallReplayer(options)
+    this.roles = new FileRoles(origin?.roles)
     this.#promises = promises
     this.#marks = origin?.marks() ?? []
     if (origin === undefined) return
@@ -72,7 +64,8 @@ export class Recorder<T> {
             : 'write'
       const text = kind === 'sync' ? `${call.name} ${path ?? ''}` : `${change?.text}`
       this.#marks.push({ kind, path: path ?? '.', text, phase, firstChange })
-      this.addPoint(`${call.name} ${pathPattern(path ?? '')}`, false, disk)
+      if (change !== undefined && kind === 'directory') this.roles.observe(change, call.args)
+      this.addPoint(call.name, false, disk, path)
     }
     return path
   }
@@ -81,15 +74,34 @@ export class Recorder<T> {
     this.#marks.push({ kind, path, text, phase: this.phase, firstChange: this.replayer.disk.changeCount })
   }
 
-  addPoint(name: string, isAcknowledgement: boolean, disk: DiskState = this.replayer.disk): CrashPoint<T> {
-    // Omit old directory changes, because they accumulate if a store never syncs its directory.
-    const unsynced = disk
-      .pending()
-      .filter(({ kind, number }) => kind !== 'name' || number >= disk.committedCount || isAcknowledgement)
+  /** @param path The file on which the system call `name` operated, if any. */
+  addPoint(
+    name: string,
+    isAcknowledgement: boolean,
+    disk: DiskState = this.replayer.disk,
+    path = '',
+  ): CrashPoint<T> {
+    const { phase, roles } = this
+    const describeSite = (): string => {
+      // Omit old directory changes, because they accumulate if a store never syncs its directory.
+      const unsynced = disk
+        .pending()
+        .filter(({ kind, number }) => kind !== 'name' || number >= disk.committedCount || isAcknowledgement)
+      const changes = new Set(unsynced.map((change) => roles.ofChange(change)))
+      return `${phase}: ${name} ${roles.ofPath(path)}, ${[...changes].sort()}`
+    }
+    let site: string | undefined
     const markCount = this.#marks.length
     const point = {
-      ...{ phase: this.phase, isAcknowledgement, disk, promises: this.#promises() },
-      site: `${this.phase}: ${name}, ${[...new Set(unsynced.map(changePattern))].sort()}`,
+      phase,
+      isAcknowledgement,
+      disk,
+      roles,
+      promises: this.#promises(),
+      get site() {
+        site ??= describeSite()
+        return site
+      },
       marks: () => this.#marks.slice(0, markCount),
     }
     this.points.push(point)

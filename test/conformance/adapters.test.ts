@@ -63,22 +63,6 @@ test('the histories of a default run reach the limits of a store', async () => {
   expect([...reached].sort()).toEqual(['binary', 'empty', 'high', 'huge', 'many', 'partial'])
 })
 
-test.each([
-  [{ 'key a': 'failed', 'key b': 'acknowledged' }, undefined],
-  [{ 'key a': 'failed' }, 'lost'],
-])('a failed write may surface after a restart, but must not undo a later one: %o', (observed, rule) => {
-  const definition = { name: 'mine', open: () => 0, set: () => 0, read: () => ({ values: {} }) }
-  const { subjects } = defineAdapter({ ...definition, kind: 'key-value' })
-  const oracle = new Oracle(subjects['key-value'] as AnySubject)
-  const set = (values: object) => ({ kind: 'call', call: { kind: 'set', values }, choices: [] }) as const
-  oracle.record({ kind: 'started', at: 0, action: set({ a: 'failed' }) })
-  oracle.record({ kind: 'ended', result: { threw: 'EIO' }, isFaulted: true, observed: {} })
-  oracle.record({ kind: 'started', at: 1, action: set({ b: 'acknowledged' }) })
-  oracle.record({ kind: 'ended', result: { returned: null }, isFaulted: true, isUnobserved: true })
-  oracle.record({ kind: 'opened', observed })
-  expect(oracle.violation?.rule).toBe(rule)
-})
-
 test('entries that are missing from the middle of a log count as lost', () => {
   const subject = subjectOf({})
   const oracle = new Oracle(subject, { first: 0, entries: ['a', 'b', 'c'] })

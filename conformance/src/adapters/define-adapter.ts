@@ -90,8 +90,6 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
   })
   const subject: AnySubject = {
     ...model,
-    // These calls may take effect late, because they do not change the indexes of later entries.
-    mayApplyLate: (call) => /^(set\w*|delete|save|trim|purge)$/.test(call.kind),
     async open(directory) {
       if (!existsSync(directory)) mkdirSync(directory)
       const storage = await invoke('open', () => definition.open(directory, { segmentBytes }))

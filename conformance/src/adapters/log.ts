@@ -65,6 +65,8 @@ type Call =
 const appendBatches = ({ entries, concurrent = [] }: Extract<Call, { kind: 'append' }>): string[][] =>
   [entries, concurrent].map(expandNames).filter(({ length }) => length > 0)
 
+const endIndex = ({ first, entries }: State): number => first + entries.length
+
 /** A log that can start anywhere need not remember its position while it is empty. */
 const bounds = ({ first, entries }: State, anyFirstIndex: boolean): ObservedState =>
   anyFirstIndex && entries.length === 0 ? {} : { firstIndex: first, nextIndex: first + entries.length }
@@ -107,8 +109,15 @@ export const logKind: StorageKind<State, Call> = {
           entries: [...entries, ...appendBatches(call).flat()],
         })
       if (call.kind === 'truncate')
-        return durableWrite({ first, entries: entries.slice(0, call.from - first) })
-      return durableWrite({ first: call.upTo, entries: entries.slice(call.upTo - first) })
+        return durableWrite({ first, entries: entries.slice(0, Math.max(0, call.from - first)) })
+      const upTo = Math.max(first, call.upTo)
+      return durableWrite({ first: upTo, entries: entries.slice(upTo - first) })
+    },
+    misplaces(call, visible, onDisk) {
+      if (call.kind !== 'append') return false
+      return call.firstIndex === undefined
+        ? endIndex(onDisk) !== endIndex(visible)
+        : onDisk.entries.length > 0
     },
     observe: (state) => ({
       // List entries first: only the first mismatch is reported, and a wrong entry is the most informative.
@@ -119,10 +128,13 @@ export const logKind: StorageKind<State, Call> = {
     partialStates({ first, entries }, call) {
       if (call.kind === 'readRange' || (call.kind !== 'append' && isAtomic)) return []
       if (call.kind === 'truncate')
-        return partialTruncations(entries, call.from - first).map((partial) => ({ first, entries: partial }))
+        return partialTruncations(entries, Math.max(0, call.from - first)).map((partial) => ({
+          first,
+          entries: partial,
+        }))
       if (call.kind === 'trim')
         return entries
-          .slice(1, call.upTo - first)
+          .slice(1, Math.max(0, call.upTo - first))
           .map((_, at) => ({ first: first + at + 1, entries: entries.slice(at + 1) }))
       const [firstBatch = [], secondBatch = []] = appendBatches(call)
       // Either of two overlapping appends may succeed without the other.

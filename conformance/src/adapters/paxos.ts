@@ -97,6 +97,7 @@ export const paxosKind: StorageKind<State, Call> = {
         case 'setDecidedIdx':
           return { ...durableWrite({ ...state, decidedIdx: call.index }), isDurable: false }
         case 'trim':
+          if (call.upTo < state.first) return durableWrite(state)
           return durableWrite({
             ...state,
             first: call.upTo,
@@ -105,6 +106,10 @@ export const paxosKind: StorageKind<State, Call> = {
         default:
           return call satisfies never
       }
+    },
+    misplaces(call, visible, onDisk) {
+      if (call.kind === 'appendEntries') return endIndex(onDisk) !== endIndex(visible)
+      return call.kind === 'appendOnPrefix' && (call.from < onDisk.first || call.from > endIndex(onDisk))
     },
     observe: (state) => ({
       ...{ promise: formatBallot(state.promise), 'accepted round': formatBallot(state.acceptedRound) },

@@ -155,7 +155,7 @@ export const raftKind: StorageKind<State, Call> = {
       if (call.kind === 'truncate')
         return durableWrite({ ...state, entries: state.entries.filter(({ index }) => index < call.from) })
       if (call.kind === 'purge') {
-        const { index, term } = call
+        const { index, term } = call.index > state.purged.index ? call : state.purged
         const entries = state.entries.filter((entry) => entry.index > index)
         return { ...durableWrite({ ...state, purged: { index, term }, entries }), isDurable: false }
       }
@@ -165,6 +165,12 @@ export const raftKind: StorageKind<State, Call> = {
         currentTerm,
         votedFor,
       })
+    },
+    misplaces(call, _visible, onDisk) {
+      const from = 'entries' in call ? call.entries[0]?.index : undefined
+      if (from === undefined) return false
+      if (from <= onDisk.purged.index) return true
+      return from > lastEntryId(onDisk).index + 1 && !(anyFirstIndex && onDisk.entries.length === 0)
     },
     observe: ({ currentTerm, votedFor, purged, entries }) => ({
       ...(votedFor !== null && { vote: `${votedFor} in term ${currentTerm}` }),

@@ -2,10 +2,11 @@
  * Checks a store against its model. The same two rules apply to every storage kind and fault mode:
  * - While the store runs, its results and visible state match the model.
  * - After a crash, it recovers the state left by the last durable call or by a later one, including the call
- *   in flight.
+ *   in flight. A call that failed may or may not be part of that state (see `failed-writes.ts`).
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { StepChoices } from './draw.ts'
+import { type PastCall, statesAfterFailedWrites } from './failed-writes.ts'
 import type { AnySubject, CallResult, ObservedState, Transition } from './subject.ts'
 
 export interface Violation {
@@ -94,8 +95,10 @@ export class Oracle {
   #mayRollBack = false
   /** The states from which {@link state} was chosen at the last observation. */
   #candidates: readonly Candidate[] = []
-  /** The first failed call that may still take effect at a restart. */
-  #lateCall: unknown
+  /** The calls since the first one that failed with an unknown outcome. A restart settles them. */
+  #sinceFailure: readonly PastCall[] = []
+  /** The durable index that the store last reported. */
+  #durable: number | undefined
   events: readonly Event[] = []
   /** The model state that the store is currently in. */
   state: unknown
@@ -119,7 +122,8 @@ export class Oracle {
     copy.#inFlight = this.#inFlight
     copy.#transitions = this.#transitions
     copy.#mayRollBack = this.#mayRollBack
-    copy.#lateCall = this.#lateCall
+    copy.#sinceFailure = this.#sinceFailure
+    copy.#durable = this.#durable
     copy.events = this.events
     copy.state = this.state
     copy.acknowledged = this.acknowledged
@@ -160,11 +164,12 @@ export class Oracle {
         break
       case 'closed':
         this.#recoverable = [{ state: this.state, at: -1 }]
+        this.#sinceFailure = this.#sinceFailure.map(asDurable)
         break
       case 'opened':
-        this.#matchObservation(this.#afterRestart(), event)
+        this.#matchObservation(this.#afterRestart(event), event)
         this.#inFlight = undefined
-        this.#lateCall = undefined
+        this.#sinceFailure = []
         this.#recoverable = [{ state: this.state, at: -1 }]
         break
       case 'unusable':
@@ -178,12 +183,18 @@ export class Oracle {
     }
   }
 
-  #afterRestart(): Candidate[] {
-    const [{ apply, partialStates }, call] = [this.#subject, this.#lateCall]
+  #afterRestart({ observed }: Observation): Candidate[] {
     const usual = [...this.#recoverable, ...(this.#inFlight?.outcomes() ?? [])]
-    if (call === undefined) return usual
-    const late = (state: unknown) => [...(partialStates?.(state, call) ?? []), apply(state, call).state]
-    return [...usual.flatMap(({ state, at }) => late(state).map((after) => ({ state: after, at }))), ...usual]
+    // The combinations of failed writes are many, so list them only if nothing else explains the observation.
+    if (this.#sinceFailure.length === 0 || usual.some(({ state }) => this.#fits(state, observed)))
+      return usual
+    const calls = [...this.#sinceFailure]
+    if (this.#inFlight?.call !== undefined)
+      calls.push({ at: this.#inFlight.at, call: this.#inFlight.call, before: this.state, outcome: 'unknown' })
+    const isAllowed = (state: unknown): boolean =>
+      this.#durable === undefined || (this.#subject.canRecoverTo?.(state, this.state, this.#durable) ?? true)
+    const others = statesAfterFailedWrites(this.#subject, calls).filter(isAllowed)
+    return [...usual, ...others.map((state) => ({ state, at: -1 }))]
   }
 
   #begin({ at, action }: Extract<Event, { kind: 'started' }>): void {
@@ -195,7 +206,9 @@ export class Oracle {
     const partialStates = () => (isCall ? (this.#subject.partialStates?.(current, action.call) ?? []) : [])
     let outcomes: readonly Candidate[] | undefined
     this.#inFlight = {
-      ...{ at, transition, call: action.call },
+      at,
+      transition,
+      call: action.call,
       outcomes: () => (outcomes ??= [...partialStates(), transition.state].map((state) => ({ state, at }))),
     }
     this.#transitions = new Map([...this.#transitions, [at, transition]])
@@ -213,6 +226,7 @@ export class Oracle {
     const call = this.#inFlight
     const { at, transition } = call
     this.#inFlight = undefined
+    const before = this.state
     const isExpected = 'isPending' in result || isSameResult(transition.result, result)
     if (isExpected) this.#advance(call, 'isPending' in result)
     else if (!isFaulted || 'returned' in result)
@@ -221,7 +235,11 @@ export class Oracle {
     const isInDoubt =
       !isExpected &&
       (!('inDoubt' in result) || result.inDoubt !== false || observation.observed === undefined)
-    if (isInDoubt && this.#subject.mayApplyLate?.(call.call)) this.#lateCall ??= call.call
+    if (call.call !== undefined && (isInDoubt || (isExpected && this.#sinceFailure.length > 0))) {
+      const isDurable = transition.isDurable && !('isPending' in result)
+      const outcome = isInDoubt ? 'unknown' : isDurable ? 'durable' : 'deferred'
+      this.#sinceFailure = [...this.#sinceFailure, { at, call: call.call, before, outcome }]
+    }
     const outcomes = isInDoubt ? call.outcomes() : []
     this.#recoverable = [...this.#recoverable, ...outcomes]
     const visible = [...(this.#mayRollBack ? this.#recoverable : []), { state: this.state, at }, ...outcomes]
@@ -248,6 +266,7 @@ export class Oracle {
       this.#mayRollBack = true
     } else if (transition.isDurable) {
       this.acknowledged += 1
+      this.#sinceFailure = this.#sinceFailure.map((past) => (past.at <= at ? asDurable(past) : past))
       // This write is durable, so earlier states are no longer valid after recovery.
       const last = this.#recoverable.findLastIndex((candidate) => candidate.at <= at)
       this.#recoverable =
@@ -266,6 +285,7 @@ export class Oracle {
     }
     this.state = found.state
     this.#candidates = candidates
+    this.#durable = durable
     const { canRecoverTo } = this.#subject
     if (durable === undefined || canRecoverTo === undefined) return
     if (!canRecoverTo(this.state, this.state, durable))
@@ -312,6 +332,9 @@ export class Oracle {
     this.violation ??= { rule, text }
   }
 }
+
+const asDurable = (past: PastCall): PastCall =>
+  past.outcome === 'deferred' ? { ...past, outcome: 'durable' } : past
 
 const formatObserved = (value: string | number | undefined): string => `${value ?? 'missing'}` || 'empty'
 

@@ -38,6 +38,16 @@ export function applyOps(log: ModelLog, ops: readonly Op[]): ModelLog | string {
   return state
 }
 
+/** Checks whether `ops` would append at another index in `onDisk` than in `visible`. */
+export function movesAppend(ops: readonly Op[], visible: ModelLog, onDisk: ModelLog): boolean {
+  const at = ops.findIndex(({ kind }) => kind === 'append')
+  const nextIndexOf = (log: ModelLog) => {
+    const state = applyOps(log, ops.slice(0, at))
+    return typeof state === 'string' ? state : modelNextIndex(state)
+  }
+  return at >= 0 && nextIndexOf(visible) !== nextIndexOf(onDisk)
+}
+
 function applyOp(log: ModelLog, op: Op): ModelLog | string {
   const next = modelNextIndex(log)
   switch (op.kind) {

@@ -28,6 +28,7 @@ import {
   type ModelLog,
   modelFirstIndex,
   modelNextIndex,
+  movesAppend,
   type Op,
   observeModelLog,
   readLog,
@@ -140,6 +141,7 @@ function logModel(): Model<ModelLog, LogCall> {
       if (typeof state === 'string') return { state: log, result: { threw: state }, isDurable: false }
       return { state, result: { returned: undefined }, isDurable: call.kind !== 'defer' }
     },
+    misplaces: (call, visible, onDisk) => 'ops' in call && movesAppend(call.ops, visible, onDisk),
     observe: observeModelLog,
     canRecoverTo: hasDurableEntries,
   }

@@ -26,6 +26,7 @@ import {
   type ModelLog,
   modelFirstIndex,
   modelNextIndex,
+  movesAppend,
   type Op,
   observeModelLog,
   readLog,
@@ -153,6 +154,7 @@ export const paxosModel: Model<ModelLog, Call> = {
     const isDeferred = deciding.every(({ kind }) => deferred.includes(kind))
     return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
   },
+  misplaces: (call, visible, onDisk) => 'ops' in call && movesAppend(call.ops.map(toLogOp), visible, onDisk),
   observe: observeModelLog,
   partialStates(log, call) {
     if (call.kind !== 'batch') return []

@@ -16,4 +16,4 @@ export {
 } from './disk-state.ts'
 export { SimulatedDisk, type SimulatedDiskOptions } from './simulated-disk.ts'
 export type { DiskCall, DiskFault } from './simulated-file.ts'
-export { partialSurvivors } from './survivors.ts'
+export { numberOutcomes, type Outcomes, partialSurvivors } from './survivors.ts'

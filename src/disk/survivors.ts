@@ -29,6 +29,58 @@ export function partialSurvivors(pending: readonly DiskChange[], draw: RandomBel
     : randomSubset(pending, draw)
 }
 
+/** The outcomes of a power failure under POSIX rules, numbered from 0. Several may leave the same files. */
+export interface Outcomes {
+  /** Inexact above 2^53, and `Infinity` if it overflows. */
+  readonly count: number
+  at(index: number): Survivors
+}
+
+/** Numbers all outcomes: each change survives or not, and a write survives in any subset of its sectors. */
+export function numberOutcomes(pending: readonly DiskChange[]): Outcomes {
+  // An outcome is a number with one digit for each change. The two halves of a rename share theirs.
+  const digits = pending.flatMap((change, at) => {
+    const previous = pending[at - 1]
+    return previous?.number === change.number ? [] : [{ number: change.number, ...digitOf(change, previous) }]
+  })
+  return {
+    count: digits.reduce((product, { base }) => product * base, 1),
+    at(index) {
+      const survivors = new Map<number, Survival>()
+      let rest = index
+      for (const { number, base, partial } of digits) {
+        const digit = rest % base
+        rest = Math.floor(rest / base)
+        if (digit > 0) survivors.set(number, digit === base - 1 ? 'whole' : partial(digit))
+      }
+      return survivors
+    },
+  }
+}
+
+/** Digit 0 loses the change, and the highest one keeps it. Those between keep a part. */
+function digitOf(
+  change: DiskChange,
+  previous: DiskChange | undefined,
+): { readonly base: number; readonly partial: (digit: number) => Survival } {
+  const isGrowth =
+    change.kind === 'size' &&
+    previous?.kind === 'data' &&
+    previous.node === change.node &&
+    previous.number === change.number - 1 &&
+    previous.offset + previous.bytes.length === change.size
+  if (isGrowth) {
+    const first = Math.floor(previous.offset / sectorBytes)
+    return { base: countSectors(previous) + 1, partial: (digit) => (first + digit) * sectorBytes }
+  }
+  const count = Math.max(1, countSectors(change))
+  const hasBit = (digit: number, bit: number): boolean => Math.floor(digit / 2 ** bit) % 2 === 1
+  return {
+    base: 2 ** count,
+    partial: (digit) => new Set([...Array(count).keys()].filter((sector) => hasBit(digit, sector))),
+  }
+}
+
 function keep(changes: readonly DiskChange[]): Survivors {
   return new Map(changes.map(({ number }) => [number, 'whole']))
 }

@@ -41,7 +41,7 @@ test('mutes only the known finding, and keeps and replays the new one', () => {
   const known = join(directory, 'known.json')
   const { findings } = powerLoss('no-directory-sync')
   expect(findings).toMatchObject([
-    { isStrictPosix: true, cause: 'no directory sync after the creation of store/#.log' },
+    { fileSystems: ['posix'], cause: 'no directory sync after the creation of store/#.log' },
   ])
   writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'reported' }))
   expect(powerLoss('no-directory-sync', '--known', known, '--seed', '2').results).toMatchObject([
@@ -50,7 +50,7 @@ test('mutes only the known finding, and keeps and replays the new one', () => {
 
   const both = powerLoss('no-directory-sync no-sync', '--known', known, '--keep', directory)
   const added = both.findings.find(({ cause }) => cause === 'append leaves its write to store/#.log unsynced')
-  expect([both.status, added?.isStrictPosix]).toEqual([1, false])
+  expect([both.status, added?.fileSystems]).toEqual([1, ['posix', 'ext4']])
   expect(readdirSync(`${added?.directory}`)).toContain('0.log')
   expect(added?.timeline).toContainEqual(expect.objectContaining({ kind: 'write', fate: 'lost' }))
   const replayed = powerLoss('no-directory-sync no-sync', '--replay', `${added?.replay.split(' ').at(-1)}`)

@@ -41,6 +41,11 @@ for line in sys.stdin:
         reply = {"name": "segments", "kind": "log", "isAtomic": True, "binaryValues": True}
     elif call["call"] == "open":
         directory, limit, entries, file = os.open(call["directory"], os.O_RDONLY), call["segmentBytes"], [], None
+        if "fragile-creation" in bugs:
+            # It creates its first two files one by one, and does not open with only one of them.
+            assert len(os.listdir(directory)) != 1, "a segment is missing"
+            for number in range(2):
+                os.close(open_segment())
         for number in range(max(1, len(os.listdir(directory)))):
             if file:
                 os.close(file)

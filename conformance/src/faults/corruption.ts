@@ -11,10 +11,10 @@ import { Oracle } from '../core/oracle.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { isHang } from '../core/watchdog.ts'
 import { checkRecovery } from './check-recovery.ts'
-import { describeSymptom } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
 import { childProcessSkipReason, runInChild } from './storage-process.ts'
+import { describeEffect, describeSymptom } from './symptoms.ts'
 
 const corruptionsPerHistory = 50
 const pageBytes = 4096
@@ -85,7 +85,11 @@ async function checkCorruption(
   const isDetected = error !== undefined && !programmingError.test(error.name) && !isHang(error.name)
   if (violation === undefined || isDetected) return trial
   return {
-    ...{ ...trial, violation, disk: corrupted },
+    ...trial,
+    violation,
+    disk: corrupted,
+    bug: `${describeEffect(violation)} after corruption`,
+    needsIoError: true,
     cause: `${describeSymptom(violation)} after corruption (${text.split(' ')[0]})`,
     trace: [...formatEvents(oracle.events), 'close', text, 'restart', ...trace],
   }

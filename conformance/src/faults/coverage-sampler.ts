@@ -14,4 +14,16 @@ export class CoverageSampler {
     for (const [kind] of chosen) this.#counts.set(kind, count(kind) + 1)
     return chosen.map(([, item]) => item)
   }
+
+  /** Yields all items, each group in its own order. The least sampled kind that has any left goes next. */
+  *interleave<T>(byKind: ReadonlyMap<string, readonly T[]>): Generator<T> {
+    const remaining = new Map(
+      Array.from(byKind, ([kind, items]) => [kind, { kind, items: items.toReversed() }]),
+    )
+    while (remaining.size > 0)
+      for (const { kind, items } of this.choose(remaining, 1)) {
+        yield items.pop() as T
+        if (items.length === 0) remaining.delete(kind)
+      }
+  }
 }

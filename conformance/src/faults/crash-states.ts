@@ -1,50 +1,82 @@
-/** Chooses the crash states to check. Rare sites are sampled as often as common ones. */
+/** Names crash states by a point and a few numbers, so that a replay token can hold them. */
 import { crc32 } from 'node:zlib'
-import { type DiskChange, type FileSystemModel, partialSurvivors, type Survivors } from 'holdfast/disk'
+import {
+  type DiskChange,
+  type DiskState,
+  type FileSystemModel,
+  numberOutcomes,
+  partialSurvivors,
+  type Survivors,
+} from 'holdfast/disk'
 import { type Source, seeded } from '../core/draw.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
-import type { CoverageSampler } from './coverage-sampler.ts'
 
-/** A point with a seed, which determines the surviving changes and the calls after recovery. */
 export interface Sample<P> {
   readonly point: P
+  /** Determines the variant, its random choices, and the calls after recovery. */
   readonly seed: number
+  /** For `one lost`, the change, counted from the newest. For `numbered`, the outcome. Default: 0. */
+  readonly index?: number
 }
 
-const crashVariants = ['all lost', 'kill', 'partial', 'partial, journaled', 'failed writes lost'] as const
+/** The ways to select the unsynced changes that survive. */
+const variants = [
+  'all lost',
+  'kill',
+  'partial',
+  'partial, ext4',
+  'failed writes lost',
+  'one lost',
+  'numbered',
+] as const
 
-type Variant = (typeof crashVariants)[number]
+export type Variant = (typeof variants)[number]
 
-export const variantOf = (seed: number): Variant => crashVariants[seed % crashVariants.length] as Variant
+export const variantOf = (seed: number): Variant => variants[seed % variants.length] as Variant
 
 export const seedFor = (variant: Variant, draw: Source): number =>
-  draw(2 ** 16) * crashVariants.length + crashVariants.indexOf(variant)
+  draw(2 ** 16) * variants.length + variants.indexOf(variant)
 
 export const withChanges = (survivors: Survivors, changes: readonly DiskChange[]): Survivors =>
   new Map([...survivors, ...changes.map(({ number }) => [number, 'whole'] as const)])
 
-export function survivorsOf(
-  { point, seed }: Sample<CrashPoint<unknown>>,
-  model: FileSystemModel = 'posix',
-): Survivors {
-  const [variant, pending] = [variantOf(seed), point.disk.pending()]
-  if (variant === 'all lost') return point.disk.complete(new Map(), model)
-  if (variant === 'kill') return withChanges(new Map(), pending)
-  if (variant === 'failed writes lost')
-    return withChanges(
-      new Map(),
-      pending.filter(({ hasFailed }) => !hasFailed),
-    )
-  const partial = partialSurvivors(pending, seeded(seed))
-  return point.disk.complete(partial, variant === 'partial' ? model : 'ext4')
+function selectSurvivors({ point, seed, index = 0 }: Sample<CrashPoint<unknown>>): Survivors {
+  const pending = point.disk.pending()
+  const keep = (survives: (change: DiskChange) => boolean) => withChanges(new Map(), pending.filter(survives))
+  switch (variantOf(seed)) {
+    case 'all lost':
+      return new Map()
+    case 'kill':
+      return keep(() => true)
+    case 'failed writes lost':
+      return keep(({ hasFailed }) => !hasFailed)
+    case 'one lost':
+      return keep(({ number }) => number !== pending.at(-1 - index)?.number)
+    case 'numbered':
+      return numberOutcomes(pending).at(index)
+    case 'partial':
+      return partialSurvivors(pending, seeded(seed))
+    case 'partial, ext4':
+      return point.disk.complete(partialSurvivors(pending, seeded(seed)), 'ext4')
+  }
 }
 
-export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+export const survivorsOf = (sample: Sample<CrashPoint<unknown>>, model: FileSystemModel): Survivors =>
+  sample.point.disk.complete(selectSurvivors(sample), model)
+
+/** Returns the disk after a crash. After a kill, its unsynced changes are still unsynced. */
+export const diskAfter = (sample: Sample<CrashPoint<unknown>>, model: FileSystemModel): DiskState =>
+  variantOf(sample.seed) === 'kill'
+    ? sample.point.disk
+    : sample.point.disk.afterPowerLoss(survivorsOf(sample, model))
+
+export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>()
   for (const item of items) {
-    const group = groups.get(keyOf(item)) ?? []
+    const key = keyOf(item)
+    const group = groups.get(key) ?? []
     group.push(item)
-    groups.set(keyOf(item), group)
+    groups.set(key, group)
   }
   return groups
 }
@@ -55,68 +87,26 @@ export const shuffle = <T>(items: readonly T[], draw: Source): T[] =>
     .sort((a, b) => a.rank - b.rank)
     .map(({ item }) => item)
 
-/**
- * Yields `count` samples. One in five, including the first, loses all unsynced changes right after an
- * acknowledgement, which exposes a missing sync. Another one in five interrupts a large write, because those
- * can tear in many ways.
- */
-export function* sampleCrashes<P extends CrashPoint<unknown>>(
-  points: readonly P[],
-  count: number,
-  sampler: CoverageSampler,
-  draw: Source,
-): Generator<Sample<P>> {
-  const classes = [...groupBy(points, ({ site }) => site)].flatMap(([site, members]) =>
-    variantsAt(members).map((variant, at) => [`${at} ${site}`, { variant, members }] as const),
-  )
-  const all = new Map(shuffle(classes, draw))
-  const acknowledged = new Map(
-    [...all].filter(([, { variant, members }]) => variant === 'all lost' && members[0]?.isAcknowledgement),
-  )
-  const last = points.findLast(({ isAcknowledgement }) => isAcknowledgement)
-  if (last !== undefined) yield { point: last, seed: seedFor('all lost', draw) }
-  const tears = new Map(
-    Array.from(
-      groupBy(points.filter(hasLargeWrite), ({ site }) => site),
-      ([site, members]) => [`tear ${site}`, { variant: 'partial, journaled' as Variant, members }],
-    ),
-  )
-  const pools = [acknowledged, all, all, tears, all].map((pool) => (pool.size > 0 ? pool : all))
-  for (let at = last === undefined ? 0 : 1; at < count; at++)
-    for (const { variant, members } of sampler.choose(pools[at % pools.length] ?? all, 1))
-      yield { point: members[draw(members.length)] as P, seed: seedFor(variant, draw) }
-}
+const siteHash = (site: string): number => crc32(site) % 36 ** 4
 
-const hasLargeWrite = ({ disk, phase }: CrashPoint<unknown>): boolean =>
-  phase !== 'creation' &&
-  disk.pending().some((change) => change.kind === 'data' && change.bytes.length > 2048)
+/** The number of fault parameters that encode one sample. */
+export const sampleLength = 4
 
-function variantsAt([point]: readonly CrashPoint<unknown>[]): Variant[] {
-  const pending = point?.disk.pending() ?? []
-  if (point?.isAcknowledgement) return pending.length > 0 ? ['all lost', 'partial'] : ['all lost']
-  if (pending.some(({ kind }) => kind === 'data'))
-    return ['kill', 'partial', 'partial, journaled', 'partial, journaled']
-  return pending.length > 0 ? ['kill', 'partial'] : ['kill']
-}
-
-const siteHash = ({ site }: { readonly site: string }): number => crc32(site) % 36 ** 4
-
-/** Encodes a sample as three fault parameters that stay meaningful when the history shrinks. */
+/** Encodes a sample as fault parameters that stay meaningful when the history shrinks. */
 export function encodeSample<P extends { readonly site: string }>(
   points: readonly P[],
-  { point, seed }: Sample<P>,
+  { point, seed, index = 0 }: Sample<P>,
 ): number[] {
-  return [siteHash(point), points.filter(({ site }) => site === point.site).indexOf(point), seed]
+  const occurrence = points.filter(({ site }) => site === point.site).indexOf(point)
+  return [siteHash(point.site), occurrence, seed, index]
 }
 
 /** Returns the encoded sample, if its point still exists, and then the last ones at the same site. */
 export function decodeSamples<P extends { readonly site: string }>(
   points: readonly P[],
-  [hash, at = 0, seed = 0]: readonly number[],
+  [hash, occurrence = 0, seed = 0, index = 0]: readonly number[],
 ): Sample<P>[] {
-  const similar = points.filter((point) => siteHash(point) === hash)
-  return [...new Set([...similar.slice(at, at + 1), ...similar.slice(-2).reverse()])].map((point) => ({
-    point,
-    seed,
-  }))
+  const similar = points.filter(({ site }) => siteHash(site) === hash)
+  const candidates = new Set([...similar.slice(occurrence, occurrence + 1), ...similar.slice(-2).reverse()])
+  return Array.from(candidates, (point) => ({ point, seed, index }))
 }

@@ -1,117 +1,201 @@
 /** Checks a crash state, and traces a violation to the lost changes that cause it. */
-import type { DiskChange, DiskState, Survivors } from 'holdfast/disk'
+import { isDeepStrictEqual } from 'node:util'
+import type { DiskChange, DiskState, FileSystemModel, Survivors } from 'holdfast/disk'
 import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'
-import { maskNumbers } from '../trace/file-roles.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { groupBy, withChanges } from './crash-states.ts'
-import type { Verdict } from './fault-mode.ts'
+import type { Diagnosis, Verdict } from './fault-mode.ts'
+import { describeEffect, describeSymptom } from './symptoms.ts'
 
-type Point = CrashPoint<unknown>
-type Check = (disk: DiskState, crash: 'kill' | 'power failure') => Promise<Verdict>
+/** An injected I/O error. */
+export interface IoError {
+  /** Such as `failed sync` or `short write`. */
+  readonly operation: string
+  readonly file: string
+  readonly phase: string
+}
 
-/** Describes a violation without the paths, numbers and data that vary between its occurrences. */
-export function describeSymptom({ rule, text }: Violation): string {
-  if (rule !== 'unusable' && !/^the \w+( of step \d+)? threw/.test(text))
-    return { lost: 'missing data', 'wrong-result': 'a wrong result' }[rule as string] ?? 'wrong data'
-  const general = text
-    .replaceAll(/Error: (Before replying to \w+, )?|\S*\/holdfast-\w+\//g, (found) =>
-      found.endsWith('/') ? '' : 'Error: ',
+export interface Crash {
+  readonly point: CrashPoint<unknown>
+  /** Whether the store has acknowledged any data by then. */
+  readonly hasData: boolean
+  /** The error that preceded the crash, if any. */
+  readonly error?: IoError | undefined
+  check(disk: DiskState, crash: 'kill' | 'power failure'): Promise<Verdict>
+}
+
+/** The number of checks that may be spent on restoring single changes. */
+const maxShrinkChecks = 40
+
+/** A crash state on which the store fails. It shrinks as lost changes turn out not to matter. */
+class FailingState {
+  survivors: Survivors
+  verdict: Verdict
+  /** Becomes `ext4` once the state is one that ext4 allows. It then stays such a state. */
+  model: FileSystemModel = 'posix'
+  readonly crash: Crash
+  readonly pending: readonly DiskChange[]
+
+  constructor(crash: Crash, survivors: Survivors, verdict: Verdict) {
+    this.crash = crash
+    this.pending = crash.point.disk.pending()
+    this.survivors = survivors
+    this.verdict = verdict
+  }
+
+  /** The changes that are lost or torn. */
+  get lost(): DiskChange[] {
+    return this.pending.filter(({ number }) => this.survivors.get(number) !== 'whole')
+  }
+
+  /** Restores `changes` if the store fails with them too, in a way that `accepts`. Returns whether it did. */
+  async restore(
+    changes: readonly DiskChange[],
+    model: FileSystemModel = this.model,
+    accepts: (violation: Violation) => boolean = () => true,
+  ): Promise<boolean> {
+    const kept = this.crash.point.disk.complete(withChanges(this.survivors, changes), model)
+    const isSame = this.lost.every(({ number }) =>
+      isDeepStrictEqual(kept.get(number), this.survivors.get(number)),
     )
-    .replaceAll(/ Error:|(?<!\w)b?["'].*|\n.*/gs, '')
-  return `"${maskNumbers(general.replaceAll(/0x[\da-f]+/g, '#'))
-    .slice(0, 120)
-    .trim()}"`
-}
-
-/**
- * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.
- */
-export function describeEffect(violation: Violation): string {
-  const symptom = describeSymptom(violation)
-  if (/^"(open|read) failed|^"the process/.test(symptom)) return 'an unreadable store'
-  return symptom.startsWith('"the call') ? 'a failed call' : symptom
-}
-
-/** @param fault The fault that preceded the crash, such as an I/O error. */
-export async function diagnose(
-  point: Point,
-  chosen: Survivors,
-  check: Check,
-  fault?: string,
-): Promise<Verdict> {
-  const pending = point.disk.pending()
-  const lostIn = (kept: Survivors) => pending.filter(({ number }) => kept.get(number) !== 'whole')
-  const run = async (kept: Survivors): Promise<Verdict> => {
-    const disk = point.disk.afterPowerLoss(kept)
-    return { ...(await check(disk, lostIn(kept).length > 0 ? 'power failure' : 'kill')), disk }
+    if (!isSame) {
+      // Every further check would wait for the timeout again.
+      if (isHang(this.verdict.violation?.text)) return false
+      const verdict = await checkState(this.crash, kept)
+      if (verdict.violation === undefined || !accepts(verdict.violation)) return false
+      this.survivors = kept
+      this.verdict = verdict
+    }
+    this.model = model
+    return true
   }
-  let survivors = chosen
-  let verdict = await run(survivors)
+}
+
+async function checkState({ point, check }: Crash, survivors: Survivors): Promise<Verdict> {
+  const isKill = point.disk.pending().every(({ number }) => survivors.get(number) === 'whole')
+  const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivors)
+  return { ...(await check(disk, isKill ? 'kill' : 'power failure')), disk }
+}
+
+export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verdict> {
+  const verdict = await checkState(crash, survivors)
   if (verdict.violation === undefined) return verdict
-  /** Returns whether the store still fails with the changes in `kept`, and if so, keeps that crash state. */
-  const failsWith = async (kept: Survivors): Promise<boolean> => {
-    if (lostIn(kept).length === lostIn(survivors).length || isHang(verdict.violation?.text)) return true
-    const next = await run(kept)
-    if (next.violation !== undefined) [survivors, verdict] = [kept, next]
-    return next.violation !== undefined
-  }
-  await failsWith(withChanges(survivors, pending))
-  const failsOnExt4 = await failsWith(point.disk.complete(survivors, 'ext4'))
-  const marks = point.marks()
+  const state = new FailingState(crash, survivors, verdict)
+  await state.restore(state.lost)
+  await state.restore([], 'ext4')
+  const marks = crash.point.marks()
+  const lastAcknowledgement = marks.findLast(({ kind }) => kind === 'acknowledgement')
+  const acknowledgedPhase = (change: DiskChange): string | undefined =>
+    change.number < (lastAcknowledgement?.firstChange ?? 0) ? markOf(marks, change)?.phase : undefined
   const groups = groupBy(
-    lostIn(survivors),
-    (change) => `${point.roles.ofChange(change)} ${acknowledgedPhase(marks, change)}`,
+    state.lost,
+    (change) => `${describeChange(crash, change)} ${acknowledgedPhase(change)}`,
   )
-  for (const group of groups.size > 1 ? [...groups.values()].reverse() : []) {
-    const kept = withChanges(survivors, group)
-    if (lostIn(kept).length > 0) await failsWith(failsOnExt4 ? point.disk.complete(kept, 'ext4') : kept)
+  for (const group of [...groups.values()].reverse())
+    if (state.lost.length > group.length) await state.restore(group)
+  // Fewer losses may be allowed where more were not.
+  await state.restore([], 'ext4')
+  const diagnosis = {
+    ...findCause(state, acknowledgedPhase),
+    isBeforeData: !crash.hasData,
+    isStrictPosix: state.model === 'posix',
   }
-  const lost = lostIn(survivors)
-  const isStrictPosix = lostIn(point.disk.complete(survivors, 'ext4')).length < lost.length
+  return { ...describeState(state), ...diagnosis, shrinkLosses: () => shrinkLosses(state) }
+}
+
+/** Restores ever smaller runs of the lost changes, for as long as the effect stays the same. */
+async function shrinkLosses(state: FailingState): Promise<Verdict> {
+  const effect = describeEffect(state.verdict.violation as Violation)
+  const hasSameEffect = (violation: Violation): boolean => describeEffect(violation) === effect
+  let checks = 0
+  for (let size = Math.floor(state.lost.length / 2); size > 0; size = Math.floor(size / 2))
+    for (let end = state.lost.length; end > 0 && checks < maxShrinkChecks; end -= size) {
+      const run = state.lost.slice(Math.max(0, end - size), end)
+      if (run.length === state.lost.length) break
+      checks += 1
+      await state.restore(run, state.model, hasSameEffect)
+    }
+  return describeState(state)
+}
+
+/** Adds the fate of each unsynced change to the trace and the timeline. */
+function describeState({ crash, pending, lost, survivors, verdict }: FailingState): Verdict {
+  const marks = crash.point.marks()
   const fateOf = ({ number }: DiskChange) => (survivors.has(number) ? 'torn' : 'lost')
   const fates = new Map(lost.toReversed().map((change) => [markOf(marks, change), fateOf(change)] as const))
   const details = pending.map(
     (change) => `${survivors.get(change.number) === 'whole' ? 'persisted' : fateOf(change)}: ${change.text}`,
   )
-  const name = isStrictPosix ? lost.find(({ kind }) => kind === 'name') : undefined
   return {
     ...verdict,
-    isStrictPosix,
-    cause: name
-      ? `no directory sync after the ${point.roles.ofChange(name)}`
-      : describeCause(point, lost, verdict.violation as Violation, fault),
     trace: [...verdict.trace, ...new Set(lost.length > 0 ? details : [])],
     timeline: marks.map((mark) => ({ ...mark, fate: fates.get(mark) })),
   }
 }
 
-function describeCause(
-  point: Point,
-  lost: readonly DiskChange[],
-  violation: Violation,
-  fault?: string,
-): string {
-  if (isHang(violation.text)) return `a hang after ${fault ?? `a crash during ${point.phase}`}`
+function findCause(
+  { crash, lost, verdict }: FailingState,
+  acknowledgedPhase: (change: DiskChange) => string | undefined,
+): Diagnosis {
+  const { point, error, hasData } = crash
+  const violation = verdict.violation as Violation
   const [first] = lost
+  if (error !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
+    return blameError(violation, error)
+  if (isHang(violation.text)) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
+  if (first === undefined) {
+    const symptom = describeSymptom(violation)
+    const cause = `${symptom} after a kill during ${point.phase}`
+    // Without an error message, only the stage can tell a harmless bug from a serious one.
+    return hasData || symptom.startsWith('"')
+      ? { cause, bug: symptom }
+      : { cause, bug: `${symptom} at creation`, explainedBy: [symptom] }
+  }
+  const change = describeChange(crash, first)
+  const phase = acknowledgedPhase(first)
+  const cause =
+    phase === undefined
+      ? `${describeEffect(violation)} after an interrupted ${change} during ${point.phase}`
+      : `${phase} leaves its ${change} unsynced`
+  if (first.kind === 'name') return { cause: `no directory sync after the ${change}`, bug: change }
+  const bug = `${phase === undefined ? 'interrupted' : 'unsynced'} ${change}${hasData ? '' : ' at creation'}`
+  // A store that never syncs a file also fails in every way in which a change to it can be interrupted.
+  const explainedBy = [`unsynced ${point.roles.ofChange(first)}`, `unsynced ${change}`]
+  // So does one that cannot even be killed while it changes the file.
   const symptom = describeSymptom(violation)
-  if (fault !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
-    return `${describeEffect(violation)} after ${fault}`
-  // Name the interrupted call if the symptom has no error message that could identify the bug.
-  const during = point.phase === 'creation' || !symptom.startsWith('"') ? ` during ${point.phase}` : ''
-  if (first === undefined) return `${symptom} after a kill${during}`
-  const phase = acknowledgedPhase(point.marks(), first)
-  if (phase !== undefined) return `${phase} leaves its ${point.roles.ofChange(first)} unsynced`
-  return `${describeEffect(violation)} after an interrupted ${point.roles.ofChange(first)} during ${point.phase}`
+  if (phase === undefined && symptom.startsWith('"')) explainedBy.push(symptom)
+  return { cause, bug, explainedBy }
 }
 
-const markOf = (marks: readonly TimelineMark[], { number }: DiskChange): TimelineMark | undefined =>
-  marks.findLast(
-    ({ firstChange, kind }) => firstChange <= number && (kind === 'write' || kind === 'directory'),
-  )
+/** Attributes a violation to the store's handling of an I/O error. */
+export function blameError(violation: Violation, { operation, file, phase }: IoError): Diagnosis {
+  const effect = isHang(violation.text) ? 'a hang' : describeEffect(violation)
+  const stage = phase === 'creation' ? ' at creation' : ''
+  return {
+    cause: `${effect} after a ${operation} of ${file} during ${phase}`,
+    bug: `${operation} of ${file}${stage}`,
+    explainedBy: [`${operation.replace('short', 'failed')} of ${file}`, `${operation} of ${file}`],
+    needsIoError: true,
+  }
+}
 
-/** Returns the phase in which `change` was made, or `undefined` if no acknowledgement followed it. */
-function acknowledgedPhase(marks: readonly TimelineMark[], change: DiskChange): string | undefined {
-  const acknowledgement = marks.findLast(({ kind }) => kind === 'acknowledgement')
-  return change.number < (acknowledgement?.firstChange ?? 0) ? markOf(marks, change)?.phase : undefined
+/** Tells an explicit change of size from a write, because a store orders it with separate code. */
+function describeChange({ point }: Crash, change: DiskChange): string {
+  const isResize = change.kind === 'size' && !change.text.endsWith('the new size')
+  const description = point.roles.ofChange(change)
+  return isResize ? description.replace(/^write to/, 'resize of') : description
+}
+
+/** Finds the mark of the call that made `change`. Marks are ordered by their first change. */
+function markOf(marks: readonly TimelineMark[], { number }: DiskChange): TimelineMark | undefined {
+  let [low, high] = [0, marks.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((marks[middle] as TimelineMark).firstChange <= number) low = middle + 1
+    else high = middle
+  }
+  for (let at = low - 1; at >= 0; at--)
+    if (marks[at]?.kind === 'write' || marks[at]?.kind === 'directory') return marks[at]
+  return undefined
 }

@@ -13,16 +13,30 @@ export interface Target {
   readonly fileSystem?: FileSystemModel | undefined
 }
 
+/** What is known about the origin and the gravity of a violation. */
+export interface Diagnosis {
+  /** A phrase for the report. Default: derived from the violation. */
+  readonly cause?: string | undefined
+  /** Shared by all violations that are one finding, whose ID is a hash of it. Default: `cause`. */
+  readonly bug?: string | undefined
+  /** Other values of `bug`. If the test finds one of them, this violation is reported as its consequence. */
+  readonly explainedBy?: readonly string[] | undefined
+  /** Whether the store had acknowledged nothing yet. */
+  readonly isBeforeData?: boolean | undefined
+  /** Whether the violation needs a crash state that ext4 cannot produce. */
+  readonly isStrictPosix?: boolean | undefined
+  /** Whether the violation needs a disk that fails or corrupts data. */
+  readonly needsIoError?: boolean | undefined
+}
+
 /** The outcome of a check, and the evidence for a violation. */
-export interface Verdict {
+export interface Verdict extends Diagnosis {
   /** The violation, or `undefined` if the check passed. */
   readonly violation: Violation | undefined
   /** One line per step, followed by a description of the fault. */
   readonly trace: readonly string[]
-  /** Shared by all violations that are reported as one finding. Default: derived from the violation. */
-  readonly cause?: string | undefined
-  /** Whether the violation needs directory changes to be lost that ext4, XFS and Btrfs would persist. */
-  readonly isStrictPosix?: boolean | undefined
+  /** Returns the evidence for a state with as few lost changes as possible. It runs further checks. */
+  readonly shrinkLosses?: (() => Promise<Verdict>) | undefined
   readonly timeline?: readonly TimelineMark[] | undefined
   /** The files on which the store failed. */
   readonly disk?: DiskState | undefined
@@ -37,6 +51,8 @@ export interface Trial extends Verdict {
   readonly faultParams: readonly number[]
   /** A gap in coverage that the user can close. */
   readonly warning?: string
+  /** The number of distinct crash states in a recording, from which the next trials are chosen. */
+  readonly possibleStates?: number | 'too many'
   /** Counters for the report, such as `{ kills: 3 }`. */
   readonly counts: Readonly<Record<string, number>>
 }

@@ -8,10 +8,10 @@ import { choicesForAction } from '../core/run.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { loadDisk, storeName } from '../trace/disk-image.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import { describeSymptom } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
 import { childProcessSkipReason, runInChild, StorageProcess } from './storage-process.ts'
+import { describeSymptom } from './symptoms.ts'
 
 const killsPerHistory = { atFailpoints: 1, afterCalls: 2 }
 /** Histories are long because calls are much cheaper than starting a process. */
@@ -67,6 +67,7 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
     trace: formatEvents(oracle.events),
     disk,
     cause: oracle.violation && `${describeSymptom(oracle.violation)} after a kill`,
+    bug: oracle.violation && describeSymptom(oracle.violation),
     counts: { kills, 'acknowledged writes': oracle.acknowledged },
   }
 }

@@ -7,32 +7,34 @@ import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
+import { inParallel } from '../core/parallel.ts'
 import { maskNumbers } from '../trace/file-roles.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
+import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import {
   decodeSamples,
+  diskAfter,
   encodeSample,
   groupBy,
   type Sample,
-  sampleCrashes,
+  sampleLength,
   seedFor,
   survivorsOf,
   variantOf,
 } from './crash-states.ts'
-import { describeSymptom, diagnose } from './diagnose.ts'
+import { diagnose, type IoError } from './diagnose.ts'
 import { drawHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
+import { describeSymptom } from './symptoms.ts'
 
-const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 8 }
+const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
 
 /** Replaces the power failure with a kill at crash points where the store does not guarantee durability. */
-const permitted = ({ point, seed }: Sample<StorePoint>): Sample<StorePoint> => ({
-  point,
-  seed: point.promises.coversPowerLoss ? seed : seedFor('kill', seeded(seed)),
-})
+const permitted = (sample: Sample<StorePoint>): Sample<StorePoint> =>
+  sample.point.promises.coversPowerLoss ? sample : { ...sample, seed: seedFor('kill', seeded(sample.seed)) }
 
 function oracleAfter(point: StorePoint, crash: string): Oracle {
   const oracle = point.promises.oracle.copy()
@@ -45,14 +47,15 @@ function oracleAfter(point: StorePoint, crash: string): Oracle {
 }
 
 /** Recovers from a crash state, makes more calls, and restarts again. */
-export function checkCrash(target: Target, sample: Sample<StorePoint>, fault?: string): Promise<Verdict> {
+export function checkCrash(target: Target, sample: Sample<StorePoint>, error?: IoError): Promise<Verdict> {
+  const { point, seed } = sample
   const check = (disk: DiskState, crash: string) =>
-    checkRecovery(target, disk, oracleAfter(sample.point, crash), sample.seed)
-  const chosen = survivorsOf(permitted(sample), target.fileSystem)
-  // After an injected fault, assume a journaling file system. Stores deliberately ignore a failure to open or
-  // sync a directory, because some file systems do not support that.
-  const survivors = fault === undefined ? chosen : sample.point.disk.complete(chosen, 'ext4')
-  return diagnose(sample.point, survivors, check, fault)
+    checkRecovery(target, disk, oracleAfter(point, crash), seed)
+  const hasData = point.promises.oracle.acknowledged > 0
+  return diagnose(
+    { point, hasData, error, check },
+    survivorsOf(permitted(sample), target.fileSystem ?? 'posix'),
+  )
 }
 
 /** Returns the parts of a replay token for a fault that needs the steps up to `lastStep`. */
@@ -78,11 +81,11 @@ async function runCrash(recording: Recording, sample: Sample<StorePoint>): Promi
 /** Returns the trial for the recorded run, without a simulated crash. */
 export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
   const { violation, events } = oracle
-  const cause =
-    violation && scenario.origin && `${describeSymptom(violation)} after a ${scenario.origin.crash}`
+  const bug = violation && describeSymptom(violation)
+  const cause = bug && scenario.origin && `${bug} after a ${scenario.origin.crash}`
   // No site matches these parameters, so a replay only records the history.
-  const location = locateFault(scenario, scenario.steps.length, [0, 0, 0])
-  return { ...location, violation, cause, disk: files, trace: formatEvents(events), counts: {} }
+  const location = locateFault(scenario, scenario.steps.length, Array(sampleLength).fill(0))
+  return { ...location, violation, cause, bug, disk: files, trace: formatEvents(events), counts: {} }
 }
 
 /**
@@ -92,9 +95,8 @@ export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
 async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Promise<Scenario | undefined> {
   const { target } = recording.scenario
   const { point, seed } = permitted(sample)
-  const isKill = variantOf(seed) === 'kill'
-  const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivorsOf(sample, target.fileSystem))
-  const crash = isKill ? 'kill' : 'power failure'
+  const disk = diskAfter(permitted(sample), target.fileSystem ?? 'posix')
+  const crash = variantOf(seed) === 'kill' ? 'kill' : 'power failure'
   const oracle = oracleAfter(point, crash)
   const { violation, recovered: start } = await checkRecovery(target, disk, oracle, sample.seed)
   if (violation !== undefined || start === undefined) return undefined
@@ -121,22 +123,24 @@ export async function* sampleRestarts(
 ): AsyncGenerator<Scenario> {
   const points = recording.points.filter(({ isAcknowledgement }) => !isAcknowledgement)
   let remaining = Math.round(count)
-  for (const sample of sampleCrashes(points, 4 * remaining, sampler, draw)) {
+  let attempts = 4 * remaining
+  for (const sample of drawCrashes(points, sampler, draw)) {
+    if (remaining === 0 || attempts-- === 0) return
     const scenario = await restartFrom(recording, sample)
     if (scenario === undefined) continue
+    remaining -= 1
     yield scenario
-    if (--remaining === 0) return
   }
 }
 
-/** Rebuilds the scenario of a token. With more than three parameters, the first three select a restart. */
+/** Rebuilds the scenario of a token. If it has two samples, the first selects a restart. */
 export async function replayScenario(
   target: Target,
   steps: readonly StepChoices[],
   faultParams: readonly number[],
 ): Promise<Scenario> {
   const scenario = await newScenario(target, steps)
-  if (faultParams.length <= 3) return scenario
+  if (faultParams.length <= sampleLength) return scenario
   const recording = await Recording.of(scenario)
   const [sample] = decodeSamples(recording.points, faultParams)
   return (sample && (await restartFrom(recording, sample))) ?? scenario
@@ -144,7 +148,7 @@ export async function replayScenario(
 
 async function* checkRecording(
   recording: Recording,
-  count: number,
+  budget: number,
   sampler: CoverageSampler,
   draw: Source,
 ): AsyncGenerator<Trial> {
@@ -154,8 +158,13 @@ async function* checkRecording(
   const counts = scenario.origin
     ? { 'recoveries interrupted': 1 }
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
-  yield { ...recordedTrial(recording), counts }
-  for (const sample of sampleCrashes(points, count, sampler, draw)) yield await runCrash(recording, sample)
+  const identify = (sample: Sample<StorePoint>): string => {
+    const disk = diskAfter(permitted(sample), scenario.target.fileSystem ?? 'posix')
+    return `${disk.hash()} ${sample.point.promises.oracle.events.length}`
+  }
+  const { samples, possible } = chooseCrashes(points, { budget, identify, sampler, draw })
+  yield { ...recordedTrial(recording), counts, possibleStates: possible }
+  yield* inParallel(samples, (sample) => runCrash(recording, sample))
 }
 
 export const powerLossMode: FaultMode = {
@@ -190,7 +199,7 @@ export const powerLossMode: FaultMode = {
   },
   async replay(target, steps, faultParams) {
     const recording = await Recording.of(await replayScenario(target, steps, faultParams))
-    for (const sample of decodeSamples(recording.points, faultParams.slice(-3))) {
+    for (const sample of decodeSamples(recording.points, faultParams.slice(-sampleLength))) {
       const trial = await runCrash(recording, sample)
       if (trial.violation !== undefined) return trial
     }

@@ -59,6 +59,8 @@ export interface StoreSyscall {
   readonly pathOrdinal: number
   /** Whether the call leaves the files unchanged. */
   readonly isPassive: boolean
+  /** The number of crash points that precede it. */
+  readonly pointsBefore: number
   /** For a write, the file offset of its middle. */
   readonly middle: number | undefined
 }
@@ -203,16 +205,17 @@ export class Recording {
       if (result !== undefined) this.#count(call)
       return Number(result) > 0 ? JSON.parse(parseTracedBytes(args[1]).toString()) : undefined
     }
+    const pointsBefore = this.recorder.points.length
     const path = this.recorder.apply(call)
     if (result === undefined) return undefined
     this.hasPathlessSync ||= ['sync', 'syncfs', 'msync'].includes(name)
-    if (path !== undefined) this.#onStoreSyscall(call, path, result)
+    if (path !== undefined) this.#onStoreSyscall(call, path, result, pointsBefore)
     else if (result.endsWith('(INJECTED)') || result.includes('EFBIG')) this.hasMisfired = true
     else if (!isCommonSyscall(name)) this.#count(call)
     return undefined
   }
 
-  #onStoreSyscall(call: TracedCall, path: string, result: string): void {
+  #onStoreSyscall(call: TracedCall, path: string, result: string, pointsBefore: number): void {
     const { name, thread, args } = call
     const { phase, replayer, roles } = this.recorder
     const effect = syscallEffects.get(name)
@@ -232,6 +235,7 @@ export class Recording {
       get site() {
         return `${phase.replace('reopen', 'recovery')}: ${name} ${roles.ofPath(path)} ${context}`
       },
+      pointsBefore,
       pathOrdinal: this.#count({ name: `${name} ${path}`, thread }).ordinal,
       middle: written && replayer.lastWriteEnd - Math.floor(written / 2),
     }

@@ -9,13 +9,13 @@ import type { FaultMode, Trial } from './fault-mode.ts'
 const stepsPerHistory = 50
 
 function toTrial({ violation, steps, trace, coverage }: SimulationResult, seed: number): Trial {
-  const counts = { histories: 1, 'crash states': coverage.crashStates, 'I/O errors': coverage.ioErrors }
+  const counts = { histories: 1, recoveries: coverage.crashStates, 'I/O errors': coverage.ioErrors }
   return { violation, steps, trace, faultParams: [seed], counts }
 }
 
 export const simulatedDiskMode: FaultMode = {
   name: 'simulated-disk',
-  requiredCounts: ['crash states'],
+  requiredCounts: ['recoveries'],
   shrinkAttempts: 300,
   async skipReason({ adapterUrl }) {
     return (await loadAdapter(adapterUrl)).acceptsFileSystem

@@ -8,12 +8,24 @@ import type { DiskState } from 'holdfast/disk'
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
+import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
+import { isHang } from '../core/watchdog.ts'
 import { correctModel } from '../trace/disk-image.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import { decodeSamples, encodeSample, groupBy, type Sample, seedFor, shuffle } from './crash-states.ts'
-import { describeEffect, describeSymptom } from './diagnose.ts'
+import {
+  decodeSamples,
+  encodeSample,
+  groupBy,
+  type Sample,
+  sampleLength,
+  seedFor,
+  shuffle,
+  type Variant,
+  variantOf,
+} from './crash-states.ts'
+import { blameError, type IoError } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { checkCrash, locateFault, recordedTrial, replayScenario, sampleRestarts } from './power-loss.ts'
@@ -26,6 +38,7 @@ import {
   type Tampering,
 } from './recording.ts'
 import { childProcessSkipReason, messageSink } from './storage-process.ts'
+import { describeSymptom } from './symptoms.ts'
 
 type Fault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'short write' | 'SIGKILL'
 type FaultsFor = (call: StoreSyscall) => readonly Fault[]
@@ -39,22 +52,25 @@ interface Injection {
 
 const stepsAfterFault = 4
 const attemptsPerSite = 3
+/** The faults that can run at once. It is fixed, so that the number of cores does not change the choices. */
+const sitesPerBatch = 8
 
 /** One pool thread makes Node's asynchronous calls countable, because strace counts per thread. */
 const oneThread = ['-E', 'UV_THREADPOOL_SIZE=1']
 const noFault: Tampering = { strace: () => oneThread }
 
 const errors: Readonly<Record<string, Fault>> = {
-  ...{
-    sync: 'EIO',
-    read: 'EIO',
-    remove: 'EIO',
-    resize: 'EIO',
-    open: 'EMFILE',
-    write: 'ENOSPC',
-    rename: 'ENOSPC',
-  },
-  ...{ allocate: 'ENOSPC', makeDirectory: 'ENOSPC', link: 'ENOSPC', symlink: 'ENOSPC' },
+  sync: 'EIO',
+  read: 'EIO',
+  remove: 'EIO',
+  resize: 'EIO',
+  open: 'EMFILE',
+  write: 'ENOSPC',
+  rename: 'ENOSPC',
+  allocate: 'ENOSPC',
+  makeDirectory: 'ENOSPC',
+  link: 'ENOSPC',
+  symlink: 'ENOSPC',
 }
 
 const listInjections = (baseline: Recording, faultsFor: FaultsFor): Injection[] =>
@@ -84,7 +100,8 @@ function tamperingFor({ point: injection, seed }: Sample<Injection>): Tampering 
     baseline,
     killsAt: fault === 'SIGKILL' ? call.name : undefined,
     request: {
-      ...{ hasExternalFaults: true, killsOnCrash: true },
+      hasExternalFaults: true,
+      killsOnCrash: true,
       steps: [...steps.slice(0, call.at - from + 1 + stepsAfterFault), choicesForAction('crash')],
       // Only the end of a filtered trace can be checked, and later writes might mask an ignored error.
       crashAt: isFiltered(injection) && fault !== 'SIGKILL' && seed % 4 > 0 ? call.at + 1 : undefined,
@@ -114,29 +131,33 @@ async function* checkAftermath(
   hit: StoreSyscall,
 ): AsyncGenerator<Verdict> {
   const { violation } = run.oracle
-  const { fault, baseline } = injection
+  const { fault } = injection
   const operation = fault === 'short write' ? fault : `failed ${syscallEffects.get(hit.name)}`
   // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
-  const describeFault = ({ promises }: StorePoint): string | undefined => {
+  const errorBefore = ({ promises }: StorePoint): IoError | undefined => {
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
     const { path, phase } = repeated ?? hit
-    return fault === 'SIGKILL'
-      ? undefined
-      : `a ${operation} of ${run.recorder.roles.ofPath(path)} during ${phase}`
+    return fault === 'SIGKILL' ? undefined : { operation, file: run.recorder.roles.ofPath(path), phase }
+  }
+  const draw = seeded(seed)
+  const check = async (point: StorePoint, variant: Variant): Promise<Verdict> => {
+    const sample = { point, seed: seedFor(variant, draw) }
+    const verdict = await checkCrash(onExt4(run.scenario.target), sample, errorBefore(point))
+    return await recheckWithoutError(verdict, sample, injection)
   }
   const end = run.recorder.addPoint('end', false, finalDisk(run, injection))
-  const text = describeFault(end)
-  if (violation !== undefined)
-    return yield {
+  if (violation !== undefined) {
+    const error = errorBefore(end)
+    const verdict = {
       ...recordedTrial(run),
+      ...(error ? blameError(violation, error) : { cause: `${describeSymptom(violation)} after a kill` }),
+      isBeforeData: run.oracle.acknowledged === 0,
       timeline: end.marks(),
-      cause: text && `${describeEffect(violation)} after ${text}`,
     }
-  const [draw, { target }] = [seeded(seed), run.scenario]
-  const kill = { point: end, seed: seedFor('kill', draw) }
-  const restart = await checkCrash(target, kill, text)
-  yield text === undefined ? restart : await compareWithBaseline(restart, kill, baseline)
-  if (text === undefined) return
+    return yield await recheckWithoutError(verdict, { point: end, seed: seedFor('kill', draw) }, injection)
+  }
+  yield await check(end, 'kill')
+  if (fault === 'SIGKILL') return
   const next = run.points.find(
     ({ isAcknowledgement, promises }) => isAcknowledgement && promises.at >= hit.at,
   )
@@ -145,15 +166,13 @@ async function* checkAftermath(
   // Lose only the failed writes first, so that an unrelated missing sync cannot hide their effect.
   for (const point of points)
     if (point === next || point.disk.pending().some(({ hasFailed }) => hasFailed))
-      yield await checkCrash(
-        target,
-        { point, seed: seedFor('failed writes lost', draw) },
-        describeFault(point),
-      )
+      yield await check(point, 'failed writes lost')
   for (const point of points)
-    if (point.disk.pending().some(({ hasFailed }) => !hasFailed))
-      yield await checkCrash(target, { point, seed: seedFor('all lost', draw) }, describeFault(point))
+    if (point.disk.pending().some(({ hasFailed }) => !hasFailed)) yield await check(point, 'all lost')
 }
+
+/** Stores deliberately ignore a failure to open or sync a directory, because ext4 does not need that sync. */
+const onExt4 = (target: Target): Target => ({ ...target, fileSystem: 'ext4' })
 
 /** Checks whether a file whose sync failed is still in use. Replacing it would mask an ignored error. */
 function showsFailedWrite({ disk }: StorePoint): boolean {
@@ -161,20 +180,30 @@ function showsFailedWrite({ disk }: StorePoint): boolean {
   return failed !== undefined && [...disk.paths()].some(({ node }) => node === failed.node)
 }
 
-/** Attributes a violation to the final kill, not the I/O error, if it also occurs without that error. */
-async function compareWithBaseline(
+/**
+ * Repeats a crash in the run without the I/O error: after the same step, and just before the call that failed,
+ * since a store may stop there. If that has the same symptom, the crash is to blame, and its verdict is returned.
+ */
+async function recheckWithoutError(
   verdict: Verdict,
-  kill: Sample<StorePoint>,
-  baseline: Recording,
+  { point, seed }: Sample<StorePoint>,
+  { baseline, call }: Injection,
 ): Promise<Verdict> {
-  const point = baseline.points.findLast(
-    ({ isAcknowledgement, promises }) => isAcknowledgement && promises.at <= kill.point.promises.at,
+  if (verdict.violation === undefined || !verdict.needsIoError || isHang(verdict.violation.text))
+    return verdict
+  const afterStep = baseline.points.findLast(
+    ({ isAcknowledgement, promises }) => isAcknowledgement && promises.at <= point.promises.at,
   )
-  if (verdict.violation === undefined || point === undefined) return verdict
-  const { violation, cause } = await checkCrash(baseline.scenario.target, { ...kill, point })
-  return violation && describeSymptom(violation) === describeSymptom(verdict.violation)
-    ? { ...verdict, cause }
-    : verdict
+  const beforeCall = baseline.points[call.pointsBefore - 1]
+  // The writes that a failed sync loses are those that a power failure before it can lose.
+  const controlSeed = variantOf(seed) === 'failed writes lost' ? seedFor('all lost', seeded(seed)) : seed
+  for (const control of new Set([beforeCall, afterStep])) {
+    if (control === undefined) continue
+    const other = await checkCrash(onExt4(baseline.scenario.target), { point: control, seed: controlSeed })
+    if (other.violation && describeSymptom(other.violation) === describeSymptom(verdict.violation))
+      return other
+  }
+  return verdict
 }
 
 /** Also returns the site that the fault has tested, if any. */
@@ -194,8 +223,11 @@ async function inject(sample: Sample<Injection>, faultsFor: FaultsFor): Promise<
     if (verdict.violation !== undefined) break
   }
   const counts = {
-    ...{ faults: 1, 'faults after open': Number(hit.at >= baseline.scenario.from), 'crash states': states },
-    ...{ 'acknowledged writes': run.oracle.acknowledged, [`at ${hit.name}`]: 1 },
+    faults: 1,
+    'faults after open': Number(hit.at >= baseline.scenario.from),
+    recoveries: states,
+    'acknowledged writes': run.oracle.acknowledged,
+    [`at ${hit.name}`]: 1,
   }
   return {
     ...last,
@@ -248,22 +280,29 @@ async function* injectAtSites(
     .map(([name, members]) => ({ name, members, cost: rank(members[0] as Injection), hits: 0, misses: 0 }))
   if (sites.length === 0) throw new IncompleteError('the store made no system calls in its directory')
   // A fault misses if the store's threads divide their calls differently from the baseline.
-  for (let [runs, injected] = [0, 0]; injected < min || runs < max; runs++) {
-    const [site] = sites
+  for (let [runs, injected] = [0, 0]; injected < min || runs < max; ) {
+    const batch = sites
       .filter(({ hits, misses }) => injected < min || (hits === 0 && misses < attemptsPerSite))
       .sort((a, b) => a.cost - b.cost)
-    if (site === undefined) break
+      .slice(0, Math.min(sitesPerBatch, injected < min ? min - injected : max - runs))
+      .map((site) => ({ site, point: pickOccurrence(site.members, draw), seed: draw(2 ** 16) }))
+    if (batch.length === 0) break
     if (injected < min && runs >= 3 * min + 10)
       throw new IncompleteError(
         `only ${injected} of ${min} faults hit the store, because its threads or file names vary between runs`,
       )
-    const point = pickOccurrence(site.members, draw)
-    const trial = await inject({ point, seed: draw(2 ** 16) }, faultsFor)
-    const reached = sites.find(({ name }) => name === trial.site)
-    if (reached !== site) Object.assign(site, { cost: site.cost + 2.5, misses: site.misses + 1 })
-    if (reached !== undefined) Object.assign(reached, { cost: reached.cost + 5, hits: reached.hits + 1 })
-    injected += trial.counts['faults'] ?? 0
-    yield trial
+    const results = inParallel(
+      batch,
+      async (sample) => [sample.site, await inject(sample, faultsFor)] as const,
+    )
+    for await (const [site, trial] of results) {
+      const reached = sites.find(({ name }) => name === trial.site)
+      if (reached !== site) Object.assign(site, { cost: site.cost + 2.5, misses: site.misses + 1 })
+      if (reached !== undefined) Object.assign(reached, { cost: reached.cost + 5, hits: reached.hits + 1 })
+      runs += 1
+      injected += trial.counts['faults'] ?? 0
+      yield trial
+    }
   }
   const missed = sites.filter(({ hits }) => hits === 0).map(({ name }) => name.replace(/ \S+$/, ''))
   const counts = { 'sites found': sites.length, 'sites hit': sites.length - missed.length }
@@ -295,7 +334,7 @@ const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor):
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)
-    const [sample] = decodeSamples(listInjections(baseline, faultsFor), faultParams.slice(-3))
+    const [sample] = decodeSamples(listInjections(baseline, faultsFor), faultParams.slice(-sampleLength))
     return sample === undefined ? recordedTrial(baseline) : await inject(sample, faultsFor)
   },
 })

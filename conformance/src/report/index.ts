@@ -5,6 +5,7 @@ import type { ReportWriter } from './test-result.ts'
 
 export { formatFinding, formatProblems } from './failure.ts'
 export {
+  compareFindings,
   distinctFindings,
   type Finding,
   type TestResult,

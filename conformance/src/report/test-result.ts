@@ -26,13 +26,15 @@ export interface TestResult {
   readonly seconds: number
 }
 
-/** The violations that share a cause, represented by the shortest one. */
+/** The violations that show one bug, represented by the worst and shortest one. */
 export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
-  /** A hash of the storage kind and the cause, independent of the seed and the fault mode. */
+  /** A hash of the storage kind and the bug, independent of the seed and the fault mode. */
   readonly id: string
   readonly cause: string
   readonly violation: NonNullable<Trial['violation']>
   readonly occurrences: number
+  /** From 0 to 15, where higher is worse. See "Findings" in `docs/crash-tests.md`. */
+  readonly severity: number
   /** The file system models that allow it. */
   readonly fileSystems: readonly ('posix' | 'ext4')[]
   /** Other causes that this one explains. */
@@ -45,9 +47,16 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   readonly directory?: string | undefined
 }
 
-/** Lists each finding once, with the first test that reported it. */
+/** Orders findings from the worst to the least serious. */
+export const compareFindings = (a: Finding, b: Finding): number =>
+  b.severity - a.severity || b.occurrences - a.occurrences || a.id.localeCompare(b.id)
+
+/** Lists each finding once, with the test that showed its worst effect. New findings come first, then the worst. */
 export function distinctFindings(results: readonly TestResult[]): { result: TestResult; finding: Finding }[] {
-  const all = results.flatMap((result) => result.findings.map((finding) => ({ result, finding })))
+  const isKnown = ({ known }: Finding): number => Number(known !== undefined)
+  const all = results
+    .flatMap((result) => result.findings.map((finding) => ({ result, finding })))
+    .sort((a, b) => isKnown(a.finding) - isKnown(b.finding) || compareFindings(a.finding, b.finding))
   return all.filter(({ finding }, at) => all.findIndex((other) => other.finding.id === finding.id) === at)
 }
 

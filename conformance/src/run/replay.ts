@@ -6,6 +6,7 @@ import type { TestResult } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
 import { type Job, type JobOptions, runCase, toFindings, toTestResult } from './run.ts'
+import { shrinkTrial } from './search.ts'
 import { parseToken } from './token.ts'
 
 /** Timing-dependent failures may need several attempts. */
@@ -28,6 +29,7 @@ export async function replay(token: string, jobs: readonly Job[], options: JobOp
   let trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
   for (let attempts = 1; attempts < maxAttempts * options.effort && trial.violation === undefined; attempts++)
     trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
-  const result = toTestResult(`${job.mode.name} ${job.kind}`, job, toFindings(job, trial, token, options))
+  const shrunk = await shrinkTrial(job.mode, job, trial, 0)
+  const result = toTestResult(`${job.mode.name} ${job.kind}`, job, toFindings(job, shrunk, token, options))
   return { ...result, reason: trial.violation ? 'reproduced' : 'the finding did not reproduce' }
 }

@@ -1,16 +1,16 @@
 /** Runs fault modes and named cases, and turns their trials into results. */
-import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Kind, loadAdapter } from '../core/adapter.ts'
 import { type FaultMode, faultModes, type Target, type Trial } from '../faults/index.ts'
 import type { Case } from '../holdfast/cases/index.ts'
-import type { Finding, TestResult } from '../report/index.ts'
+import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { straceProblem } from '../trace/strace.ts'
+import { bugOf, causeOf, findingId, mergeFailures, severityOf } from './findings.ts'
 import type { KnownFindings } from './known-findings.ts'
 import { CommandLineError } from './options.ts'
-import { causeOf, type Search, searchForViolations, shrinkTrial } from './search.ts'
+import { type Search, searchForViolations, shrinkTrial } from './search.ts'
 import { formatToken } from './token.ts'
 
 export interface JobOptions {
@@ -72,22 +72,33 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   const reason = skipReason ?? (mode.needsStrace ? straceProblem() : undefined)
   if (reason !== undefined)
     return { ...toTestResult(id, job, []), outcome: skipReason ? 'skipped' : 'incomplete', reason }
-  const { counts, warnings, failures, incomplete } = await searchForViolations(mode, job, {
+  const isKnown = (bug: string): boolean => findingId(job, bug) in options.known
+  const isNew = (trial: Trial): boolean =>
+    trial.violation !== undefined && ![bugOf(trial) as string, ...(trial.explainedBy ?? [])].some(isKnown)
+  const search = await searchForViolations(mode, job, {
     seed: options.seed,
     effort: options.effort * (job.isSimulated ? (mode.effortIfSimulated ?? 1) : 1),
-    onProgress: (search) => options.onProgress?.(id, search),
+    onProgress: (progress) => options.onProgress?.(id, progress),
+    stopsAfter: (trial) => options.signal?.aborted === true || (options.bail === true && isNew(trial)),
   })
+  const { counts, warnings, possibleStates, incomplete } = search
+  const failures = mergeFailures(search.failures)
   const findings: Finding[] = []
-  for (const [cause, { trial, occurrences }] of failures) {
-    const attempts =
-      findingId(job, cause) in options.known ? 0 : (mode.shrinkAttempts * options.effort) / failures.size
+  for (const [bug, { trial, occurrences, causes }] of failures) {
+    const attempts = isKnown(bug) ? 0 : (mode.shrinkAttempts * options.effort) / failures.size
     const shortest = await shrinkTrial(mode, job, trial, attempts)
     const token = formatToken({ ...shortest, mode: mode.name, kind })
-    findings.push(
-      ...toFindings(job, shortest, token, options).map((finding) => ({ ...finding, occurrences })),
-    )
+    const related = [...causes].filter((cause) => cause !== causeOf(shortest)).sort()
+    for (const finding of toFindings(job, shortest, token, options))
+      findings.push({ ...finding, occurrences, related })
   }
-  const result = { ...toTestResult(id, job, findings, startedAt), counts, warnings, reason: incomplete }
+  const result = {
+    ...toTestResult(id, job, findings.sort(compareFindings), startedAt),
+    counts,
+    possibleStates,
+    warnings,
+    reason: incomplete,
+  }
   return incomplete === undefined || result.outcome === 'failed'
     ? result
     : { ...result, outcome: 'incomplete' }
@@ -103,28 +114,29 @@ export async function runCase(
   return toTestResult(id, target, toFindings(target, trial, id, options), startedAt)
 }
 
-/** Derives a finding's ID. An injected kill does not affect it, because histories also contain kills. */
-const findingId = ({ kind }: Target, cause: string): string =>
-  createHash('sha1')
-    .update(`${kind} ${cause.replace(/ after a (kill|power failure)$/, '')}`)
-    .digest('hex')
-    .slice(0, 8)
-
 /** Returns the finding of a trial, if it failed, and keeps its files if that was requested. */
 export function toFindings(target: Target, trial: Trial, token: string, options: JobOptions): Finding[] {
   const { violation, trace, timeline, disk, isStrictPosix = false } = trial
   if (violation === undefined) return []
-  const cause = causeOf(trial) as string
-  const id = findingId(target, cause)
-  const finding = {
-    ...{ id, cause, violation, trace, timeline, occurrences: 1, related: [] },
-    fileSystems: isStrictPosix ? (['posix'] as const) : (['posix', 'ext4'] as const),
-    ...{ known: options.known[id], replay: options.replayCommand(token) },
+  const id = findingId(target, bugOf(trial) as string)
+  const finding: Finding = {
+    id,
+    cause: causeOf(trial) as string,
+    severity: severityOf(trial),
+    fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
+    related: [],
+    occurrences: 1,
+    violation,
+    trace,
+    timeline,
+    known: options.known[id],
+    replay: options.replayCommand(token),
   }
   if (options.keep === undefined || disk === undefined) return [finding]
   mkdirSync(options.keep, { recursive: true })
   const root = mkdtempSync(resolve(options.keep, `${id}-`))
-  saveDisk(disk, root)
+  if (trial.keep === undefined) saveDisk(disk, root)
+  else trial.keep(root)
   return [{ ...finding, directory: resolve(root, storeName) }]
 }
 

@@ -5,14 +5,15 @@ import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
 import { isHang } from '../core/watchdog.ts'
-import { describeSymptom } from '../faults/diagnose.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
+import { addFailure, bugOf, type Failure, severityOf } from './findings.ts'
 
 export interface Search {
   readonly counts: Record<string, number>
   readonly warnings: string[]
-  /** The shortest failing trial for each cause, and the number of trials that share it. */
-  readonly failures: Map<string, { readonly trial: Trial; readonly occurrences: number }>
+  /** The failing trials, by bug. */
+  readonly failures: Map<string, Failure>
+  possibleStates?: number | 'too many'
   /** Why the mode did not do all of its work, if it did not. */
   incomplete?: string | undefined
 }
@@ -21,12 +22,11 @@ interface SearchOptions {
   readonly seed: number
   readonly effort: number
   readonly onProgress?: ((search: Search) => void) | undefined
+  /** Returns whether to stop after a trial, without doing the rest of the work. */
+  readonly stopsAfter?: ((trial: Trial) => boolean) | undefined
 }
 
 const maxRounds = 8
-
-export const causeOf = ({ cause, violation }: Trial): string | undefined =>
-  violation && (cause ?? describeSymptom(violation))
 
 /** @throws {AdapterError} If a violation shows that the adapter, not the store, is at fault. */
 export function rejectInvalidReply(text = ''): void {
@@ -51,6 +51,7 @@ export async function searchForViolations(
       addTrial(search, trial)
       options.onProgress?.(search)
       if (isHang(trial.violation?.text)) throw new IncompleteError('the test stopped because the store hung')
+      if (options.stopsAfter?.(trial)) throw new IncompleteError('--bail stopped the test')
       // Yield to the event loop, because in-process histories could otherwise starve other tests.
       await setImmediate()
     }
@@ -62,21 +63,20 @@ export async function searchForViolations(
   return { ...search, incomplete: missing && `the test covered no ${missing}. Raise --effort` }
 }
 
-function addTrial({ counts, warnings, failures }: Search, trial: Trial): void {
+function addTrial(search: Search, trial: Trial): void {
+  const { counts, warnings, failures, possibleStates: total = 0 } = search
+  const added = trial.possibleStates
+  if (added !== undefined)
+    search.possibleStates = total === 'too many' || added === 'too many' ? 'too many' : total + added
   for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
   if (trial.warning !== undefined) warnings.push(trial.warning)
-  const cause = causeOf(trial)
-  if (cause === undefined) return
+  if (trial.violation === undefined) return
   // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
   if (trial.cause === undefined) rejectInvalidReply(trial.violation?.text)
-  const { trial: shortest = trial, occurrences = 0 } = failures.get(cause) ?? {}
-  failures.set(cause, {
-    trial: trial.trace.length < shortest.trace.length ? trial : shortest,
-    occurrences: occurrences + 1,
-  })
+  addFailure(failures, trial)
 }
 
-/** Spends up to `attempts` replays on finding a shorter history with the same cause. */
+/** Spends up to `attempts` replays on a shorter history with the same bug. Then shrinks its lost writes. */
 export async function shrinkTrial(
   mode: FaultMode,
   target: Target,
@@ -90,9 +90,9 @@ export async function shrinkTrial(
     const trial = await mode.replay(target, steps, shortest.faultParams).catch((error) => {
       if (!(error instanceof IncompleteError)) throw error
     })
-    if (!trial || causeOf(trial) !== causeOf(failing)) return false
+    if (!trial || bugOf(trial) !== bugOf(failing) || severityOf(trial) < severityOf(failing)) return false
     shortest = trial
     return true
   })
-  return shortest
+  return { ...shortest, ...(await shortest.shrinkLosses?.()) }
 }

@@ -1,0 +1,64 @@
+/** Merges the failing trials of a test into one group for each bug, and ranks the groups. */
+import { createHash } from 'node:crypto'
+import type { Target, Trial } from '../faults/fault-mode.ts'
+import { describeSymptom } from '../faults/symptoms.ts'
+
+/** The trials that show one bug. */
+export interface Failure {
+  /** The worst of them, and among those the shortest. */
+  readonly trial: Trial
+  readonly occurrences: number
+  /** Their distinct causes. */
+  readonly causes: ReadonlySet<string>
+}
+
+export const causeOf = ({ cause, violation }: Trial): string | undefined =>
+  violation && (cause ?? describeSymptom(violation))
+
+export const bugOf = (trial: Trial): string | undefined => trial.violation && (trial.bug ?? causeOf(trial))
+
+export const findingId = ({ kind }: Target, bug: string): string =>
+  createHash('sha1').update(`${kind} ${bug}`).digest('hex').slice(0, 8)
+
+/** Returns a number from 0 to 15. Each criterion outweighs all those after it. */
+export function severityOf(trial: Trial): number {
+  const { violation, isBeforeData, isStrictPosix, needsIoError } = trial
+  const isError = describeSymptom(violation as NonNullable<typeof violation>).startsWith('"')
+  // A store that reports an error may still be repaired, and it cannot mislead its caller.
+  const isSilent = !isError && (violation?.rule !== 'unusable' || bugOf(trial)?.startsWith('unsynced'))
+  const criteria = [!isBeforeData, !isStrictPosix, !needsIoError, isSilent]
+  return criteria.reduce<number>((severity, isMet) => 2 * severity + (isMet ? 1 : 0), 0)
+}
+
+export function addFailure(failures: Map<string, Failure>, trial: Trial): void {
+  const bug = bugOf(trial) as string
+  const { trial: best = trial, occurrences = 0, causes = [] } = failures.get(bug) ?? {}
+  const isBetter = (severityOf(trial) - severityOf(best) || best.trace.length - trial.trace.length) > 0
+  failures.set(bug, {
+    trial: isBetter ? trial : best,
+    occurrences: occurrences + 1,
+    causes: new Set([...causes, causeOf(trial) as string]),
+  })
+}
+
+/** Folds each failure into the one that explains it, unless that would hide how serious it is. */
+export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<string, Failure> {
+  const merged = new Map(failures)
+  // Whether an error is reported depends on the state, not on the bug.
+  const gravity = ({ trial }: Failure): number => severityOf(trial) >> 1
+  for (const bug of failures.keys()) {
+    const failure = merged.get(bug) as Failure
+    for (const name of failure.trial.explainedBy ?? []) {
+      const other = merged.get(name)
+      if (name === bug || other === undefined || gravity(other) < gravity(failure)) continue
+      merged.delete(bug)
+      merged.set(name, {
+        trial: other.trial,
+        occurrences: other.occurrences + failure.occurrences,
+        causes: new Set([...other.causes, ...failure.causes]),
+      })
+      break
+    }
+  }
+  return merged
+}

@@ -1,0 +1,84 @@
+/** Checks that each bug is one finding, that the worst comes first, and that the right fault is blamed. */
+import { expect, test } from 'vitest'
+import { crashTest, projectPath, python } from './command.ts'
+
+const store = (bugs: string): string =>
+  `${python} '${projectPath('test/conformance/planted-segments.py')}' ${bugs}`
+
+const workload = (setup: string, program: string, check: string, ...args: string[]) =>
+  crashTest(['--setup', setup, '--workload', program, '--check', check, ...args])
+
+const hasEveryLine = 'while read -r n; do grep -aqx $n log || exit 1; done'
+
+test('checks every distinct state once if they fit the budget', () => {
+  const { status, results } = workload(
+    ': >log',
+    'for n in 1 2 3; do echo $n >>log; sync log; echo $n; done',
+    hasEveryLine,
+  )
+  // An append is lost, leaves zeros or survives. The first acknowledgement follows the survival.
+  expect([status, results]).toMatchObject([0, [{ possibleStates: 10, counts: { 'crash states': 10 } }]])
+})
+
+test('warns if the budget does not cover every kill', () => {
+  const program = 'for n in $(seq 20); do echo $n >>log; sync log; echo $n; done'
+  const { results } = workload(': >log', program, hasEveryLine, '--effort', '0.01')
+  expect(results[0]?.warnings).toContainEqual(expect.stringContaining('a kill was checked at only some'))
+})
+
+test('shrinks the lost writes to the one that matters', () => {
+  const program = `${python} -c 'import os
+file = os.open("f", os.O_WRONLY)
+for n in range(16): os.pwrite(file, b"x", n)
+print("done")'`
+  const check = '! read -r line || [ "$(cut -c 6 f)" = x ]'
+  const { findings } = workload('echo ................ >f', program, check, '--effort', '0.002')
+  expect(findings.map(({ trace }) => trace.filter((line) => /^(lost|torn)/.test(line)))).toEqual([
+    ['lost: pwrite64 store/f, 1 bytes at 5'],
+  ])
+})
+
+test('reports two bugs as two findings, although a missing sync has many effects', () => {
+  const { findings } = crashTest([
+    '--command',
+    store('no-sync no-directory-sync keep-torn-tail'),
+    '--fault',
+    'power-loss',
+    '--effort',
+    '0.1',
+  ])
+  expect(findings).toMatchObject([
+    {
+      cause: 'append leaves its write to store/#.log unsynced',
+      related: expect.arrayContaining([expect.stringContaining('interrupted')]),
+    },
+    { cause: 'no directory sync after the creation of store/#.log' },
+  ])
+})
+
+test('ranks lost data before a store that does not open after its creation', () => {
+  const { findings } = crashTest([
+    '--command',
+    store('no-directory-sync fragile-creation'),
+    '--fault',
+    'power-loss',
+    '--effort',
+    '0.1',
+  ])
+  expect(findings).toMatchObject([
+    { violation: { rule: 'lost' }, fileSystems: ['posix'] },
+    { violation: { rule: 'unusable' }, fileSystems: ['posix', 'ext4'] },
+  ])
+})
+
+test('does not blame an I/O error for what a kill at the same call does', () => {
+  const { findings } = crashTest([
+    '--command',
+    store('stuck-rotation'),
+    '--fault',
+    'io-errors',
+    '--effort',
+    '0.3',
+  ])
+  expect(findings.map(({ cause }) => cause)).toEqual([expect.stringContaining('after a kill')])
+})

@@ -1,41 +1,29 @@
 /**
  * The model of durability, shared by `SimulatedDisk` and the strace recorder. Each file and directory has a
  * durable state, a visible state, and the changes between the two. As in POSIX, only a flush orders changes.
+ *
+ * A recording keeps the state after every system call, so a change must not copy or scan the whole disk.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { join } from 'node:path'
-import { Content } from './content.ts'
-
-/** Identifies a file or directory independently of its names. */
-export type Inode = number
+import { blockBytes, Content } from './content.ts'
+import { Directory } from './directory.ts'
+import {
+  type DiskChange,
+  type Inode,
+  type Mutation,
+  type Survival,
+  type Survivors,
+  sectorBytes,
+} from './disk-change.ts'
+import { completeForExt4 } from './ext4.ts'
+import { SortedMap } from './sorted-map.ts'
 
 /** The inode of the root directory in every {@link DiskState}. */
 export const rootInode: Inode = 0
 
-/** The unit that a disk writes atomically. */
-export const sectorBytes = 512
-
 /** The rules for what a power failure can leave. `posix` allows every outcome that `ext4` does. */
 export type FileSystemModel = 'posix' | 'ext4'
-
-type Mutation =
-  | { readonly kind: 'data'; readonly offset: number; readonly bytes: Uint8Array }
-  | { readonly kind: 'size'; readonly size: number }
-  /** Sets a directory entry, or removes it if `target` is `undefined`. */
-  | { readonly kind: 'name'; readonly name: string; readonly target: Inode | undefined }
-
-/** A change that a power failure can undo independently of all others. */
-export type DiskChange = Mutation & {
-  readonly node: Inode
-  /** Position in call order. The two halves of a rename share a number, which makes it atomic. */
-  readonly number: number
-  /** The originating system call, for reports. */
-  readonly text: string
-  readonly isDurable: boolean
-  /** Its flush failed. The kernel has marked the pages clean, so no later flush writes them. */
-  readonly hasFailed: boolean
-}
 
 /** A name in a directory. */
 export interface Link {
@@ -43,81 +31,99 @@ export interface Link {
   readonly name: string
 }
 
-/**
- * The surviving part of a change: all of it, some sectors of a write (numbered from its first), or the size
- * in bytes that a growing file had reached.
- */
-export type Survival = 'whole' | ReadonlySet<number> | number
+/** A flush of one file or directory. */
+export interface FileSync {
+  readonly node: Inode
+  /** Whether it is like `fdatasync`, with which ext4 need not commit the file's new names. */
+  readonly isDataOnly: boolean
+  /** The disk's change count when it started. */
+  readonly changeCount: number
+}
 
-/** Keyed by change number. Absent changes are lost. */
-export type Survivors = ReadonlyMap<number, Survival>
+type State = Content | Directory
 
-type Names = ReadonlyMap<string, Inode>
-type State = Content | Names
+/** By change number. The half of a rename that removes the old name has {@link secondHalf} added to its key. */
+type Changes = SortedMap<number, DiskChange>
+
+const secondHalf = 0.5
+const noChanges: Changes = SortedMap.empty()
 
 interface DiskNode {
+  readonly inode: Inode
   readonly durable: State
-  /**
-   * In call order. A durable change stays here while an earlier one is pending, because it may overwrite it.
-   */
-  readonly changes: readonly DiskChange[]
+  readonly pending: Changes
+  /** Durable changes that follow a pending one. They are not in `durable`, because they may overwrite it. */
+  readonly overtaking: Changes
   readonly visible: State
+  /** The entries of reachable directories that may refer to it after a crash. 0 if it is unreachable. */
+  readonly references: number
+  /** The disk's change count after its last explicit resize. */
+  readonly resizedCount: number
+  /** The disk's change count after it last got a name. */
+  readonly linkedCount: number
 }
 
 /** A disk at one point in time. Immutable: every operation returns a new state. */
 export class DiskState {
-  readonly #nodes: ReadonlyMap<Inode, DiskNode>
-  /** The number that the next change gets. */
-  readonly changeCount: number
-  /** The change count at the last flush that committed ext4's journal. */
-  readonly committedCount: number
+  // Operations assign to these fields only in a copy that they have not returned yet.
+  #nodes = SortedMap.empty<Inode, DiskNode>()
+  /** The pending changes of all nodes. */
+  #pending = noChanges
+  #changeCount = 0
+  #committedCount = 0
 
-  private constructor(nodes: ReadonlyMap<Inode, DiskNode>, changeCount: number, committedCount: number) {
-    this.#nodes = nodes
-    this.changeCount = changeCount
-    this.committedCount = committedCount
-  }
+  private constructor() {}
 
   /** Returns a disk that holds only a durable root directory. */
   static empty(): DiskState {
-    return new DiskState(new Map([[rootInode, durableNode(new Map())]]), 0, 0)
+    const disk = new DiskState()
+    disk.#add(rootInode, new Directory())
+    disk.#addReference(rootInode, 1)
+    return disk
   }
 
-  /** Returns the changes that a power failure could undo, in order. Omits unreachable files. */
-  pending(): DiskChange[] {
-    const changes: DiskChange[] = []
-    for (const node of this.#reachable())
-      for (const change of this.#get(node).changes) if (!change.isDurable) changes.push(change)
-    return changes.sort((a, b) => a.number - b.number)
+  /** The number that the next change gets. */
+  get changeCount(): number {
+    return this.#changeCount
+  }
+
+  /** The change count up to which flushes have certainly committed ext4's journal. */
+  get committedCount(): number {
+    return this.#committedCount
+  }
+
+  /**
+   * Returns the changes that a power failure could undo, in order. Omits unreachable files.
+   * @param limit Considers only this many of the latest ones. Default: all.
+   */
+  pending(limit?: number): DiskChange[] {
+    return this.#pending.values(limit).filter(({ node }) => this.#get(node).references > 0)
   }
 
   /** Returns the disk with its durable changes and the pending ones in `survivors`. */
   afterPowerLoss(survivors: Survivors): DiskState {
-    const nodes = new Map(this.#nodes)
-    for (const [number, { durable, changes }] of this.#nodes) {
-      if (changes.length === 0) continue
-      let state = durable
-      for (const change of changes) {
-        const survival = change.isDurable ? 'whole' : survivors.get(change.number)
-        if (survival !== undefined) state = apply(state, change, survival)
-      }
+    const disk = this.#copy()
+    for (const inode of new Set(this.#pending.values().map(({ node }) => node))) {
+      const changes = changesOf(this.#get(inode))
+      disk.#set(inode, { pending: noChanges, overtaking: noChanges })
+      disk.#persist(inode, changes, survivors)
+      const { durable } = disk.#get(inode)
       // Data beyond the surviving size is lost.
-      nodes.set(number, durableNode(state instanceof Content ? state.resize(state.size) : state))
+      const state = durable instanceof Content ? durable.resize(durable.size) : durable
+      disk.#set(inode, { durable: state, visible: state })
     }
-    return new DiskState(nodes, this.changeCount, this.committedCount)
+    disk.#pending = noChanges
+    return disk
   }
 
   /** Returns the nearest outcome that `model` allows, by adding the changes that must persist with `chosen`. */
   complete(chosen: Survivors, model: FileSystemModel): Survivors {
-    if (model === 'posix') return chosen
-    const names = this.pending().filter(({ kind }) => kind === 'name')
-    const last = names.findLastIndex(({ number }) => number < this.committedCount || chosen.has(number))
-    return new Map([...chosen, ...names.slice(0, last + 1).map(({ number }) => [number, 'whole'] as const)])
+    return model === 'ext4' ? completeForExt4(this.pending(), chosen, this.#committedCount) : chosen
   }
 
   /** Returns the visible entries of a directory. */
-  namesIn(node: Inode): Names {
-    return this.#get(node).visible as Names
+  namesIn(node: Inode): Directory {
+    return this.#get(node).visible as Directory
   }
 
   /** Returns the visible content of a file, or `undefined` for a directory. */
@@ -131,8 +137,9 @@ export class DiskState {
     directory: Inode = rootInode,
     path = '',
   ): Generator<Link & { readonly path: string; readonly node: Inode }> {
-    for (const [name, node] of [...this.namesIn(directory)].sort(([a], [b]) => (a < b ? -1 : 1))) {
-      const inner = join(path, name)
+    const entries = this.namesIn(directory).entries()
+    for (const [name, node] of entries.sort(([a], [b]) => (a < b ? -1 : 1))) {
+      const inner = path === '' ? name : `${path}/${name}`
       yield { directory, name, path: inner, node }
       if (this.contentOf(node) === undefined) yield* this.paths(node, inner)
     }
@@ -146,16 +153,20 @@ export class DiskState {
     return hash.digest('base64')
   }
 
-  /** Adds a file or directory whose name is not durable yet. `text` describes the change in reports. */
+  /** Adds a file or an empty directory whose name is not durable yet. `text` describes the change in reports. */
   create(directory: Inode, name: string, state: State, text: string): DiskState {
-    const node = this.changeCount + 1
-    return this.#with(node, durableNode(state)).setName(directory, name, node, text)
+    const disk = this.#copy()
+    const node = this.#changeCount + 1
+    disk.#add(node, state)
+    return disk.setName(directory, name, node, text)
   }
 
   /** Creates an empty file without a name, as `O_TMPFILE` does. */
   createUnlinked(): readonly [DiskState, Inode] {
-    const node = this.changeCount + 1
-    return [this.#with(node, durableNode(new Content()), node), node]
+    const disk = this.#copy()
+    disk.#changeCount += 1
+    disk.#add(disk.#changeCount, new Content())
+    return [disk, disk.#changeCount]
   }
 
   /** Links `name` to `target`, or unlinks it if `target` is `undefined`. */
@@ -170,25 +181,48 @@ export class DiskState {
   rename(from: Link, to: Link, text: string, replacement?: Inode): DiskState {
     const linked = this.setName(to.directory, to.name, this.namesIn(from.directory).get(from.name), text)
     const removal = { kind: 'name', name: from.name, target: replacement } as const
-    return linked.#change(from.directory, removal, text, this.changeCount)
+    return linked.#change(from.directory, removal, text, this.#changeCount + secondHalf)
   }
 
   /** Sets a file's size in bytes. The change is not durable yet. */
   resize(file: Inode, size: number, text: string): DiskState {
-    return size === this.contentOf(file)?.size ? this : this.#change(file, { kind: 'size', size }, text)
+    if (size === this.contentOf(file)?.size) return this
+    const disk = this.#change(file, { kind: 'size', size, isExplicit: true }, text)
+    disk.#set(file, { resizedCount: disk.#changeCount })
+    return disk
+  }
+
+  /**
+   * Like {@link resize}, but first zeroes the rest of the page in which a shrinking file ends. Linux does that,
+   * and can write the zeros before the new size.
+   */
+  truncate(file: Inode, size: number, text: string): DiskState {
+    const end = Math.min(this.contentOf(file)?.size ?? 0, Math.ceil(size / blockBytes) * blockBytes)
+    if (end <= size) return this.resize(file, size, text)
+    return this.write(file, size, Buffer.alloc(end - size), text).resize(file, size, `${text}, the new size`)
   }
 
   /** Retains `bytes`, which must not change afterwards. */
   write(file: Inode, offset: number, bytes: Uint8Array, text: string): DiskState {
-    const size = this.contentOf(file)?.size ?? 0
+    const size = offset + bytes.length
     const written = this.#change(file, { kind: 'data', offset, bytes }, text)
-    return written.resize(file, Math.max(size, offset + bytes.length), `${text}, the new size`)
+    if (size <= (this.contentOf(file)?.size ?? 0)) return written
+    return written.#change(file, { kind: 'size', size, isExplicit: false }, `${text}, the new size`)
   }
 
-  /** Makes the covered changes durable, except those whose flush failed earlier. */
-  flush(covers: (change: DiskChange) => boolean): DiskState {
-    const flushed = this.#update(covers, (change) => ({ ...change, isDurable: true }))
-    return new DiskState(flushed.#nodes, this.changeCount, this.changeCount)
+  /**
+   * Makes the covered changes durable, except those whose flush failed earlier.
+   * @param sync Restricts the flush to one file or directory. Default: the whole disk.
+   */
+  flush(covers: (change: DiskChange) => boolean, sync?: FileSync): DiskState {
+    const disk = this.#update(covers, sync?.node, (change) => ({ ...change, isDurable: true }))
+    if (sync === undefined) return disk
+    // ext4 waits for the transaction that last changed the inode. An inode's number is the change count after
+    // its creation.
+    const { resizedCount, linkedCount } = this.#get(sync.node)
+    for (const count of [sync.node, resizedCount, sync.isDataOnly ? 0 : linkedCount])
+      if (count <= sync.changeCount) disk.#committedCount = Math.max(disk.#committedCount, count)
+    return disk
   }
 
   /**
@@ -196,7 +230,7 @@ export class DiskState {
    * count as written, because a file system that cannot write them stops all writes.
    */
   failFlush(covers: (change: DiskChange) => boolean): DiskState {
-    return this.#update(covers, (change) => ({
+    return this.#update(covers, undefined, (change) => ({
       ...change,
       isDurable: change.kind === 'name',
       hasFailed: change.kind === 'data',
@@ -205,74 +239,142 @@ export class DiskState {
 
   /** Frees the memory of files that are neither `open` nor reachable after any crash. */
   collectGarbage(open: readonly Inode[]): DiskState {
-    const nodes = new Map([...this.#reachable(), ...open].map((node) => [node, this.#get(node)]))
-    return new DiskState(nodes, this.changeCount, this.committedCount)
-  }
-
-  #reachable(): Set<Inode> {
-    const reached = new Set([rootInode])
-    for (const node of reached) {
-      const { durable, changes } = this.#get(node)
-      if (durable instanceof Content) continue
-      for (const target of durable.values()) reached.add(target)
-      for (const change of changes)
-        if (change.kind === 'name' && change.target !== undefined) reached.add(change.target)
+    const disk = this.#copy()
+    for (const { inode, references, pending } of this.#nodes.values()) {
+      if (references > 0 || open.includes(inode)) continue
+      disk.#nodes = disk.#nodes.without(inode)
+      for (const change of pending.values()) disk.#pending = disk.#pending.without(this.#keyOf(change))
     }
-    return reached
+    return disk
   }
 
-  #get(node: Inode): DiskNode {
-    const found = this.#nodes.get(node)
+  #get(inode: Inode): DiskNode {
+    const found = this.#nodes.get(inode)
     assert(found !== undefined, 'the inode exists')
     return found
   }
 
-  #with(number: Inode, node: DiskNode, changeCount = this.changeCount): DiskState {
-    return new DiskState(new Map(this.#nodes).set(number, node), changeCount, this.committedCount)
+  #keyOf(change: DiskChange): number {
+    return this.#pending.get(change.number) === change ? change.number : change.number + secondHalf
   }
 
-  #change(node: Inode, mutation: Mutation, text: string, number = this.changeCount): DiskState {
-    const { durable, changes, visible } = this.#get(node)
-    const change = { node, number, text, isDurable: false, hasFailed: false, ...mutation }
-    const after = { durable, changes: [...changes, change], visible: apply(visible, change) }
-    return this.#with(node, after, Math.max(this.changeCount, number + 1))
+  #copy(): DiskState {
+    const copy = new DiskState()
+    copy.#nodes = this.#nodes
+    copy.#pending = this.#pending
+    copy.#changeCount = this.#changeCount
+    copy.#committedCount = this.#committedCount
+    return copy
   }
 
-  #update(covers: (change: DiskChange) => boolean, update: (change: DiskChange) => DiskChange): DiskState {
-    const chosen = new Set<number>()
-    for (const { changes } of this.#nodes.values())
-      for (const change of changes) {
-        if (change.isDurable || change.hasFailed) continue
-        if (covers(change)) chosen.add(change.number)
-      }
-    const nodes = new Map(this.#nodes)
-    for (const [number, node] of this.#nodes) {
-      if (!node.changes.some((change) => chosen.has(change.number))) continue
-      const changes = node.changes.map((change) => (chosen.has(change.number) ? update(change) : change))
-      const firstPending = changes.findIndex(({ isDurable }) => !isDurable)
-      if (firstPending < 0) nodes.set(number, durableNode(node.visible))
-      else {
-        const durable = changes
-          .splice(0, firstPending)
-          .reduce((state, change) => apply(state, change), node.durable)
-        nodes.set(number, { durable, changes, visible: node.visible })
-      }
+  #change(node: Inode, mutation: Mutation, text: string, key = this.#changeCount): DiskState {
+    const { pending, visible, references } = this.#get(node)
+    const change = { node, number: Math.floor(key), text, isDurable: false, hasFailed: false, ...mutation }
+    const disk = this.#copy()
+    disk.#changeCount = change.number + 1
+    disk.#pending = this.#pending.with(key, change)
+    disk.#set(node, { pending: pending.with(key, change), visible: apply(visible, change, 'whole') })
+    if (change.kind === 'name' && change.target !== undefined && references > 0) {
+      disk.#set(change.target, { linkedCount: disk.#changeCount })
+      disk.#addReference(change.target, 1)
     }
-    return new DiskState(nodes, this.changeCount, this.committedCount)
+    return disk
+  }
+
+  #update(
+    covers: (change: DiskChange) => boolean,
+    only: Inode | undefined,
+    update: (change: DiskChange) => DiskChange,
+  ): DiskState {
+    const disk = this.#copy()
+    const candidates = only === undefined ? this.#pending : this.#get(only).pending
+    const covered = candidates.values().filter((change) => !change.hasFailed && covers(change))
+    const touched = new Set<Inode>()
+    for (const number of new Set(covered.map(({ number }) => number)))
+      for (const key of [number, number + secondHalf]) {
+        const change = this.#pending.get(key)
+        if (change === undefined) continue
+        disk.#replace(key, update(change))
+        touched.add(change.node)
+      }
+    for (const inode of touched) {
+      const { pending, overtaking } = disk.#get(inode)
+      const [settled, rest] = overtaking.split(pending.firstKey() ?? Number.POSITIVE_INFINITY)
+      disk.#set(inode, { overtaking: rest })
+      // A clean file shares one content, instead of holding every block twice.
+      if (pending.firstKey() === undefined && this.contentOf(inode) !== undefined)
+        disk.#set(inode, { durable: this.#get(inode).visible })
+      else disk.#persist(inode, settled.values(), new Map())
+    }
+    return disk
+  }
+
+  // The remaining methods change this state in place.
+
+  #add(inode: Inode, state: State): void {
+    assert(state instanceof Content || state.entries().length === 0, 'a new directory is empty')
+    this.#nodes = this.#nodes.with(inode, {
+      inode,
+      durable: state,
+      pending: noChanges,
+      overtaking: noChanges,
+      visible: state,
+      references: 0,
+      resizedCount: 0,
+      linkedCount: 0,
+    })
+  }
+
+  #set(inode: Inode, fields: Partial<DiskNode>): void {
+    this.#nodes = this.#nodes.with(inode, { ...this.#get(inode), ...fields })
+  }
+
+  #replace(key: number, change: DiskChange): void {
+    const { pending, overtaking } = this.#get(change.node)
+    if (change.isDurable) {
+      this.#pending = this.#pending.without(key)
+      this.#set(change.node, { pending: pending.without(key), overtaking: overtaking.with(key, change) })
+      if (change.kind !== 'data') this.#committedCount = Math.max(this.#committedCount, change.number + 1)
+    } else {
+      this.#pending = this.#pending.with(key, change)
+      this.#set(change.node, { pending: pending.with(key, change) })
+    }
+  }
+
+  /** Applies those of `changes` that are durable or survive to the durable state. The node no longer lists them. */
+  #persist(inode: Inode, changes: readonly DiskChange[], survivors: Survivors): void {
+    const node = this.#get(inode)
+    const released: (Inode | undefined)[] = []
+    let { durable } = node
+    for (const change of changes) {
+      const survival = change.isDurable ? 'whole' : survivors.get(change.number)
+      if (change.kind === 'name')
+        released.push(survival === undefined ? change.target : (durable as Directory).get(change.name))
+      if (survival !== undefined) durable = apply(durable, change, survival)
+    }
+    this.#set(inode, { durable })
+    if (node.references > 0) for (const target of released) this.#addReference(target, -1)
+  }
+
+  #addReference(inode: Inode | undefined, count: 1 | -1): void {
+    if (inode === undefined) return
+    const node = this.#get(inode)
+    assert(node.references + count >= 0, 'a released inode was referenced')
+    this.#set(inode, { references: node.references + count })
+    if (node.references + count > 0 || node.durable instanceof Content) return
+    // The entries of an unreachable directory keep nothing reachable.
+    for (const [, target] of node.durable.entries()) this.#addReference(target, -1)
+    for (const change of changesOf(node)) if (change.kind === 'name') this.#addReference(change.target, -1)
   }
 }
 
-function durableNode(state: State): DiskNode {
-  return { durable: state, changes: [], visible: state }
+/** Returns the changes between a node's durable and visible states, in order. */
+function changesOf({ pending, overtaking }: DiskNode): DiskChange[] {
+  return [...pending.values(), ...overtaking.values()].sort((a, b) => a.number - b.number)
 }
 
-function apply(state: State, change: DiskChange, survival: Survival = 'whole'): State {
-  if (change.kind === 'name') {
-    const names = new Map(state as Names)
-    if (change.target === undefined) names.delete(change.name)
-    else names.set(change.name, change.target)
-    return names
-  }
+function apply(state: State, change: DiskChange, survival: Survival): State {
+  if (change.kind === 'name') return (state as Directory).with(change.name, change.target)
   const content = state as Content
   if (typeof survival === 'number') return content.resize(Math.max(content.size, survival))
   if (change.kind === 'size') return content.resize(change.size)
@@ -280,13 +382,9 @@ function apply(state: State, change: DiskChange, survival: Survival = 'whole'): 
   if (survival === 'whole') return content.write(offset, bytes)
   const first = Math.floor(offset / sectorBytes)
   let torn = content
-  for (const start of survival) {
-    // Write each run of sectors at once, because every write copies the block table.
-    if (survival.has(start - 1)) continue
-    let end = start + 1
-    while (survival.has(end)) end += 1
-    const from = Math.max(offset, (first + start) * sectorBytes)
-    torn = torn.write(from, bytes.subarray(from - offset, (first + end) * sectorBytes - offset))
+  for (const sector of survival) {
+    const from = Math.max(offset, (first + sector) * sectorBytes)
+    torn = torn.write(from, bytes.subarray(from - offset, (first + sector + 1) * sectorBytes - offset))
   }
   return torn
 }

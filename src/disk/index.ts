@@ -4,16 +4,9 @@
  */
 
 export { Content } from './content.ts'
-export {
-  type DiskChange,
-  DiskState,
-  type FileSystemModel,
-  type Inode,
-  type Link,
-  rootInode,
-  type Survival,
-  type Survivors,
-} from './disk-state.ts'
+export { Directory } from './directory.ts'
+export type { DiskChange, Inode, Survival, Survivors } from './disk-change.ts'
+export { DiskState, type FileSync, type FileSystemModel, type Link, rootInode } from './disk-state.ts'
 export { SimulatedDisk, type SimulatedDiskOptions } from './simulated-disk.ts'
 export type { DiskCall, DiskFault } from './simulated-file.ts'
 export { numberOutcomes, type Outcomes, partialSurvivors } from './survivors.ts'

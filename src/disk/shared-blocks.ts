@@ -1,4 +1,4 @@
-import type { Inode } from './disk-state.ts'
+import type { Inode } from './disk-change.ts'
 
 const blockBytes = 4096
 

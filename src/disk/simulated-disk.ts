@@ -11,7 +11,9 @@ import type {
   OpenMode,
 } from '../files/index.ts'
 import { Content } from './content.ts'
-import { DiskState, type Inode, type Link, rootInode } from './disk-state.ts'
+import { Directory } from './directory.ts'
+import type { Inode } from './disk-change.ts'
+import { DiskState, type Link, rootInode } from './disk-state.ts'
 import { Scheduler } from './scheduler.ts'
 import { SharedBlocks } from './shared-blocks.ts'
 import {
@@ -183,12 +185,12 @@ export class SimulatedDisk implements FileSystem {
   readdirSync(path: string): DirectoryEntry[] {
     this.#begin('readdir', path)
     const names = this.#namesIn(this.#existing('readdir', path), 'readdir', path)
-    return Array.from(names, ([name, inode]) => ({ name, kind: this.#kindOf(inode) }))
+    return names.entries().map(([name, inode]) => ({ name, kind: this.#kindOf(inode) }))
   }
 
   mkdirSync(path: string): void {
     this.#begin('mkdir', path)
-    this.#create('mkdir', path, new Map())
+    this.#create('mkdir', path, new Directory())
   }
 
   rmdirSync(path: string): void {
@@ -243,7 +245,7 @@ export class SimulatedDisk implements FileSystem {
     if (fault?.kind === 'error') throw systemError(fault.code, syscall, path)
   }
 
-  #create(syscall: string, path: string, initial: Content | Map<string, Inode>): void {
+  #create(syscall: string, path: string, initial: Content | Directory): void {
     if (this.#find(syscall, path) !== undefined) throw systemError('EEXIST', syscall, path)
     const { directory, name } = this.#link(syscall, path)
     this.#kernel.state = this.#kernel.state.create(directory, name, initial, syscall)
@@ -258,7 +260,7 @@ export class SimulatedDisk implements FileSystem {
 
   #checkRemovable(syscall: string, path: string, kind: FileStats['kind']): void {
     const inode = this.#existing(syscall, path)
-    if (kind === 'directory' && this.#namesIn(inode, syscall, path).size > 0)
+    if (kind === 'directory' && this.#namesIn(inode, syscall, path).entries().length > 0)
       throw systemError('ENOTEMPTY', syscall, path)
     if (this.#kindOf(inode) !== kind) throw systemError('EISDIR', syscall, path)
   }
@@ -284,7 +286,7 @@ export class SimulatedDisk implements FileSystem {
     return { directory: this.#existing(syscall, resolve(path, '..')), name }
   }
 
-  #namesIn(inode: Inode, syscall: string, path: string): ReadonlyMap<string, Inode> {
+  #namesIn(inode: Inode, syscall: string, path: string): Directory {
     if (this.#kindOf(inode) !== 'directory') throw systemError('ENOTDIR', syscall, path)
     return this.#kernel.state.namesIn(inode)
   }
@@ -297,7 +299,8 @@ export class SimulatedDisk implements FileSystem {
   #linkedInodes(top = rootInode): Inode[] {
     const inodes = [top]
     for (const inode of inodes)
-      if (this.#kindOf(inode) === 'directory') inodes.push(...this.#kernel.state.namesIn(inode).values())
+      if (this.#kindOf(inode) === 'directory')
+        for (const [, inner] of this.#kernel.state.namesIn(inode).entries()) inodes.push(inner)
     return inodes
   }
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import type { FileStats, LockMode, OpenFile, OpenMode } from '../files/index.ts'
 import type { Content } from './content.ts'
-import type { DiskChange, DiskState, Inode } from './disk-state.ts'
+import type { DiskChange, Inode } from './disk-change.ts'
+import type { DiskState } from './disk-state.ts'
 import type { Scheduler, Steps } from './scheduler.ts'
 import type { SharedBlocks } from './shared-blocks.ts'
 import type { RandomBelow } from './survivors.ts'
@@ -203,7 +204,8 @@ export class SimulatedFile implements OpenFile {
       for (const file of kernel.files) if (file.inode === this.inode) file.#unreportedError = fault.code
     } else {
       kernel.state = kernel.state.flush(
-        (change) => isOwn(change) && change.number >= firstChange && change.number < endChange,
+        (change) => change.number >= firstChange && change.number < endChange,
+        { node: this.inode, isDataOnly: true, changeCount: endChange },
       )
       if (this.#mode === 'directory')
         kernel.state = kernel.state.collectGarbage(Array.from(kernel.files, ({ inode }) => inode))

@@ -1,5 +1,5 @@
 /** Samples the outcomes of a power failure. */
-import { type DiskChange, type Survival, type Survivors, sectorBytes } from './disk-state.ts'
+import { type DiskChange, type Survival, type Survivors, sectorBytes } from './disk-change.ts'
 
 /** Returns a random integer in `[0, count)`. */
 export type RandomBelow = (count: number) => number

@@ -1,7 +1,7 @@
 /** Runs a history under strace, and pairs each crash point with the oracle at that moment. */
 
 import { join } from 'node:path'
-import { DiskState, rootInode } from 'holdfast/disk'
+import { Directory, DiskState, rootInode } from 'holdfast/disk'
 import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { formatModelCall } from '../core/format-events.ts'
@@ -78,7 +78,9 @@ export interface Tampering {
 export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
   const { needsDirectory } = await loadAdapter(target.adapterUrl)
   const empty = DiskState.empty()
-  const disk = needsDirectory ? empty.create(rootInode, storeName, new Map(), '').flush(() => true) : empty
+  const disk = needsDirectory
+    ? empty.create(rootInode, storeName, new Directory(), '').flush(() => true)
+    : empty
   return {
     target,
     steps,

@@ -1,7 +1,7 @@
 /** Transfers a disk state to and from a real directory, preserving holes and links. */
 import fs from 'node:fs'
 import { join } from 'node:path'
-import { Content, DiskState, type Inode, rootInode } from 'holdfast/disk'
+import { Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/disk'
 
 /** The name of the store's directory under the disk root. */
 export const storeName = 'store'
@@ -38,7 +38,7 @@ export function loadDisk(root: string, excluded: readonly string[] = []): DiskSt
       if (stats === undefined || excluded.includes(name)) continue
       if (loaded.has(stats.ino)) disk = disk.setName(inode, name, loaded.get(stats.ino), '')
       else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, stats), '')
-      else if (stats.isDirectory()) disk = disk.create(inode, name, new Map(), '')
+      else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory(), '')
       else if (stats.isSymbolicLink())
         disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root), '')
       loaded.set(stats.ino, disk.namesIn(inode).get(name))
@@ -57,14 +57,14 @@ export function correctModel(model: DiskState, real: DiskState): DiskState {
   const modelled = new Map(Array.from(model.paths(), ({ path, node }) => [path, node]))
   const nodes = new Map([[rootInode, rootInode]])
   let disk = model
-  for (const name of model.namesIn(rootInode).keys()) disk = disk.setName(rootInode, name, undefined, '')
+  for (const [name] of model.namesIn(rootInode).entries()) disk = disk.setName(rootInode, name, undefined, '')
   for (const { directory, name, path, node } of real.paths()) {
     const [content, parent, twin] = [real.contentOf(node), nodes.get(directory) as Inode, modelled.get(path)]
     const isCorrect = twin !== undefined && content && model.contentOf(twin)?.hash().equals(content.hash())
     const existing = nodes.get(node) ?? (isCorrect ? twin : undefined)
     disk =
       existing === undefined
-        ? disk.create(parent, name, content ?? new Map(), '')
+        ? disk.create(parent, name, content ?? new Directory(), '')
         : disk.setName(parent, name, existing, '')
     nodes.set(node, disk.namesIn(parent).get(name) as Inode)
   }

@@ -27,6 +27,9 @@ export interface CrashPoint<T> {
   marks(): TimelineMark[]
 }
 
+/** A point describes only this many unsynced changes, so that its cost does not grow with their number. */
+const maxRecentChanges = 32
+
 export class Recorder<T> {
   readonly points: CrashPoint<T>[] = []
   readonly replayer: SyscallReplayer
@@ -55,7 +58,7 @@ export class Recorder<T> {
     const path = replayer.pathOf(call)
     const firstChange = replayer.disk.changeCount
     for (const disk of replayer.apply(call)) {
-      const change = disk.pending().find(({ number }) => number >= firstChange)
+      const change = disk.pending(maxRecentChanges).find(({ number }) => number >= firstChange)
       const kind =
         change === undefined || syscallEffects.get(call.name) === 'sync'
           ? 'sync'
@@ -85,7 +88,7 @@ export class Recorder<T> {
     const describeSite = (): string => {
       // Omit old directory changes, because they accumulate if a store never syncs its directory.
       const unsynced = disk
-        .pending()
+        .pending(maxRecentChanges)
         .filter(({ kind, number }) => kind !== 'name' || number >= disk.committedCount || isAcknowledgement)
       const changes = new Set(unsynced.map((change) => roles.ofChange(change)))
       return `${phase}: ${name} ${roles.ofPath(path)}, ${[...changes].sort()}`

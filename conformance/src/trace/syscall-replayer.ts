@@ -1,6 +1,15 @@
 /** Replays traced system calls into a `DiskState`. */
 import { posix } from 'node:path'
-import { Content, type DiskChange, type DiskState, type Inode, type Link, rootInode } from 'holdfast/disk'
+import {
+  Content,
+  Directory,
+  type DiskChange,
+  type DiskState,
+  type FileSync,
+  type Inode,
+  type Link,
+  rootInode,
+} from 'holdfast/disk'
 import { SymbolicLink } from './disk-image.ts'
 import { parseDescriptorPath, parseTracedBytes, parseTracedNumber, type TracedCall } from './traced-call.ts'
 
@@ -70,6 +79,8 @@ interface Write {
 interface Sync {
   /** Selects the changes that this sync makes durable. Changes made after it started are excluded. */
   readonly covers: (change: DiskChange) => boolean
+  /** `undefined` for a sync of the whole file system. */
+  readonly scope: FileSync | undefined
 }
 
 /** A shared memory mapping of a file. */
@@ -159,7 +170,11 @@ export class SyscallReplayer {
       if (file !== undefined) this.syncedFiles.add(file.node)
       const { changeCount } = this.#disk
       const isAll = name === 'sync' || name === 'syncfs'
-      return { covers: ({ node, number }) => number < changeCount && (isAll || node === file?.node) }
+      if (!isAll && file === undefined) return undefined
+      return {
+        covers: ({ node, number }) => number < changeCount && (isAll || node === file?.node),
+        scope: isAll ? undefined : file && { node: file.node, isDataOnly: name === 'fdatasync', changeCount },
+      }
     }
     // A filtered trace can omit an open, so the descriptor may still be mapped to a directory.
     if (effect !== 'write' || file === undefined || !this.#disk.contentOf(file.node)) return undefined
@@ -184,6 +199,7 @@ export class SyscallReplayer {
       change.kind !== 'data' || (change.offset < to && change.offset + change.bytes.length > from)
     return {
       covers: (change) => change.node === mapping.node && change.number < changeCount && isInRange(change),
+      scope: { node: mapping.node, isDataOnly: true, changeCount },
     }
   }
 
@@ -201,8 +217,8 @@ export class SyscallReplayer {
     if (args[2]?.includes('PROT_WRITE')) this.mappedFiles.set(node, this.#formatPath(args[4]))
   }
 
-  #endSync({ covers }: Sync, result: string): void {
-    if (result.startsWith('0')) this.#disk = this.#disk.flush(covers)
+  #endSync({ covers, scope }: Sync, result: string): void {
+    if (result.startsWith('0')) this.#disk = this.#disk.flush(covers, scope)
     else if (result.includes('EIO')) this.#disk = this.#disk.failFlush(covers)
   }
 
@@ -211,7 +227,12 @@ export class SyscallReplayer {
     this.lastWriteEnd = offset + count
     if (explicitOffset === undefined) file.position = offset + count
     this.#disk = this.#disk.write(file.node, offset, bytes.subarray(0, count), text)
-    if (isSynced) this.#disk = this.#disk.flush(({ number }) => number >= changeCount)
+    if (isSynced)
+      this.#disk = this.#disk.flush(({ number }) => number >= changeCount, {
+        node: file.node,
+        isDataOnly: true,
+        changeCount,
+      })
   }
 
   #applyCompleted(call: TracedCall, result: number): void {
@@ -260,7 +281,8 @@ export class SyscallReplayer {
         this.#copy(call, result)
         break
       case 'makeDirectory':
-        if (from !== undefined) this.#disk = this.#disk.create(from.directory, from.name, new Map(), text)
+        if (from !== undefined)
+          this.#disk = this.#disk.create(from.directory, from.name, new Directory(), text)
         break
       case 'remove':
         if (from?.node !== undefined)
@@ -308,7 +330,7 @@ export class SyscallReplayer {
   }
 
   #resize(node: Inode | undefined, size: number, text: string): void {
-    if (node !== undefined && this.#disk.contentOf(node)) this.#disk = this.#disk.resize(node, size, text)
+    if (node !== undefined && this.#disk.contentOf(node)) this.#disk = this.#disk.truncate(node, size, text)
   }
 
   #allocate({ args }: TracedCall, text: string): void {

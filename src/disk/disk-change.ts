@@ -1,0 +1,35 @@
+/** The changes to a disk, and what a power failure leaves of them. */
+
+/** Identifies a file or directory independently of its names. */
+export type Inode = number
+
+/** The unit that a disk writes atomically. */
+export const sectorBytes = 512
+
+export type Mutation =
+  | { readonly kind: 'data'; readonly offset: number; readonly bytes: Uint8Array }
+  /** `isExplicit` is false if a write extended the file, and true for a truncation or an allocation. */
+  | { readonly kind: 'size'; readonly size: number; readonly isExplicit: boolean }
+  /** Sets a directory entry, or removes it if `target` is `undefined`. */
+  | { readonly kind: 'name'; readonly name: string; readonly target: Inode | undefined }
+
+/** A change that a power failure can undo independently of all others. */
+export type DiskChange = Mutation & {
+  readonly node: Inode
+  /** Position in call order. The two halves of a rename share a number, which makes it atomic. */
+  readonly number: number
+  /** The originating system call, for reports. */
+  readonly text: string
+  readonly isDurable: boolean
+  /** Its flush failed. The kernel has marked the pages clean, so no later flush writes them. */
+  readonly hasFailed: boolean
+}
+
+/**
+ * The surviving part of a change: all of it, some sectors of a write (numbered from its first), or the size
+ * in bytes that a growing file had reached.
+ */
+export type Survival = 'whole' | ReadonlySet<number> | number
+
+/** Keyed by change number. Absent changes are lost. */
+export type Survivors = ReadonlyMap<number, Survival>

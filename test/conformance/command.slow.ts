@@ -1,6 +1,6 @@
 /** Checks findings, exit codes and reports end to end, on a segmented log with planted bugs. */
 import { execFileSync } from 'node:child_process'
-import { readdirSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { commandUrl } from '../../conformance/dist/adapters/index.js'
@@ -67,8 +67,6 @@ test('exits with 3 without strace, unless the modes that need it are skipped', (
 
 test.each([
   [store('nonsense'), [], 'Invalid reply to read: expected "entries" to be of type array, got 7'],
-  [store('exit'), [], 'the command exited with code 1: AssertionError: cannot append'],
-  [store('hang'), [], ' s (last step: append('],
   ['sleep 600', ['--timeout', '1'], 'No reply to hello within 1 s'],
   [store(), ['--html', '/dev/null/report.html'], 'Cannot write to /dev/null'],
 ])('explains broken adapter or option %#', (command, args, message) => {
@@ -76,6 +74,50 @@ test.each([
     status: 2,
     output: expect.stringContaining(message),
   })
+})
+
+test.each([
+  ['exit', [], 'the store crashed', 'the command exited with code 1: AssertionError: cannot append'],
+  ['half-reply', [], 'the store crashed', 'the command exited with code 9'],
+  ['refuse-open', [], 'the store does not open', 'open failed: Error: refused'],
+  ['refuse-append', [], 'a valid call failed', 'the call threw Error: refused'],
+  ['forget', [], 'acknowledged data was lost', 'entry 0 is missing'],
+  ['hang', ['--timeout', '5'], 'the store hangs', 'append() timed out after 5 s'],
+])('the bug %s is a replayable finding without any fault', (bug, args, headline, text) => {
+  const { status, output, results, findings } = crashTest(['--command', store(bug), ...args])
+  expect(status, output).toBe(1)
+  expect(output).toContain(`segments: ${headline} (no-faults log)`)
+  expect(findings).toMatchObject([{ violation: { text: expect.stringContaining(text) } }])
+  expect(new Set(results.slice(1).map(({ outcome }) => outcome))).toEqual(new Set(['cancelled']))
+  const token = `${findings[0]?.replay.split(' ').at(-1)}`
+  expect(crashTest(['--command', store(bug), '--replay', token, ...args])).toMatchObject({
+    status: 1,
+    findings: [{ id: findings[0]?.id }],
+  })
+})
+
+test('crashTests() fails its tests with a finding that needs no fault', async () => {
+  const [only] = await crashTests(await commandUrl(store('refuse-append')), { faultModes: ['kill'] })
+  await expect(only?.run()).rejects.toThrow('a valid call failed (no-faults log)')
+})
+
+test('--bail ends a run that would take hours, and passes no test that it interrupted', () => {
+  const modes = ['--fault', 'in-process', '--fault', 'power-loss', '--fault', 'kill']
+  const { status, results } = crashTest([
+    '--command',
+    store('no-sync'),
+    '--bail',
+    '--effort',
+    '1000',
+    ...modes,
+  ])
+  expect([status, ...results.map(({ outcome }) => outcome)]).toEqual([1, 'cancelled', 'failed', 'cancelled'])
+})
+
+test('--version prints the version of the package', () => {
+  const { version } = JSON.parse(readFileSync(projectPath('conformance/package.json'), 'utf8'))
+  const output = execFileSync(process.execPath, [projectPath('conformance/dist/run/main.js'), '--version'])
+  expect(String(output)).toBe(`${version}\n`)
 })
 
 test.each([

@@ -39,6 +39,13 @@ for line in sys.stdin:
         time.sleep(0.01)
     if call["call"] == "hello":
         reply = {"name": "segments", "kind": "log", "isAtomic": True, "binaryValues": True}
+    elif f"refuse-{call['call']}" in bugs:
+        reply["error"] = "refused"
+    elif call["call"] == "append" and "forget" in bugs:
+        pass
+    elif call["call"] == "append" and "half-reply" in bugs:
+        os.write(1, b'{"err')
+        os._exit(9)
     elif call["call"] == "open":
         directory, limit, entries, file = os.open(call["directory"], os.O_RDONLY), call["segmentBytes"], [], None
         if "fragile-creation" in bugs:

@@ -1,10 +1,14 @@
 /** Checks report formatting against hand-written results. */
 import { DOMParser } from '@xmldom/xmldom'
-import { expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import {
+  type Finding,
   formatProblems,
-  formatResultLine,
+  formatText,
+  Progress,
+  type RunReport,
   type TestResult,
+  verdictOf,
   writers,
 } from '../../conformance/src/report/index.ts'
 import { formatToken, parseToken } from '../../conformance/src/run/token.ts'
@@ -12,36 +16,50 @@ import { formatToken, parseToken } from '../../conformance/src/run/token.ts'
 const passed: TestResult = {
   id: 'kill log',
   storage: 'mine',
+  kind: 'log',
   outcome: 'passed',
   counts: { kills: 1200 },
   seconds: 1.24,
   findings: [],
   warnings: [],
 }
-const failed: TestResult = {
-  ...passed,
-  outcome: 'failed',
-  findings: [
-    {
-      ...{ id: '1a2b3c4d', cause: 'append leaves its write unsynced', occurrences: 1 },
-      timeline: [
-        { kind: 'write', path: '<log>', text: 'write <log>', phase: 'append', firstChange: 0, fate: 'torn' },
-      ],
-      violation: { rule: 'lost', text: 'entry 1 is missing, expected v2.0:5000' },
-      trace: [
-        'append(v1.0:16) returned',
-        'append(v2.0:5000) returned',
-        'power failure',
-        'lost: write <store>/log',
-      ],
-      replay: 'npx holdfast-conformance ./mine.mjs --replay kill:log:0.1',
-    },
+const lost: Finding = {
+  id: '1a2b3c4d',
+  cause: 'append leaves its write unsynced',
+  severity: 15,
+  occurrences: 1,
+  fileSystems: ['posix', 'ext4'],
+  related: ['trim leaves its write unsynced'],
+  timeline: [
+    { kind: 'write', path: '<log>', text: 'write <log>', phase: 'append', firstChange: 0, fate: 'torn' },
   ],
+  violation: { rule: 'lost', text: 'entry 1 is missing, expected v2.0:5000' },
+  trace: [
+    'append(v1.0:16) returned',
+    'append(v2.0:5000) returned',
+    'power failure',
+    'lost: write <store>/log',
+  ],
+  replay: 'npx holdfast-conformance ./mine.mjs --replay kill:log:0.1',
 }
+const minor: Finding = {
+  ...lost,
+  id: '00000000',
+  cause: 'no directory sync',
+  severity: 0,
+  fileSystems: ['posix'],
+  violation: { rule: 'unusable', text: 'open failed: ENOENT' },
+}
+const failed: TestResult = { ...passed, outcome: 'failed', findings: [lost] }
+const powerLoss: TestResult = { ...passed, id: 'power-loss log', counts: { 'crash states': 44 } }
+
+const reportOf = (...results: TestResult[]): RunReport => ({ results, warnings: [], host: { seed: '1' } })
 
 test('formats a failure with its calls, crash point, violation and replay command', () => {
   expect(formatProblems(failed)).toBe(`mine: acknowledged data was lost (kill log)
   Finding 1a2b3c4d: append leaves its write unsynced
+  Related: trim leaves its write unsynced
+  File systems: posix, ext4
   1. append(A) returned
   2. append(B) returned
   3. power failure
@@ -52,32 +70,131 @@ test('formats a failure with its calls, crash point, violation and replay comman
      lost: write <store>/log`)
 })
 
-test('formats a result as one line', () => {
-  expect(formatResultLine(passed)).toBe('passed      mine  kill log  1,200 kills in 1.2 s')
+test('prints one table of stores and fault modes, then the notes and the verdict', () => {
+  const report = reportOf(
+    { ...powerLoss, possibleStates: 1203, warnings: ['no rotation'] },
+    {
+      ...powerLoss,
+      id: 'power-loss raft',
+      kind: 'raft',
+      possibleStates: 'too many',
+      warnings: ['no rotation'],
+    },
+    passed,
+    { ...passed, id: 'kill raft', kind: 'raft', outcome: 'incomplete', reason: 'no strace', counts: {} },
+    { ...passed, id: 'LOG-1', counts: {} },
+    { ...passed, id: 'LOG-2', counts: {} },
+  )
+  expect(formatText(report)).toBe(`\
+Fault mode   Checked       log on mine           raft on mine
+power-loss   crash states  passed (44 of 1,203)  passed (44 of many)
+kill         kills         passed (1,200)        INCOMPLETE
+named cases  rules         passed (2)
+
+warning     power-loss: no rotation
+INCOMPLETE  kill: no strace
+note        "of many": the number of distinct crash states is too large to count
+note        To accept a run without the incomplete tests, add --skip kill
+
+INCOMPLETE: 0 findings. Tests: 1 incomplete, 5 passed. Seed 1.`)
 })
 
-test('writes JUnit XML with test, failure and skip counts', () => {
-  const xml = writers.junit([passed, failed, { ...passed, outcome: 'skipped', reason: 'no "strace"' }], {
-    seed: '1',
+test('lists the worst finding first, and before the table', () => {
+  const report = reportOf({ ...powerLoss, outcome: 'failed', findings: [minor] }, failed)
+  expect(formatText(report).match(/^(mine:|finding|Fault mode|FAILED:).*/gm)).toEqual([
+    'mine: acknowledged data was lost (kill log)',
+    'mine: the store does not open (power-loss log)',
+    'finding 1a2b3c4d  append leaves its write unsynced [posix, ext4]',
+    'finding 00000000  no directory sync [posix only]',
+    expect.stringMatching(/^Fault mode/),
+    'FAILED: 2 findings. Tests: 2 failed. Seed 1.',
+  ])
+  expect(
+    writers
+      .html(report)
+      .match(/(?<=href="#|id=")finding-\w+|<table/g)
+      ?.slice(0, 5),
+  ).toEqual(['finding-1a2b3c4d', 'finding-00000000', 'finding-1a2b3c4d', 'finding-00000000', '<table'])
+})
+
+test.each([
+  [['passed', 'skipped', 'known'], 'passed'],
+  [['passed', 'incomplete'], 'incomplete'],
+  [['passed', 'cancelled'], 'incomplete'],
+  [['skipped'], 'incomplete'],
+  [[], 'incomplete'],
+  [['incomplete', 'failed', 'cancelled'], 'failed'],
+] as const)('the verdict on %j is %s', (outcomes, verdict) => {
+  expect(verdictOf(outcomes.map((outcome) => ({ ...passed, outcome })))).toBe(verdict)
+})
+
+describe('JUnit', () => {
+  const parse = (report: RunReport) =>
+    new DOMParser().parseFromString(writers.junit(report), 'text/xml').documentElement
+
+  test('counts tests, failures and skips', () => {
+    const skipped = { ...passed, outcome: 'skipped', reason: 'no "strace"' } as const
+    const suite = parse(reportOf(passed, failed, skipped, { ...passed, outcome: 'cancelled' }))
+    const counts = ['tests', 'failures', 'skipped'].map((name) => suite?.getAttribute(name))
+    expect(counts).toEqual(['4', '1', '2'])
+    expect(suite?.getElementsByTagName('failure')[0]?.textContent).toBe(formatProblems(failed))
   })
-  const suite = new DOMParser().parseFromString(xml, 'text/xml').documentElement
-  const counts = ['tests', 'failures', 'skipped'].map((name) => suite?.getAttribute(name))
-  expect(counts).toEqual(['3', '1', '1'])
-  expect(suite?.getElementsByTagName('failure')[0]?.textContent).toBe(formatProblems(failed))
+
+  test('counts an incomplete test as a failure', () => {
+    expect(writers.junit(reportOf({ ...passed, outcome: 'incomplete', reason: 'no strace' }))).toContain(
+      '<failure message="no strace">',
+    )
+  })
+
+  test('includes the warnings of tests and of the run', () => {
+    const suite = parse({ ...reportOf({ ...passed, warnings: ['a < b'] }), warnings: ['c'] })
+    const warnings = Array.from(suite?.getElementsByTagName('system-err') ?? [])
+    expect(warnings.map(({ parentNode, textContent }) => [parentNode?.nodeName, textContent])).toEqual([
+      ['testcase', 'warning: a < b\n'],
+      ['testsuite', 'warning: c\n'],
+    ])
+  })
 })
 
 test('escapes markup in the HTML report', () => {
-  expect(writers.html([failed], { seed: '1' })).toContain('lost: write &lt;store&gt;/log')
+  const finding = { ...lost, cause: '<store>', related: ['<store>'], known: '<store>' }
+  const html = writers.html(
+    reportOf({ ...failed, storage: '<store>', warnings: ['<store>'], findings: [finding] }),
+  )
+  expect(html).toContain('lost: write &lt;store&gt;/log')
+  expect(html).not.toContain('<store>')
 })
 
 test('marks torn writes in the timeline', () => {
-  expect(writers.html([failed], {})).toMatch(/class="mark torn".*<title>torn: write &lt;log&gt;/)
+  expect(writers.html(reportOf(failed))).toMatch(/class="mark torn".*<title>torn: write &lt;log&gt;/)
 })
 
-test('counts an incomplete test as a JUnit failure', () => {
-  expect(writers.junit([{ ...passed, outcome: 'incomplete', reason: 'no strace' }], {})).toContain(
-    '<failure message="no strace">',
-  )
+describe('progress', () => {
+  function show(terminal: { isTTY?: boolean; columns?: number }): string[] {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    const written: string[] = []
+    const progress = new Progress({ ...terminal, write: (text) => written.push(text) }, 3)
+    progress.finish({}, powerLoss)
+    progress.update({ id: 'io-errors log' }, { 'crash states': 6 }, 1)
+    vi.advanceTimersByTime(20_000)
+    progress.stop()
+    vi.advanceTimersByTime(20_000)
+    return written
+  }
+
+  test('adds occasional lines to a log', () => {
+    expect(show({})).toEqual([
+      '[15 s] 1 of 3 tests done, 50 crash states, violations found. Running io-errors log\n',
+    ])
+  })
+
+  test('redraws one line that fits a terminal, and erases it at the end', () => {
+    expect(show({ isTTY: true, columns: 25 }).slice(-2)).toEqual([
+      '\r\x1b[K[20 s] 1 of 3 tests done',
+      '\r\x1b[K',
+    ])
+  })
 })
 
 test('round-trips steps and fault parameters through a replay token', () => {

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
 import { describeExit, runningCommands } from '../core/processes.ts'
-import { callTimeoutSeconds, handshakeSeconds, withTimeout } from '../core/watchdog.ts'
+import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
 import { type Definition, defineAdapter, storageKinds } from './define-adapter.ts'
 
@@ -18,10 +18,14 @@ interface Hello extends Guarantees, Pick<Definition<unknown>, 'name' | 'kind' | 
 
 type Reply = Readonly<Record<string, unknown>>
 
+/** The default time limit for `hello`, where a hang is probably a missing flush. */
+const handshakeSeconds = 10
+
 class StorageCommand {
   readonly #child: ChildProcess
   readonly #replies: AsyncIterator<string>
   readonly #exited: Promise<string>
+  #isInsideLine = false
 
   constructor(command: string) {
     // `exec` replaces the shell, so that signals reach the store's process. Ignoring SIGXFSZ turns a
@@ -33,13 +37,18 @@ class StorageCommand {
     // Ignore write errors from a dead child. `request` reports the missing reply.
     this.#child.stdin?.on('error', () => undefined)
     if (this.#child.stdout === null) throw new AdapterError(`${command} has no standard output`)
+    this.#child.stdout.on('data', (chunk: Buffer) => {
+      this.#isInsideLine = chunk.at(-1) !== 0x0a
+    })
     this.#replies = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
   }
 
   async request(call: string, args: Reply = {}): Promise<Reply> {
     this.#child.stdin?.write(`${JSON.stringify({ call, ...args })}\n`)
     const { value } = await this.#replies.next()
-    if (value === undefined) throw new Error(`Before replying to ${call}, the command ${await this.#exited}`)
+    // Half of a reply shows that the store crashed, not that it misunderstands the protocol.
+    if (value === undefined || (this.#isInsideLine && this.#child.stdout?.readableEnded))
+      throw new Error(`Before replying to ${call}, the command ${await this.#exited}`)
     const { error, ...reply } = parse(value, call)
     if (error) throw new Error(typeof error === 'string' ? error : JSON.stringify(error))
     return reply

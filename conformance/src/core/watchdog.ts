@@ -17,9 +17,6 @@ export function startWatchdog(seconds: number, onTimeout: () => void): () => voi
 export const callTimeoutSeconds = (fallback = 30): number =>
   Number(process.env['HOLDFAST_TIMEOUT_SECONDS'] ?? fallback)
 
-/** The default limit for first contact with an adapter, where a hang is probably a mistake in it. */
-export const handshakeSeconds = 10
-
 /** Returns the result of `body`, or throws `createError()` if it has not settled after `seconds`. */
 export async function withTimeout<T>(
   seconds: number,

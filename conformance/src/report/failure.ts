@@ -14,10 +14,11 @@ const headlines: Readonly<Record<Finding['violation']['rule'], string>> = {
   unusable: 'the store is unusable',
 }
 
-/** More specific headlines, selected by the start of the violation's text. */
+/** More specific headlines, selected by the violation's text. The first match applies. */
 const errorHeadlines = [
   [/^open failed/, 'the store does not open'],
   [/^read failed/, 'the store cannot be read'],
+  [/^the process (exited|could not)|the command exited/, 'the store crashed'],
   [/^the call threw/, 'a valid call failed'],
   [/^the checker/, 'the checker rejected a crash state'],
 ] as const
@@ -42,7 +43,22 @@ export function formatProblems(result: TestResult): string {
 const maxLines = 14
 const maxLineLength = 400
 
+/** Names the file system models that allow a finding. */
+export const formatFileSystems = ({ fileSystems }: Finding): string =>
+  fileSystems.length === 1 ? `${fileSystems[0]} only` : fileSystems.join(', ')
+
 export function formatFinding({ id, storage }: TestResult, finding: Finding): string {
+  const lines = [
+    `Finding ${finding.id}: ${finding.cause}`,
+    ...finding.related.map((cause) => `Related: ${cause}`),
+    `File systems: ${formatFileSystems(finding)}`,
+    ...formatEvidence(finding),
+  ]
+  return [`${storage}: ${headlineOf(finding)} (${id})`, ...lines].join('\n  ')
+}
+
+/** Returns the lines that show how a finding occurred and how to reproduce it. */
+export function formatEvidence(finding: Finding): string[] {
   const { violation, replay, directory } = finding
   const trace = finding.trace.map((line) =>
     line.length > maxLineLength ? `${line.slice(0, 200)} ... ${line.slice(-190)}` : line,
@@ -50,29 +66,24 @@ export function formatFinding({ id, storage }: TestResult, finding: Finding): st
   const { abbreviate, sizes } = abbreviateValues([...trace, violation.text])
   // Detail lines give the outcome of each unsynced system call.
   const isDetail = (line: string): boolean => /^(lost|persisted|torn): /.test(line)
-  const steps = trace.filter((line) => !isDetail(line)).map((line, at) => `  ${at + 1}. ${abbreviate(line)}`)
+  const steps = trace.filter((line) => !isDetail(line)).map((line, at) => `${at + 1}. ${abbreviate(line)}`)
   const earlier = Math.max(0, steps.length - maxLines)
   const unsynced = trace.filter(isDetail)
   const shown = unsynced
     .filter((line) => unsynced.length <= maxLines || !line.startsWith('persisted'))
     .slice(0, maxLines)
   const omitted = unsynced.length - shown.length
-  const details = [...shown, ...(omitted > 0 ? [`and ${omitted} more`] : [])].map((line) => `     ${line}`)
+  const details = [...shown, ...(omitted > 0 ? [`and ${omitted} more`] : [])].map((line) => `   ${line}`)
   return [
-    `${storage}: ${headlineOf(finding)} (${id})`,
-    `  Finding ${finding.id}: ${finding.cause}`,
-    ...(!finding.fileSystems.includes('ext4')
-      ? ['  Strict POSIX only: a file system that journals directory changes in order prevents this.']
-      : []),
-    ...(earlier > 0 ? [`  (${earlier} earlier steps are below)`] : []),
+    ...(earlier > 0 ? [`(${earlier} earlier steps are below)`] : []),
     ...steps.slice(earlier),
-    `  Violation: ${abbreviate(violation.text)}`,
-    `  Replay: ${replay}`,
-    ...(directory === undefined ? [] : [`  Files: ${directory}`]),
-    ...(sizes === '' ? [] : [`  ${sizes}`]),
-    ...(details.length > 0 ? ['  Unsynced at the power failure:', ...details] : []),
-    ...(earlier > 0 ? ['  Earlier:', ...steps.slice(0, earlier)] : []),
-  ].join('\n')
+    `Violation: ${abbreviate(violation.text)}`,
+    `Replay: ${replay}`,
+    ...(directory === undefined ? [] : [`Files: ${directory}`]),
+    ...(sizes === '' ? [] : [sizes]),
+    ...(details.length > 0 ? ['Unsynced at the power failure:', ...details] : []),
+    ...(earlier > 0 ? ['Earlier:', ...steps.slice(0, earlier)] : []),
+  ]
 }
 
 /** Abbreviates value names such as `v3.0:16` to letters, and lists any sizes other than 16 bytes. */

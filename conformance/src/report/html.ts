@@ -1,56 +1,142 @@
-/** A self-contained HTML report with no scripts or external resources. */
+/** A self-contained HTML report with no scripts or external resources. It opens with the ranked findings. */
 import { escapeMarkup } from './escape-markup.ts'
-import { formatFinding, headlineOf } from './failure.ts'
-import { distinctFindings, type ReportWriter } from './test-result.ts'
-import { formatCounts, formatTotals } from './text.ts'
+import { formatEvidence, headlineOf } from './failure.ts'
+import {
+  formatCount,
+  formatVerdict,
+  formatWork,
+  labelOf,
+  labels,
+  listNotes,
+  type RunReport,
+  type Table,
+  toTable,
+  verdictOf,
+} from './run-report.ts'
+import { distinctFindings, type Finding, type TestResult } from './test-result.ts'
 import { drawTimeline } from './timeline.ts'
 
 const style = `
-:root { color-scheme: light dark }
+:root { color-scheme: light dark; --bad: #c22; --good: #17753b; --link: #1a62b3; --warning: #8f5a00; --muted: #666 }
+@media (prefers-color-scheme: dark) {
+  :root { --bad: #ff7b72; --good: #56d364; --link: #79b8ff; --warning: #e3b341; --muted: #aaa }
+}
 body { font: 16px/1.5 system-ui, sans-serif; max-width: 60rem; margin: 2rem auto; padding: 0 1rem }
+h1 { margin-bottom: 0 }
+h2 { margin-top: 2rem }
+h3 { margin-bottom: .25rem }
+h3, p, li, pre { overflow-wrap: anywhere }
+a, .write { color: var(--link) }
+li { margin-bottom: .5rem }
+section { border-top: 1px solid #8884; margin-top: 2rem }
+summary { cursor: pointer; margin: 1rem 0 }
 table { border-collapse: collapse; width: 100% }
-th, td { text-align: left; padding: .25rem .75rem .25rem 0; border-bottom: 1px solid #8884; vertical-align: top }
-.failed, .incomplete, .lost, .torn, .fault { font-weight: bold; color: #d33 }
-.write { color: #38c } .sync, .acknowledgement { color: #295 } .directory { color: #b70 }
-figure { margin: 0; overflow-x: auto; font-size: 14px }
+th, td { text-align: left; padding: .25rem 1rem .25rem 0; border-bottom: 1px solid #8884; vertical-align: top }
+pre { background: #8882; padding: 1rem; white-space: pre-wrap; font-size: 14px }
+.scroll { overflow-x: auto }
+.verdict { font-size: 1.15rem; margin-top: .25rem }
+.tag { border: 1px solid #8888; border-radius: .25rem; padding: 0 .35rem; font-size: 13px; white-space: nowrap }
+.failed, .incomplete, .lost, .torn, .fault { font-weight: bold; color: var(--bad) }
+.passed, .sync, .acknowledgement { color: var(--good) }
+.known, .warning, .directory { color: var(--warning) }
+.skipped, .cancelled, .note, small { color: var(--muted) }
+figure { margin: 0; font-size: 14px }
 text { fill: currentColor; font: 12px monospace; dominant-baseline: central }
 .mark { font: 16px sans-serif; text-anchor: middle; cursor: default }
-path { stroke: #8885 } .crash { stroke: #d33; stroke-width: 2; stroke-dasharray: 4 }
-pre { background: #8882; padding: 1rem; white-space: pre-wrap; overflow-wrap: anywhere }`
+path { stroke: #8885 }
+.crash { stroke: var(--bad); stroke-width: 2; stroke-dasharray: 4 }`
 
-export const writeHtml: ReportWriter = (results, host) => {
-  const cells = (values: readonly string[]): string =>
-    values.map((value) => `<td>${escapeMarkup(value)}</td>`).join('')
-  const lines = results.map(({ storage, id, outcome, reason, counts, warnings, seconds }) => {
-    const details = [reason ?? formatCounts(counts), ...warnings].join('. Warning: ')
-    return `<tr><td class="${outcome}">${outcome}</td>${cells([storage, id, details, `${seconds.toFixed(1)}\u00a0s`])}</tr>`
-  })
-  const findings = distinctFindings(results).map(
-    ({
-      result,
-      finding,
-    }) => `<h2>${finding.known === undefined ? 'Finding' : 'Known finding'} ${finding.id}: ${headlineOf(finding)}</h2>
-${finding.timeline === undefined ? '' : drawTimeline(finding.timeline)}
-<pre>${escapeMarkup(formatFinding(result, finding))}</pre>`,
+interface Reported {
+  readonly result: TestResult
+  readonly finding: Finding
+}
+
+export function formatHtml(report: RunReport): string {
+  const { results, host } = report
+  const findings = distinctFindings(results)
+  const verdict = escapeMarkup(formatVerdict(report))
+  const notes = listNotes(report).map(
+    (note) => `<p><span class="${note.kind}">${labelOf(note)}</span> ${escapeMarkup(note.text)}</p>`,
   )
+  const environment = Object.entries(host).map(([name, value]) => `${name} ${value}`)
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
-<title>Crash tests: ${escapeMarkup(formatTotals(results, host))}</title>
+<title>Crash tests: ${verdict}</title>
 <style>${style}</style>
 <h1>Crash tests</h1>
-<p>${escapeMarkup(formatTotals(results, host))}</p>
-<table>
-<tr><th>Outcome</th><th>Store</th><th>Test</th><th>Details</th><th>Time</th></tr>
-${lines.join('\n')}
-</table>
-${findings.join('\n')}
-<p>${escapeMarkup(
-    Object.entries(host)
-      .map(([name, value]) => `${name} ${value}`)
-      .join(', '),
-  )}</p>
+<p class="verdict ${verdictOf(results)}">${verdict}</p>
+${formatFindings(findings)}
+<h2>Tests</h2>
+${formatTable(toTable(results))}
+${notes.join('\n')}
+<details><summary>All counters and times</summary><div class="scroll"><table>
+<tr><th>Outcome</th><th>Store</th><th>Test</th><th>Work</th><th>Time</th></tr>
+${results.map(formatResult).join('\n')}
+</table></div></details>
+<p><small>${escapeMarkup(environment.join(', '))}</small></p>
 </html>
 `
+}
+
+function formatFindings(findings: readonly Reported[]): string {
+  if (findings.length === 0) return ''
+  const items = findings.map(
+    (reported) => `<li><a href="#finding-${reported.finding.id}">${formatTitle(reported)}</a>
+${formatTags(reported.finding)}<br>${escapeMarkup(reported.finding.cause)}</li>`,
+  )
+  return `<h2>Findings, worst first</h2>
+<p><small>The tags name the file system models that allow each finding.</small></p>
+<ol>${items.join('\n')}</ol>
+${findings.map(formatSection).join('\n')}`
+}
+
+const formatTitle = ({ result, finding }: Reported): string =>
+  escapeMarkup(`${result.storage}: ${headlineOf(finding)}`)
+
+const formatTags = ({ known, fileSystems }: Finding): string =>
+  [...(known === undefined ? [] : ['known']), ...fileSystems]
+    .map((name) => `<span class="tag">${name}</span>`)
+    .join(' ')
+
+function formatSection(reported: Reported, rank: number): string {
+  const { result, finding } = reported
+  const { id, cause, known, occurrences, related, timeline } = finding
+  const lines = [
+    cause,
+    ...related.map((text) => `Related: ${text}`),
+    ...(known === undefined ? [] : [`Known: ${known}`]),
+  ]
+  return `<section id="finding-${id}">
+<h3>${rank + 1}. ${formatTitle(reported)}</h3>
+<small>Finding ${id}, seen ${formatCount(occurrences, 'time')} in ${escapeMarkup(result.id)}</small> ${formatTags(finding)}
+<p>${lines.map(escapeMarkup).join('<br>')}</p>
+${timeline === undefined ? '' : drawTimeline(timeline)}
+<pre>${escapeMarkup(formatEvidence(finding).join('\n'))}</pre>
+</section>`
+}
+
+function formatTable({ stores, rows }: Table): string {
+  const heading = ['Fault mode', 'Checked', ...stores].map((text) => `<th>${escapeMarkup(text)}</th>`)
+  const lines = rows.map(({ mode, measure, cells }) => {
+    const outcomes = cells.map((cell) =>
+      cell === undefined ? '<td></td>' : `<td>${formatOutcome(cell.outcome)} ${cell.work}</td>`,
+    )
+    return `<tr><td>${mode}</td><td>${measure}</td>${outcomes.join('')}</tr>`
+  })
+  return `<div class="scroll"><table>
+<tr>${heading.join('')}</tr>
+${lines.join('\n')}
+</table></div>`
+}
+
+const formatOutcome = (outcome: TestResult['outcome']): string =>
+  `<span class="${outcome}">${labels[outcome]}</span>`
+
+function formatResult(result: TestResult): string {
+  const { storage, id, outcome, counts, seconds } = result
+  const work = Object.keys(counts).map((name) => `${formatWork(result, name)} ${name}`)
+  const cells = [storage, id, work.join(', '), `${seconds.toFixed(1)}\u00a0s`]
+  return `<tr><td>${formatOutcome(outcome)}</td>${cells.map((text) => `<td>${escapeMarkup(text)}</td>`).join('')}</tr>`
 }

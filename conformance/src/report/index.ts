@@ -1,20 +1,22 @@
 /** Formats test results for terminals and report files. */
-import { writeHtml } from './html.ts'
-import { writeJunit } from './junit.ts'
-import type { ReportWriter } from './test-result.ts'
+import { formatHtml } from './html.ts'
+import { formatJunit } from './junit.ts'
+import type { RunReport } from './run-report.ts'
 
-export { formatFinding, formatProblems } from './failure.ts'
+export { formatProblems } from './failure.ts'
+export { Progress } from './progress.ts'
+export { formatCount, type RunReport, verdictOf } from './run-report.ts'
 export {
   compareFindings,
   distinctFindings,
   type Finding,
   type TestResult,
 } from './test-result.ts'
-export { formatCounts, formatResultLine, formatSummary } from './text.ts'
+export { formatText } from './text.ts'
 
 /** Report writers, keyed by their command-line option. */
-export const writers: Readonly<Record<'junit' | 'json' | 'html', ReportWriter>> = {
-  junit: writeJunit,
-  json: (results, host) => `${JSON.stringify({ schema: 4, host, results }, undefined, 2)}\n`,
-  html: writeHtml,
+export const writers: Readonly<Record<'junit' | 'json' | 'html', (report: RunReport) => string>> = {
+  junit: formatJunit,
+  json: (report) => `${JSON.stringify({ schema: 5, ...report }, undefined, 2)}\n`,
+  html: formatHtml,
 }

@@ -1,31 +1,44 @@
-/** A JUnit XML report with one test case per result. */
-
+/** A JUnit XML report with one test case per result. Warnings are the standard error of their test or suite. */
 import { escapeMarkup } from './escape-markup.ts'
 import { formatProblems } from './failure.ts'
-import type { ReportWriter, TestResult } from './test-result.ts'
+import type { RunReport } from './run-report.ts'
+import type { TestResult } from './test-result.ts'
 
-const failsRun = ({ outcome }: TestResult): boolean => outcome === 'failed' || outcome === 'incomplete'
+const isFailure = ({ outcome }: TestResult): boolean => outcome === 'failed' || outcome === 'incomplete'
+const isSkipped = (result: TestResult): boolean => result.outcome !== 'passed' && !isFailure(result)
 
-export const writeJunit: ReportWriter = (results, host) => {
-  const cases = results.map((result) => {
-    const skipped = result.outcome === 'skipped' || result.outcome === 'known'
-    const body = failsRun(result)
-      ? `<failure message="${escapeMarkup(result.findings.find(({ known }) => known === undefined)?.cause ?? result.reason ?? '')}">${escapeMarkup(formatProblems(result))}</failure>`
-      : skipped
-        ? `<skipped message="${escapeMarkup(result.reason ?? result.findings.map(({ known }) => known).join('; '))}"/>`
-        : ''
-    return `  <testcase classname="${escapeMarkup(result.storage)}" name="${escapeMarkup(result.id)}" time="${result.seconds.toFixed(3)}">${body}</testcase>`
-  })
-  const properties = Object.entries(host).map(
-    ([name, value]) => `    <property name="${escapeMarkup(name)}" value="${escapeMarkup(value)}"/>`,
-  )
-  const count = (matches: (result: (typeof results)[number]) => boolean): number =>
-    results.filter(matches).length
-  return [
+export function formatJunit({ results, warnings, host }: RunReport): string {
+  const [failures, skipped] = [results.filter(isFailure).length, results.filter(isSkipped).length]
+  const lines = [
     '<?xml version="1.0" encoding="UTF-8"?>',
-    `<testsuite name="holdfast-conformance" tests="${results.length}" failures="${count(failsRun)}" skipped="${count(({ outcome }) => outcome === 'skipped' || outcome === 'known')}">`,
-    ...['  <properties>', ...properties, '  </properties>'],
-    ...cases,
-    '</testsuite>\n',
-  ].join('\n')
+    `<testsuite name="holdfast-conformance" tests="${results.length}" failures="${failures}" skipped="${skipped}">`,
+    '  <properties>',
+    ...Object.entries(host).map(
+      ([name, value]) => `    <property name="${escapeMarkup(name)}" value="${escapeMarkup(value)}"/>`,
+    ),
+    '  </properties>',
+    ...results.map(formatTestCase),
+    `${formatWarnings(warnings)}</testsuite>`,
+  ]
+  return `${lines.join('\n')}\n`
+}
+
+function formatTestCase(result: TestResult): string {
+  const { storage, id, seconds, warnings } = result
+  const attributes = `classname="${escapeMarkup(storage)}" name="${escapeMarkup(id)}" time="${seconds.toFixed(3)}"`
+  return `  <testcase ${attributes}>${formatOutcome(result)}${formatWarnings(warnings)}</testcase>`
+}
+
+function formatOutcome(result: TestResult): string {
+  const { findings, reason } = result
+  if (isSkipped(result))
+    return `<skipped message="${escapeMarkup(reason ?? findings.map(({ known }) => known).join('; '))}"/>`
+  if (!isFailure(result)) return ''
+  const message = findings.find(({ known }) => known === undefined)?.cause ?? reason ?? ''
+  return `<failure message="${escapeMarkup(message)}">${escapeMarkup(formatProblems(result))}</failure>`
+}
+
+function formatWarnings(warnings: readonly string[]): string {
+  const text = warnings.map((warning) => `warning: ${warning}\n`).join('')
+  return text && `<system-err>${escapeMarkup(text)}</system-err>`
 }

@@ -6,6 +6,8 @@ export interface TestResult {
   readonly id: string
   /** The adapter's name. */
   readonly storage: string
+  /** The storage kind, or `program` for a workload. */
+  readonly kind: string
   readonly outcome:
     | 'passed'
     | 'failed'
@@ -13,9 +15,11 @@ export interface TestResult {
     | 'known'
     /** The fault mode applies to the store, but could not do all of its work. */
     | 'incomplete'
+    /** It did not run, or not to its end, because another test failed. */
+    | 'cancelled'
     /** The fault mode does not apply to the store. */
     | 'skipped'
-  /** Why the test was skipped or is incomplete. */
+  /** Why the test was skipped or cancelled, or is incomplete. */
   readonly reason?: string | undefined
   readonly findings: readonly Finding[]
   readonly warnings: readonly string[]
@@ -59,7 +63,3 @@ export function distinctFindings(results: readonly TestResult[]): { result: Test
     .sort((a, b) => isKnown(a.finding) - isKnown(b.finding) || compareFindings(a.finding, b.finding))
   return all.filter(({ finding }, at) => all.findIndex((other) => other.finding.id === finding.id) === at)
 }
-
-/** Properties of the test environment, such as the seed, Node version and operating system. */
-export type HostInfo = Readonly<Record<string, string>>
-export type ReportWriter = (results: readonly TestResult[], host: HostInfo) => string

@@ -1,49 +1,46 @@
-/** Formats results for a terminal. */
-import { distinctFindings, type HostInfo, type TestResult } from './test-result.ts'
+/** Formats a run for a terminal. The verdict comes last, where the cursor stops. */
+import { formatFileSystems, formatFinding } from './failure.ts'
+import {
+  formatVerdict,
+  labelOf,
+  labels,
+  listNotes,
+  type RunReport,
+  type Table,
+  toTable,
+} from './run-report.ts'
+import { distinctFindings } from './test-result.ts'
 
-const labels: Readonly<Record<TestResult['outcome'], string>> = {
-  passed: 'passed',
-  failed: 'FAILED',
-  known: 'known',
-  incomplete: 'INCOMPLETE',
-  skipped: 'skipped',
+export function formatText(report: RunReport): string {
+  const findings = distinctFindings(report.results)
+  const details = findings
+    .filter(({ finding }) => finding.known === undefined)
+    .map(({ result, finding }) => formatFinding(result, finding))
+  const index = findings.map(({ finding }) => {
+    const label = finding.known === undefined ? 'finding' : 'known  '
+    return `${label} ${finding.id}  ${finding.cause} [${formatFileSystems(finding)}]`
+  })
+  const notes = listNotes(report).map((note) => `${labelOf(note).padEnd(10)}  ${note.text}`)
+  return [
+    ...details,
+    index.join('\n'),
+    formatTable(toTable(report.results)),
+    notes.join('\n'),
+    formatVerdict(report),
+  ]
+    .filter((section) => section !== '')
+    .join('\n\n')
 }
 
-export function formatResultLine({ id, storage, outcome, reason, counts, seconds }: TestResult): string {
-  const rest = reason ?? `${formatCounts(counts)} in ${seconds.toFixed(1)} s`
-  return `${labels[outcome].padEnd(10)}  ${storage}  ${id}  ${rest}`
-}
-
-export function formatTotals(results: readonly TestResult[], host: HostInfo): string {
-  const count = (outcome: TestResult['outcome']) =>
-    results.filter((result) => result.outcome === outcome).length
-  const all = (Object.keys(labels) as TestResult['outcome'][]).filter((outcome) => count(outcome) > 0)
-  return `${all.map((outcome) => `${count(outcome)} ${outcome}`).join(', ')} (seed ${host['seed']})`
-}
-
-/** Lists the findings and the total work. */
-export function formatSummary(results: readonly TestResult[], host: HostInfo): string {
-  const findings = distinctFindings(results).map(
-    ({ finding: { id, cause, known, fileSystems } }) =>
-      `${known === undefined ? 'finding' : 'known  '} ${id}  ${cause}${fileSystems.includes('ext4') ? '' : ' (strict POSIX only)'}`,
-  )
-  const totals: Record<string, number> = {}
-  for (const [name, count] of results.flatMap(({ counts }) => Object.entries(counts)))
-    totals[name] = (totals[name] ?? 0) + count
-  const gaps = results
-    .filter(({ outcome }) => outcome === 'incomplete')
-    .map(({ id }) => `--skip ${id.split(' ')[0]}`)
-  const advice =
-    gaps.length > 0 &&
-    results.length > 1 &&
-    `To accept a run without the incomplete tests, add ${[...new Set(gaps)].join(' ')}`
-  return [...findings, formatCounts(totals), advice, formatTotals(results, host)].filter(Boolean).join('\n')
-}
-
-/** Formats counters. Fault counts per system call, such as `at fsync`, come last. */
-export function formatCounts(counts: TestResult['counts']): string {
-  const all = Object.entries(counts).map(([name, count]) => `${count.toLocaleString('en')} ${name}`)
-  const bySyscall = all.filter((text) => text.includes(' at '))
-  const others = all.filter((text) => !bySyscall.includes(text)).join(', ')
-  return bySyscall.length > 0 ? `${others} (faults: ${bySyscall.join(', ')})` : others
+function formatTable({ stores, rows }: Table): string {
+  const heading = ['Fault mode', 'Checked', ...stores]
+  const lines = rows.map(({ mode, measure, cells }) => [
+    mode,
+    measure,
+    ...cells.map((cell) => (cell === undefined ? '' : `${labels[cell.outcome]} ${cell.work}`.trimEnd())),
+  ])
+  const all = [heading, ...lines]
+  const widths = heading.map((_, at) => Math.max(...all.map((line) => line[at]?.length ?? 0)))
+  const pad = (line: readonly string[]) => line.map((text, at) => text.padEnd(widths[at] ?? 0)).join('  ')
+  return all.map((line) => pad(line).trimEnd()).join('\n')
 }

@@ -2,7 +2,11 @@
 import type { TimelineMark } from '../trace/recorder.ts'
 import { escapeMarkup } from './escape-markup.ts'
 
-const [columnWidth, laneHeight, labelWidth, top] = [16, 26, 270, 64]
+const columnWidth = 16
+const laneHeight = 26
+const top = 64
+const characterWidth = 7.5
+const maxLabelLength = 36
 const symbols = {
   call: '▶',
   acknowledgement: '✓',
@@ -22,10 +26,12 @@ export function drawTimeline(all: readonly TimelineMark[]): string {
   const earlier = all.slice(0, -32).filter(({ fate, kind }) => fate !== undefined || kind === 'fault')
   const marks = [...earlier.slice(-6), ...all.slice(-32)]
   const lanes = [...new Set([undefined, ...marks.map(({ path }) => path)])]
+  const longest = Math.max(...lanes.map((path = 'calls') => path.length))
+  const labelWidth = Math.ceil(characterWidth * Math.min(longest, maxLabelLength))
   const [end, height] = [labelWidth + (marks.length + 1) * columnWidth, top + lanes.length * laneHeight]
   const rows = lanes.map((path = 'calls', at) => {
     const y = top + at * laneHeight
-    const label = escapeMarkup(path.length > 36 ? `${path.slice(0, 8)}…${path.slice(-27)}` : path)
+    const label = escapeMarkup(path.length > maxLabelLength ? `${path.slice(0, 8)}…${path.slice(-27)}` : path)
     return `<text y="${y}">${label}<title>${escapeMarkup(path)}</title></text><path d="M${labelWidth} ${y}H${end}"/>`
   })
   const points = marks.map(({ kind, fate, path, text, phase }, at) => {
@@ -34,8 +40,8 @@ export function drawTimeline(all: readonly TimelineMark[]): string {
     const title = `<title>${escapeMarkup(fate ? `${fate}: ${text}` : text)}</title>`
     return `${kind === 'call' ? label : ''}<text class="mark ${fate ?? kind}" x="${x}" y="${y}">${symbols[fate ?? kind]}${title}</text>`
   })
-  return `<figure><svg width="${end + 50}" height="${height}" role="img" aria-label="Timeline up to the crash">
+  return `<figure><div class="scroll"><svg width="${end + 50}" height="${height}" role="img" aria-label="Timeline up to the crash">
 ${[...rows, ...points].join('\n')}
 <path class="crash" d="M${end} ${top - 14}V${height - 10}"/><text class="lost" x="${end + 6}" y="${top}">crash</text>
-</svg><figcaption>${legend.join(' &ensp;')}<br>${marks.length} of ${all.length} events, in order. Hover over one for details.</figcaption></figure>`
+</svg></div><figcaption>${legend.join(' &ensp;')}<br>${marks.length} of ${all.length} events, in order. Hover over one for details.</figcaption></figure>`
 }

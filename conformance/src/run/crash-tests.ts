@@ -44,7 +44,7 @@ export async function crashTests(
   // Load the runner late, because every child process imports this module through its adapter.
   const { faultModes } = await import('../faults/index.ts')
   const { formatProblems } = await import('../report/index.ts')
-  const { checkAdapter } = await import('./check-adapter.ts')
+  const { checkAdapter, noFaultsMode } = await import('./check-adapter.ts')
   const { findFaultMode, loadTargets, runJob, skipReasonOf } = await import('./run.ts')
   const chosen = names?.map(findFaultMode) ?? faultModes
   await checkAdapter(String(adapterUrl))
@@ -53,12 +53,17 @@ export async function crashTests(
   const flags = fileSystem === undefined ? '' : ` --filesystem ${fileSystem}`
   const replayCommand = (token: string): string =>
     `npx holdfast-conformance ${adapterUrl}${flags} --replay ${token}`
+  const jobOptions = { seed, effort, known, replayCommand }
+  const baselines = await Promise.all(
+    targets.map((target) => runJob({ ...target, mode: noFaultsMode }, jobOptions)),
+  )
   return Promise.all(
     jobs.map(async (job) => ({
       name: `${job.mode.name} ${job.kind}`,
       skip: await skipReasonOf(job),
       async run() {
-        const result = await runJob(job, { seed, effort, known, replayCommand })
+        const failed = baselines.find(({ kind, outcome }) => kind === job.kind && outcome === 'failed')
+        const result = failed ?? (await runJob(job, jobOptions))
         if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
       },
     })),

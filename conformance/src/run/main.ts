@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /** Entry point of the `holdfast-conformance` command. */
-import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs'
+import { accessSync, constants, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism, release } from 'node:os'
-import { dirname } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
@@ -10,49 +10,74 @@ import { faultModes } from '../faults/index.ts'
 import { workloadMode } from '../faults/workload.ts'
 import { cases, listCases, supportsCases } from '../holdfast/cases/index.ts'
 import {
-  distinctFindings,
-  formatCounts,
-  formatFinding,
-  formatResultLine,
-  formatSummary,
+  formatCount,
+  formatText,
+  type RunReport,
   type TestResult,
+  verdictOf,
   writers,
 } from '../report/index.ts'
-import { checkAdapter } from './check-adapter.ts'
-import { readKnownFindings } from './known-findings.ts'
+import { checkAdapter, noFaultsMode } from './check-adapter.ts'
+import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
 import { replay } from './replay.ts'
 import { findFaultMode, type Job, type JobOptions, loadTargets, runCase, runJob } from './run.ts'
+import { cancelled, runTests, type Test } from './schedule.ts'
 
-const concurrency = Math.min(4, Math.max(2, availableParallelism()))
-const progressIntervalMs = 5000
+const exitCodes = { passed: 0, failed: 1, incomplete: 3 }
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
 async function main(args: readonly string[]): Promise<number> {
   const options = parseOptions(args)
-  if (options.help || args[0] === 'list') {
-    print(
-      options.help ? help.replace('FAULT_MODES', faultModes.map(({ name }) => name).join(', ')) : listCases(),
-    )
+  const information = findInformation(options)
+  if (information !== undefined) {
+    print(information)
     return 0
   }
   if (options.timeout !== undefined) process.env['HOLDFAST_TIMEOUT_SECONDS'] = String(options.timeout)
   createOutputDirectories(options)
   const known = readKnownFindings(options.known)
   const replayCommand = (token: string): string => formatReplayCommand(options, token)
-  const tests = await listTests(options, { ...options, known, replayCommand, onProgress: progressPrinter() })
-  print(`Running ${tests.length} tests with seed ${options.seed}`)
-  const results: TestResult[] = []
-  const work = async (): Promise<void> => {
-    for (let test = tests.shift(); test !== undefined; test = tests.shift()) addResult(results, await test())
-  }
-  await Promise.all(Array.from({ length: concurrency }, work))
-  const seen = distinctFindings(results).map(({ finding }) => finding.id)
-  for (const id of Object.keys(known).filter((id) => !seen.includes(id)))
-    print(`warning     known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`)
-  writeReports(results, options)
-  return computeExitCode(results, options)
+  const results = await run(options, { ...options, known, replayCommand })
+  const warnings = findAbsent(known, results).map(
+    (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
+  )
+  writeReports({ results, warnings, host: describeHost(options) }, options)
+  return exitCodes[verdictOf(results)]
+}
+
+/** Returns the text to print instead of running tests, if the arguments ask for one. */
+function findInformation(options: Options): string | undefined {
+  if (options.help) return help.replace('FAULT_MODES', faultModes.map(({ name }) => name).join(', '))
+  if (options.version) return readVersion()
+  return options.adapter === 'list' ? listCases() : undefined
+}
+
+const readVersion = (): string =>
+  JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version
+
+async function run(options: Options, jobOptions: JobOptions): Promise<TestResult[]> {
+  const jobs = await listJobs(options)
+  const isThirdParty = options.adapter !== undefined || options.command !== undefined
+  const baselines = jobs
+    .filter(({ mode }) => isThirdParty && mode === jobs[0]?.mode)
+    .map((job) => ({ ...job, mode: noFaultsMode }))
+  if (options.replay !== undefined) return [await replay(options.replay, [...jobs, ...baselines], jobOptions)]
+  const tests = [...jobs.map(toTest), ...(options.fault === undefined ? await listCaseTests(jobs) : [])]
+  print(`Running ${formatCount(tests.length, 'test')} with seed ${options.seed}`)
+  const failed = (await runTests(baselines.map(toTest), jobOptions)).filter(
+    ({ outcome }) => outcome === 'failed',
+  )
+  const reason = 'the store fails without any fault. Fix that first, or list the finding in --known'
+  if (failed.length > 0) return [...failed, ...tests.map((test) => cancelled(test, reason))]
+  const results = await runTests(tests, jobOptions)
+  // A mode that was asked for by name must apply to the store.
+  return results.map((result) =>
+    options.fault !== undefined && result.outcome === 'skipped'
+      ? { ...result, outcome: 'incomplete' }
+      : result,
+  )
 }
 
 /** Runs before the tests, so that a mistyped path does not waste their results. */
@@ -67,15 +92,18 @@ function createOutputDirectories({ junit, json, html, keep }: Options): void {
     }
 }
 
-async function listTests(options: Options, jobOptions: JobOptions): Promise<(() => Promise<TestResult>)[]> {
-  const jobs = await listJobs(options)
-  const token = options.replay
-  if (token !== undefined) return [() => replay(token, jobs, jobOptions)]
-  const tests = jobs.map((job) => () => runJob(job, jobOptions))
-  for (const job of options.fault === undefined ? jobs : [])
+const toTest = (job: Job): Test => ({
+  id: `${job.mode.name} ${job.kind}`,
+  job,
+  run: (options) => runJob(job, options),
+})
+
+async function listCaseTests(jobs: readonly Job[]): Promise<Test[]> {
+  const tests: Test[] = []
+  for (const job of jobs)
     if (job.mode.name === 'in-process' && (await supportsCases(job.adapterUrl)))
       for (const testCase of cases.filter(({ kind }) => kind === job.kind))
-        tests.push(() => runCase(testCase, job, jobOptions))
+        tests.push({ id: testCase.id, job, run: (options) => runCase(testCase, job, options) })
   return tests
 }
 
@@ -107,50 +135,30 @@ async function resolveAdapterUrls({ adapter, command }: Options): Promise<string
   return [url]
 }
 
-function progressPrinter(): JobOptions['onProgress'] {
-  let printedAt = performance.now()
-  return (id, { counts, failures }) => {
-    if (performance.now() - printedAt < progressIntervalMs) return
-    printedAt = performance.now()
-    const totals = Object.entries({ ...counts, findings: failures.size }).filter(
-      ([name]) => !name.startsWith('at '),
-    )
-    process.stderr.write(`running     ${id}  ${formatCounts(Object.fromEntries(totals))}\n`)
-  }
+/** Lists the known findings that did not occur. A run that was cut short cannot tell. */
+function findAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
+  if (results.some(({ outcome }) => outcome === 'cancelled')) return []
+  const seen = results.flatMap(({ findings }) => findings.map(({ id }) => id))
+  return Object.keys(known).filter((id) => !seen.includes(id))
 }
 
-function addResult(results: TestResult[], result: TestResult): void {
-  const printed = distinctFindings(results).length
-  results.push(result)
-  // Omit named cases that passed, because they would flood the output.
-  if (result.outcome !== 'passed' || !cases.some(({ id }) => id === result.id))
-    print(formatResultLine(result))
-  for (const warning of result.warnings) print(`warning     ${warning}`)
-  for (const { finding } of distinctFindings(results).slice(printed))
-    if (finding.known === undefined) print(`\n${formatFinding(result, finding)}\n`)
-}
+const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunReport['host'] => ({
+  version: readVersion(),
+  seed: String(seed),
+  effort: String(effort),
+  filesystem,
+  node: process.version,
+  cores: String(availableParallelism()),
+  system: `${process.platform} ${release()} ${process.arch}`,
+})
 
-function writeReports(results: readonly TestResult[], options: Options): void {
-  const host = {
-    ...{ seed: String(options.seed), effort: String(options.effort), node: process.version },
-    ...{ cores: String(availableParallelism()), system: `${process.platform} ${release()} ${process.arch}` },
-  }
-  print(`\n${formatSummary(results, host)}`)
+function writeReports(report: RunReport, options: Options): void {
+  print(`\n${formatText(report)}`)
   for (const [name, write] of Object.entries(writers)) {
     const file = options[name as keyof typeof writers]
-    if (file !== undefined) writeFileSync(file, write(results, host))
+    if (file !== undefined) writeFileSync(file, write(report))
   }
-}
-
-/** With `--fault`, every test must apply to the store. Otherwise at least one must. */
-function computeExitCode(results: readonly TestResult[], { fault }: Options): number {
-  const count = (wanted: TestResult['outcome']): number =>
-    results.filter(({ outcome }) => outcome === wanted).length
-  if (count('failed') > 0) return 1
-  return count('incomplete') > 0 ||
-    count('skipped') >= (fault === undefined ? results.length : Math.min(1, results.length))
-    ? 3
-    : 0
+  if (options.html !== undefined) print(`HTML report: ${resolve(options.html)}`)
 }
 
 // A store in this process must not be able to end the run with a pass.

@@ -20,14 +20,16 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --kind KIND         test only this storage kind (repeatable)
   --filesystem MODEL  what a power failure can leave: posix (default) or ext4
   --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1)
-  --timeout SECONDS   time limit for one call (default: 30, and 10 for the first calls)
+  --timeout SECONDS   time limit for one call (default: 30)
   --seed N            seed for generating histories (default: random, printed in the summary)
+  --bail              stop at the first new finding
   --replay TOKEN      reproduce a failure from the token in its report
   --known FILE        JSON file of findings to tolerate, such as { "1a2b3c4d": "reason or link" }
   --keep DIRECTORY    keep the files of each finding
   --junit FILE        write a JUnit XML report
   --json FILE         write a JSON report
-  --html FILE         write an HTML report
+  --html FILE         write an HTML report, with a timeline of each finding
+  --version           print the version
 
 To test an unmodified program, give shell commands. They run in the data directory:
 
@@ -68,16 +70,33 @@ export function parseOptions(args: readonly string[]) {
 function parse(args: readonly string[]) {
   const text = { type: 'string' } as const
   const texts = { type: 'string', multiple: true } as const
+  const flag = { type: 'boolean', default: false } as const
   try {
     return parseArgs({
       args: [...args],
       allowPositionals: true,
       options: {
-        ...{ command: text, effort: text, timeout: text, seed: text, replay: text, known: text },
-        ...{ junit: text, json: text, html: text, keep: text, workload: text, check: text, setup: text },
-        ...{ fault: texts, skip: texts, kind: texts, volatile: texts },
+        command: text,
+        fault: texts,
+        skip: texts,
+        kind: texts,
         filesystem: text,
-        help: { type: 'boolean', default: false },
+        effort: text,
+        timeout: text,
+        seed: text,
+        bail: flag,
+        replay: text,
+        known: text,
+        keep: text,
+        junit: text,
+        json: text,
+        html: text,
+        version: flag,
+        help: flag,
+        workload: text,
+        check: text,
+        setup: text,
+        volatile: texts,
       },
     })
   } catch (error) {

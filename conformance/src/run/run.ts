@@ -142,7 +142,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
 
 export function toTestResult(
   id: string,
-  { storage }: NamedTarget,
+  { storage, kind }: NamedTarget,
   findings: readonly Finding[],
   startedAt: number = performance.now(),
 ): TestResult {
@@ -154,6 +154,7 @@ export function toTestResult(
   return {
     id,
     storage,
+    kind,
     outcome,
     findings,
     counts: {},

@@ -1,0 +1,67 @@
+/** Shows that a run is advancing: in one line that a terminal redraws, or in occasional lines for a log. */
+import { formatCount } from './run-report.ts'
+import type { TestResult } from './test-result.ts'
+
+interface Output {
+  readonly isTTY?: boolean
+  readonly columns?: number
+  write(text: string): unknown
+}
+
+const terminalIntervalMs = 200
+const logIntervalMs = 15_000
+const clearLine = '\r\x1b[K'
+
+export class Progress {
+  readonly #output: Output
+  readonly #total: number
+  readonly #timer: NodeJS.Timeout
+  readonly #startedAt = performance.now()
+  readonly #finished: TestResult[] = []
+  /** The latest state of each running test. */
+  readonly #running = new Map<object, { id: string; crashStates: number; findings: number }>()
+
+  /** @param total The number of tests. */
+  constructor(output: Output, total: number) {
+    this.#output = output
+    this.#total = total
+    this.#timer = setInterval(() => this.#show(), output.isTTY ? terminalIntervalMs : logIntervalMs).unref()
+  }
+
+  /** Records the state of a running test, which `test` identifies. */
+  update(test: { readonly id: string }, counts: TestResult['counts'] = {}, findings = 0): void {
+    this.#running.set(test, { id: test.id, crashStates: counts['crash states'] ?? 0, findings })
+  }
+
+  finish(test: object, result: TestResult): void {
+    this.#running.delete(test)
+    this.#finished.push(result)
+  }
+
+  /** Stops the updates, and leaves a terminal's line empty. */
+  stop(): void {
+    clearInterval(this.#timer)
+    if (this.#output.isTTY) this.#output.write(clearLine)
+  }
+
+  #show(): void {
+    const running = [...this.#running.values()]
+    const crashStates =
+      running.reduce((sum, test) => sum + test.crashStates, 0) +
+      this.#finished.reduce((sum, { counts }) => sum + (counts['crash states'] ?? 0), 0)
+    // The violations of a running test are not merged into findings yet, so they cannot be counted.
+    const hasViolations =
+      running.some(({ findings }) => findings > 0) ||
+      this.#finished.some(({ findings }) => findings.length > 0)
+    const parts = [
+      `${this.#finished.length} of ${formatCount(this.#total, 'test')} done`,
+      formatCount(crashStates, 'crash state'),
+      ...(hasViolations ? ['violations found'] : []),
+    ]
+    const seconds = Math.round((performance.now() - this.#startedAt) / 1000)
+    const line = `[${seconds} s] ${parts.join(', ')}. Running ${running.map(({ id }) => id).join(', ')}`
+    // A line that wraps could not be redrawn.
+    if (this.#output.isTTY) this.#output.write(clearLine + line.slice(0, (this.#output.columns || 80) - 1))
+    else this.#output.write(`${line}\n`)
+  }
+}

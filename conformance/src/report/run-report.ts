@@ -1,0 +1,142 @@
+/** What every report format shows of a whole run: its verdict, its table of tests and its notes. */
+import { distinctFindings, type TestResult } from './test-result.ts'
+
+export interface RunReport {
+  /** The results, in the order in which the tests were planned. */
+  readonly results: readonly TestResult[]
+  /** Warnings that belong to no single test. */
+  readonly warnings: readonly string[]
+  /** Properties of the test environment, such as the seed, Node version and operating system. */
+  readonly host: Readonly<Record<string, string>>
+}
+
+type Outcome = TestResult['outcome']
+
+/** The label of each outcome, from the most serious to the least. */
+export const labels: Readonly<Record<Outcome, string>> = {
+  failed: 'FAILED',
+  incomplete: 'INCOMPLETE',
+  cancelled: 'cancelled',
+  known: 'known',
+  passed: 'passed',
+  skipped: 'skipped',
+}
+
+const outcomes = Object.keys(labels) as Outcome[]
+
+const worstOutcome = (results: readonly TestResult[]): Outcome =>
+  outcomes.find((wanted) => results.some(({ outcome }) => outcome === wanted)) ?? 'skipped'
+
+/** A run passes only if at least one test applied, and every such test did all of its work. */
+export function verdictOf(results: readonly TestResult[]): 'passed' | 'failed' | 'incomplete' {
+  const worst = worstOutcome(results)
+  if (worst === 'passed' || worst === 'known') return 'passed'
+  return worst === 'failed' ? 'failed' : 'incomplete'
+}
+
+export const formatCount = (count: number, noun: string): string =>
+  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
+
+/** Formats the verdict as one line. */
+export function formatVerdict({ results, host }: RunReport): string {
+  const findings = distinctFindings(results)
+  const known = findings.filter(({ finding }) => finding.known !== undefined).length
+  const added = findings.length - known
+  const summary =
+    known === 0 ? formatCount(added, 'finding') : `${formatCount(added, 'new finding')} and ${known} known`
+  const totals = outcomes.flatMap((wanted) => {
+    const count = results.filter(({ outcome }) => outcome === wanted).length
+    return count === 0 ? [] : `${count} ${wanted}`
+  })
+  const tests = totals.join(', ') || 'none'
+  return `${labels[verdictOf(results)]}: ${summary}. Tests: ${tests}. Seed ${host['seed']}.`
+}
+
+/** The counters that can measure a test's work. The table shows the first that a fault mode has. */
+const measures = ['faults', 'crash states', 'corruptions', 'kills', 'histories']
+
+interface Cell {
+  readonly outcome: Outcome
+  /** The amount of work, such as "(44 of 1,203)". Empty if there was none. */
+  readonly work: string
+}
+
+export interface Table {
+  /** The name of each store, with its kind if the name does not identify it. */
+  readonly stores: readonly string[]
+  readonly rows: readonly {
+    readonly mode: string
+    /** What the cells count. */
+    readonly measure: string
+    readonly cells: readonly (Cell | undefined)[]
+  }[]
+}
+
+const namedCases = 'named cases'
+const modeOf = ({ id, kind }: TestResult): string =>
+  id.endsWith(` ${kind}`) ? id.slice(0, -kind.length - 1) : namedCases
+
+/** Arranges the results in one row per fault mode and one column per store and kind. */
+export function toTable(results: readonly TestResult[]): Table {
+  const storeOf = ({ storage, kind }: TestResult): string =>
+    storage !== kind && results.some((other) => other.storage === storage && other.kind !== kind)
+      ? `${kind} on ${storage}`
+      : storage
+  const stores = [...new Set(results.map(storeOf))]
+  const rows = [...new Set(results.map(modeOf))].map((mode) => {
+    const row = results.filter((result) => modeOf(result) === mode)
+    const measure = measures.find((name) => row.some(({ counts }) => name in counts)) ?? ''
+    const cells = stores.map((store) => {
+      const members = row.filter((result) => storeOf(result) === store)
+      if (members[0] === undefined) return undefined
+      const ran = members.filter(({ outcome }) => outcome !== 'cancelled').length
+      const work = mode === namedCases ? `${ran || ''}` : formatWork(members[0], measure)
+      return { outcome: worstOutcome(members), work: work && `(${work})` }
+    })
+    return { mode, measure: mode === namedCases ? 'rules' : measure, cells }
+  })
+  return { stores, rows }
+}
+
+/** Formats one counter. Crash states are given as "N of M" if the fault mode knows how many there are. */
+export function formatWork({ counts, possibleStates }: TestResult, name: string): string {
+  const done = counts[name]?.toLocaleString('en')
+  if (done === undefined || name !== 'crash states' || possibleStates === undefined) return done ?? ''
+  if (possibleStates === 'too many') return `${done} of many`
+  return `${done} of ${possibleStates < 1e9 ? possibleStates.toLocaleString('en') : possibleStates.toExponential(1)}`
+}
+
+interface Note {
+  readonly kind: Outcome | 'warning' | 'note'
+  readonly text: string
+}
+
+/** Lists what the table cannot show: reasons, warnings and remedies. Tests that share a text share a note. */
+export function listNotes({ results, warnings }: RunReport): Note[] {
+  const shared = new Map<string, Note & { readonly modes: Set<string> }>()
+  const add = (kind: Note['kind'], text: string, result: TestResult): void => {
+    const note = shared.get(`${kind} ${text}`) ?? { kind, text, modes: new Set() }
+    note.modes.add(modeOf(result))
+    shared.set(`${kind} ${text}`, note)
+  }
+  for (const result of results) {
+    if (result.reason !== undefined) add(result.outcome, result.reason, result)
+    for (const warning of result.warnings) add('warning', warning, result)
+  }
+  const notes: Note[] = Array.from(shared.values(), ({ kind, text, modes }) => ({
+    kind,
+    text: kind === 'cancelled' ? text : `${[...modes].join(', ')}: ${text}`,
+  }))
+  for (const text of warnings) notes.push({ kind: 'warning', text })
+  if (results.some(({ possibleStates }) => possibleStates === 'too many'))
+    notes.push({ kind: 'note', text: '"of many": the number of distinct crash states is too large to count' })
+  const gaps = new Set(results.filter(({ outcome }) => outcome === 'incomplete').map(modeOf))
+  if (gaps.size > 0 && results.some((result) => !gaps.has(modeOf(result)))) {
+    const flags = Array.from(gaps, (mode) => `--skip ${mode}`).join(' ')
+    notes.push({ kind: 'note', text: `To accept a run without the incomplete tests, add ${flags}` })
+  }
+  return notes
+}
+
+export const labelOf = ({ kind }: Note): string =>
+  kind === 'warning' || kind === 'note' ? kind : labels[kind]

@@ -26,7 +26,8 @@ const changes = {
   truncate: (state, { from }) => ({ ...state, entries: state.entries.filter(({ index }) => index < from) }),
   purge: (state, { index, term }) => ({
     ...state,
-    ...{ purgedIndex: index, purgedTerm: term },
+    purgedIndex: index,
+    purgedTerm: term,
     entries: state.entries.filter((entry) => entry.index > index),
   }),
 }

@@ -40,7 +40,9 @@ test('the histories of a default run reach the limits of a store', async () => {
   const reached = new Set<string>()
   let log = { firstIndex: 0, entries: [] as string[] }
   const subject = subjectOf({
-    ...{ anyFirstIndex: true, binaryValues: true, read: () => log },
+    anyFirstIndex: true,
+    binaryValues: true,
+    read: () => log,
     append(_: unknown, added: typeof log) {
       log = { ...log, ...added, entries: [...log.entries, ...added.entries] }
       if (log.firstIndex + log.entries.length > 2 ** 32) reached.add('high')

@@ -24,7 +24,8 @@ async function save({ path, directory }, key, value) {
 }
 
 export default defineAdapter({
-  ...{ name: 'background', kind: 'key-value' },
+  name: 'background',
+  kind: 'key-value',
   open(path) {
     const directory = fs.openSync(path, 'r')
     fs.fsyncSync(directory)

@@ -97,7 +97,10 @@ class Store {
 }
 
 export default defineAdapter({
-  ...{ name: 'planted', kind: 'key-value', syncsOnOpen: true, detectsCorruption: true },
+  name: 'planted',
+  kind: 'key-value',
+  syncsOnOpen: true,
+  detectsCorruption: true,
   open: (directory) => new Store(directory),
   set: (store, args) => store.set(args),
   read: ({ values }) => ({ values }),

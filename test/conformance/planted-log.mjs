@@ -47,7 +47,9 @@ class Log {
 }
 
 export default defineAdapter({
-  ...{ name: 'planted', kind: 'log', isAtomic: true },
+  name: 'planted',
+  kind: 'log',
+  isAtomic: true,
   open: (directory) => new Log(directory),
   append: (log, args) => log.append(args),
   read: ({ entries }) => ({ entries }),

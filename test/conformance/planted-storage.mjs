@@ -110,5 +110,7 @@ const cached = (state) => ({ ...state, entries: state.entries.slice(-1000) })
 
 export default defineAdapter({
   ...adapters[kind],
-  ...{ name: 'planted', kind, read: ({ state }) => (has('small-cache') ? cached(state) : state) },
+  name: 'planted',
+  kind,
+  read: ({ state }) => (has('small-cache') ? cached(state) : state),
 })

@@ -59,11 +59,21 @@ export type Definition<H> = {
 }[keyof Tables]
 
 const optionTypes: Readonly<Record<string, string>> = {
-  ...{ name: 'string', kind: 'string', open: 'function', close: 'function', simulateCrash: 'function' },
-  ...{ isAtomic: 'boolean', anyFirstIndex: 'boolean', canBeEmptied: 'boolean', syncsOnOpen: 'boolean' },
-  ...{ detectsCorruption: 'boolean', volatileFiles: 'array' },
+  name: 'string',
+  kind: 'string',
+  open: 'function',
+  close: 'function',
+  simulateCrash: 'function',
+  isAtomic: 'boolean',
+  anyFirstIndex: 'boolean',
+  canBeEmptied: 'boolean',
+  syncsOnOpen: 'boolean',
+  detectsCorruption: 'boolean',
+  volatileFiles: 'array',
   ignoresReadErrors: 'boolean',
-  ...{ binaryValues: 'boolean', minValueBytes: 'number', maxValueBytes: 'number' },
+  binaryValues: 'boolean',
+  minValueBytes: 'number',
+  maxValueBytes: 'number',
 }
 
 /** Small enough that a history fills dozens of segments. */
@@ -84,7 +94,9 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
   const { syncsOnOpen, detectsCorruption, ignoresReadErrors, volatileFiles } = definition
   checkNames(methodsOf(definition), findKind(kind).calls)
   const model = findKind(kind).model({
-    ...{ isAtomic, anyFirstIndex, canBeEmptied },
+    isAtomic,
+    anyFirstIndex,
+    canBeEmptied,
     has: (method) => methodsOf(definition)[method] !== undefined,
     drawValue: (draw, stepId, at = 0) => drawValue(draw, `v${stepId}.${at}`, definition),
   })
@@ -97,8 +109,14 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
     },
   }
   return {
-    ...{ name, subjects: { [kind]: subject }, needsDirectory: true, needsIsolation: true },
-    ...{ syncsOnOpen, detectsCorruption, ignoresReadErrors, volatileFiles },
+    name,
+    subjects: { [kind]: subject },
+    needsDirectory: true,
+    needsIsolation: true,
+    syncsOnOpen,
+    detectsCorruption,
+    ignoresReadErrors,
+    volatileFiles,
   }
 }
 

@@ -27,8 +27,11 @@ export const paxosCalls = {
   read: {
     description: 'Returns the entire state. A ballot that was never set is `null`.',
     returns: {
-      ...{ entries: 'texts', firstIndex: 'index?', decidedIdx: 'index' },
-      ...{ promise: 'ballot', acceptedRound: 'ballot' },
+      entries: 'texts',
+      firstIndex: 'index?',
+      decidedIdx: 'index',
+      promise: 'ballot',
+      acceptedRound: 'ballot',
     },
   },
 } as const satisfies CallTable
@@ -65,8 +68,12 @@ export const paxosKind: StorageKind<State, Call> = {
     next(state, draw, stepId) {
       const { first, entries, decidedIdx } = state
       const kind = draw.weighted({
-        ...{ appendEntries: 6, setPromise: 3, setAcceptedRound: 2, appendOnPrefix: 3, setDecidedIdx: 2 },
-        ...{ trim: has('trim') && entries.length > 0 ? 2 : 0 },
+        appendEntries: 6,
+        setPromise: 3,
+        setAcceptedRound: 2,
+        appendOnPrefix: 3,
+        setDecidedIdx: 2,
+        trim: has('trim') && entries.length > 0 ? 2 : 0,
       })
       const end = endIndex(state)
       // Rounds only increase. Occasionally start above 2^32 to catch integer truncation.
@@ -112,9 +119,12 @@ export const paxosKind: StorageKind<State, Call> = {
       return call.kind === 'appendOnPrefix' && (call.from < onDisk.first || call.from > endIndex(onDisk))
     },
     observe: (state) => ({
-      ...{ promise: formatBallot(state.promise), 'accepted round': formatBallot(state.acceptedRound) },
+      promise: formatBallot(state.promise),
+      'accepted round': formatBallot(state.acceptedRound),
       ...Object.fromEntries(state.entries.map((name, at) => [`entry ${state.first + at}`, name])),
-      ...{ 'decided index': state.decidedIdx, firstIndex: state.first, nextIndex: endIndex(state) },
+      'decided index': state.decidedIdx,
+      firstIndex: state.first,
+      nextIndex: endIndex(state),
     }),
     summarize: (state) => ({ nextIndex: endIndex(state) }),
     partialStates(state, call) {

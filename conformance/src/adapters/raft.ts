@@ -56,8 +56,11 @@ export const raftCalls = {
     description:
       'Returns all entries, the term and the vote. With `purge`, also the index and term of the last purged entry.',
     returns: {
-      ...{ entries: 'entries', currentTerm: 'index', votedFor: 'server' },
-      ...{ purgedIndex: 'index?', purgedTerm: 'index?' },
+      entries: 'entries',
+      currentTerm: 'index',
+      votedFor: 'server',
+      purgedIndex: 'index?',
+      purgedTerm: 'index?',
     },
   },
 } as const satisfies CallTable
@@ -100,9 +103,13 @@ export const raftKind: StorageKind<State, Call> = {
       const { currentTerm, votedFor, entries } = state
       const last = lastEntryId(state).index
       const kind = draw.weighted({
-        ...{ append: 6, save: 4, saveWith: has('saveWith') ? 3 : 0 },
-        ...{ truncate: has('truncate') ? 1 : 0, purge: has('purge') ? 2 : 0 },
-        ...{ trim: has('trim') ? 2 : 0, readRange: has('readRange') ? 2 : 0 },
+        append: 6,
+        save: 4,
+        saveWith: has('saveWith') ? 3 : 0,
+        truncate: has('truncate') ? 1 : 0,
+        purge: has('purge') ? 2 : 0,
+        trim: has('trim') ? 2 : 0,
+        readRange: has('readRange') ? 2 : 0,
       })
       // After a trim, only the first entry records where the log starts.
       const knowsStart = anyFirstIndex || entries[0]?.index === state.purged.index + 1
@@ -212,7 +219,9 @@ export const raftKind: StorageKind<State, Call> = {
     purgedIndex = 0,
     purgedTerm = 0,
   }: FieldValues<typeof raftCalls.read.returns>) => ({
-    ...{ currentTerm, votedFor, purged: { index: purgedIndex, term: purgedTerm } },
+    currentTerm,
+    votedFor,
+    purged: { index: purgedIndex, term: purgedTerm },
     entries,
   }),
 }

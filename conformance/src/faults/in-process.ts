@@ -65,7 +65,8 @@ function withFault(steps: readonly StepChoices[], at: number, fault: number): St
 }
 
 const toTrial = (result: RunResult, faultParams: readonly number[] = []): Trial => ({
-  ...{ ...result, faultParams },
+  ...result,
+  faultParams,
   counts: { histories: 1, 'acknowledged writes': result.acknowledged },
 })
 

@@ -9,10 +9,22 @@ import type { FixtureOptions, MethodCall, OpenBackingStore, StoreApi } from './s
 
 /** Members that need not throw on a closed or poisoned store. */
 const exemptMembers: readonly string[] = [
-  ...['constructor', 'name', 'log', 'snapshots', 'logStore', 'state', 'isWriteDurable', 'expiries'],
-  ...['close', 'simulateCrash', 'crash', 'attachStateMachine'],
+  'constructor',
+  'name',
+  'log',
+  'snapshots',
+  'logStore',
+  'state',
+  'isWriteDurable',
+  'expiries',
+  'close',
+  'simulateCrash',
+  'crash',
+  'attachStateMachine',
   // These validate their arguments before checking the store's state.
-  ...['batch', 'createSnapshot', 'match'],
+  'batch',
+  'createSnapshot',
+  'match',
 ]
 
 export class Fixture {

@@ -28,14 +28,20 @@ export const cases: readonly Case[] = [
     ofKind.map(({ id, rule, steps }, at) => {
       const kind = name as Kind
       return {
-        ...{ id, kind, rule, hasCrash: steps.includes('crash') },
+        id,
+        kind,
+        rule,
+        hasCrash: steps.includes('crash'),
         run: (adapterUrl: string, mode = inProcessMode) => runHistoryCase({ kind, adapterUrl }, at, mode),
       }
     }),
   ),
   ...[...rules, ...logRules, ...stateMachineRules].flatMap((rule) =>
     Object.entries(rule.ids).map(([kind, id]) => ({
-      ...{ id, kind: kind as keyof typeof storeApis, rule: rule.rule, hasCrash: false },
+      id,
+      kind: kind as keyof typeof storeApis,
+      rule: rule.rule,
+      hasCrash: false,
       run: (adapterUrl: string) => runRule(rule, kind as keyof typeof storeApis, adapterUrl),
     })),
   ),

@@ -15,7 +15,9 @@ export interface Rule {
 export const rules: readonly Rule[] = [
   {
     ids: {
-      ...{ log: 'LOG-CLOSED-001', paxos: 'PAXOS-REOPEN-003', raft: 'RAFT-REOPEN-005' },
+      log: 'LOG-CLOSED-001',
+      paxos: 'PAXOS-REOPEN-003',
+      raft: 'RAFT-REOPEN-005',
       'state-machine': 'SM-LIFE-006',
     },
     rule: 'A closed store rejects every call. Closing it again does not affect the next owner.',
@@ -31,7 +33,9 @@ export const rules: readonly Rule[] = [
   },
   {
     ids: {
-      ...{ log: 'LOG-POISON-001', paxos: 'PAXOS-FAULT-024', raft: 'RAFT-FAULT-021' },
+      log: 'LOG-POISON-001',
+      paxos: 'PAXOS-FAULT-024',
+      raft: 'RAFT-FAULT-021',
       'state-machine': 'SM-FAULT-002',
     },
     rule: 'An in-doubt write poisons the store: it rejects every call until reopened and never retries the write.',
@@ -51,7 +55,9 @@ export const rules: readonly Rule[] = [
   },
   {
     ids: {
-      ...{ log: 'LOG-LIMIT-001', paxos: 'PAXOS-META-005', raft: 'RAFT-HARDSTATE-006' },
+      log: 'LOG-LIMIT-001',
+      paxos: 'PAXOS-META-005',
+      raft: 'RAFT-HARDSTATE-006',
       'state-machine': 'SM-REJECT-009',
     },
     rule: 'Arguments of the wrong type or out of range are rejected at any nesting depth, with no effect.',
@@ -111,7 +117,9 @@ export const rules: readonly Rule[] = [
   },
   {
     ids: {
-      ...{ log: 'LOG-APPEND-005', paxos: 'PAXOS-META-006', raft: 'RAFT-APPEND-009' },
+      log: 'LOG-APPEND-005',
+      paxos: 'PAXOS-META-006',
+      raft: 'RAFT-APPEND-009',
       'state-machine': 'SM-READ-008',
     },
     rule: 'Callers may modify both the buffers they passed in and the buffers they received.',

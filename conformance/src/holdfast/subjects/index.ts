@@ -19,7 +19,9 @@ import type { CreateStateMachine } from './state-machine-driver.ts'
  */
 export function logAdapter(name: string, open: OpenLog): Adapter {
   return {
-    ...{ name, syncsOnOpen: true, detectsCorruption: true },
+    name,
+    syncsOnOpen: true,
+    detectsCorruption: true,
     subjects: { log: logSubject(open), paxos: paxosSubject(open), raft: raftSubject(open) },
   }
 }
@@ -37,7 +39,9 @@ export function stateMachineAdapter(
   traits?: StateMachineTraits,
 ): Adapter {
   return {
-    ...{ name, syncsOnOpen: true, detectsCorruption: true },
+    name,
+    syncsOnOpen: true,
+    detectsCorruption: true,
     subjects: { 'state-machine': stateMachineSubject(create, traits) },
   }
 }

@@ -105,7 +105,9 @@ export function readLog(
 
 export function observeModelLog(log: ModelLog): ObservedState {
   return {
-    ...{ firstIndex: modelFirstIndex(log), nextIndex: modelNextIndex(log), compactedIndex: log.floor },
+    firstIndex: modelFirstIndex(log),
+    nextIndex: modelNextIndex(log),
+    compactedIndex: log.floor,
     ...Object.fromEntries(log.entries.map(({ index, value }) => [`entry ${index}`, value])),
     ...log.meta,
   }

@@ -210,7 +210,9 @@ function observeMetadata(
 export function observeLog(log: LogStore): ObservedState {
   const { firstIndex, nextIndex, compactedIndex } = log
   return {
-    ...{ firstIndex, nextIndex, compactedIndex },
+    firstIndex,
+    nextIndex,
+    compactedIndex,
     ...Object.fromEntries(
       Array.from(log.entries(), ({ index, value }) => [`entry ${index}`, consumeValue(value)]),
     ),

@@ -121,7 +121,12 @@ export const paxosModel: Model<ModelLog, Call> = {
     const initial = drawInitialOps(log, draw, stepId)
     if (initial.length > 0) return { kind: 'writeAtomically', ops: initial.map(toPaxosWrite) }
     const kind = draw.weighted({
-      ...{ one: 12, writeAtomically: 3, batch: 4, getEntries: 2, getSuffix: 1, flush: 1 },
+      one: 12,
+      writeAtomically: 3,
+      batch: 4,
+      getEntries: 2,
+      getSuffix: 1,
+      flush: 1,
     })
     if (kind === 'one') return nextWrite(log, draw, stepId)
     if (kind === 'flush') return { kind }

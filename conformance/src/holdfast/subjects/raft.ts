@@ -67,8 +67,21 @@ function nextCall(raft: RaftState, draw: Draw, stepId: number): Call {
   const entries = (from: number, entryTerm: number): Entry[] =>
     draw.list(3, (at) => ({ index: from + at, term: entryTerm, value: valueName(draw, stepId, at) }))
   const kind = draw.weighted({
-    ...{ append: 6, vote: 3, leader: 3, saveAsync: 5, commit: 2, purge: 2, read: 3 },
-    ...{ duplicate: 1, truncate: 1, install: 1, flush: 1, invalid: 1, replaceSuffix: 1, match: 1, entry: 2 },
+    append: 6,
+    vote: 3,
+    leader: 3,
+    saveAsync: 5,
+    commit: 2,
+    purge: 2,
+    read: 3,
+    duplicate: 1,
+    truncate: 1,
+    install: 1,
+    flush: 1,
+    invalid: 1,
+    replaceSuffix: 1,
+    match: 1,
+    entry: 2,
   })
   switch (kind) {
     case 'append':
@@ -146,7 +159,9 @@ function apply(raft: RaftState, call: Call): Transition<RaftState> {
   const { boundary, entries, hardState } = raft
   const last = lastEntryId(raft)
   const succeeded = (change: Partial<RaftState>, isDurable: boolean, result?: unknown) => ({
-    ...{ state: { ...raft, ...change }, result: { returned: result }, isDurable },
+    state: { ...raft, ...change },
+    result: { returned: result },
+    isDurable,
   })
   const read = (result: unknown) => ({ state: raft, result: { returned: result }, isDurable: false })
   const threw = (error: string) => ({ state: raft, result: { threw: error }, isDurable: false })
@@ -225,7 +240,8 @@ const formatEntry = ({ term, value }: Omit<Entry, 'index'>): string => `${term}:
 function observeRaftState({ boundary, entries, hardState }: RaftState): ObservedState {
   const last = entries.at(-1) ?? boundary
   return {
-    ...{ boundary: `${boundary.index} of term ${boundary.term}`, last: `${last.index} of term ${last.term}` },
+    boundary: `${boundary.index} of term ${boundary.term}`,
+    last: `${last.index} of term ${last.term}`,
     ...(hardState && { vote: `${hardState.votedFor ?? 'none'} in term ${hardState.currentTerm}` }),
     ...(hardState?.commit !== undefined && { commit: hardState.commit }),
     ...Object.fromEntries(entries.map((entry) => [`entry ${entry.index}`, formatEntry(entry)])),

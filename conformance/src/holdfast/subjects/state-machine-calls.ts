@@ -54,7 +54,9 @@ function nextEntries({ index, term, clock }: ModelView, draw: Draw, stepId: numb
   const [from, now] = isLarge ? [2 ** 32 - 1, 2 ** 40] : [Math.max(1, term), clock]
   const next = from + (draw.below(6) === 5 ? 1 : 0)
   return Array.from({ length: 1 + draw.below(4) }, (_, at) => ({
-    ...{ index: index + 1 + at, term: next, command: nextCommand(draw, stepId * 10 + at) },
+    index: index + 1 + at,
+    term: next,
+    command: nextCommand(draw, stepId * 10 + at),
     ...(draw.below(4) < 3 && { time: now + draw.below(40) }),
   }))
 }
@@ -62,11 +64,9 @@ function nextEntries({ index, term, clock }: ModelView, draw: Draw, stepId: numb
 /** Draws a batch with a gap, a duplicate, reordered entries or a decreasing term. */
 function drawInvalidBatch({ index, term }: ModelView, draw: Draw): ModelEntry[] {
   const entry = (offset: number, termOffset = 1): ModelEntry => ({
-    ...{
-      index: index + offset,
-      term: term + termOffset,
-      command: { kind: 'put', key: 'a', value: 'refused' },
-    },
+    index: index + offset,
+    term: term + termOffset,
+    command: { kind: 'put', key: 'a', value: 'refused' },
   })
   return draw.pick([
     [entry(2)],
@@ -90,8 +90,17 @@ export function nextCall(
 ): MachineCall {
   if (view.index === 0 && draw.below(80) === 79) return { kind: 'fill', count: 1_100 }
   const kind = draw.weighted({
-    ...{ apply: 20, duplicate: 2, invalid: 1, query: 2, collect: 1, flush: 1, checkpoint: 1 },
-    ...{ createSnapshot: 2, rebuild: 1, install: 2, reset: 1 },
+    apply: 20,
+    duplicate: 2,
+    invalid: 1,
+    query: 2,
+    collect: 1,
+    flush: 1,
+    checkpoint: 1,
+    createSnapshot: 2,
+    rebuild: 1,
+    install: 2,
+    reset: 1,
   })
   const native = () => (traits.hasNative === true && draw.below(2) === 1 ? { native: true } : {})
   switch (kind) {
@@ -121,7 +130,8 @@ export function entriesToFill(
   count: number,
 ): ModelEntry[] {
   return Array.from({ length: count }, (_, at) => ({
-    ...{ index: index + 1 + at, term: Math.max(1, term) },
+    index: index + 1 + at,
+    term: Math.max(1, term),
     command: { kind: 'put', key: `k${at}`, value: `${at}`.repeat(20) },
   }))
 }

@@ -122,7 +122,9 @@ function put(view: ModelView, row: ModelRow): ModelView {
 
 export function observeModelView({ index, term, clock, rows }: ModelView): ObservedState {
   return {
-    ...{ index, term, clock },
+    index,
+    term,
+    clock,
     ...Object.fromEntries(rows.map((row) => [`row ${row.key}`, JSON.stringify(row)])),
   }
 }

@@ -2,9 +2,11 @@
  * Adapts a store written in any language. Its process reads requests from stdin and replies in order on
  * stdout, one JSON object per line. See docs/line-protocol.md.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
+import { runEnvironment } from '../core/cleanup.ts'
 import { describeExit, runningCommands } from '../core/processes.ts'
 import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
@@ -30,7 +32,10 @@ class StorageCommand {
   constructor(command: string) {
     // `exec` replaces the shell, so that signals reach the store's process. Ignoring SIGXFSZ turns a
     // file size limit into an ordinary write error.
-    this.#child = spawn('/bin/sh', ['-c', `trap '' XFSZ; exec /usr/bin/env ${command}`], { stdio: 'pipe' })
+    this.#child = spawn('/bin/sh', ['-c', `trap '' XFSZ; exec /usr/bin/env ${command}`], {
+      stdio: 'pipe',
+      env: runEnvironment(),
+    })
     this.#exited = describeExit(this.#child)
     runningCommands.add(this.#child)
     this.#child.once('exit', () => runningCommands.delete(this.#child))

@@ -19,12 +19,15 @@ export function describeExit(child: ChildProcess): Promise<string> {
   })
   return new Promise((resolve) => {
     child.once('error', ({ message }) => resolve(`could not start: ${message}`))
-    child.once('close', (code, signal) => {
-      const headlines = stderr.match(/^(panic:|fatal error:|\w*Error\b|thread .* panicked.*\n).*/gm)
-      const line = (headlines ?? stderr.trim().split('\n')).at(-1)?.replace('\n', ' ').slice(0, 300)
-      resolve(`exited with ${signal ?? `code ${code}`}${line && `: ${line}`}`)
-    })
+    child.once('close', (code, signal) => resolve(formatExit(signal ?? `code ${code}`, stderr)))
   })
+}
+
+/** Describes an exit with `status`, such as `code 1`, and adds the most telling line of `stderr`. */
+export function formatExit(status: string, stderr: string): string {
+  const headlines = stderr.match(/^(panic:|fatal error:|\w*Error\b|thread .* panicked.*\n).*/gm)
+  const line = (headlines ?? stderr.trim().split('\n')).at(-1)?.replace('\n', ' ').slice(0, 300)
+  return `exited with ${status}${line && `: ${line}`}`
 }
 
 /** Kills the process group of a detached child. Returns whether it had any members. */

@@ -1,18 +1,20 @@
 /** Temporary directories for stores under test. Uses tmpfs if it has enough space, to avoid disk latency. */
-import { existsSync, mkdtempSync, realpathSync, rmSync, statfsSync } from 'node:fs'
+import { existsSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { createRunDirectory, removeTree, tmpfsPath } from './cleanup.ts'
 
-const tmpfsPath = '/dev/shm'
 const minFreeBytes = 2 ** 29
 
 /** Runs `body` with an empty temporary directory, then removes the directory. */
-export async function withScratchDirectory<T>(body: (directory: string) => Promise<T>): Promise<T> {
-  const directory = realpathSync(mkdtempSync(join(hasTmpfsSpace() ? tmpfsPath : tmpdir(), 'holdfast-')))
+export async function withScratchDirectory<T>(
+  body: (directory: string) => Promise<T>,
+  parent: string = hasTmpfsSpace() ? tmpfsPath : tmpdir(),
+): Promise<T> {
+  const directory = createRunDirectory(parent)
   try {
     return await body(directory)
   } finally {
-    rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
+    removeTree(directory)
   }
 }
 

@@ -1,4 +1,5 @@
 /** A pool of child processes that host stores (see `child.ts`). They are reused because startup is slow. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import type { Socket } from 'node:net'
@@ -7,6 +8,7 @@ import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import type { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
+import { runEnvironment } from '../core/cleanup.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
 import { describeExit, killGroup, readLines, waitForGroup } from '../core/processes.ts'
@@ -70,7 +72,7 @@ export class StorageProcess {
       detached: true,
       // Disable io_uring in libuv, because strace cannot see its writes. Loading extra certificates would
       // double the startup time.
-      env: { ...process.env, FAILPOINTS: '', UV_USE_IO_URING: '0', NODE_EXTRA_CA_CERTS: undefined },
+      env: { ...runEnvironment(), FAILPOINTS: '', UV_USE_IO_URING: '0', NODE_EXTRA_CA_CERTS: undefined },
     })
     if (sink !== undefined) closeSync(sink)
     // Ignore write errors from a dead child. `exited` reports the cause.

@@ -1,10 +1,12 @@
 /** Creates the stores for a rule, with a private failpoint registry and a recording observer. */
-import { mkdtempSync, rmSync } from 'node:fs'
+
+import { rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LogStore, StoreObserver } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import type { KeyValueStore } from 'holdfast/kv'
+import { createRunDirectory } from '../../core/cleanup.ts'
 import type { FixtureOptions, MethodCall, OpenBackingStore, StoreApi } from './store-apis.ts'
 
 /** Members that need not throw on a closed or poisoned store. */
@@ -34,7 +36,7 @@ export class Fixture {
   readonly events: { readonly event: string; readonly [field: string]: unknown }[] = []
   readonly #options: FixtureOptions
   readonly #openStore: OpenBackingStore
-  readonly #root = mkdtempSync(join(tmpdir(), 'holdfast-'))
+  readonly #root = createRunDirectory(tmpdir())
   readonly #stores: { simulateCrash(): void }[] = []
   #directories = 0
 

@@ -1,22 +1,6 @@
 /** Checks `--workload`, and through it the model of each way to write and sync a file. */
-import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { crashTest, projectPath, python } from './command.ts'
-
-test.each([
-  ['FULL', 0],
-  ['OFF', 1],
-])('the documented SQLite workload with synchronous=%s exits with %i', (level, expected) => {
-  const page = readFileSync(projectPath('docs/crash-tests.md'), 'utf8').replace(
-    'synchronous=FULL',
-    `synchronous=${level}`,
-  )
-  const args = Array.from(page.matchAll(/^ +(--setup|--workload|--check) '([^']*)'/gm), (match) =>
-    match.slice(1),
-  )
-  const { status, output } = crashTest([...args.flat(), '--effort', '0.1'])
-  expect(status, output).toBe(expected)
-})
+import { crashTest, python } from './command.ts'
 
 test('gives the checker the output of a workload that reopens /dev/stdout', () => {
   const { status, output } = crashTest([

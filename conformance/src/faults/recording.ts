@@ -11,12 +11,12 @@ import { withScratchDirectory } from '../core/scratch.ts'
 import { isHang } from '../core/watchdog.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
-import { straceCommand } from '../trace/strace.ts'
+import { fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import type { Target } from './fault-mode.ts'
-import { messageSink, StorageProcess } from './storage-process.ts'
+import { messageSink, runInChild, StorageProcess } from './storage-process.ts'
 
 interface Promises {
   readonly oracle: Oracle
@@ -113,6 +113,7 @@ export class Recording {
   readonly #previousChanges = new Map<number, string>()
   #at: number
   #isClosing = false
+  #wasRefusedRing = false
   #coversPowerLoss: boolean
 
   /** @throws {IncompleteError} If no fault is injected and the trace does not explain the store's files. */
@@ -120,6 +121,8 @@ export class Recording {
     // Try again, because strace reports no result for a call that a kill interrupts on a background thread.
     for (let attempt = 1; ; attempt++) {
       const recording = await Recording.#attempt(scenario, tampering)
+      if (await recording.#needsRing())
+        throw new IncompleteError('the store uses io_uring, which the trace cannot follow')
       if (!recording.blindSpot || tampering?.request || recording.oracle.violation) return recording
       if (attempt === maxAttempts) throw new IncompleteError(recording.blindSpot)
     }
@@ -166,7 +169,9 @@ export class Recording {
   async #run(root: string): Promise<void> {
     const { target, steps, start, from } = this.scenario
     const faults = this.#tampering?.request
-    const process = StorageProcess.acquire(target, straceCommand(this.#tampering?.strace(root)))
+    const extra = [...refuseRings, ...(this.#tampering?.strace(root) ?? [])]
+    // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
+    const process = StorageProcess.acquire(target, straceCommand(fileCalls, '|exec cat >&4', extra))
     const awaitsWrites = this.#tampering !== undefined
     const reader = new CallReader()
     process.send({
@@ -193,6 +198,14 @@ export class Recording {
       this.#onEvent({ kind: 'unusable', text: `the process ${description}` })
   }
 
+  /** Checks whether the store failed only because the trace refuses io_uring. */
+  async #needsRing(): Promise<boolean> {
+    const { target, steps, origin } = this.scenario
+    if (!this.#wasRefusedRing || origin !== undefined || this.#tampering?.request) return false
+    if (this.oracle.violation === undefined || this.oracle.acknowledged > 0) return false
+    return (await runInChild(target, steps, true)).oracle.violation === undefined
+  }
+
   /** A faulted run ends in a crash, so it cannot reach the calls of the final close. */
   #startClosing(): void {
     this.#isClosing = true
@@ -206,6 +219,10 @@ export class Recording {
     if (name === 'writev' && parseDescriptorPath(args[0]) === messageSink) {
       if (result !== undefined) this.#count(call)
       return Number(result) > 0 ? JSON.parse(parseTracedBytes(args[1]).toString()) : undefined
+    }
+    if (isRefusedRing(call)) {
+      this.#wasRefusedRing = true
+      return undefined
     }
     const pointsBefore = this.recorder.points.length
     const path = this.recorder.apply(call)

@@ -5,6 +5,7 @@ import { availableParallelism, release } from 'node:os'
 import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
+import { adoptChildren } from '../core/cleanup.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { faultModes } from '../faults/index.ts'
 import { workloadMode } from '../faults/workload.ts'
@@ -36,6 +37,7 @@ async function main(args: readonly string[]): Promise<number> {
     return 0
   }
   if (options.timeout !== undefined) process.env['HOLDFAST_TIMEOUT_SECONDS'] = String(options.timeout)
+  adoptChildren()
   createOutputDirectories(options)
   const known = readKnownFindings(options.known)
   const replayCommand = (token: string): string => formatReplayCommand(options, token)
@@ -110,7 +112,7 @@ async function listCaseTests(jobs: readonly Job[]): Promise<Test[]> {
 async function listJobs(options: Options): Promise<Job[]> {
   const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem } = options
   if (workload !== undefined && check !== undefined) {
-    const mode = workloadMode({ workload, check, setup, volatileFiles })
+    const mode = workloadMode({ workload, check, setup, volatileFiles, dataDirectories: options.data })
     return [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', isSimulated: false, fileSystem }]
   }
   const skipped = options.skip?.map(findFaultMode) ?? []

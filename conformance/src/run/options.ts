@@ -36,12 +36,13 @@ To test an unmodified program, give shell commands. They run in the data directo
   --workload COMMAND  writes data, and prints each acknowledgement
   --check COMMAND     exits with 0 if a crash state is valid; reads the output so far from standard input
   --setup COMMAND     prepares the directory, without crashes
+  --data DIRECTORY    a further data directory, absolute and empty or missing (repeatable)
   --volatile NAME     a file that need not survive a power failure (repeatable)
 
 Exit codes: 0 passed, 1 new findings, 2 invalid usage or adapter, 3 a test could not do its work.
 `
 
-const programOptions = ['check', 'setup', 'volatile'] as const
+const programOptions = ['check', 'setup', 'data', 'volatile'] as const
 
 export type Options = ReturnType<typeof parseOptions>
 
@@ -96,6 +97,7 @@ function parse(args: readonly string[]) {
         workload: text,
         check: text,
         setup: text,
+        data: texts,
         volatile: texts,
       },
     })

@@ -1,7 +1,8 @@
 /** Transfers a disk state to and from a real directory, preserving holes and links. */
 import fs from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/disk'
+import { Layout } from './layout.ts'
 
 /** The name of the store's directory under the disk root. */
 export const storeName = 'store'
@@ -22,30 +23,42 @@ export class SymbolicLink extends Content {
     return this.#target.replace('\0', root)
   }
 
+  /** Returns the real path of the target, given the link's path on the disk. */
+  resolve(layout: Layout, path: string): string {
+    return resolve(layout.toReal(path), '..', this.targetIn(layout.root))
+  }
+
   override hash(): Buffer {
     return Buffer.from(this.#target)
   }
 }
 
 /** Loads a directory tree as fully durable, omitting sockets, pipes and files with `excluded` names. */
-export function loadDisk(root: string, excluded: readonly string[] = []): DiskState {
+export function loadDisk(
+  root: string,
+  excluded: readonly string[] = [],
+  mounts?: Layout['mounts'],
+): DiskState {
+  const layout = new Layout(root, mounts)
   let disk = DiskState.empty()
-  const loaded = new Map<number, Inode | undefined>()
+  const loaded = new Map<string, Inode | undefined>()
   const load = (directory: string, inode: Inode): void => {
-    for (const name of fs.readdirSync(directory)) {
-      const path = join(directory, name)
+    const mounted = inode === rootInode ? layout.mounts.keys() : []
+    for (const name of [...fs.readdirSync(layout.toReal(directory)), ...mounted]) {
+      const path = layout.toReal(join(directory, name))
       const stats = fs.lstatSync(path, { throwIfNoEntry: false })
       if (stats === undefined || excluded.includes(name)) continue
-      if (loaded.has(stats.ino)) disk = disk.setName(inode, name, loaded.get(stats.ino), '')
+      const key = `${stats.dev} ${stats.ino}`
+      if (loaded.has(key)) disk = disk.setName(inode, name, loaded.get(key), '')
       else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, stats), '')
       else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory(), '')
       else if (stats.isSymbolicLink())
         disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root), '')
-      loaded.set(stats.ino, disk.namesIn(inode).get(name))
-      if (stats.isDirectory()) load(path, loaded.get(stats.ino) as Inode)
+      loaded.set(key, disk.namesIn(inode).get(name))
+      if (stats.isDirectory()) load(join(directory, name), loaded.get(key) as Inode)
     }
   }
-  load(root, rootInode)
+  load('', rootInode)
   return disk.flush(() => true)
 }
 
@@ -71,12 +84,13 @@ export function correctModel(model: DiskState, real: DiskState): DiskState {
   return disk.flush(() => true)
 }
 
-/** Writes the visible state into the empty directory `root`. */
-export function saveDisk(disk: DiskState, root: string): void {
+/** Writes the visible state into the empty directory `root`, and into the empty directories of `mounts`. */
+export function saveDisk(disk: DiskState, root: string, mounts?: Layout['mounts']): void {
+  const layout = new Layout(root, mounts)
   const saved = new Map<Inode, string>()
   for (const { path, node } of disk.paths()) {
-    const [content, target, twin] = [disk.contentOf(node), join(root, path), saved.get(node)]
-    if (content === undefined) fs.mkdirSync(target)
+    const [content, target, twin] = [disk.contentOf(node), layout.toReal(path), saved.get(node)]
+    if (content === undefined) fs.mkdirSync(target, { recursive: true })
     else if (content instanceof SymbolicLink) fs.symlinkSync(content.targetIn(root), target)
     else if (twin !== undefined) fs.linkSync(twin, target)
     else saveFile(content, target)
@@ -98,7 +112,19 @@ function loadFile(path: string, { size, blocks }: fs.Stats): Content {
 
 function saveFile(content: Content, path: string): void {
   const descriptor = fs.openSync(path, 'w')
-  for (const [offset, block] of content.blocks()) fs.writeSync(descriptor, block, 0, block.length, offset)
+  // Write each run of adjacent blocks with one call.
+  let run: Buffer[] = []
+  let [start, end] = [0, 0]
+  for (const [offset, block] of content.blocks()) {
+    if (offset !== end) {
+      fs.writevSync(descriptor, run, start)
+      run = []
+      start = offset
+    }
+    run.push(block)
+    end = offset + block.length
+  }
+  fs.writevSync(descriptor, run, start)
   fs.ftruncateSync(descriptor, content.size)
   fs.closeSync(descriptor)
 }

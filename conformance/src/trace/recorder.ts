@@ -38,7 +38,6 @@ export class Recorder<T> {
   phase = 'creation'
   readonly #marks: TimelineMark[]
   readonly #promises: () => T
-  readonly #previousCalls = new Map<number, string>()
 
   /** @param origin The crash from which the store restarts, if any. */
   constructor(options: SyscallReplayerOptions, promises: () => T, origin?: CrashPoint<T>) {
@@ -54,7 +53,6 @@ export class Recorder<T> {
   /** Applies a system call. Returns its path if it concerns the store. */
   apply(call: TracedCall): string | undefined {
     const { replayer, phase } = this
-    this.#detectRing(call)
     const path = replayer.pathOf(call)
     const firstChange = replayer.disk.changeCount
     for (const disk of replayer.apply(call)) {
@@ -111,13 +109,17 @@ export class Recorder<T> {
     return point
   }
 
-  /** Compares the model with the real files. Returns why the recording is unreliable, if it is. */
-  findBlindSpot(real: DiskState): string | undefined {
+  /**
+   * Compares the model with the real files. Returns why the recording is unreliable, if it is.
+   *
+   * @param uncertain Paths that may differ, because the trace ends during a call that changes them.
+   */
+  findBlindSpot(real: DiskState, uncertain: readonly string[] = []): string | undefined {
     const { disk, unsupported, mappedFiles, syncedFiles } = this.replayer
     if (unsupported !== undefined) return `the store ${unsupported}, which the trace cannot follow`
     const [expected, actual] = [hashFiles(disk), hashFiles(real)]
     const differing = [...expected.keys(), ...actual.keys()].find(
-      (path) => expected.get(path) !== actual.get(path),
+      (path) => expected.get(path) !== actual.get(path) && !uncertain.includes(path),
     )
     const paths = new Map(Array.from(disk.paths(), ({ node, path }) => [node, path]))
     // A deleted file cannot be compared. If it was never synced, losing its mapped writes is a valid outcome.
@@ -131,15 +133,6 @@ export class Recorder<T> {
       differing &&
       `${differing} changed without a traced system call, or after the store was closed. ${advice}`
     )
-  }
-
-  /** libuv sets up a ring right after each epoll instance, but does not use it for files. */
-  #detectRing({ thread, name, args, result }: TracedCall): void {
-    if (result === undefined) return
-    const isLibuv = args[0] === '256' && this.#previousCalls.get(thread) === 'epoll_create1'
-    if (name === 'io_uring_setup' && !result.startsWith('-') && !isLibuv)
-      this.replayer.unsupported ??= 'uses io_uring'
-    this.#previousCalls.set(thread, name)
   }
 }
 

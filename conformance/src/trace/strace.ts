@@ -1,16 +1,27 @@
 import { spawnSync } from 'node:child_process'
 import { syscallEffects } from './syscall-replayer.ts'
+import type { TracedCall } from './traced-call.ts'
 
-const traced = [...syscallEffects.keys(), 'io_uring_setup', 'epoll_create1']
+/** The calls from which the model of the disk is built. */
+export const fileCalls: readonly string[] = [...syscallEffects.keys(), 'io_uring_setup']
 
-/** Returns a command prefix that writes a trace to file descriptor 4. */
-export const straceCommand = (extra: readonly string[] = []): string[] => [
-  ...['strace', '-f', '-y', '-xx', '-qq', '-s', String(96 * 2 ** 20), '-e', 'signal=none'],
+/**
+ * Arguments that make io_uring unavailable, as it is in many containers, because strace cannot see the
+ * operations in a ring. Most programs, including Node, then use ordinary system calls.
+ */
+export const refuseRings: readonly string[] = ['-e', 'inject=io_uring_setup:error=ENOSYS']
+
+/** Checks whether {@link refuseRings} has failed this call. */
+export const isRefusedRing = ({ name, result }: TracedCall): boolean =>
+  name === 'io_uring_setup' && result?.endsWith('(INJECTED)') === true
+
+/** Returns a command prefix that writes a trace of `calls` to `output`, which is a path or `|command`. */
+export function straceCommand(calls: readonly string[], output: string, extra: readonly string[]): string[] {
+  const command = ['strace', '-f', '-y', '-xx', '-qq', '-s', String(96 * 2 ** 20), '-e', 'signal=none']
   // The seccomp filter makes tracing much faster, but strace cannot inject signals with it.
-  ...(extra.some((argument) => argument.includes(':signal=')) ? [] : ['--seccomp-bpf']),
-  // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
-  ...['-e', `trace=${traced.map((name) => `?${name}`)}`, '-o', '|exec cat >&4', ...extra],
-]
+  if (!extra.some((argument) => argument.includes(':signal='))) command.push('--seccomp-bpf')
+  return [...command, '-e', `trace=${calls.map((name) => `?${name}`)}`, '-o', output, ...extra]
+}
 
 /** Returns why strace cannot run on this host, or `undefined` if it can. */
 export function straceProblem(): string | undefined {

@@ -11,7 +11,11 @@ import {
   rootInode,
 } from 'holdfast/disk'
 import { SymbolicLink } from './disk-image.ts'
+import { Layout } from './layout.ts'
+import { type PermissionHistory, parsePermissionChange, permissionCalls } from './permissions.ts'
+import { ProcessTable } from './process-table.ts'
 import { parseDescriptorPath, parseTracedBytes, parseTracedNumber, type TracedCall } from './traced-call.ts'
+import { findEarlierWrites } from './write-order.ts'
 
 /** System calls grouped by effect. Not every architecture has all of them. */
 const calls = {
@@ -47,6 +51,14 @@ export interface SyscallReplayerOptions {
   readonly disk: DiskState
   /** Names of files to ignore, because they need not survive a power failure. */
   readonly volatileFiles: readonly string[]
+  /** Further directories to model. */
+  readonly mounts?: Layout['mounts']
+  /** The permissions of the initial files, to which the replayer adds. */
+  readonly permissions?: PermissionHistory
+  /** The file mode creation mask of the first process. */
+  readonly umask?: number
+  /** The files at the end of the trace, which show the order of concurrent appends. */
+  readonly finalDisk?: DiskState
 }
 
 /** An open file description, shared by duplicated descriptors. */
@@ -70,10 +82,13 @@ interface Write {
   readonly file: OpenFile
   /** The offset argument, or `undefined` if the call uses the file offset. */
   readonly explicitOffset: number | undefined
-  readonly offset: number
+  readonly isAppending: boolean
   readonly bytes: Buffer
   readonly isSynced: boolean
-  readonly text: string
+  readonly name: string
+  readonly path: string
+  /** Whether the write was applied before it returned, because a write that returned came after it. */
+  isApplied?: boolean
 }
 
 interface Sync {
@@ -91,6 +106,17 @@ interface Mapping {
   readonly offset: number
 }
 
+const offsetOf = (write: Write, disk: DiskState, position = write.file.position): number =>
+  write.isAppending ? (disk.contentOf(write.file.node)?.size ?? 0) : (write.explicitOffset ?? position)
+
+const competesForOffset = (one: Write, other: Write): boolean =>
+  one.isAppending && other.isAppending
+    ? one.file.node === other.file.node
+    : one.file === other.file && one.explicitOffset === undefined && other.explicitOffset === undefined
+
+const formatWrite = ({ name, path, bytes }: Write, offset: number): string =>
+  `${name} ${path}, ${bytes.length} bytes at ${offset}`
+
 export class SyscallReplayer {
   /** The first operation that the model cannot follow, as a phrase that completes "the store ...". */
   unsupported: string | undefined
@@ -100,20 +126,28 @@ export class SyscallReplayer {
   /** The file offset at which the last write ended. */
   lastWriteEnd = 0
   readonly #mappings: Mapping[] = []
-  readonly #root: string
+  readonly #layout: Layout
+  readonly #permissions: PermissionHistory | undefined
+  readonly #finalDisk: DiskState | undefined
   readonly #volatileFiles: readonly string[]
   #disk: DiskState
-  /** Open files by descriptor, and by descriptor and inode because processes use the same numbers. */
-  readonly #files = new Map<string, OpenFile>()
+  /**
+   * Open files are keyed by descriptor. They are also keyed by descriptor and inode, because processes share
+   * one table if the trace omits their creation.
+   */
+  readonly #processes: ProcessTable<OpenFile>
+  /** The descriptors of the thread whose call is being applied. */
+  #files = new Map<string, OpenFile>()
   /** Unfinished calls by thread. Any part of an unfinished write may already be on disk. */
   readonly #inFlight = new Map<number, Write | Sync>()
-  /** Working directories by thread. Key 0 has the latest one, for threads that have not shown theirs. */
-  readonly #workingDirectories = new Map<number, string>()
 
-  constructor({ root, disk, volatileFiles }: SyscallReplayerOptions) {
-    this.#root = root
-    this.#disk = disk
-    this.#volatileFiles = volatileFiles
+  constructor(options: SyscallReplayerOptions) {
+    this.#layout = new Layout(options.root, options.mounts)
+    this.#disk = options.disk
+    this.#volatileFiles = options.volatileFiles
+    this.#permissions = options.permissions
+    this.#finalDisk = options.finalDisk
+    this.#processes = new ProcessTable(options.umask)
   }
 
   /** The disk state as the process sees it. */
@@ -124,7 +158,8 @@ export class SyscallReplayer {
   /** Applies a system call, and yields the disk state whenever the possible crash states change. */
   *apply(call: TracedCall): Generator<DiskState> {
     const before = this.#disk
-    if (call.args[0]?.startsWith('AT_FDCWD')) this.#changeDirectory(call, parseDescriptorPath(call.args[0]))
+    this.#files = this.#processes.taskOf(call.thread).files
+    this.#processes.apply(call)
     let started = this.#inFlight.get(call.thread)
     if (started === undefined) {
       started = this.#begin(call)
@@ -136,7 +171,7 @@ export class SyscallReplayer {
     this.#inFlight.delete(call.thread)
     const result = parseTracedNumber(call.result) ?? -1
     if (started !== undefined && 'covers' in started) this.#endSync(started, call.result)
-    else if (started !== undefined && result > 0) this.#endWrite(started, result)
+    else if (started !== undefined && result > 0) this.#endConcurrentWrite(started, result)
     else if (started === undefined && result >= 0) this.#applyCompleted(call, result)
     if (this.#disk !== before) yield this.#withInFlightWrites()
   }
@@ -147,8 +182,8 @@ export class SyscallReplayer {
       const mapped = this.#mappingAt(call.args[0])?.node
       return [...this.#disk.paths()].find(({ node }) => node === mapped)?.path
     }
-    const path = this.#pathArguments(call)[0] ?? parseDescriptorPath(call.args[0]) ?? ''
-    const inner = path.startsWith(`${this.#root}/`) ? path.slice(this.#root.length + 1) : undefined
+    const path = this.#processes.pathArguments(call)[0] ?? parseDescriptorPath(call.args[0]) ?? ''
+    const inner = this.#layout.toInner(path) || undefined
     if (inner?.split('/').some((name) => this.#volatileFiles.includes(name))) return undefined
     // A trace that is filtered by path may not show the creation of the parent directory.
     return this.#locate(path)?.path ?? inner
@@ -156,10 +191,17 @@ export class SyscallReplayer {
 
   #withInFlightWrites(): DiskState {
     let disk = this.#disk
-    for (const item of this.#inFlight.values())
-      if ('file' in item)
-        disk = disk.write(item.file.node, item.offset, item.bytes, `${item.text}, in flight`)
+    const positions = new Map<OpenFile, number>()
+    for (const write of this.#unappliedWrites()) {
+      const offset = offsetOf(write, disk, positions.get(write.file))
+      if (write.explicitOffset === undefined) positions.set(write.file, offset + write.bytes.length)
+      disk = disk.write(write.file.node, offset, write.bytes, `${formatWrite(write, offset)}, in flight`)
+    }
     return disk
+  }
+
+  #unappliedWrites(): Write[] {
+    return [...this.#inFlight.values()].filter((item): item is Write => 'file' in item && !item.isApplied)
   }
 
   #begin({ name, args }: TracedCall): Write | Sync | undefined {
@@ -183,9 +225,8 @@ export class SyscallReplayer {
     const flags = args[4] ?? ''
     const explicitOffset = args[3] === '-1' ? undefined : parseTracedNumber(args[3])
     const isAppending = (file.isAppending && !flags.includes('RWF_NOAPPEND')) || flags.includes('RWF_APPEND')
-    const offset = isAppending ? this.#fileSize(file.node) : (explicitOffset ?? file.position)
-    const text = `${name} ${this.#formatPath(args[0])}, ${bytes.length} bytes at ${offset}`
-    return { file, explicitOffset, offset, bytes, text, isSynced: file.isSynced || /RWF_D?SYNC/.test(flags) }
+    const isSynced = file.isSynced || /RWF_D?SYNC/.test(flags)
+    return { file, explicitOffset, isAppending, bytes, isSynced, name, path: this.#formatPath(args[0]) }
   }
 
   #beginMappedSync([address, length, flags]: readonly string[]): Sync | undefined {
@@ -222,11 +263,25 @@ export class SyscallReplayer {
     else if (result.includes('EIO')) this.#disk = this.#disk.failFlush(covers)
   }
 
-  #endWrite({ file, explicitOffset, offset, bytes, text, isSynced }: Write, count: number): void {
+  /** Writes that compete for an offset may return in another order than that in which they took effect. */
+  #endConcurrentWrite(write: Write, count: number): void {
+    if (write.isApplied) return
+    const rivals = this.#unappliedWrites().filter((other) => competesForOffset(write, other))
+    if (rivals.length > 0 && this.#finalDisk !== undefined)
+      for (const earlier of findEarlierWrites(write, rivals, offsetOf(write, this.#disk), this.#finalDisk)) {
+        this.#endWrite(earlier, earlier.bytes.length)
+        earlier.isApplied = true
+      }
+    this.#endWrite(write, count)
+  }
+
+  #endWrite(write: Write, count: number): void {
+    const { file, explicitOffset, bytes, isSynced } = write
     const { changeCount } = this.#disk
+    const offset = offsetOf(write, this.#disk)
     this.lastWriteEnd = offset + count
     if (explicitOffset === undefined) file.position = offset + count
-    this.#disk = this.#disk.write(file.node, offset, bytes.subarray(0, count), text)
+    this.#disk = this.#disk.write(file.node, offset, bytes.subarray(0, count), formatWrite(write, offset))
     if (isSynced)
       this.#disk = this.#disk.flush(({ number }) => number >= changeCount, {
         node: file.node,
@@ -238,8 +293,9 @@ export class SyscallReplayer {
   #applyCompleted(call: TracedCall, result: number): void {
     const { name, args } = call
     const file = this.#fileAt(args[0])
-    const [from, to] = this.#pathArguments(call).map((path) => this.#locate(path))
+    const [from, to] = this.#processes.pathArguments(call).map((path) => this.#locate(path))
     const text = `${name} ${from?.path ?? this.#formatPath(args[0])}`
+    if (permissionCalls.includes(name)) this.#changePermissions(call, file, from)
     switch (syscallEffects.get(name)) {
       case 'open':
         this.#open(call, result)
@@ -255,13 +311,12 @@ export class SyscallReplayer {
       case 'map':
         this.#map(call, result)
         break
-      case 'changeDirectory':
-        this.#changeDirectory(call, this.#pathArguments(call)[0] ?? parseDescriptorPath(args[0]))
-        break
       case 'symlink':
-        if (from !== undefined) this.#symlink(parseTracedBytes(args[0]).toString(), from, text)
+        if (from !== undefined) this.#symlink(call, from, text)
         break
       case 'opaque': {
+        // Pipes and sockets hold no data, and are left out of the model.
+        if (/S_IF(IFO|SOCK)/.test(args.join())) break
         const target =
           name === 'splice' ? args[2] : /(?:PWRITEV?|SYNC),.*?aio_fildes=(\S+)/.exec(args[2] ?? '')?.[1]
         if (from !== undefined || this.#fileAt(target) !== undefined)
@@ -272,7 +327,7 @@ export class SyscallReplayer {
         if (file !== undefined) file.position = result
         break
       case 'resize':
-        this.#resize(file?.node ?? from?.node, parseTracedNumber(args[1]) ?? 0, text)
+        this.#resize(file?.node ?? this.#follow(from), parseTracedNumber(args[1]) ?? 0, text)
         break
       case 'allocate':
         this.#allocate(call, text)
@@ -281,8 +336,7 @@ export class SyscallReplayer {
         this.#copy(call, result)
         break
       case 'makeDirectory':
-        if (from !== undefined)
-          this.#disk = this.#disk.create(from.directory, from.name, new Directory(), text)
+        if (from !== undefined) this.#create(call, from, new Directory(), text)
         break
       case 'remove':
         if (from?.node !== undefined)
@@ -296,18 +350,20 @@ export class SyscallReplayer {
   }
 
   /** Registers a descriptor. Takes the path from the result, where strace has already resolved it. */
-  #open({ name, args, result }: TracedCall, descriptor: number): void {
+  #open(call: TracedCall, descriptor: number): void {
+    const { name, args, result } = call
     const path = parseDescriptorPath(result) ?? ''
     const flags = name === 'creat' ? 'O_CREAT|O_TRUNC' : args.slice(1).join('|')
     const location = this.#locate(path)
     const text = `${name} ${location?.path}`
     let node = this.#nodeAt(path)
-    if (location !== undefined && flags.includes('O_TMPFILE'))
-      [this.#disk, node] = this.#disk.createUnlinked()
-    else if (location !== undefined && node === undefined && flags.includes('O_CREAT')) {
-      this.#disk = this.#disk.create(location.directory, location.name, new Content(), text)
-      node = this.#nodeAt(path)
-    }
+    if (location !== undefined && flags.includes('O_TMPFILE')) {
+      const [disk, unlinked] = this.#disk.createUnlinked()
+      this.#disk = disk
+      this.#setInitialPermissions(call, unlinked)
+      node = unlinked
+    } else if (location !== undefined && node === undefined && flags.includes('O_CREAT'))
+      node = this.#create(call, location, new Content(), text)
     // The file is unknown if a kill hid the result of its creation. The descriptor's last use must not apply.
     if (node === undefined) return void this.#files.delete(`${descriptor}`)
     if (flags.includes('O_TRUNC')) this.#resize(node, 0, text)
@@ -319,14 +375,42 @@ export class SyscallReplayer {
     this.#files.set(`${descriptor}`, file).set(`${descriptor} ${file.node}`, file)
   }
 
-  #changeDirectory({ thread }: TracedCall, path: string | undefined): void {
-    if (path !== undefined) this.#workingDirectories.set(thread, path).set(0, path)
+  #create(call: TracedCall, link: Link, state: Content | Directory, text: string): Inode {
+    this.#disk = this.#disk.create(link.directory, link.name, state, text)
+    const node = this.#disk.namesIn(link.directory).get(link.name) as Inode
+    this.#setInitialPermissions(call, node)
+    return node
   }
 
-  #symlink(target: string, { directory, name, path }: Location, text: string): void {
-    if (!posix.resolve(this.#root, path, '..', target).startsWith(this.#root))
-      this.unsupported ??= `links ${path} to ${target}, outside its directory`
-    this.#disk = this.#disk.create(directory, name, new SymbolicLink(target, this.#root), text)
+  #setInitialPermissions({ thread, args }: TracedCall, node: Inode): void {
+    const { context, uid, gid } = this.#processes.taskOf(thread)
+    const [, mode = '777'] =
+      /(?:^|mode=)(0[0-7]*)\b/.exec(args.findLast((text) => /^0|mode=/.test(text)) ?? '') ?? []
+    this.#permissions?.set(this.#disk, node, { mode: Number.parseInt(mode, 8) & ~context.umask, uid, gid })
+  }
+
+  #changePermissions({ name, args }: TracedCall, file: OpenFile | undefined, at: Location | undefined): void {
+    const isOfLink = name === 'lchown' || args.at(-1)?.includes('AT_SYMLINK_NOFOLLOW')
+    const node = /^fch(mod|own)$/.test(name) ? file?.node : isOfLink ? at?.node : this.#follow(at)
+    const before = node === undefined ? undefined : this.#permissions?.get(this.#disk, node)
+    if (node !== undefined && before !== undefined)
+      this.#permissions?.set(this.#disk, node, { ...before, ...parsePermissionChange(name, args) })
+  }
+
+  #symlink(call: TracedCall, location: Location, text: string): void {
+    const link = new SymbolicLink(parseTracedBytes(call.args[0]).toString(), this.#layout.root)
+    const target = link.resolve(this.#layout, location.path)
+    if (this.#layout.toInner(target) === undefined)
+      this.unsupported ??= `links ${location.path} to ${target}, outside its directory`
+    this.#create(call, location, link, text)
+  }
+
+  /** Returns the inode at a location, or the one that a symbolic link there leads to. */
+  #follow(location: Location | undefined, maxLinks = 40): Inode | undefined {
+    if (location?.node === undefined || maxLinks === 0) return undefined
+    const content = this.#disk.contentOf(location.node)
+    if (!(content instanceof SymbolicLink)) return location.node
+    return this.#follow(this.#locate(content.resolve(this.#layout, location.path)), maxLinks - 1)
   }
 
   #resize(node: Inode | undefined, size: number, text: string): void {
@@ -359,13 +443,19 @@ export class SyscallReplayer {
     if (target !== undefined && source === undefined)
       this.unsupported ??= `fills ${this.#formatPath(to)} with ${name} from outside its directory`
     if (target === undefined || source === undefined || content === undefined) return
-    const offset = parseTracedNumber(toOffset?.slice(1)) ?? target.position
     const sourceOffset = parseTracedNumber(fromOffset?.slice(1)) ?? source.position
     const bytes = content.read(sourceOffset, name === 'ioctl' ? content.size : count)
-    const text = `${name} ${this.#formatPath(to)}, ${bytes.length} bytes at ${offset}`
     const explicitOffset = parseTracedNumber(toOffset?.slice(1))
     this.#endWrite(
-      { file: target, explicitOffset, offset, bytes, text, isSynced: target.isSynced },
+      {
+        file: target,
+        explicitOffset,
+        isAppending: false,
+        bytes,
+        isSynced: target.isSynced,
+        name,
+        path: this.#formatPath(to),
+      },
       bytes.length,
     )
     if (fromOffset === undefined || fromOffset === 'NULL') source.position = sourceOffset + bytes.length
@@ -373,7 +463,8 @@ export class SyscallReplayer {
 
   #rename(call: TracedCall, from: Location | undefined, to: Location | undefined): void {
     const { name, args } = call
-    const [, descriptor] = /^\/proc\/[^/]+\/fd\/(\d+)$/.exec(this.#pathArguments(call)[0] ?? '') ?? []
+    const [, descriptor] =
+      /^\/proc\/[^/]+\/fd\/(\d+)$/.exec(this.#processes.pathArguments(call)[0] ?? '') ?? []
     const node =
       from?.node ?? (args[1] === '""' ? this.#fileAt(args[0]) : this.#files.get(`${descriptor}`))?.node
     const text = `${name} ${from?.path ?? 'an unnamed file'} to ${to?.path ?? 'elsewhere'}`
@@ -387,7 +478,7 @@ export class SyscallReplayer {
   }
 
   #nodeAt(path: string): Inode | undefined {
-    return path === this.#root ? rootInode : this.#locate(path)?.node
+    return path === this.#layout.root ? rootInode : this.#locate(path)?.node
   }
 
   #fileSize(node: Inode): number {
@@ -397,34 +488,21 @@ export class SyscallReplayer {
   /** Returns the open file for a descriptor argument, if it is under the root. */
   #fileAt(argument: string | undefined): OpenFile | undefined {
     const path = parseDescriptorPath(argument)?.replace(/ \(deleted\)$/, '')
-    if (!path?.startsWith(this.#root) || this.#volatileFiles.includes(posix.basename(path))) return undefined
+    if (path === undefined || this.#layout.toInner(path) === undefined) return undefined
+    if (this.#volatileFiles.includes(posix.basename(path))) return undefined
     const descriptor = parseTracedNumber(argument)
     const node = argument?.endsWith('(deleted)') ? undefined : this.#nodeAt(path)
     return this.#files.get(`${descriptor} ${node}`) ?? this.#files.get(`${descriptor}`)
   }
 
   #formatPath(argument: string | undefined): string {
-    return posix.relative(this.#root, parseDescriptorPath(argument) ?? '') || 'the directory'
-  }
-
-  /** Resolves the path arguments. Each may be relative to a directory descriptor that precedes it. */
-  #pathArguments({ thread, name, args }: TracedCall): string[] {
-    const effect = syscallEffects.get(name)
-    if (effect === 'write' || effect === 'read') return []
-    const current = this.#workingDirectories.get(thread) ?? this.#workingDirectories.get(0) ?? '/'
-    return args.flatMap((argument, at) => {
-      if (!argument.startsWith('"') || (effect === 'symlink' && at === 0)) return []
-      return posix.resolve(
-        parseDescriptorPath(args[at - 1]) ?? current,
-        parseTracedBytes(argument).toString(),
-      )
-    })
+    return this.#layout.toInner(parseDescriptorPath(argument) ?? '') || 'the directory'
   }
 
   /** Returns `undefined` for the root itself, paths outside it, volatile files and missing parents. */
   #locate(path: string, maxLinks = 40): Location | undefined {
-    if (!path.startsWith(`${this.#root}/`) || maxLinks === 0) return undefined
-    const inner = path.slice(this.#root.length + 1)
+    const inner = this.#layout.toInner(path)
+    if (!inner || maxLinks === 0) return undefined
     const names = inner.split('/')
     const name = names.pop() ?? ''
     let directory = rootInode
@@ -432,8 +510,8 @@ export class SyscallReplayer {
       const node = this.#disk.namesIn(directory).get(item)
       const content = node === undefined ? undefined : this.#disk.contentOf(node)
       if (content instanceof SymbolicLink) {
-        const resolved = posix.resolve(this.#root, ...names.with(at, content.targetIn(this.#root)), name)
-        return this.#locate(resolved, maxLinks - 1)
+        const target = content.resolve(this.#layout, names.slice(0, at + 1).join('/'))
+        return this.#locate(posix.join(target, ...names.slice(at + 1), name), maxLinks - 1)
       }
       if (node === undefined || content !== undefined) return undefined
       directory = node

@@ -1,0 +1,96 @@
+/** Collects what a traced command does outside its workspace. */
+import { statSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { basename, dirname, join, resolve } from 'node:path'
+import { tmpfsPath } from '../core/cleanup.ts'
+import { isWithin, type Layout } from '../trace/layout.ts'
+import { ProcessTable } from '../trace/process-table.ts'
+import { syscallEffects } from '../trace/syscall-replayer.ts'
+import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
+import { resolveLinks } from './workspace.ts'
+
+export class OutsideEffects {
+  readonly #layout: Layout
+  readonly #processes = new ProcessTable()
+  /** Whether each changed path received data. Otherwise it was only created or removed, or is shared memory. */
+  readonly #changes = new Map<string, boolean>()
+  readonly #ports = new Set<string>()
+
+  constructor(layout: Layout) {
+    this.#layout = layout
+  }
+
+  apply(call: TracedCall): void {
+    this.#processes.apply(call)
+    const { name, args, result } = call
+    if (result === undefined || result.startsWith('-')) return
+    const effect = syscallEffects.get(name)
+    const paths = () => this.#processes.pathArguments(call)
+    if (name === 'bind') this.#bind(call)
+    else if (effect === 'write' || name === 'sendfile' || args[1]?.endsWith('FICLONE'))
+      this.#add(parseDescriptorPath(args[0]), true)
+    else if (name === 'copy_file_range' || name === 'splice') this.#add(parseDescriptorPath(args[2]), true)
+    else if (effect === 'resize' || effect === 'allocate')
+      this.#addUnlessMemory(paths()[0] ?? parseDescriptorPath(args[0]))
+    else if (effect === 'map' && args[2]?.includes('PROT_WRITE') && args[3]?.includes('MAP_SHARED'))
+      this.#addUnlessMemory(parseDescriptorPath(args[4]))
+    else if (effect === 'rename' || effect === 'link') this.#add(paths()[1], true)
+    else if (effect === 'open' && (name === 'creat' || /O_CREAT|O_TRUNC/.test(args.join())))
+      this.#add(parseDescriptorPath(result), false)
+    else if (effect === 'makeDirectory' || effect === 'remove' || effect === 'symlink')
+      this.#add(paths()[0], false)
+  }
+
+  /**
+   * Returns a path whose changes could matter after a crash. Call it before the workspace is removed.
+   *
+   * @param linked The outside targets of symbolic links in the workspace. There every change matters.
+   *   Elsewhere only data does, and only if it was not a temporary file.
+   */
+  findData(linked: readonly string[], volatileFiles: readonly string[]): string | undefined {
+    return this.#listChanges().find(({ path, hasData }) => {
+      if (path.split('/').some((name) => volatileFiles.includes(name))) return false
+      if (linked.some((target) => isWithin(path, target))) return true
+      const stats = hasData ? statSync(path, { throwIfNoEntry: false }) : undefined
+      return stats?.isFile() || stats?.isDirectory()
+    })?.path
+  }
+
+  /** Lists the paths and ports that another run of the command might use at the same time. */
+  listResources(): string[] {
+    return [...this.#listChanges().map(({ path }) => path), ...this.#ports]
+  }
+
+  #listChanges(): { readonly path: string; readonly hasData: boolean }[] {
+    const changes = Array.from(this.#changes, ([path, hasData]) => ({
+      path: join(resolveLinks(dirname(path)), basename(path)),
+      hasData,
+    }))
+    return changes.filter(({ path }) => this.#layout.toInner(path) === undefined && !isCache(path))
+  }
+
+  #add(path: string | undefined, hasData: boolean): void {
+    if (path?.startsWith('/') && !isPseudoFile(path))
+      this.#changes.set(path, hasData || this.#changes.get(path) === true)
+  }
+
+  #addUnlessMemory(path: string | undefined): void {
+    this.#add(path, dirname(path ?? '') !== tmpfsPath)
+  }
+
+  #bind({ thread, args: [, address = ''] }: TracedCall): void {
+    const [, port = '0'] = /htons\((\d+)\)/.exec(address) ?? []
+    const socket = parseTracedBytes(address).toString()
+    if (port !== '0') this.#ports.add(`port ${port}`)
+    else if (address.includes('sun_path=@')) this.#ports.add(`@${socket}`)
+    else if (address.includes('sun_path='))
+      this.#add(resolve(this.#processes.directoryOf(thread), socket), false)
+  }
+}
+
+const isPseudoFile = (path: string): boolean => /^\/(dev\/(?!shm\/)|proc\/|sys\/|memfd:)/.test(path)
+
+/** Language runtimes fill these caches by themselves, and work without them. */
+const isCache = (path: string): boolean =>
+  path.split('/').includes('__pycache__') ||
+  isWithin(path, process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'))

@@ -1,0 +1,159 @@
+/** Runs the setup and the workload, and turns the workload's trace into crash points. */
+import { chmodSync, lstatSync, mkdirSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import type { DiskState } from 'holdfast/disk'
+import { AdapterError } from '../adapters/index.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
+import { loadDisk, SymbolicLink, storeName } from '../trace/disk-image.ts'
+import type { Layout } from '../trace/layout.ts'
+import { PermissionHistory, permissionCalls } from '../trace/permissions.ts'
+import { processCalls } from '../trace/process-table.ts'
+import { type CrashPoint, Recorder } from '../trace/recorder.ts'
+import { fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
+import { type SyscallReplayerOptions, syscallEffects } from '../trace/syscall-replayer.ts'
+import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
+import { judgeAcknowledgements, type Print } from './acknowledgements.ts'
+import { OutsideEffects } from './outside-effects.ts'
+import type { Program } from './program.ts'
+import { idleTracer, runShell } from './shell.ts'
+import { readTrace, withTraceFile } from './trace-file.ts'
+import { messagesName, outputName, resolveLinks, withWorkspace, writeOutput } from './workspace.ts'
+
+export interface RecordedWorkload {
+  /** Where the workload ran. Its directories have been removed. */
+  readonly layout: Layout
+  readonly afterSetup: DiskState
+  readonly atEnd: DiskState
+  readonly permissions: PermissionHistory
+  readonly points: readonly CrashPoint<number>[]
+  readonly output: Buffer
+  readonly warnings: readonly string[]
+}
+
+const tracedCalls = [...fileCalls, ...processCalls, ...permissionCalls, 'io_uring_enter']
+const pathAdvice = 'Commands run in a new directory, so use absolute paths'
+
+/**
+ * @throws {AdapterError} If a command fails.
+ * @throws {IncompleteError} If the trace does not show all writes and acknowledgements.
+ */
+export async function recordWorkload(program: Program, mounts: Layout['mounts']): Promise<RecordedWorkload> {
+  const attempt = (extra: readonly string[]) =>
+    withWorkspace(mounts, (layout) => withTraceFile((path) => record(program, layout, path, extra)))
+  // A program that insists on setting up a ring can still be followed if it does not use it.
+  return (await attempt(refuseRings)) ?? ((await attempt([])) as RecordedWorkload)
+}
+
+/** Returns `undefined` if the workload failed after it was refused an io_uring. */
+async function record(
+  program: Program,
+  layout: Layout,
+  tracePath: string,
+  straceArguments: readonly string[],
+): Promise<RecordedWorkload | undefined> {
+  const { root, mounts } = layout
+  const volatileFiles = [outputName, messagesName, ...(program.volatileFiles ?? [])]
+  const warnings = await runSetup(program, root)
+  const afterSetup = loadDisk(root, volatileFiles, mounts)
+  const permissions = new PermissionHistory()
+  for (const { path, node } of afterSetup.paths())
+    permissions.set(afterSetup, node, lstatSync(layout.toReal(path)))
+
+  const tracer = straceCommand(tracedCalls, tracePath, straceArguments)
+  const { failure, leftovers } = await runShell(program.workload, { role: 'workload', root, tracer })
+  if (failure !== undefined) {
+    if (await wasRefusedRing(tracePath)) return undefined
+    throw new AdapterError([`The workload ${failure}`, ...warnings, pathAdvice].join('\n'))
+  }
+  if (leftovers.length > 0) warnings.push(describeLeftovers('workload', leftovers))
+
+  const finalDisk = loadDisk(root, volatileFiles, mounts)
+  const options = { root, mounts, disk: afterSetup, finalDisk, volatileFiles, permissions }
+  const follower = new TraceFollower(layout, { ...options, umask: process.umask() })
+  await readTrace(tracePath, (call) => follower.apply(call))
+  const { recorder, prints } = follower
+  const atEnd = recorder.replayer.disk
+  const outsidePath = follower.outside.findData(listLinkTargets(afterSetup, layout), volatileFiles)
+  if (outsidePath !== undefined) throw new IncompleteError(describeOutsideData(outsidePath))
+  const blindSpot = recorder.findBlindSpot(finalDisk, leftovers.length > 0 ? follower.interruptedPaths : [])
+  if (blindSpot !== undefined) throw new IncompleteError(blindSpot)
+  if (atEnd.changeCount === afterSetup.changeCount)
+    throw new IncompleteError('the workload changed nothing in its working directory')
+  warnings.push(...judgeAcknowledgements(prints))
+  const output = Buffer.concat(prints.map(({ bytes }) => bytes))
+  return { layout, afterSetup, atEnd, permissions, points: recorder.points, output, warnings }
+}
+
+/** Returns warnings. */
+async function runSetup({ setup }: Program, root: string): Promise<string[]> {
+  mkdirSync(join(root, storeName))
+  chmodSync(join(root, storeName), 0o755)
+  writeOutput(root, Buffer.alloc(0))
+  if (setup === undefined) return []
+  const { failure, leftovers } = await runShell(setup, { role: 'setup', root, tracer: idleTracer })
+  if (failure !== undefined) throw new AdapterError(`The setup ${failure}\n${pathAdvice}`)
+  return leftovers.length > 0 ? [describeLeftovers('setup', leftovers)] : []
+}
+
+async function wasRefusedRing(tracePath: string): Promise<boolean> {
+  let wasRefused = false
+  await readTrace(tracePath, (call) => {
+    wasRefused ||= isRefusedRing(call)
+  })
+  return wasRefused
+}
+
+class TraceFollower {
+  readonly recorder: Recorder<number>
+  readonly outside: OutsideEffects
+  /** Taken from the trace, because reopening /dev/stdout truncates the output file. */
+  readonly prints: Print[] = []
+  /** The files whose change was cut short by a kill, so that it may or may not have happened. */
+  readonly interruptedPaths: string[] = []
+  readonly #outputPath: string
+  #printedBytes = 0
+
+  constructor(layout: Layout, options: SyscallReplayerOptions) {
+    this.recorder = new Recorder(options, () => this.#printedBytes)
+    this.recorder.phase = 'the workload'
+    this.outside = new OutsideEffects(layout)
+    this.#outputPath = join(layout.root, outputName)
+  }
+
+  apply(call: TracedCall): void {
+    const { name, args, result } = call
+    const path = this.recorder.apply(call)
+    this.outside.apply(call)
+    if (path !== undefined && result?.startsWith('?')) this.interruptedPaths.push(path)
+    const isPolledRing = name === 'io_uring_setup' && /SETUP_SQPOLL/.test(`${args}`) && !isRefusedRing(call)
+    if (name === 'io_uring_enter' || isPolledRing) this.recorder.replayer.unsupported ??= 'uses io_uring'
+    const target = /write|sendfile/.test(name) ? 0 : /splice|copy/.test(name) ? 2 : -1
+    if (Number(result) > 0 && parseDescriptorPath(args[target]) === this.#outputPath) this.#print(call)
+  }
+
+  #print({ thread, name, args, result }: TracedCall): void {
+    const { recorder, prints } = this
+    if (syscallEffects.get(name) !== 'write') recorder.replayer.unsupported ??= `prints with ${name}`
+    const bytes = parseTracedBytes(args[1]).subarray(0, Number(result))
+    prints.push({ thread, bytes, step: recorder.points.length - prints.length })
+    this.#printedBytes += bytes.length
+    recorder.mark('acknowledgement', `${this.#printedBytes} bytes printed`)
+    recorder.addPoint('printed', true)
+  }
+}
+
+function listLinkTargets(disk: DiskState, layout: Layout): string[] {
+  return Array.from(disk.paths()).flatMap(({ path, node }) => {
+    const content = disk.contentOf(node)
+    return content instanceof SymbolicLink ? resolveLinks(content.resolve(layout, path)) : []
+  })
+}
+
+const describeLeftovers = (role: string, names: readonly string[]): string =>
+  `the ${role} left ${names.join(', ')} running, which was stopped. ` +
+  'Each command must start the processes that it needs, and should wait for them or stop them'
+
+const describeOutsideData = (path: string): string =>
+  `the workload changed ${path}, outside its data directories. Move it into the working directory, or ` +
+  `follow it with --data ${dirname(path)}. If it need not survive a power failure, ` +
+  `add --volatile ${basename(path)}`

@@ -19,3 +19,12 @@ export function crashTest(args: readonly string[], env = process.env) {
   const results: TestResult[] = status === 2 ? [] : JSON.parse(readFileSync(report, 'utf8')).results
   return { status, output: stdout + stderr, results, findings: results.flatMap(({ findings }) => findings) }
 }
+
+/** Zombies do not count, because a container may have no process that reaps them. */
+export function isRunning(pid: number): boolean {
+  try {
+    return !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z')
+  } catch {
+    return false
+  }
+}

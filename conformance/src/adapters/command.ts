@@ -2,7 +2,6 @@
  * Adapts a store written in any language. Its process reads requests from stdin and replies in order on
  * stdout, one JSON object per line. See docs/line-protocol.md.
  */
-
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Adapter, Guarantees } from '../core/adapter.ts'

@@ -1,5 +1,4 @@
 /** A pool of child processes that host stores (see `child.ts`). They are reused because startup is slow. */
-
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import type { Socket } from 'node:net'

@@ -1,5 +1,4 @@
 /** Creates the stores for a rule, with a private failpoint registry and a recording observer. */
-
 import { rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -57,6 +57,11 @@ test('mutes only the known finding, and keeps and replays the new one', () => {
   expect(replayed.findings).toMatchObject([{ id: added?.id }])
 })
 
+test('passes a store that needs no more than ext4 guarantees with --filesystem ext4', () => {
+  const { status, output } = powerLoss('no-directory-sync', '--filesystem', 'ext4')
+  expect(status, output).toBe(0)
+})
+
 test('exits with 3 without strace, unless the modes that need it are skipped', () => {
   const run = (...args: string[]) => crashTest([...args, '--effort', '0.02'], { PATH: '/nowhere' })
   const { status, output } = run('--command', store('no-sync'))
@@ -134,6 +139,7 @@ test.each([
 test('crashTests() rejects unknown modes, and fails a test that cannot follow the store', async () => {
   const url = new URL('planted-file.mjs?bug=link-outside', import.meta.url)
   await expect(crashTests(url, { faultModes: ['powerloss'] })).rejects.toThrow('Unknown fault mode')
+  await expect(crashTests(url, { fileSystem: 'xfs' as never })).rejects.toThrow('expected posix or ext4')
   const [only] = await crashTests(url, { faultModes: ['power-loss'] })
   expect(only?.skip).toBeUndefined()
   await expect(only?.run()).rejects.toThrow('outside its directory')

@@ -310,7 +310,7 @@ test.skipIf(!canCrashExt4)(
     const sequences = Array.from({ length: Number(process.env['HOLDFAST_RUNS'] ?? 15) }, () =>
       drawOperations(draw),
     )
-    const partial = new Set<string>()
+    const [lossy, reordered] = [new Set<string>(), new Set<string>()]
     for (const [at, crashes] of crashOnExt4(sequences).entries()) {
       const operations = sequences[at] as Operation[]
       const visible = new Set(
@@ -320,13 +320,14 @@ test.skipIf(!canCrashExt4)(
         const real = toDisk(crash.files)
         const history = JSON.stringify({ seed, operations: operations.slice(0, crash.step + 1), crash })
         expect.soft(allows(ext4, disk, real), history).toBe(true)
-        if (!visible.has(real.hash())) partial.add(real.hash())
+        if (real.hash() !== disk.hash()) lossy.add(real.hash())
+        if (!visible.has(real.hash())) reordered.add(real.hash())
       }
     }
     await annotate(
-      `${sequences.length} sequences left ${partial.size} distinct states that no kill can leave`,
+      `${sequences.length} sequences left ${lossy.size} distinct states with a loss, ${reordered.size} of them out of order`,
     )
-    expect(partial.size).toBeGreaterThan(0)
+    expect(reordered.size).toBeGreaterThan(0)
   },
 )
 

@@ -182,7 +182,7 @@ export function blameError(violation: Violation, { operation, file, phase }: IoE
 
 /** Tells an explicit change of size from a write, because a store orders it with separate code. */
 function describeChange({ point }: Crash, change: DiskChange): string {
-  const isResize = change.kind === 'size' && !change.text.endsWith('the new size')
+  const isResize = change.kind === 'size' ? change.isExplicit : /^f?truncate /.test(change.text)
   const description = point.roles.ofChange(change)
   return isResize ? description.replace(/^write to/, 'resize of') : description
 }

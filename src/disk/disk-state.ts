@@ -104,13 +104,21 @@ export class DiskState {
   afterPowerLoss(survivors: Survivors): DiskState {
     const disk = this.#copy()
     for (const inode of new Set(this.#pending.values().map(({ node }) => node))) {
-      const changes = changesOf(this.#get(inode))
-      disk.#set(inode, { pending: noChanges, overtaking: noChanges })
-      disk.#persist(inode, changes, survivors)
-      const { durable } = disk.#get(inode)
-      // Data beyond the surviving size is lost.
-      const state = durable instanceof Content ? durable.resize(durable.size) : durable
-      disk.#set(inode, { durable: state, visible: state })
+      const node = this.#get(inode)
+      const changes = changesOf(node)
+      let state = node.visible
+      const isIntact = changes.every(
+        ({ isDurable, number }) => isDurable || survivors.get(number) === 'whole',
+      )
+      // Most files lose nothing. Sharing their content also shares its hash.
+      if (!isIntact || state instanceof Directory) {
+        disk.#set(inode, { pending: noChanges, overtaking: noChanges })
+        disk.#persist(inode, changes, survivors)
+        const { durable } = disk.#get(inode)
+        // Data beyond the surviving size is lost.
+        state = durable instanceof Content ? durable.resize(durable.size) : durable
+      }
+      disk.#set(inode, { durable: state, pending: noChanges, overtaking: noChanges, visible: state })
     }
     disk.#pending = noChanges
     return disk

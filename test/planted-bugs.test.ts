@@ -1,29 +1,21 @@
 /** Detects outdated mutations without running the slow tests that plant them. */
-import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { plantedBugs as conformanceBugs, type PlantedBug } from './conformance/planted-bugs.ts'
+import { plantedBugs as conformanceBugs } from './conformance/planted-bugs.ts'
 import { plantedBugs as modelBugs } from './model/planted-bugs.ts'
+import { applyEdits, type SourceEdit } from './mutation.ts'
+import { clusterBugs } from './simulation/planted-bugs.ts'
 
-const mutations = [
-  ...Object.entries(modelBugs).map(([name, [, file, find, replace]]) => ({
-    name,
-    path: `src/${file}`,
-    find,
-    replace,
-  })),
-  ...Object.values(conformanceBugs)
-    .flatMap((kinds) => Object.values(kinds))
-    .flatMap((bugs) => Object.entries<PlantedBug>(bugs))
-    .map(([name, { file, find, replace }]) => ({
-      name,
-      path: `dist/src/${file.replace(/\.ts$/, '.js')}`,
-      find,
-      replace,
-    })),
+const mutations: { name: string; edits: readonly SourceEdit[] }[] = [
+  ...Object.entries(modelBugs).map(([name, [, ...edit]]) => ({ name, edits: [edit] })),
+  ...conformanceBugs.flatMap(({ bugs }) =>
+    Object.entries(bugs).map(([name, edit]) => ({ name, edits: [edit] })),
+  ),
+  ...Object.entries(clusterBugs).map(([name, { edits }]) => ({ name, edits })),
 ]
 
-test.each(mutations)('the mutation $name matches its file', ({ path, find, replace }) => {
-  const source = readFileSync(new URL(`../${path}`, import.meta.url), 'utf8')
-  expect(source.split(find).length - 1, `occurrences in ${path} of: ${find}`).toBe(1)
-  for (const privateName of replace.match(/#\w+/g) ?? []) expect(source).toContain(privateName)
+test.each(mutations)('the mutation $name matches its file', ({ edits }) => {
+  // A private name that the class does not declare would be a syntax error instead of the intended bug.
+  for (const source of applyEdits(edits).values())
+    for (const [, name] of source.matchAll(/this\.(#\w+)/g))
+      expect(source).toMatch(new RegExp(`(?<!\\.)${name}\\b`))
 })

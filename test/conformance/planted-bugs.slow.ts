@@ -1,36 +1,17 @@
 /** Checks that the crash tests detect each planted bug within a bounded number of trials. */
-import { register } from 'node:module'
 import { describe, expect, test } from 'vitest'
-import type { Kind } from '../../conformance/dist/core/adapter.js'
-import { faultModes } from '../../conformance/dist/faults/index.js'
-import { type PlantedBug, plantedBugs } from './planted-bugs.ts'
+import { runWithEdits } from '../mutation.ts'
+import { plantedBugs } from './planted-bugs.ts'
 
-register('./bug-loader.mjs', import.meta.url)
+const script = 'test/conformance/find-violation.mjs'
 
-const maxTrials = { 'in-process': 80, failpoints: 800 }
+describe.each(plantedBugs)('$kind on $store', ({ store, kind, bugs }) => {
+  test('finds no violation if the edits change nothing', async () => {
+    const edits = Object.values(bugs).map(([file, find]) => [file, find, find] as const)
+    expect(await runWithEdits(script, [store, kind, '10'], edits)).toBe('no violation')
+  })
 
-/** @param store The name of an adapter in conformance/src/holdfast/stores. */
-async function find(store: string, kind: Kind, { caughtBy, ...bug }: PlantedBug, trials?: number) {
-  const modeName: keyof typeof maxTrials = caughtBy ?? 'in-process'
-  const adapterUrl = new URL(`../../conformance/dist/holdfast/stores/${store}.js`, import.meta.url)
-  adapterUrl.searchParams.set('bug', JSON.stringify(bug))
-  const mode = faultModes.find(({ name }) => name === modeName)
-  let remaining = trials ?? maxTrials[modeName]
-  const target = { kind, adapterUrl: adapterUrl.href }
-  for await (const { violation } of mode?.trials(target, 1, Number.POSITIVE_INFINITY) ?? [])
-    if (violation !== undefined || --remaining === 0) return violation
-  return undefined
-}
-
-describe.each(Object.entries(plantedBugs))('%s', (store, kinds) => {
-  describe.each(Object.entries(kinds))('%s', (kind, bugs) => {
-    test('finds no violation in unmodified code', async () => {
-      const [{ file, find: line }] = Object.values<PlantedBug>(bugs) as [PlantedBug]
-      expect(await find(store, kind as Kind, { file, find: line, replace: line }, 10)).toBeUndefined()
-    })
-
-    test.each(Object.entries<PlantedBug>(bugs))('%s', async (_, bug) => {
-      expect(await find(store, kind as Kind, bug)).toBeDefined()
-    })
+  test.each(Object.entries(bugs))('%s', async (_, edit) => {
+    expect(await runWithEdits(script, [store, kind, '80'], [edit])).toMatch(/^violation: /)
   })
 })

@@ -4,11 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import type { Plugin } from 'vitest/config'
+import { applyEdits, type SourceEdit } from '../mutation.ts'
 
-/**
- * `find` occurs exactly once in `src/file`. `test` is the file and the name of the property that must fail.
- */
-type Bug = readonly [test: readonly [file: string, name: string], file: string, find: string, replace: string]
+/** `test` is the file and the name of the property that must fail. */
+type Bug = readonly [test: readonly [file: string, name: string], ...SourceEdit]
 
 const log = ['stores', 'the log matches'] as const
 const raft = ['stores', 'the Raft storage matches'] as const
@@ -410,13 +409,10 @@ export function plantBug(name: string | undefined): Plugin {
   return {
     name: 'plant-bug',
     enforce: 'pre',
-    transform(source, id) {
+    transform(_, id) {
       if (name === undefined) return undefined
-      const [, file, find, replace] = plantedBugs[name] ?? assert.fail(`Unknown bug "${name}"`)
-      if (!id.endsWith(`/src/${file}`)) return undefined
-      const parts = source.split(find)
-      assert.equal(parts.length, 2, `${file} must contain this exactly once: ${find}`)
-      return parts.join(replace)
+      const [, ...edit] = plantedBugs[name] ?? assert.fail(`Unknown bug "${name}"`)
+      return id.endsWith(`/src/${edit[0]}`) ? applyEdits([edit]).get(edit[0]) : undefined
     },
   }
 }

@@ -1,6 +1,6 @@
 /** Bugs in Holdfast's own source that the simulation must find. */
 import type { SimulatedFault } from '../../src/simulation/index.ts'
-import type { SourceEdit } from './run-script.ts'
+import type { SourceEdit } from '../mutation.ts'
 
 interface ClusterBug {
   readonly edits: readonly SourceEdit[]

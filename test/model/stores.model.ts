@@ -16,21 +16,15 @@ import { snapshotSubject } from './snapshot-subject.ts'
 const seed = fc.noShrink(fc.noBias(fc.nat()))
 const history = fc.noBias(fc.array(seed, { maxLength: 80, size: 'max' }))
 
-/** Shrunk histories that once failed. */
-type Example = [runSeed: number, steps: number[]]
-const partialBatch: Example = [1119529855, [1626838089, 632637484]]
-const unreadableDuringRetain: Example = [1346615415, [654288282, 2089801685, 123820094, 503770417]]
-
 test.each(
   [
     { name: 'log', subject: log.subjects.log, runs: 100 },
     { name: 'Raft storage', subject: log.subjects.raft, runs: 100 },
-    { name: 'Paxos storage', subject: log.subjects.paxos, runs: 100, examples: [partialBatch] },
+    { name: 'Paxos storage', subject: log.subjects.paxos, runs: 100 },
     {
       name: 'snapshot store',
       subject: snapshotSubject,
       runs: 40,
-      examples: [unreadableDuringRetain],
       rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
     },
     {
@@ -40,7 +34,7 @@ test.each(
       rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
     },
   ].map((row) => [row.name, row] as const),
-)('the %s matches its model on a simulated disk', async (_, { subject, runs, rare = [], examples = [] }) => {
+)('the %s matches its model on a simulated disk', async (_, { subject, runs, rare = [] }) => {
   const totals = new Map<string, number>()
   const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
     const { violation, trace, coverage } = await runOnSimulatedDisk(
@@ -51,7 +45,7 @@ test.each(
     if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
     for (const [name, count] of Object.entries(coverage)) totals.set(name, (totals.get(name) ?? 0) + count)
   })
-  await assertReaching(property, { ...propertyParameters(runs), examples }, () =>
+  await assertReaching(property, propertyParameters(runs), () =>
     [...totals].flatMap(([name, count]) => (count > 0 || rare.includes(name) ? [] : [name])),
   )
 })

@@ -4,8 +4,12 @@ import { crashTest, python } from './command.ts'
 
 test('gives the checker the output of a workload that reopens /dev/stdout', () => {
   const { status, output } = crashTest([
-    ...['--workload', 'for n in 1 2 3; do echo $n >> data; sync data .; echo $n > /dev/stdout; done'],
-    ...['--check', 'while read n; do grep -q $n data || exit 1; done', '--effort', '0.05'],
+    '--workload',
+    'for n in 1 2 3; do echo $n >> data; sync data .; echo $n > /dev/stdout; done',
+    '--check',
+    'while read n; do grep -q $n data || exit 1; done',
+    '--effort',
+    '0.05',
   ])
   expect(status, output).toBe(0)
 })
@@ -15,9 +19,14 @@ function change(code: string) {
   const prelude =
     'from os import *; import ctypes, mmap; c = ctypes.CDLL(None); d = open(".", 0); f = open("data", O_RDWR)'
   return crashTest([
-    ...['--setup', 'printf old > data; printf new > other', '--effort', '0.02'],
-    ...['--workload', `${python} -c '${prelude}; ${code}; print("done")'`],
-    ...['--check', '! read line || [ "$(head -c 3 data)" = new ]'],
+    '--setup',
+    'printf old > data; printf new > other',
+    '--effort',
+    '0.02',
+    '--workload',
+    `${python} -c '${prelude}; ${code}; print("done")'`,
+    '--check',
+    '! read line || [ "$(head -c 3 data)" = new ]',
   ])
 }
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Subject } from '../../conformance/src/core/subject.ts'
-import { identifyValue, valueName, valueToBytes } from '../../conformance/src/subjects/values.ts'
+import { identifyValue, valueName, valueToBytes } from '../../conformance/src/core/values.ts'
 import { Path } from '../../src/files/index.ts'
 import { parseSnapshotId, type SnapshotInfo, SnapshotStore } from '../../src/snapshots/index.ts'
 

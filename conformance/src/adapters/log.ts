@@ -1,6 +1,6 @@
 /** Call table and model for logs that support appending, and optionally truncation and trimming. */
 import type { ObservedState } from '../core/subject.ts'
-import { expandNames, valueRange } from '../subjects/values.ts'
+import { expandNames, valueRange } from '../core/values.ts'
 import type { CallTable, FieldValues } from './calls.ts'
 import {
   drawFirstIndex,

@@ -1,5 +1,5 @@
 /** Call table and model for the persistent state of a Multi-Paxos node. Names follow OmniPaxos. */
-import { expandNames, valueRange } from '../subjects/values.ts'
+import { expandNames, valueRange } from '../core/values.ts'
 import type { CallTable, FieldValues } from './calls.ts'
 import { durableWrite, manyEntries, partialTruncations, properPrefixes, type StorageKind } from './kind.ts'
 

@@ -1,5 +1,5 @@
 /** Call table and model for the persistent state of a Raft node: its log, term and vote. */
-import { expandNames, valueRange } from '../subjects/values.ts'
+import { expandNames, valueRange } from '../core/values.ts'
 import type { AdapterRaftEntry, CallTable, FieldValues } from './calls.ts'
 import {
   drawFirstIndex,

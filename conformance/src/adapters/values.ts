@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
 import type { Draw } from '../core/draw.ts'
-import { valueSize } from '../subjects/values.ts'
+import { valueSize } from '../core/values.ts'
 import { AdapterError } from './adapter-error.ts'
 import type { Fields } from './calls.ts'
 

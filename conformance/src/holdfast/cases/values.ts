@@ -1,4 +1,4 @@
-/** Value names for hand-written cases. See `subjects/values.ts`. */
+/** Value names for hand-written cases. See `core/values.ts`. */
 
 /** Adds the default size of 16 bytes to non-empty names that lack one: `a` becomes `a:16`. */
 export const withDefaultSize = (names: readonly string[]): string[] =>

@@ -1,6 +1,6 @@
-/** A naive reference model of a log. Values are represented by their names (see `values.ts`). */
+/** A naive reference model of a log. Values are represented by their names (see `core/values.ts`). */
 import type { ObservedState } from '../../core/subject.ts'
-import { expandNames, valueSize } from '../../subjects/values.ts'
+import { expandNames, valueSize } from '../../core/values.ts'
 
 /** The model's counterpart of `LogOp`. */
 export type Op =

@@ -20,7 +20,7 @@ import {
   valueName,
   valueRange,
   valueToBytes,
-} from '../../subjects/values.ts'
+} from '../../core/values.ts'
 import {
   applyOps,
   emptyModelLog,

@@ -10,7 +10,7 @@ import {
   type Subject,
   type Transition,
 } from '../../core/subject.ts'
-import { consume, expandNames, lend, valueName, valueToBytes } from '../../subjects/values.ts'
+import { consume, expandNames, lend, valueName, valueToBytes } from '../../core/values.ts'
 import {
   consumeValue,
   drawIndex,

@@ -9,7 +9,7 @@ import {
   type Subject,
   type Transition,
 } from '../../core/subject.ts'
-import { consume, lend, valueName, valueToBytes } from '../../subjects/values.ts'
+import { consume, lend, valueName, valueToBytes } from '../../core/values.ts'
 import { consumeValue, type OpenLog, observeAudit, openOnLog } from './log.ts'
 
 interface Entry extends LogId {

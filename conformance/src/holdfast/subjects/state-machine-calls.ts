@@ -1,6 +1,6 @@
 /** Generates the calls that a consensus engine makes on a state machine. */
 import type { Draw } from '../../core/draw.ts'
-import { valueName } from '../../subjects/values.ts'
+import { valueName } from '../../core/values.ts'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
 
 export interface MachineState {

@@ -1,6 +1,6 @@
 /** Builds model entries, and converts between the model's strings and the state machine's bytes. */
 import type { ApplyResult, BatchCommand, Command, KeyValueStore } from 'holdfast/kv'
-import { identifyValue, overwrite, valueToBytes } from '../../subjects/values.ts'
+import { identifyValue, overwrite, valueToBytes } from '../../core/values.ts'
 import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
 
 /** A command with an optional timestamp. */

@@ -1,5 +1,5 @@
 /** Self-identifying test values. Each consists of its unique name, repeated to fill the required size. */
-import type { Draw } from '../core/draw.ts'
+import type { Draw } from './draw.ts'
 
 const sizes = { small: 16, page: 5_000, large: 150_000, empty: 0 } as const
 

@@ -1,5 +1,5 @@
 /** Checks findings, exit codes and reports end to end, on a segmented log with planted bugs. */
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -153,9 +153,43 @@ test('passes the Rust example, and warns that it never rotates a file', () => {
   expect(run).toMatchObject({ status: 0, output: expect.stringContaining('never rotated') })
 })
 
-test('finds the sealed segment of raft-wal through the Go package', () => {
+function buildGoAdapter(name: string): string {
   const program = join(temporaryDirectory(), 'adapter')
-  execFileSync('go', ['build', '-o', program, './raft-wal'], { cwd: projectPath('scripts/third-party/go') })
+  execFileSync('go', ['build', '-o', program, `./${name}`], { cwd: projectPath('scripts/third-party/go') })
+  return program
+}
+
+test('passes bbolt through the Go package, unless it skips its syncs', () => {
+  const program = buildGoAdapter('bbolt')
+  const hello = JSON.parse(String(execFileSync(program, { input: '{"call":"hello"}' })))
+  expect(hello).toMatchObject({ kind: 'key-value', calls: ['delete', 'setAll', 'get'] })
+  const options = ['--fault', 'power-loss', '--effort', '0.1']
+  const safe = crashTest(['--command', program, ...options])
+  expect(safe.status, safe.output).toBe(0)
+  const unsafe = crashTest(['--command', `${program} -no-sync`, ...options])
+  expect(unsafe.status, unsafe.output).toBe(1)
+  expect(unsafe.output).toContain('write to store/bolt.db')
+})
+
+test('the Go package rejects an optional method with the wrong signature', () => {
+  const source = join(temporaryDirectory(), 'main.go')
+  writeFileSync(
+    source,
+    `package main
+    import "holdfast/conformance/kvstore"
+    type store struct{ kvstore.Store }
+    func (store) Delete(key []byte) error { return nil }
+    func main() { kvstore.Serve("mine", func(string, int) (store, error) { return store{}, nil }) }`,
+  )
+  const { stderr } = spawnSync('go', ['run', source], {
+    cwd: projectPath('conformance/go'),
+    encoding: 'utf8',
+  })
+  expect(stderr).toContain('the method Delete of main.store must have the type func(string) error')
+})
+
+test('finds the sealed segment of raft-wal through the Go package', () => {
+  const program = buildGoAdapter('raft-wal')
   const { output } = crashTest(['--command', program, '--fault', 'power-loss', '--effort', '0.15'])
   expect(output).toMatch(/\d\. restart\n( +\d+\. .*\n)* +\d+\. append.* threw Error: segment is sealed/)
 })

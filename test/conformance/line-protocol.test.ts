@@ -62,7 +62,7 @@ failure, then restart it on the surviving files and check that no acknowledged w
 - When standard input closes, exit immediately without writing anything more.
 - To report a failed call, reply with an \`error\` string. After an I/O error, the program may also exit.
 - In a reply, \`null\` is the same as an absent field, which counts as empty or 0.
-- Values are ASCII strings from 0 bytes to over 4 MiB, so do not limit the length of a line. With
+- Values are ASCII strings from 0 bytes to over 10 MiB, so do not limit the length of a line. With
   \`binaryValues\`, they are arbitrary bytes in base64. Indexes and terms need 64 bits.
 - Flush standard output after each reply. Use standard error for logging: its tail is shown if the program
   exits unexpectedly.
@@ -82,6 +82,19 @@ go mod tidy
 go build -o adapter ./crashtest
 npx holdfast-conformance --command ./adapter
 \`\`\`
+
+The \`kvstore\` package tests any key-value store. Wrap yours in a type with these methods, as the adapter for
+[bbolt](../scripts/third-party/go/bbolt/main.go) does, and call \`kvstore.Serve("my store", open)\`. Like the
+function above, \`open\` takes the directory and the segment size. It returns your type.
+
+| Method | Required | Description |
+| --- | --- | --- |
+| \`Set(key string, value []byte) error\` | yes | Sets a key durably. The value may be empty. |
+| \`ReadAll() (map[string][]byte, error)\` | yes | Returns all keys and their values. |
+| \`Close() error\` | yes | Closes the store. |
+| \`Delete(key string) error\` | no | Deletes an existing key durably. |
+| \`SetAll(values map[string][]byte) error\` | no | Sets several keys durably and atomically. |
+| \`Get(key string) ([]byte, error)\` | no | Returns the value of an existing key. |
 
 For other interfaces, use the \`protocol\` package, as the adapters for
 [etcd](../scripts/third-party/go/etcd-wal/main.go) and

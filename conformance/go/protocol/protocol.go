@@ -16,13 +16,16 @@ type Entry struct {
 	Data  []byte `json:"data"`
 }
 
-// Request has the parameters of all calls. E is Entry for the raft kind and []byte for the log kind.
+// Request has the parameters of all calls. E is Entry for the raft kind and []byte for the others.
 type Request[E any] struct {
 	Call, Directory                                      string
 	SegmentBytes                                         int
 	Entries                                              []E
 	FirstIndex, From, To, UpTo, Index, Term, CurrentTerm uint64
 	VotedFor                                             *uint64
+	Key                                                  string
+	Value                                                []byte
+	Values                                               map[string][]byte
 }
 
 // Reply is a JSON object. A nil Reply is an empty one.

@@ -1,6 +1,6 @@
 /** Checks the error messages for invalid adapters. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { commandUrl, defineAdapter } from '../../conformance/src/adapters/index.ts'
+import { commandUrl, defineAdapter, storageKinds } from '../../conformance/src/adapters/index.ts'
 import { Draw, recorded, seeded } from '../../conformance/src/core/draw.ts'
 import { Oracle } from '../../conformance/src/core/oracle.ts'
 import { attempt, replayScript } from '../../conformance/src/core/run.ts'
@@ -48,7 +48,7 @@ test('the histories of a default run reach the limits of a store', async () => {
       if (log.firstIndex + log.entries.length > 2 ** 32) reached.add('high')
       if (log.entries.length >= 2000) reached.add('many')
       for (const bytes of added.entries.map((text) => Buffer.from(text, 'base64'))) {
-        if (bytes.length === 0 || bytes.length > 2 ** 22) reached.add(bytes.length ? 'huge' : 'empty')
+        if (bytes.length === 0 || bytes.length > 10 * 2 ** 20) reached.add(bytes.length ? 'huge' : 'empty')
         if (bytes.includes(0) && bytes.includes(0xff)) reached.add('binary')
       }
     },
@@ -63,6 +63,29 @@ test('the histories of a default run reach the limits of a store', async () => {
     expect((await runInProcess(subject, script, true)).violation).toBeUndefined()
   }
   expect([...reached].sort()).toEqual(['binary', 'empty', 'high', 'huge', 'many', 'partial'])
+})
+
+test.each(Object.keys(storageKinds))('every seed gives a %s store exactly one value above 10 MiB', (kind) => {
+  const methods = Object.keys(storageKinds[kind]?.calls ?? {}).map((name) => [name, () => undefined])
+  const adapter = defineAdapter({ name: 'mine', kind, open: () => 0, ...Object.fromEntries(methods) })
+  const subject = adapter.subjects[kind] as AnySubject
+  for (let seed = 0; seed < 100; seed++) {
+    const { steps } = drawHistory(subject, seeded(seed), 5)
+    const script = replayScript(subject, steps)
+    const sizes: number[] = []
+    let state = subject.initial
+    for (const at of steps.keys()) {
+      const action = script(state, at)
+      if (action?.kind !== 'call') continue
+      state = subject.apply(state, action.call).state
+      for (const [, size] of JSON.stringify(action.call).matchAll(/v\d+\.\d+:(\d+)/g))
+        sizes.push(Number(size))
+    }
+    expect(
+      sizes.filter((size) => size > 10 * 2 ** 20),
+      `seed ${seed}`,
+    ).toHaveLength(1)
+  }
 })
 
 test('entries that are missing from the middle of a log count as lost', () => {

@@ -80,15 +80,15 @@ export const paxosKind: StorageKind<State, Call> = {
       const rounds = [state.promise, state.acceptedRound].flatMap((ballot) => ballot?.n ?? [])
       const lastRound = rounds.length > 0 ? Math.max(...rounds) : draw.below(8) === 7 ? 2 ** 32 : 0
       const ballot = { configId: 1, n: lastRound + 1, priority: 0, pid: draw.between(1, 3) }
+      if (kind === 'setDecidedIdx')
+        return { kind, index: draw.between(decidedIdx, Math.max(decidedIdx, end)) }
+      if (kind === 'trim') return { kind, upTo: draw.between(first, end - 1) }
+      if (kind !== 'appendEntries' && kind !== 'appendOnPrefix') return { kind, ballot }
       const more = draw.list(2, (at) => drawValue(draw, stepId, at + 1))
       const added = [drawValue(draw, stepId), ...more]
       if (draw.reaches('many entries'))
         return { kind: 'appendEntries', entries: expandNames([valueRange(stepId, manyEntries, 100)]) }
       if (kind === 'appendEntries') return { kind, entries: added }
-      if (kind === 'setDecidedIdx')
-        return { kind, index: draw.between(decidedIdx, Math.max(decidedIdx, end)) }
-      if (kind === 'trim') return { kind, upTo: draw.between(first, end - 1) }
-      if (kind !== 'appendOnPrefix') return { kind, ballot }
       return { kind, from: draw.backFrom(end, entries.length), entries: added }
     },
     apply(state, call) {

@@ -11,16 +11,19 @@ export interface ValueOptions {
   readonly binaryValues?: boolean
   /** The size of the smallest value. Set it to 1 if the store rejects empty values. Default: 0. */
   readonly minValueBytes?: number
-  /** The size of the largest value, at least 100. Default: 4 MiB and a few bytes. */
+  /** The size of the largest value, at least 100. Default: 10 MiB and a few bytes. */
   readonly maxValueBytes?: number
 }
+
+/** Exceeds common limits on a record, such as the 10 MiB above which etcd 3.5.0 cannot read its log. */
+const defaultMaxValueBytes = 10 * 2 ** 20 + 17
 
 type Shape = Readonly<Record<string, keyof Fields>>
 type Json = Readonly<Record<string, unknown>>
 
 /** Draws a value name. Sizes cluster below sector and page boundaries, leaving room for any record header. */
 export function drawValue(draw: Draw, label: string, options: ValueOptions): string {
-  const { minValueBytes = 0, maxValueBytes = 2 ** 22 + 17 } = options
+  const { minValueBytes = 0, maxValueBytes = defaultMaxValueBytes } = options
   const sizes = {
     small: () => 16,
     sector: () => draw.backFrom(514, 66),

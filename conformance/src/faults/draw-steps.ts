@@ -17,24 +17,35 @@ interface DrawStepsOptions {
   readonly start?: unknown
   /** The position of the first step. Default 0. */
   readonly from?: number
+  /** An edge case to include once. The history grows beyond `length` if that is needed to reach it. */
   readonly extreme?: Extreme
+  /** The number of steps that precede the edge case, at least. Default 0. */
+  readonly stepsBeforeExtreme?: number
   /** Actions to leave out. */
   readonly without?: readonly string[]
 }
 
+/** A model that has not offered an edge case within this many extra steps does not have it. */
+const maxExtraSteps = 50
+
 export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepChoices[] {
-  const { seed, length, start = subject.initial, from = 0 } = options
-  const source = withExtreme(seeded(seed), options.extreme)
-  const script = drawScript(subject, () => withoutFault(source))
+  const { seed, length, start = subject.initial, from = 0, stepsBeforeExtreme = 0 } = options
   const steps: StepChoices[] = []
+  let wanted = options.extreme
+  const source = withExtreme(seeded(seed), (offered) => {
+    if (offered !== wanted || steps.length < stepsBeforeExtreme) return false
+    wanted = undefined
+    return true
+  })
+  const script = drawScript(subject, () => withoutFault(source))
   let state = start
-  while (steps.length < length) {
+  while (steps.length < length + (wanted === undefined ? 0 : maxExtraSteps)) {
     const action = script(state, from + steps.length)
     if (options.without?.includes(action?.kind ?? '')) continue
     steps.push(action?.choices ?? [])
     if (action?.kind === 'call') state = subject.apply(state, action.call).state
   }
-  return steps
+  return wanted === undefined ? steps : steps.slice(0, length)
 }
 
 /** The histories that fault modes cycle through. `share` is lower for those that are expensive to check. */
@@ -44,7 +55,8 @@ const shapes = [
   { length: 30, share: 1 },
   { length: 100, share: 1 },
   { length: 10, share: 0.1, extreme: 'many entries' },
-  { length: 5, share: 0.06, extreme: 'huge value' },
+  // The huge value comes late, so that earlier data is at stake and few calls have to copy it.
+  { length: 5, share: 0.06, extreme: 'huge value', stepsBeforeExtreme: 3 },
 ] as const
 
 /** Draws history number `at` of a test. */

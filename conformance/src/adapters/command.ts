@@ -22,11 +22,18 @@ type Reply = Readonly<Record<string, unknown>>
 /** The default time limit for `hello`, where a hang is probably a missing flush. */
 const handshakeSeconds = 10
 
+/**
+ * A pipe takes a long request in pieces, and strace prints all the remaining bytes at every attempt. Writing
+ * pieces that fit keeps the trace linear in the size of a value.
+ */
+const maxWriteBytes = 65_536
+
 class StorageCommand {
   readonly #child: ChildProcess
   readonly #replies: AsyncIterator<string>
   readonly #exited: Promise<string>
   #isInsideLine = false
+  #sent: Promise<void> = Promise.resolve()
 
   constructor(command: string) {
     // `exec` replaces the shell, so that signals reach the store's process. Ignoring SIGXFSZ turns a
@@ -48,7 +55,8 @@ class StorageCommand {
   }
 
   async request(call: string, args: Reply = {}): Promise<Reply> {
-    this.#child.stdin?.write(`${JSON.stringify({ call, ...args })}\n`)
+    const line = Buffer.from(`${JSON.stringify({ call, ...args })}\n`)
+    this.#sent = this.#sent.then(() => this.#send(line))
     const { value } = await this.#replies.next()
     // Half of a reply shows that the store crashed, not that it misunderstands the protocol.
     if (value === undefined || (this.#isInsideLine && this.#child.stdout?.readableEnded))
@@ -56,6 +64,11 @@ class StorageCommand {
     const { error, ...reply } = parse(value, call)
     if (error) throw new Error(typeof error === 'string' ? error : JSON.stringify(error))
     return reply
+  }
+
+  async #send(line: Buffer): Promise<void> {
+    for (let at = 0; at < line.length; at += maxWriteBytes)
+      await new Promise((resolve) => this.#child.stdin?.write(line.subarray(at, at + maxWriteBytes), resolve))
   }
 
   /** Like `request`, but kills the process on failure, because it may still hold the store's lock. */

@@ -33,6 +33,7 @@ export function partialSurvivors(pending: readonly DiskChange[], draw: RandomBel
 export interface Outcomes {
   /** Inexact above 2^53, and `Infinity` if it overflows. */
   readonly count: number
+  /** Returns the outcome with an `index` in `[0, count)`. */
   at(index: number): Survivors
 }
 

@@ -7,8 +7,24 @@ type Row = readonly [step: number, text: string, thread?: number]
 const lines = (count: number): string => 'key-1\n'.repeat(count)
 const repeat = (count: number, row: (n: number) => Row): Row[] =>
   Array.from({ length: count }, (_, at) => row(at + 1))
-const judge = (rows: readonly Row[]) =>
-  judgeAcknowledgements(rows.map(([step, text, thread = 0]) => ({ step, thread, bytes: Buffer.from(text) })))
+
+function judge(rows: readonly Row[], lastStep = rows.at(-1)?.[0] ?? 1): string[] {
+  const prints = rows.map(([step, text, thread = 0]) => ({ step, thread, bytes: Buffer.from(text) }))
+  return judgeAcknowledgements(prints, lastStep)
+}
+
+test('accepts timely lines from a program that writes its data later', () => {
+  expect(
+    judge(
+      repeat(20, () => [3, lines(1)]),
+      9,
+    ),
+  ).toEqual([])
+})
+
+test('rejects a buffer that is flushed before the data is closed', () => {
+  expect(() => judge([[20, lines(20)]], 23)).toThrow(/flush it at once/)
+})
 
 test.each<[string, Row[]]>([
   ['a line for each write', repeat(20, (n) => [n, lines(1)])],
@@ -24,7 +40,6 @@ test.each<[string, Row[]]>([
 
 test.each<[string, Row[]]>([
   ['no output', []],
-  ['only a greeting', [[0, 'start\n']]],
   ['all lines at the end', [[3, lines(2)]]],
   ['all words at the end', [[3, '1 2 3 ']]],
   ['all lines at the end, one by one', repeat(20, () => [21, lines(1)])],

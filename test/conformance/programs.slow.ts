@@ -150,6 +150,8 @@ describe('data outside the working directory', () => {
 
 test.each([
   ['prints nothing', { workload: `(${correct.workload}) > /dev/null` }, 3, 'printed no acknowledgement'],
+  ['only greets', { workload: 'echo; echo 1 > log', check: 'test -e log' }, 3, 'printed no acknowledgement'],
+  ['acknowledges before it writes', { workload: 'echo 1; echo 1 > log; sync log' }, 1, 'checker rejected'],
   ['prints at its end', { workload: `(${correct.workload}) | sort` }, 3, 'in blocks or at the end'],
   ['has a checker that accepts anything', { check: 'true' }, 3, 'accepts the loss of all data'],
   ['has a checker that ignores its output', { check: 'test -e log' }, 0, 'durability is not tested'],

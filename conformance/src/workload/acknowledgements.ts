@@ -9,7 +9,7 @@ export interface Print {
   readonly step: number
 }
 
-/** Output that no change or sync interrupts, and which therefore acknowledges one state. */
+/** Output that arrived at once. */
 interface Burst {
   readonly prints: Print[]
   /** The changes and syncs since the previous burst. */
@@ -20,20 +20,21 @@ interface Burst {
 const minBufferedLines = 5
 const minBufferBytes = 1024
 
-const remedy =
+export const printRemedy =
   'Print one line to standard output after each acknowledged write, and flush it at once ' +
   '(fflush, python3 -u, or stdbuf -oL)'
 
 /**
  * A buffer delivers acknowledgements late, and so hides the crash states in which they are not durable yet.
  *
+ * @param lastStep The number of changes and syncs in the whole workload.
  * @returns Warnings about output that is weak evidence.
  * @throws {IncompleteError} If the output is no evidence.
  */
-export function judgeAcknowledgements(prints: readonly Print[]): string[] {
-  const bursts = groupBursts(prints)
-  if (bursts.length === 0)
-    throw new IncompleteError(`the workload printed no acknowledgement after changing its data. ${remedy}`)
+export function judgeAcknowledgements(prints: readonly Print[], lastStep: number): string[] {
+  if (prints.length === 0)
+    throw new IncompleteError(`the workload printed no acknowledgement. ${printRemedy}`)
+  const bursts = groupBursts(prints, lastStep)
   const lines = sum(bursts, countLines)
   const lastPrints = new Map(prints.map((print) => [print.thread, print]))
   const buffered = bursts.filter((burst) => {
@@ -44,21 +45,25 @@ export function judgeAcknowledgements(prints: readonly Print[]): string[] {
   })
   const bufferedLines = sum(buffered, countLines)
   if (2 * bufferedLines <= lines)
-    return bursts.length === 1 ? [`the workload acknowledged only once. ${remedy}`] : []
+    return bursts.length === 1 ? [`the workload acknowledged only once. ${printRemedy}`] : []
   const problem =
     `${bufferedLines} of the workload's ${lines} lines of output arrived in blocks or at the end, ` +
-    `so their acknowledgements were not seen. ${remedy}`
+    `so their acknowledgements were not seen. ${printRemedy}`
   // A long summary after timely acknowledgements has most of the lines, but follows few of the changes.
   if (2 * sum(buffered, ({ steps }) => steps) <= sum(bursts, ({ steps }) => steps)) return [problem]
   throw new IncompleteError(problem)
 }
 
-/** Leaves out what was printed before the first change. */
-function groupBursts(prints: readonly Print[]): Burst[] {
+/**
+ * Leaves out what was printed before the first change, and joins what was printed after the last. In between,
+ * lines without a change between them are timely: the program may be holding its data back, not its output.
+ */
+function groupBursts(prints: readonly Print[], lastStep: number): Burst[] {
   const bursts: Burst[] = []
   let step = 0
   for (const print of prints) {
-    if (print.step > step) bursts.push({ prints: [], steps: print.step - step })
+    if (print.step > step || (step > 0 && step < lastStep))
+      bursts.push({ prints: [], steps: print.step - step })
     bursts.at(-1)?.prints.push(print)
     step = print.step
   }

@@ -2,6 +2,7 @@
 import { type DiskState, rootInode } from 'holdfast/disk'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
+import { printRemedy } from './acknowledgements.ts'
 import { Checker } from './checker.ts'
 import type { Program } from './program.ts'
 import { type RecordedWorkload, recordWorkload } from './record-workload.ts'
@@ -44,9 +45,15 @@ export async function recordProgram(program: Program): Promise<RecordedProgram> 
 }
 
 /** Shows the checker all acknowledgements without the writes. Returns warnings. */
-async function judgeChecker(checker: Checker, { afterSetup, output }: RecordedWorkload): Promise<string[]> {
+async function judgeChecker(checker: Checker, workload: RecordedWorkload): Promise<string[]> {
+  const { afterSetup, output, points } = workload
   const accepts = async (disk: DiskState) => (await checker.check(disk, output)) === undefined
   if (!(await accepts(afterSetup))) return []
+  // The checker has just shown that this output was a greeting, and not a premature acknowledgement.
+  if (points.find(({ isAcknowledgement }) => !isAcknowledgement)?.promises === output.length)
+    throw new IncompleteError(
+      `the workload printed no acknowledgement after changing its data. ${printRemedy}`,
+    )
   const remedy = 'Make it fail unless the data has every write that is acknowledged on its standard input'
   if (await accepts(withoutData(afterSetup)))
     throw new IncompleteError(`the checker accepts the loss of all data. ${remedy}`)

@@ -79,7 +79,7 @@ async function record(
   if (blindSpot !== undefined) throw new IncompleteError(blindSpot)
   if (atEnd.changeCount === afterSetup.changeCount)
     throw new IncompleteError('the workload changed nothing in its working directory')
-  warnings.push(...judgeAcknowledgements(prints))
+  warnings.push(...judgeAcknowledgements(prints, follower.step))
   const output = Buffer.concat(prints.map(({ bytes }) => bytes))
   return { layout, afterSetup, atEnd, permissions, points: recorder.points, output, warnings }
 }
@@ -120,6 +120,11 @@ class TraceFollower {
     this.#outputPath = join(layout.root, outputName)
   }
 
+  /** The number of changes and syncs so far. */
+  get step(): number {
+    return this.recorder.points.length - this.prints.length
+  }
+
   apply(call: TracedCall): void {
     const { name, args, result } = call
     const path = this.recorder.apply(call)
@@ -135,7 +140,7 @@ class TraceFollower {
     const { recorder, prints } = this
     if (syscallEffects.get(name) !== 'write') recorder.replayer.unsupported ??= `prints with ${name}`
     const bytes = parseTracedBytes(args[1]).subarray(0, Number(result))
-    prints.push({ thread, bytes, step: recorder.points.length - prints.length })
+    prints.push({ thread, bytes, step: this.step })
     this.#printedBytes += bytes.length
     recorder.mark('acknowledgement', `${this.#printedBytes} bytes printed`)
     recorder.addPoint('printed', true)

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { recordProgram } from '../../conformance/dist/workload/record-program.js'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { crashTest, isRunning, python } from './command.ts'
+import { crashTest, isRunning, projectPath, python } from './command.ts'
 
 const appendLines = (path: string, sync = `sync ${path}`): string =>
   `for n in 1 2 3; do echo $n >> ${path}; ${sync}; echo $n; done`
@@ -106,6 +106,24 @@ describe('io_uring', () => {
     () => {
       expectRun(withRing('assert ring >= 0'), 0)
       expectRun(withRing('assert c.syscall(426, ring, 0, 0, 0, 0, 0) == 0'), 3, 'uses io_uring')
+    },
+  )
+
+  test.skipIf(!hasRings)(
+    'is not a finding in a store that needs it (needs privileges in a container)',
+    () => {
+      const store = `import runpy; runpy.run_path("${projectPath('conformance/examples/log.py')}")`
+      const command = inPython(`${setUp}; assert ring >= 0; ${store}`)
+      const { status, output } = crashTest([
+        '--command',
+        command,
+        '--fault',
+        'power-loss',
+        '--effort',
+        '0.02',
+      ])
+      expect(status, output).toBe(3)
+      expect(output).toContain('uses io_uring')
     },
   )
 })

@@ -63,7 +63,7 @@ describe('modes and owners', () => {
     expectRun({ setup, workload, check }, 0)
   })
 
-  test.skipIf(process.getuid?.() !== 0)('let root switch to another user (needs root privileges)', () => {
+  test.skipIf(process.getuid?.() !== 0)('let root switch to another user (needs root)', () => {
     const asNobody = (command: string) => `runuser -u nobody -- sh -c '${command}'`
     const workload = asNobody(`umask 077; ${appendLines('$PWD/new', 'sync new .')}`)
     const check = asNobody(`${checkLines('$PWD/new')} < $HOLDFAST_OUTPUT && touch new`)
@@ -101,31 +101,18 @@ describe('io_uring', () => {
 
   test('is refused', () => expectRun(withRing('assert ring < 0'), 0))
 
-  test.skipIf(!hasRings)(
-    'makes a test incomplete only if it is used (needs privileges in a container)',
-    () => {
-      expectRun(withRing('assert ring >= 0'), 0)
-      expectRun(withRing('assert c.syscall(426, ring, 0, 0, 0, 0, 0) == 0'), 3, 'uses io_uring')
-    },
-  )
+  test.skipIf(!hasRings)('makes a test incomplete only if it is used (needs permission to submit)', () => {
+    expectRun(withRing('assert ring >= 0'), 0)
+    expectRun(withRing('assert c.syscall(426, ring, 0, 0, 0, 0, 0) == 0'), 3, 'uses io_uring')
+  })
 
-  test.skipIf(!hasRings)(
-    'is not a finding in a store that needs it (needs privileges in a container)',
-    () => {
-      const store = `import runpy; runpy.run_path("${projectPath('conformance/examples/log.py')}")`
-      const command = inPython(`${setUp}; assert ring >= 0; ${store}`)
-      const { status, output } = crashTest([
-        '--command',
-        command,
-        '--fault',
-        'power-loss',
-        '--effort',
-        '0.02',
-      ])
-      expect(status, output).toBe(3)
-      expect(output).toContain('uses io_uring')
-    },
-  )
+  test.skipIf(!hasRings)('is not a finding in a store that needs it (needs permission to submit)', () => {
+    const store = `import runpy; runpy.run_path("${projectPath('conformance/examples/log.py')}")`
+    const command = inPython(`${setUp}; assert ring >= 0; ${store}`)
+    const { status, output } = crashTest(['--command', command, '--fault', 'power-loss', '--effort', '0.02'])
+    expect(status, output).toBe(3)
+    expect(output).toContain('uses io_uring')
+  })
 })
 
 describe('data outside the working directory', () => {

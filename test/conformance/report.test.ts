@@ -176,7 +176,7 @@ describe('progress', () => {
     const written: string[] = []
     const progress = new Progress({ ...terminal, write: (text) => written.push(text) }, 3)
     progress.finish({}, powerLoss)
-    progress.update({ id: 'io-errors log' }, { 'crash states': 6 }, 1)
+    progress.update({ id: 'io-errors log' }, { faults: 6, 'crash states': 9 }, 1)
     vi.advanceTimersByTime(20_000)
     progress.stop()
     vi.advanceTimersByTime(20_000)
@@ -185,7 +185,7 @@ describe('progress', () => {
 
   test('adds occasional lines to a log', () => {
     expect(show({})).toEqual([
-      '[15 s] 1 of 3 tests done, 50 crash states, violations found. Running io-errors log\n',
+      '[15 s] 1 of 3 tests done, 50 checks, violations found. Running io-errors log\n',
     ])
   })
 

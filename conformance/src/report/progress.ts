@@ -1,5 +1,5 @@
 /** Shows that a run is advancing: in one line that a terminal redraws, or in occasional lines for a log. */
-import { formatCount } from './run-report.ts'
+import { countChecks, formatCount } from './run-report.ts'
 import type { TestResult } from './test-result.ts'
 
 interface Output {
@@ -19,7 +19,7 @@ export class Progress {
   readonly #startedAt = performance.now()
   readonly #finished: TestResult[] = []
   /** The latest state of each running test. */
-  readonly #running = new Map<object, { id: string; crashStates: number; findings: number }>()
+  readonly #running = new Map<object, { id: string; checks: number; findings: number }>()
 
   /** @param total The number of tests. */
   constructor(output: Output, total: number) {
@@ -30,7 +30,7 @@ export class Progress {
 
   /** Records the state of a running test, which `test` identifies. */
   update(test: { readonly id: string }, counts: TestResult['counts'] = {}, findings = 0): void {
-    this.#running.set(test, { id: test.id, crashStates: counts['crash states'] ?? 0, findings })
+    this.#running.set(test, { id: test.id, checks: countChecks(counts), findings })
   }
 
   finish(test: object, result: TestResult): void {
@@ -46,16 +46,16 @@ export class Progress {
 
   #show(): void {
     const running = [...this.#running.values()]
-    const crashStates =
-      running.reduce((sum, test) => sum + test.crashStates, 0) +
-      this.#finished.reduce((sum, { counts }) => sum + (counts['crash states'] ?? 0), 0)
+    const checks =
+      running.reduce((sum, test) => sum + test.checks, 0) +
+      this.#finished.reduce((sum, { counts }) => sum + countChecks(counts), 0)
     // The violations of a running test are not merged into findings yet, so they cannot be counted.
     const hasViolations =
       running.some(({ findings }) => findings > 0) ||
       this.#finished.some(({ findings }) => findings.length > 0)
     const parts = [
       `${this.#finished.length} of ${formatCount(this.#total, 'test')} done`,
-      formatCount(crashStates, 'crash state'),
+      formatCount(checks, 'check'),
       ...(hasViolations ? ['violations found'] : []),
     ]
     const seconds = Math.round((performance.now() - this.#startedAt) / 1000)

@@ -65,9 +65,16 @@ test('the histories of a default run reach the limits of a store', async () => {
   expect([...reached].sort()).toEqual(['binary', 'empty', 'high', 'huge', 'many', 'partial'])
 })
 
-test.each(Object.keys(storageKinds))('every seed gives a %s store exactly one value above 10 MiB', (kind) => {
-  const methods = Object.keys(storageKinds[kind]?.calls ?? {}).map((name) => [name, () => undefined])
-  const adapter = defineAdapter({ name: 'mine', kind, open: () => 0, ...Object.fromEntries(methods) })
+const kinds = Object.keys(storageKinds) as (keyof typeof storageKinds)[]
+
+test.each(kinds)('every seed gives a %s store exactly one value above 10 MiB', (kind) => {
+  const methods = Object.keys(storageKinds[kind].calls).map((name) => [name, () => undefined])
+  const adapter = defineAdapter({
+    name: 'mine',
+    kind,
+    open: () => 0,
+    ...Object.fromEntries(methods),
+  } as never)
   const subject = adapter.subjects[kind] as AnySubject
   for (let seed = 0; seed < 100; seed++) {
     const { steps } = drawHistory(subject, seeded(seed), 5)

@@ -8,7 +8,6 @@ export { Progress } from './progress.ts'
 export { formatCount, type RunReport, verdictOf } from './run-report.ts'
 export {
   compareFindings,
-  distinctFindings,
   type Finding,
   type TestResult,
 } from './test-result.ts'

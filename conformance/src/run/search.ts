@@ -29,7 +29,7 @@ interface SearchOptions {
 const maxRounds = 8
 
 /** @throws {AdapterError} If a violation shows that the adapter, not the store, is at fault. */
-export function rejectInvalidReply(text = ''): void {
+function rejectInvalidReply(text = ''): void {
   const [, message] = /AdapterError: (.*)/s.exec(text) ?? []
   if (message !== undefined) throw new AdapterError(message)
 }

@@ -1,5 +1,8 @@
 /** Checks that each bug is one finding, that the worst comes first, and that the right fault is blamed. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../temporary-directory.ts'
 import { crashTest, projectPath, python } from './command.ts'
 
 const store = (bugs: string): string =>
@@ -81,4 +84,22 @@ test('does not blame an I/O error for what a kill at the same call does', () => 
     '0.3',
   ])
   expect(findings.map(({ cause }) => cause)).toEqual([expect.stringContaining('after a kill')])
+})
+
+const files = (bugs: string, ...args: string[]) =>
+  crashTest(
+    [projectPath('test/conformance/planted-files.mjs'), '--fault', 'power-loss', '--effort', '0.05', ...args],
+    { ...process.env, BUGS: bugs },
+  )
+
+test('reports one finding for a store with a file for each key', () => {
+  expect(files('no-sync').findings).toHaveLength(1)
+})
+
+test('a known bug in the creation does not hide lost data with the same error', () => {
+  const known = join(temporaryDirectory(), 'known.json')
+  const { findings } = files('create-in-place')
+  expect(findings).toHaveLength(1)
+  writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'harmless' }))
+  expect(files('create-in-place set-in-place', '--known', known).status).toBe(1)
 })

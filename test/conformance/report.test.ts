@@ -199,7 +199,10 @@ describe('progress', () => {
 
 test('round-trips steps and fault parameters through a replay token', () => {
   const replay = { mode: 'power-loss', kind: 'log', steps: [[0, 40], [], [1]], faultParams: [7, 0] } as const
-  expect(formatToken(replay)).toBe('power-loss:log:0.14,,1:7.0')
-  expect(parseToken(formatToken(replay))).toEqual(replay)
+  const token = formatToken(replay)
+  expect(token).toMatch(/^power-loss:log:0\.14,,1:7\.0:\w+$/)
+  expect(parseToken(token)).toEqual(replay)
+  for (let length = 0; length < token.length; length++)
+    expect(parseToken(token.slice(0, length))).toBeUndefined()
   expect(parseToken('power-loss:log')).toBeUndefined()
 })

@@ -36,11 +36,12 @@ type Call =
   | { readonly kind: 'delete'; readonly key: string }
   | { readonly kind: 'get'; readonly key: string }
 
-const keys = ['a', 'b', 'c', 'd', 'e'] as const
+/** They differ only in a number, so that the files of a store with one file for each key have one role. */
+const keys = ['k1', 'k2', 'k3', 'k4', 'k5'] as const
 
 function nextValues(draw: Draw, count: number, valueAt: (at: number) => string): State {
   const from = draw.below(keys.length)
-  const chosen = Array.from({ length: count }, (_, at) => keys[(from + at) % keys.length] ?? 'a')
+  const chosen = Array.from({ length: count }, (_, at) => keys[(from + at) % keys.length] ?? 'k1')
   return Object.fromEntries(chosen.map((key, at) => [key, valueAt(at)]))
 }
 

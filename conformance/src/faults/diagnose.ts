@@ -138,20 +138,14 @@ function findCause(
   { crash, lost, verdict }: FailingState,
   acknowledgedPhase: (change: DiskChange) => string | undefined,
 ): Diagnosis {
-  const { point, error, hasData } = crash
+  const { point, error } = crash
   const violation = verdict.violation as Violation
   const [first] = lost
   if (error !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
     return blameError(violation, error)
   if (isHang(violation.text)) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
-  if (first === undefined) {
-    const symptom = describeSymptom(violation)
-    const cause = `${symptom} after a kill during ${point.phase}`
-    // Without an error message, only the stage can tell a harmless bug from a serious one.
-    return hasData || symptom.startsWith('"')
-      ? { cause, bug: symptom }
-      : { cause, bug: `${symptom} at creation`, explainedBy: [symptom] }
-  }
+  const symptom = describeSymptom(violation)
+  if (first === undefined) return { cause: `${symptom} after a kill during ${point.phase}`, bug: symptom }
   const change = describeChange(crash, first)
   const phase = acknowledgedPhase(first)
   const cause =
@@ -159,11 +153,10 @@ function findCause(
       ? `${describeEffect(violation)} after an interrupted ${change} during ${point.phase}`
       : `${phase} leaves its ${change} unsynced`
   if (first.kind === 'name') return { cause: `no directory sync after the ${change}`, bug: change }
-  const bug = `${phase === undefined ? 'interrupted' : 'unsynced'} ${change}${hasData ? '' : ' at creation'}`
+  const bug = `${phase === undefined ? 'interrupted' : 'unsynced'} ${change}`
   // A store that never syncs a file also fails in every way in which a change to it can be interrupted.
   const explainedBy = [`unsynced ${point.roles.ofChange(first)}`, `unsynced ${change}`]
   // So does one that cannot even be killed while it changes the file.
-  const symptom = describeSymptom(violation)
   if (phase === undefined && symptom.startsWith('"')) explainedBy.push(symptom)
   return { cause, bug, explainedBy }
 }
@@ -171,11 +164,10 @@ function findCause(
 /** Attributes a violation to the store's handling of an I/O error. */
 export function blameError(violation: Violation, { operation, file, phase }: IoError): Diagnosis {
   const effect = isHang(violation.text) ? 'a hang' : describeEffect(violation)
-  const stage = phase === 'creation' ? ' at creation' : ''
   return {
     cause: `${effect} after a ${operation} of ${file} during ${phase}`,
-    bug: `${operation} of ${file}${stage}`,
-    explainedBy: [`${operation.replace('short', 'failed')} of ${file}`, `${operation} of ${file}`],
+    bug: `${operation} of ${file}`,
+    explainedBy: operation === 'short write' ? [`failed write of ${file}`] : [],
     needsIoError: true,
   }
 }

@@ -68,6 +68,7 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
     disk,
     cause: oracle.violation && `${describeSymptom(oracle.violation)} after a kill`,
     bug: oracle.violation && describeSymptom(oracle.violation),
+    isBeforeData: oracle.acknowledged === 0,
     counts: { kills, 'acknowledged writes': oracle.acknowledged },
   }
 }

@@ -85,7 +85,17 @@ export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
   const cause = bug && scenario.origin && `${bug} after a ${scenario.origin.crash}`
   // No site matches these parameters, so a replay only records the history.
   const location = locateFault(scenario, scenario.steps.length, Array(sampleLength).fill(0))
-  return { ...location, violation, cause, bug, disk: files, trace: formatEvents(events), counts: {} }
+  const isBeforeData = scenario.origin !== undefined && oracle.acknowledged === 0
+  return {
+    ...location,
+    violation,
+    cause,
+    bug,
+    isBeforeData,
+    disk: files,
+    trace: formatEvents(events),
+    counts: {},
+  }
 }
 
 /**

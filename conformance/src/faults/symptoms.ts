@@ -13,7 +13,7 @@ export function describeSymptom({ rule, text }: Violation): string {
     .replaceAll(/Error: (Before replying to \w+, )?|\S*\/holdfast-\w+\//g, (found) =>
       found.endsWith('/') ? '' : 'Error: ',
     )
-    .replaceAll(/ Error:|(?<!\w)b?["'].*|\n.*/gs, '')
+    .replaceAll(/ Error:|(?<!\w)b?["'].*|\n.*|\p{Cc}/gsu, '')
   return `"${maskNumbers(general.replaceAll(/0x[\da-f]+/g, '#'))
     .slice(0, 120)
     .trim()}"`

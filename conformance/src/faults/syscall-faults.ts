@@ -325,6 +325,8 @@ const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor):
       if (trial.violation === undefined) injections.push(listInjections(baseline, faultsFor))
       else yield trial
     }
+    // Every history has failed without a fault.
+    if (injections.length === 0) return
     yield* injectAtSites(
       injections.flat(),
       { min: Math.ceil(faultsPerTest * effort), max: effort < 1 ? 0 : 5 * faultsPerTest * effort },

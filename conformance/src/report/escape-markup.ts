@@ -1,7 +1,7 @@
 const entities: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' }
 
-/** Escapes XML or HTML text and attribute values. Drops control characters other than tab and newline. */
+/** Escapes XML or HTML text and attribute values. Drops the characters that XML forbids. */
 export const escapeMarkup = (text: string): string =>
   text
-    .replaceAll(/[^\P{Cc}\n\t]/gu, '')
+    .replaceAll(/[^\P{Cc}\n\t]|[\uFFFE\uFFFF]/gu, '')
     .replaceAll(/[&<>"]/g, (character) => entities[character] ?? character)

@@ -15,7 +15,20 @@ export interface Failure {
 export const causeOf = ({ cause, violation }: Trial): string | undefined =>
   violation && (cause ?? describeSymptom(violation))
 
-export const bugOf = (trial: Trial): string | undefined => trial.violation && (trial.bug ?? causeOf(trial))
+/** A harmless bug gets its own ID, so that tolerating it cannot hide one that loses data in the same way. */
+const atCreation = (bug: string): string => `${bug} at creation`
+
+export function bugOf(trial: Trial): string | undefined {
+  const bug = trial.violation && (trial.bug ?? causeOf(trial))
+  return bug && trial.isBeforeData ? atCreation(bug) : bug
+}
+
+/** Lists the other bugs of which the violation may be a consequence. */
+export function explanationsOf(trial: Trial): readonly string[] {
+  const { isBeforeData, explainedBy = [] } = trial
+  if (!isBeforeData) return explainedBy
+  return [trial.bug ?? (causeOf(trial) as string), ...explainedBy, ...explainedBy.map(atCreation)]
+}
 
 export const findingId = ({ kind }: Target, bug: string): string =>
   createHash('sha1').update(`${kind} ${bug}`).digest('hex').slice(0, 8)
@@ -48,7 +61,7 @@ export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<strin
   const gravity = ({ trial }: Failure): number => severityOf(trial) >> 1
   for (const bug of failures.keys()) {
     const failure = merged.get(bug) as Failure
-    for (const name of failure.trial.explainedBy ?? []) {
+    for (const name of explanationsOf(failure.trial)) {
       const other = merged.get(name)
       if (name === bug || other === undefined || gravity(other) < gravity(failure)) continue
       merged.delete(bug)

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /** Entry point of the `holdfast-conformance` command. */
-import { accessSync, constants, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { accessSync, constants, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { availableParallelism, release } from 'node:os'
 import { dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -84,6 +84,9 @@ async function run(options: Options, jobOptions: JobOptions): Promise<TestResult
 
 /** Runs before the tests, so that a mistyped path does not waste their results. */
 function createOutputDirectories({ junit, json, html, keep }: Options): void {
+  for (const file of [junit, json, html])
+    if (file !== undefined && existsSync(file) && statSync(file).isDirectory())
+      throw new CommandLineError(`Cannot write to ${file}: it is a directory. Name a file`)
   for (const directory of [...[junit, json, html].map((file) => file && dirname(file)), keep])
     try {
       if (directory === undefined) continue
@@ -125,10 +128,7 @@ async function listJobs(options: Options): Promise<Job[]> {
 }
 
 async function resolveAdapterUrls({ adapter, command }: Options): Promise<string[]> {
-  const url =
-    command === undefined
-      ? adapter && new URL(adapter, pathToFileURL(`${process.cwd()}/`)).href
-      : await commandUrl(command)
+  const url = command === undefined ? adapter && toModuleUrl(adapter) : await commandUrl(command)
   if (url === undefined)
     return ['log', 'file-state-machine'].map(
       (name) => new URL(`../holdfast/stores/${name}.js`, import.meta.url).href,
@@ -136,6 +136,10 @@ async function resolveAdapterUrls({ adapter, command }: Options): Promise<string
   await checkAdapter(url)
   return [url]
 }
+
+/** An adapter that is not a file may be a URL, or have a query. */
+const toModuleUrl = (adapter: string): string =>
+  (existsSync(adapter) ? pathToFileURL(adapter) : new URL(adapter, pathToFileURL(`${process.cwd()}/`))).href
 
 /** Lists the known findings that did not occur. A run that was cut short cannot tell. */
 function findAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {

@@ -7,7 +7,7 @@ import type { Case } from '../holdfast/cases/index.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { straceProblem } from '../trace/strace.ts'
-import { bugOf, causeOf, findingId, mergeFailures, severityOf } from './findings.ts'
+import { bugOf, causeOf, explanationsOf, findingId, mergeFailures, severityOf } from './findings.ts'
 import type { KnownFindings } from './known-findings.ts'
 import { CommandLineError } from './options.ts'
 import { type Search, searchForViolations, shrinkTrial } from './search.ts'
@@ -74,7 +74,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     return { ...toTestResult(id, job, []), outcome: skipReason ? 'skipped' : 'incomplete', reason }
   const isKnown = (bug: string): boolean => findingId(job, bug) in options.known
   const isNew = (trial: Trial): boolean =>
-    trial.violation !== undefined && ![bugOf(trial) as string, ...(trial.explainedBy ?? [])].some(isKnown)
+    trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
     effort: options.effort * (job.isSimulated ? (mode.effortIfSimulated ?? 1) : 1),

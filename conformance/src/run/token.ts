@@ -1,4 +1,8 @@
-/** A replay token encodes a failure as `mode:kind:steps[:faultParams]`, for example `kill:log:0.0.5,,1`. */
+/**
+ * A replay token encodes a failure as `mode:kind:steps:faultParams:checksum`. Without the checksum, a token that
+ * was cut short would replay another history, and pass.
+ */
+import { crc32 } from 'node:zlib'
 import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 
@@ -9,19 +13,17 @@ interface Replay {
   readonly faultParams: readonly number[]
 }
 
+const checksumOf = (text: string): string => (crc32(text) % 36 ** 4).toString(36)
+
 export function formatToken({ mode, kind, steps, faultParams }: Replay): string {
-  return [
-    mode,
-    kind,
-    formatSteps(steps),
-    ...(faultParams.length > 0 ? [formatSteps([faultParams])] : []),
-  ].join(':')
+  const body = [mode, kind, formatSteps(steps), formatSteps([faultParams])].join(':')
+  return `${body}:${checksumOf(body)}`
 }
 
 /** Returns `undefined` if the token is malformed. */
 export function parseToken(token: string): Replay | undefined {
-  if (!/^[a-z-]+:[a-z-]+:[0-9a-z.,]*(:[0-9a-z.]+)?$/.test(token)) return undefined
-  const [mode = '', kind = '', steps = '', faultParams = ''] = token.split(':')
+  const [mode = '', kind = '', steps = '', faultParams = '', checksum] = token.split(':')
+  if (checksum !== checksumOf([mode, kind, steps, faultParams].join(':'))) return undefined
   return {
     mode,
     kind: kind as Kind,

@@ -27,6 +27,7 @@ test.each([
   ['sed', 'mkstemp sed@; rename sed@ f', 'Ab3dEf', 'qwerty'],
   ['mkstemp', 'mkstemp f.@; rename f.@ f', 'x1Yf3Z', 'hunter'],
   ['a scratch file', 'mkstemp sort@; unlink sort@', 'Ab3dEf', 'qwerty'],
+  ['files that stay', 'mkstemp msg.@; mkstemp msg.x1Yf3Z', 'Ab3dEf', 'qwerty'],
   ['mkdtemp', 'mkdir new@; create new@/data; rename new@ snapshot', 'Ab3dEf', 'qwerty'],
   ["Python's tempfile", 'mkstemp save@.json; rename save@.json db.json', 'a_3kx9_q', 'zzyxwvut'],
   ["Go's CreateTemp", 'mkstemp db@; rename db@ db', '4029384756', '93847561'],
@@ -43,6 +44,7 @@ test.each([
 test.each([
   ['create db; create db-wal; create db-journal; unlink db-wal; unlink db-journal', 'db-wal', 'db-wal'],
   ['create db; create db-journal; unlink db-journal', 'db-journal', 'db-journal'],
+  ['mkstemp manifest; mkstemp metadata', 'metadata', 'metadata'],
   ['mkstemp manifest', 'manifest', 'manifest'],
   ['mkstemp config.lock; rename config.lock config', 'config.lock', 'config.lock'],
   ['mkstemp segment-1; mkstemp segment-2; unlink segment-1', 'segment-1', 'segment-#'],

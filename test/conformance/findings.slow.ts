@@ -103,3 +103,31 @@ test('a known bug in the creation does not hide lost data with the same error', 
   writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'harmless' }))
   expect(files('create-in-place set-in-place', '--known', known).status).toBe(1)
 })
+
+test('tells apart two files that a kill can leave empty, and reports each once', () => {
+  const rewrite = (name: string) => `: >${name}; echo x >>other; echo $n >${name}`
+  const { findings } = workload(
+    'echo 0 >a; echo 0 >b; : >other',
+    `for n in 1 2; do ${rewrite('a')}; ${rewrite('b')}; sync a b other; echo $n; done`,
+    '[ -s a ] && [ -s b ]',
+    '--effort',
+    '0.05',
+  )
+  expect(
+    findings
+      .map(({ cause }) => cause)
+      .filter((cause) => cause.includes('kill'))
+      .sort(),
+  ).toEqual([
+    'a rejected state (code 1) after a kill that follows a change to store/a',
+    'a rejected state (code 1) after a kill that follows a change to store/b',
+  ])
+})
+
+test.each([
+  ['log', 0],
+  ['/proc', 1],
+])('a sync of the file system of %s gives exit code %i', (path, status) => {
+  const program = `for n in 1 2; do echo $n >>log; sync -f ${path}; echo $n; done`
+  expect(workload(': >log', program, hasEveryLine).status).toBe(status)
+})

@@ -22,6 +22,8 @@ export interface Crash {
   readonly hasData: boolean
   /** The error that preceded the crash, if any. */
   readonly error?: IoError | undefined
+  /** Names the step since which a plain kill has failed, for a symptom that does not identify the bug. */
+  findTrigger?(): Promise<string>
   check(disk: DiskState, crash: 'kill' | 'power failure'): Promise<Verdict>
 }
 
@@ -97,7 +99,7 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   // Fewer losses may be allowed where more were not.
   await state.restore([], 'ext4')
   const diagnosis = {
-    ...findCause(state, acknowledgedPhase),
+    ...(await findCause(state, acknowledgedPhase)),
     isBeforeData: !crash.hasData,
     isStrictPosix: state.model === 'posix',
   }
@@ -134,10 +136,10 @@ function describeState({ crash, pending, lost, survivors, verdict }: FailingStat
   }
 }
 
-function findCause(
+async function findCause(
   { crash, lost, verdict }: FailingState,
   acknowledgedPhase: (change: DiskChange) => string | undefined,
-): Diagnosis {
+): Promise<Diagnosis> {
   const { point, error } = crash
   const violation = verdict.violation as Violation
   const [first] = lost
@@ -145,6 +147,8 @@ function findCause(
     return blameError(violation, error)
   if (isHang(violation.text)) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
   const symptom = describeSymptom(violation)
+  if (first === undefined && crash.findTrigger !== undefined)
+    return { cause: `${symptom} after a kill that follows ${await crash.findTrigger()}` }
   if (first === undefined) return { cause: `${symptom} after a kill during ${point.phase}`, bug: symptom }
   const change = describeChange(crash, first)
   const phase = acknowledgedPhase(first)

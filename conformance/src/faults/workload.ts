@@ -7,33 +7,70 @@ import { type Program, type RecordedProgram, recordProgram } from '../workload/r
 import { chooseCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { decodeSamples, diskAfter, encodeSample, type Sample, survivorsOf } from './crash-states.ts'
-import { diagnose } from './diagnose.ts'
+import { type Crash, diagnose } from './diagnose.ts'
 import { emptyTrial, type FaultMode, type Trial, type Verdict } from './fault-mode.ts'
 
 /** The crash states to check at an effort of 1. */
 const budget = 600
 
-async function runCrash(
-  recorded: RecordedProgram,
-  sample: Sample<CrashPoint<number>>,
-  fileSystem: FileSystemModel,
-): Promise<Trial> {
-  const { point } = sample
-  const printed = recorded.output.subarray(0, point.promises)
-  const check = async (disk: DiskState, crash: string): Promise<Verdict> => {
-    const failure = await recorded.check(disk, printed)
+type Point = CrashPoint<number>
+
+/** Checks the crash states of one recording. */
+class CrashChecker {
+  readonly #recorded: RecordedProgram
+  readonly #fileSystem: FileSystemModel
+  /** The diagnosis of one state needs the kills at several points. */
+  readonly #kills = new Map<Point, Promise<Verdict>>()
+
+  constructor(recorded: RecordedProgram, fileSystem: FileSystemModel) {
+    this.#recorded = recorded
+    this.#fileSystem = fileSystem
+  }
+
+  async run(sample: Sample<Point>): Promise<Trial> {
+    const { point } = sample
+    const crash: Crash = {
+      point,
+      // What the setup wrote is at stake from the start.
+      hasData: true,
+      check: (disk, kind) => (kind === 'kill' ? this.#checkKill(point) : this.#check(point, disk, kind)),
+      findTrigger: () => this.#findTrigger(point),
+    }
+    const verdict = await diagnose(crash, survivorsOf(sample, this.#fileSystem))
+    const faultParams = verdict.violation === undefined ? [] : encodeSample(this.#recorded.points, sample)
+    return { ...verdict, steps: [], faultParams, counts: { 'crash states': 1 } }
+  }
+
+  async #check(point: Point, disk: DiskState, crash: string): Promise<Verdict> {
+    const printed = this.#recorded.output.subarray(0, point.promises)
+    const failure = await this.#recorded.check(disk, printed)
     if (failure === undefined) return emptyTrial
     const lines = String(printed).split('\n').filter(Boolean).slice(-5)
     return {
       violation: { rule: 'unusable', text: `the checker ${failure}` },
       trace: [...lines.map((line) => `printed ${line}`), `${crash} after ${point.marks().at(-1)?.text}`],
-      keep: (root) => recorded.keep(disk, printed, root),
+      keep: (root) => this.#recorded.keep(disk, printed, root),
     }
   }
-  // What the setup wrote is at stake from the start.
-  const verdict = await diagnose({ point, check, hasData: true }, survivorsOf(sample, fileSystem))
-  const faultParams = verdict.violation === undefined ? [] : encodeSample(recorded.points, sample)
-  return { ...verdict, steps: [], faultParams, counts: { 'crash states': 1 } }
+
+  #checkKill(point: Point): Promise<Verdict> {
+    const verdict = this.#kills.get(point) ?? this.#check(point, point.disk, 'kill')
+    this.#kills.set(point, verdict)
+    return verdict
+  }
+
+  /** Searches back from a failing kill, in growing and then shrinking strides, for one that follows a pass. */
+  async #findTrigger(point: Point): Promise<string> {
+    const { points } = this.#recorded
+    let [passing, failing] = [-1, points.indexOf(point)]
+    for (let stride = 1; failing - passing > 1; stride *= 2) {
+      const at = Math.max(failing - stride, Math.floor((passing + failing) / 2))
+      if ((await this.#checkKill(points[at] as Point)).violation === undefined) passing = at
+      else failing = at
+    }
+    const path = points[failing]?.marks().at(-1)?.path
+    return path === undefined ? 'an acknowledgement' : `a change to ${point.roles.ofPath(path)}`
+  }
 }
 
 export const workloadMode = (program: Program): FaultMode => ({
@@ -60,11 +97,12 @@ export const workloadMode = (program: Program): FaultMode => ({
       yield { ...emptyTrial, warning }
     }
     const width = recorded.isIsolated ? undefined : 1
-    yield* inParallel(samples, (sample) => runCrash(recorded, sample, fileSystem), width)
+    const checker = new CrashChecker(recorded, fileSystem)
+    yield* inParallel(samples, (sample) => checker.run(sample), width)
   },
   async replay({ fileSystem = 'posix' }, _steps, faultParams) {
     const recorded = await recordProgram(program)
     const [sample] = decodeSamples(recorded.points, faultParams)
-    return sample === undefined ? emptyTrial : await runCrash(recorded, sample, fileSystem)
+    return sample === undefined ? emptyTrial : await new CrashChecker(recorded, fileSystem).run(sample)
   },
 })

@@ -124,8 +124,8 @@ export function parseFileSystem(name: string, text: string | undefined): FileSys
 }
 
 export function formatReplayCommand(options: Options, token: string): string {
-  const flags = (['command', 'workload', ...programOptions, 'filesystem'] as const).flatMap((name) =>
-    [options[name] ?? []].flat().flatMap((value) => [`--${name}`, value]),
+  const flags = (['command', 'workload', ...programOptions, 'filesystem', 'timeout'] as const).flatMap(
+    (name) => [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
   )
   const quote = (word: string) => (/^[\w./:,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)
   return ['npx', 'holdfast-conformance', options.adapter ?? [], flags, '--replay', token]

@@ -31,6 +31,7 @@ interface Fate {
  *     created otherwise, then removed     db-journal         db-journal
  *     too short to be random              f.new              f.new
  *     one of a series that goes on        segment-1          segment-#
+ *     one of several that stay            msg.Ab3dEf         <random name>
  *
  * A role depends on later system calls, so ask for it only after the recording has ended.
  */
@@ -44,6 +45,7 @@ export class FileRoles {
   readonly #hashPrefixes: Set<string>
   readonly #roles = new Map<string, string>()
   #lastingPatterns: Set<string> | undefined
+  #randomNames: Set<string> | undefined
 
   /** @param origin The roles in the run whose files this one starts from. */
   constructor(origin?: FileRoles) {
@@ -55,6 +57,7 @@ export class FileRoles {
   observe(change: DiskChange, args: readonly string[]): void {
     this.#roles.clear()
     this.#lastingPatterns = undefined
+    this.#randomNames = undefined
     const { operation, paths } = parseChange(change)
     const [path = '', target] = paths
     const [, prefix] = /^((?:.*\/)?[\da-f]{2})\/[\da-f]{30,}$/.exec(target ?? path) ?? []
@@ -102,9 +105,28 @@ export class FileRoles {
       : this.#temporaryName(path)
   }
 
+  /** A template gives names of one length. One of them may look like a word by chance, but hardly all. */
+  #findRandomNames(): Set<string> {
+    const series = new Map<string, string[]>()
+    for (const [path, { isExclusive, isGone }] of this.#fates) {
+      if (!isExclusive || isGone) continue
+      const key = `${posix.dirname(path)} ${path.length}`
+      const members = series.get(key) ?? []
+      members.push(path)
+      series.set(key, members)
+    }
+    const isRandom = (paths: readonly string[]): boolean =>
+      new Set(paths.map(maskNumbers)).size > 1 && paths.some((path) => looksRandom(posix.basename(path)))
+    return new Set([...series.values()].filter(isRandom).flat())
+  }
+
   #temporaryName(path: string): string | undefined {
     const fate = this.#fates.get(path)
-    if (fate === undefined || !fate.isGone) return undefined
+    if (fate === undefined) return undefined
+    if (!fate.isGone) {
+      this.#randomNames ??= this.#findRandomNames()
+      return this.#randomNames.has(path) ? '<random name>' : undefined
+    }
     const { destination, isExclusive } = fate
     if (destination === undefined && !isExclusive) return undefined
     if (!mayBeRandom(posix.basename(path), destination)) return undefined
@@ -119,6 +141,10 @@ export class FileRoles {
 /** `mkstemp` draws six characters, and other generators more. {@link maskNumbers} handles plain numbers. */
 const mayBeRandom = (name: string, destination = ''): boolean =>
   name.match(/\w{6,}/g)?.some((word) => /[^\da-f]/.test(word) && !destination.includes(word)) ?? false
+
+/** Whether a long word mixes cases or digits as ordinary names rarely do. */
+const looksRandom = (name: string): boolean =>
+  name.match(/\w{6,}/g)?.some((word) => /[a-z\d][A-Z]|[A-Z]{2}[a-z]|\d[g-z]/.test(word)) ?? false
 
 function parseChange({ kind, text }: DiskChange): { operation: string; paths: string[] } {
   const [, syscall = '', subject = ''] = /^(\w+) ([^,]*)/.exec(text) ?? []

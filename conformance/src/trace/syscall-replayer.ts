@@ -11,7 +11,7 @@ import {
   rootInode,
 } from 'holdfast/disk'
 import { SymbolicLink } from './disk-image.ts'
-import { Layout } from './layout.ts'
+import { isWithin, Layout } from './layout.ts'
 import { type PermissionHistory, parsePermissionChange, permissionCalls } from './permissions.ts'
 import { ProcessTable } from './process-table.ts'
 import { parseDescriptorPath, parseTracedBytes, parseTracedNumber, type TracedCall } from './traced-call.ts'
@@ -211,7 +211,8 @@ export class SyscallReplayer {
     if (effect === 'sync') {
       if (file !== undefined) this.syncedFiles.add(file.node)
       const { changeCount } = this.#disk
-      const isAll = name === 'sync' || name === 'syncfs'
+      if (name === 'syncfs') return this.#beginFileSystemSync(parseDescriptorPath(args[0]) ?? '')
+      const isAll = name === 'sync'
       if (!isAll && file === undefined) return undefined
       return {
         covers: ({ node, number }) => number < changeCount && (isAll || node === file?.node),
@@ -227,6 +228,18 @@ export class SyscallReplayer {
     const isAppending = (file.isAppending && !flags.includes('RWF_NOAPPEND')) || flags.includes('RWF_APPEND')
     const isSynced = file.isSynced || /RWF_D?SYNC/.test(flags)
     return { file, explicitOffset, isAppending, bytes, isSynced, name, path: this.#formatPath(args[0]) }
+  }
+
+  /** Each data directory counts as a file system of its own, and all other paths as a further one. */
+  #beginFileSystemSync(path: string): Sync | undefined {
+    const inner = this.#layout.toInner(path)
+    if (inner === undefined) return undefined
+    const mountOf = (member: string) => [...this.#layout.mounts.keys()].find((name) => isWithin(member, name))
+    const elsewhere = new Set<Inode>()
+    for (const entry of this.#disk.paths())
+      if (mountOf(entry.path) !== mountOf(inner)) elsewhere.add(entry.node)
+    const { changeCount } = this.#disk
+    return { covers: ({ node, number }) => number < changeCount && !elsewhere.has(node), scope: undefined }
   }
 
   #beginMappedSync([address, length, flags]: readonly string[]): Sync | undefined {

@@ -51,6 +51,18 @@ wait(); rename("new", "log"); fsync(d); print(1)`)
   })
 })
 
+test('finds a server that replies before its sync', () => {
+  const workload = inPython(`(replies, reply), (requests, request) = pipe(), pipe()
+if fork() == 0:
+  f = open("log", O_WRONLY); close(request)
+  while line := read(requests, 9): write(f, line); write(reply, line); fsync(f)
+  _exit(0)
+import time
+for n in range(20): write(request, b"%d\\n" % n); line = read(replies, 9); time.sleep(0.003); write(1, line)
+close(request); wait()`)
+  expectRun({ workload, effort: '0.1' }, 1, 'checker rejected')
+})
+
 describe('modes and owners', () => {
   test('are those of the crash point', () => {
     const setup = ': > log; mkdir -m 700 old'

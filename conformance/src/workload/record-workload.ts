@@ -31,6 +31,11 @@ export interface RecordedWorkload {
 }
 
 const tracedCalls = [...fileCalls, ...processCalls, ...permissionCalls, 'io_uring_enter']
+/**
+ * A sync on tmpfs returns at once, so a server that replies before its sync would finish it before the client
+ * has printed. strace counts the calls of each thread separately.
+ */
+const delaySyncs = ['-e', 'inject=fsync,fdatasync,syncfs,sync:delay_enter=20000:when=1..25']
 const pathAdvice = 'Commands run in a new directory, so use absolute paths'
 
 /**
@@ -59,7 +64,7 @@ async function record(
   for (const { path, node } of afterSetup.paths())
     permissions.set(afterSetup, node, lstatSync(layout.toReal(path)))
 
-  const tracer = straceCommand(tracedCalls, tracePath, straceArguments)
+  const tracer = straceCommand(tracedCalls, tracePath, [...delaySyncs, ...straceArguments])
   const { failure, leftovers } = await runShell(program.workload, { role: 'workload', root, tracer })
   if (failure !== undefined) {
     if (await wasRefusedRing(tracePath)) return undefined

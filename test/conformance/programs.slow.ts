@@ -174,6 +174,13 @@ test.each([
   ['has a checker that ignores its output', { check: 'test -e log' }, 0, 'durability is not tested'],
 ])('judges a workload that %s', (_, changes, status, message) => expectRun(changes, status, message))
 
+test('counts an acknowledgement at the end of its line, if it has one', async () => {
+  const workload = 'echo 1 > log; printf a; printf "b\\nc"; echo d; printf e; printf f; sync log'
+  const { points, output } = await recordProgram({ ...correct, workload, check: 'test -s log' })
+  const printed = new Set(points.map(({ promises }) => output.toString('utf8', 0, promises)))
+  expect([...printed]).toEqual(['', 'ab\n', 'ab\ncd\n', 'ab\ncd\ne', 'ab\ncd\nef'])
+})
+
 test('--keep saves all that the checker needs', () => {
   const [keep, data] = [temporaryDirectory(), join(temporaryDirectory(), 'wal')]
   mkdirSync(data)

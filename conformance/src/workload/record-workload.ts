@@ -1,5 +1,5 @@
 /** Runs the setup and the workload, and turns the workload's trace into crash points. */
-import { chmodSync, lstatSync, mkdirSync } from 'node:fs'
+import { chmodSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
 import { AdapterError } from '../adapters/index.ts'
@@ -116,13 +116,17 @@ class TraceFollower {
   /** The files whose change was cut short by a kill, so that it may or may not have happened. */
   readonly interruptedPaths: string[] = []
   readonly #outputPath: string
+  /** The length of the output up to its last line break. What follows has no line end to wait for. */
+  readonly #terminatedBytes: number
   #printedBytes = 0
+  #partialLine = Buffer.alloc(0)
 
   constructor(layout: Layout, options: SyscallReplayerOptions) {
     this.recorder = new Recorder(options, () => this.#printedBytes)
     this.recorder.phase = 'the workload'
     this.outside = new OutsideEffects(layout)
     this.#outputPath = join(layout.root, outputName)
+    this.#terminatedBytes = readFileSync(this.#outputPath).lastIndexOf('\n') + 1
   }
 
   /** The number of changes and syncs so far. */
@@ -144,7 +148,12 @@ class TraceFollower {
   #print({ thread, name, args, result }: TracedCall): void {
     const { recorder, prints } = this
     if (syscallEffects.get(name) !== 'write') recorder.replayer.unsupported ??= `prints with ${name}`
-    const bytes = parseTracedBytes(args[1]).subarray(0, Number(result))
+    const text = Buffer.concat([this.#partialLine, parseTracedBytes(args[1]).subarray(0, Number(result))])
+    // A program may print a line in several writes. It acknowledges only with the last.
+    const isPastLastLine = this.#printedBytes + text.length >= this.#terminatedBytes
+    const bytes = isPastLastLine ? text : text.subarray(0, text.lastIndexOf('\n') + 1)
+    this.#partialLine = text.subarray(bytes.length)
+    if (bytes.length === 0) return
     prints.push({ thread, bytes, step: this.step })
     this.#printedBytes += bytes.length
     recorder.mark('acknowledgement', `${this.#printedBytes} bytes printed`)

@@ -29,12 +29,13 @@ test('rejects a buffer that is flushed before the data is closed', () => {
 test.each<[string, Row[]]>([
   ['a line for each write', repeat(20, (n) => [n, lines(1)])],
   ['a batch of lines for each sync', repeat(3, (n) => [51 * n, lines(50)])],
-  ['a short report from each process', repeat(10, (n) => [20 * n, lines(3), n])],
+  ['a line from each process', repeat(10, (n) => [20 * n, lines(1), n])],
   ['values as large as a buffer', repeat(5, (n) => [n, `${'x'.repeat(4095)}\n`])],
 ])('accepts %s', (_, rows) => expect(judge(rows)).toEqual([]))
 
 test.each<[string, Row[]]>([
   ['one line at the end', [[9, 'all done\n']]],
+  ['a few lines at the end of each process', repeat(3, (n) => [5 * n, lines(4), n])],
   ['a long summary', [...repeat(10, (n) => [n, lines(1)]), [12, lines(30)]]],
 ])('warns about %s', (_, rows) => expect(judge(rows)).toHaveLength(1))
 

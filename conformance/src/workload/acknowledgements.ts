@@ -37,15 +37,26 @@ export function judgeAcknowledgements(prints: readonly Print[], lastStep: number
   const bursts = groupBursts(prints, lastStep)
   const lines = sum(bursts, countLines)
   const lastPrints = new Map(prints.map((print) => [print.thread, print]))
+  const isLast = (print: Print): boolean => lastPrints.get(print.thread) === print
   const buffered = bursts.filter((burst) => {
     const count = countLines(burst)
-    const isAtExit = burst.prints.some((print) => lastPrints.get(print.thread) === print)
+    const isAtExit = burst.prints.some(isLast)
     const isLarge = count >= minBufferedLines || (count > 1 && 2 * count > lines)
     return burst.prints.some(isFullBuffer) || (isAtExit && isLarge)
   })
   const bufferedLines = sum(buffered, countLines)
-  if (2 * bufferedLines <= lines)
-    return bursts.length === 1 ? [`the workload acknowledged only once. ${printRemedy}`] : []
+  if (2 * bufferedLines <= lines) {
+    if (bursts.length === 1) return [`the workload acknowledged only once. ${printRemedy}`]
+    // These may be short reports or short buffers.
+    const finalWrites = bursts.flatMap((burst) => burst.prints).filter(isLast)
+    const finalCounts = finalWrites.map((print) => countLines({ prints: [print] }))
+    const finalLines = sum(finalCounts, (count) => (count > 1 ? count : 0))
+    if (2 * finalLines <= lines) return []
+    return [
+      `${finalLines} of the workload's ${lines} lines of output arrived in groups as its processes ended, ` +
+        `so they may have been buffered. ${printRemedy}`,
+    ]
+  }
   const problem =
     `${bufferedLines} of the workload's ${lines} lines of output arrived in blocks or at the end, ` +
     `so their acknowledgements were not seen. ${printRemedy}`
@@ -71,7 +82,7 @@ function groupBursts(prints: readonly Print[], lastStep: number): Burst[] {
 }
 
 /** In text without any line break, each word counts as a line. */
-function countLines({ prints }: Burst): number {
+function countLines({ prints }: Pick<Burst, 'prints'>): number {
   const text = Buffer.concat(prints.map(({ bytes }) => bytes)).toString('latin1')
   return text.split(text.includes('\n') ? '\n' : /[\s\0,;]/).filter(Boolean).length
 }

@@ -1,7 +1,7 @@
 /** Checks that `--workload` follows what real programs do, and passes them only with evidence. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { recordProgram } from '../../conformance/dist/workload/record-program.js'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -140,11 +140,34 @@ describe('data outside the working directory', () => {
     expectRun({ setup, workload }, 3, `--data ${outside}`)
   })
 
+  test.each([
+    ['an empty file', ': > OUT/new', 'test -e OUT/new'],
+    ['a symbolic link', 'ln -s 1 OUT/new', 'readlink OUT/new'],
+    ['a deletion', 'rm OUT/old', 'test ! -e OUT/old'],
+    ['a directory listing', 'rm OUT/old', 'echo OUT/*'],
+  ])('makes the test incomplete if the checker consults %s', (_, change, lookup) => {
+    const outside = temporaryDirectory()
+    writeFileSync(join(outside, 'old'), '')
+    const workload = `${change.replace('OUT', outside)}; ${correct.workload}`
+    expectRun(
+      { workload, check: `${lookup.replace('OUT', outside)} && ${correct.check}` },
+      3,
+      `--data ${outside}`,
+    )
+  })
+
+  test('is volatile by the path of an existing directory, but not by its name', () => {
+    const outside = temporaryDirectory()
+    const workload = `echo > ${outside}/file; ${correct.workload}`
+    expectRun({ workload, volatile: basename(outside) }, 3, `--data ${outside}`)
+    expectRun({ workload, volatile: outside }, 0)
+  })
+
   test('is harmless if it is a device, a lock, temporary or volatile', () => {
     const outside = temporaryDirectory()
     const workload = `(cd ${outside}; echo > /dev/null; : > lock; echo > tmp; rm tmp; mkdir logs; echo > logs/a)
       mkfifo pipe; ${correct.workload}`
-    expectRun({ workload, volatile: 'logs' }, 0)
+    expectRun({ workload, check: `: > ${outside}/lock; ${correct.check}`, volatile: 'logs' }, 0)
   })
 
   test('is followed with --data, and the directory is restored', () => {

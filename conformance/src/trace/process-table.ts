@@ -83,7 +83,7 @@ export class ProcessTable<File> {
 
   /** Resolves the path arguments. Each may be relative to a directory descriptor that precedes it. */
   pathArguments({ thread, name, args }: TracedCall): string[] {
-    if (/^p?(read|write)/.test(name)) return []
+    if (/^p?(read(?!link)|write)/.test(name)) return []
     return args.flatMap((argument, at) => {
       if (!argument.startsWith('"') || (name.startsWith('symlink') && at === 0)) return []
       const directory = parseDescriptorPath(args[at - 1]) ?? this.directoryOf(thread)

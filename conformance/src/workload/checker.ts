@@ -3,6 +3,7 @@ import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
 import { AdapterError } from '../adapters/index.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
 import { applyPermissions } from '../trace/permissions.ts'
@@ -10,7 +11,7 @@ import { processCalls } from '../trace/process-table.ts'
 import { fileCalls, straceCommand } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { parseTracedBytes } from '../trace/traced-call.ts'
-import { OutsideEffects } from './outside-effects.ts'
+import { describeOutsideData, lookupCalls, OutsideEffects } from './outside-effects.ts'
 import type { RecordedWorkload } from './record-workload.ts'
 import { idleTracer, runShell } from './shell.ts'
 import { readTrace, withTraceFile } from './trace-file.ts'
@@ -28,6 +29,7 @@ interface Observation {
 const tracedCalls = [
   ...fileCalls.filter((name) => syscallEffects.get(name) !== 'read'),
   ...processCalls,
+  ...lookupCalls,
   'bind',
   'setsid',
 ]
@@ -49,6 +51,7 @@ export class Checker {
    * Learns what the checker needs, by tracing it on the state without a crash.
    *
    * @throws {AdapterError} If it rejects that state.
+   * @throws {IncompleteError} If it depends on a change outside the data directories.
    */
   static async prepare(command: string, workload: RecordedWorkload): Promise<Checker> {
     const checker = new Checker(command, workload)
@@ -116,6 +119,8 @@ export class Checker {
           this.#startsDaemons ||= call.name === 'setsid'
           usesWorkloadRoot ||= parseTracedBytes(call.args.join()).includes(workloadLayout.root)
         })
+        const marker = outside.findConsulted(this.#workload.outsideMarkers)
+        if (marker !== undefined) throw new IncompleteError(describeOutsideData(marker))
         return { failure, resources: outside.listResources(), usesWorkloadRoot }
       }),
     )

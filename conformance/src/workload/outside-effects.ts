@@ -1,5 +1,5 @@
 /** Collects what a traced command does outside its workspace. */
-import { statSync } from 'node:fs'
+import { lstatSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { tmpfsPath } from '../core/cleanup.ts'
@@ -9,11 +9,30 @@ import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import { resolveLinks } from './workspace.ts'
 
+/** The calls, other than `open`, that show whether a name exists. */
+export const lookupCalls: readonly string[] = [
+  'stat',
+  'lstat',
+  'newfstatat',
+  'statx',
+  'access',
+  'faccessat',
+  'faccessat2',
+  'readlink',
+  'readlinkat',
+  'getdents64',
+]
+
 export class OutsideEffects {
   readonly #layout: Layout
   readonly #processes = new ProcessTable()
   /** Whether each changed path received data. Otherwise it was only created or removed, or is shared memory. */
   readonly #changes = new Map<string, boolean>()
+  /** The paths whose first change removed them, so that they existed before the command. */
+  readonly #removed = new Set<string>()
+  readonly #createdDirectories = new Set<string>()
+  readonly #lookups = new Set<string>()
+  readonly #listedDirectories = new Set<string>()
   readonly #ports = new Set<string>()
 
   constructor(layout: Layout) {
@@ -23,9 +42,14 @@ export class OutsideEffects {
   apply(call: TracedCall): void {
     this.#processes.apply(call)
     const { name, args, result } = call
-    if (result === undefined || result.startsWith('-')) return
+    if (result === undefined) return
     const effect = syscallEffects.get(name)
     const paths = () => this.#processes.pathArguments(call)
+    if (name === 'getdents64') this.#listedDirectories.add(parseDescriptorPath(args[0]) ?? '')
+    else if (effect === 'open' || lookupCalls.includes(name)) this.#lookups.add(paths()[0] ?? '/')
+    if (result.startsWith('-')) return
+    if (effect === 'remove' || effect === 'rename') this.#remove(paths()[0])
+    if (effect === 'makeDirectory') this.#createdDirectories.add(resolveParent(paths()[0] ?? '/'))
     if (name === 'bind') this.#bind(call)
     else if (effect === 'write' || name === 'sendfile' || args[1]?.endsWith('FICLONE'))
       this.#add(parseDescriptorPath(args[0]), true)
@@ -37,8 +61,7 @@ export class OutsideEffects {
     else if (effect === 'rename' || effect === 'link') this.#add(paths()[1], true)
     else if (effect === 'open' && (name === 'creat' || /O_CREAT|O_TRUNC/.test(args.join())))
       this.#add(parseDescriptorPath(result), false)
-    else if (effect === 'makeDirectory' || effect === 'remove' || effect === 'symlink')
-      this.#add(paths()[0], false)
+    else if (effect === 'makeDirectory' || effect === 'symlink') this.#add(paths()[0], false)
   }
 
   /**
@@ -49,11 +72,30 @@ export class OutsideEffects {
    */
   findData(linked: readonly string[], volatileFiles: readonly string[]): string | undefined {
     return this.#listChanges().find(({ path, hasData }) => {
-      if (path.split('/').some((name) => volatileFiles.includes(name))) return false
+      if (this.#isVolatile(path, volatileFiles)) return false
       if (linked.some((target) => isWithin(path, target))) return true
       const stats = hasData ? statSync(path, { throwIfNoEntry: false }) : undefined
       return stats?.isFile() || stats?.isDirectory()
     })?.path
+  }
+
+  /** Lists the names that the command has lastingly created or removed. */
+  listMarkers(volatileFiles: readonly string[]): string[] {
+    const removed = new Set(Array.from(this.#removed, resolveParent))
+    return this.#listChanges()
+      .map(({ path }) => path)
+      .filter((path) => !this.#isVolatile(path, volatileFiles))
+      .filter((path) => removed.has(path) || lstatSync(path, { throwIfNoEntry: false }) !== undefined)
+  }
+
+  /** Returns a marker that the command looked for. One that it also changed is taken to be a lock. */
+  findConsulted(markers: readonly string[]): string | undefined {
+    if (markers.length === 0) return undefined
+    const changed = new Set(this.listResources())
+    const lookups = [...this.#lookups].flatMap((path) => [path, resolveParent(path)])
+    const isConsulted = (marker: string): boolean =>
+      this.#listedDirectories.has(dirname(marker)) || lookups.some((path) => isWithin(path, marker))
+    return markers.find((marker) => !changed.has(marker) && isConsulted(marker))
   }
 
   /** Lists the paths and ports that another run of the command might use at the same time. */
@@ -62,16 +104,27 @@ export class OutsideEffects {
   }
 
   #listChanges(): { readonly path: string; readonly hasData: boolean }[] {
-    const changes = Array.from(this.#changes, ([path, hasData]) => ({
-      path: join(resolveLinks(dirname(path)), basename(path)),
-      hasData,
-    }))
+    const changes = Array.from(this.#changes, ([path, hasData]) => ({ path: resolveParent(path), hasData }))
     return changes.filter(({ path }) => this.#layout.toInner(path) === undefined && !isCache(path))
   }
 
   #add(path: string | undefined, hasData: boolean): void {
     if (path?.startsWith('/') && !isPseudoFile(path))
       this.#changes.set(path, hasData || this.#changes.get(path) === true)
+  }
+
+  #remove(path: string | undefined): void {
+    if (path !== undefined && !this.#changes.has(path)) this.#removed.add(path)
+    this.#add(path, false)
+  }
+
+  /** A name does not match a directory that existed before, or else `tmp` would exempt all of /tmp. */
+  #isVolatile(path: string, volatileFiles: readonly string[]): boolean {
+    const directories = [...this.#createdDirectories].filter((directory) => isWithin(path, directory))
+    const names = [path, ...directories].map((item) => basename(item))
+    return volatileFiles.some(
+      (name) => names.includes(name) || (name.startsWith('/') && isWithin(path, resolveLinks(name))),
+    )
   }
 
   #addUnlessMemory(path: string | undefined): void {
@@ -88,9 +141,17 @@ export class OutsideEffects {
   }
 }
 
+const resolveParent = (path: string): string => join(resolveLinks(dirname(path)), basename(path))
+
 const isPseudoFile = (path: string): boolean => /^\/(dev\/(?!shm\/)|proc\/|sys\/|memfd:)/.test(path)
 
 /** Language runtimes fill these caches by themselves, and work without them. */
 const isCache = (path: string): boolean =>
   path.split('/').includes('__pycache__') ||
   isWithin(path, process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'))
+
+/** Explains why a change outside the data directories makes a test incomplete. */
+export const describeOutsideData = (path: string): string =>
+  `the workload changed ${path}, outside its data directories. Move it into the working directory, or ` +
+  `follow it with --data ${dirname(path)}. If it need not survive a power failure, ` +
+  `add --volatile ${basename(path)}`

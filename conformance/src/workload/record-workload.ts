@@ -1,6 +1,6 @@
 /** Runs the setup and the workload, and turns the workload's trace into crash points. */
 import { chmodSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
@@ -13,7 +13,7 @@ import { fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/s
 import { type SyscallReplayerOptions, syscallEffects } from '../trace/syscall-replayer.ts'
 import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import { judgeAcknowledgements, type Print } from './acknowledgements.ts'
-import { OutsideEffects } from './outside-effects.ts'
+import { describeOutsideData, OutsideEffects } from './outside-effects.ts'
 import type { Program } from './program.ts'
 import { idleTracer, runShell } from './shell.ts'
 import { readTrace, withTraceFile } from './trace-file.ts'
@@ -27,6 +27,8 @@ export interface RecordedWorkload {
   readonly permissions: PermissionHistory
   readonly points: readonly CrashPoint<number>[]
   readonly output: Buffer
+  /** The names outside the data directories that the workload created or removed. */
+  readonly outsideMarkers: readonly string[]
   readonly warnings: readonly string[]
 }
 
@@ -86,7 +88,8 @@ async function record(
     throw new IncompleteError('the workload changed nothing in its working directory')
   warnings.push(...judgeAcknowledgements(prints, follower.step))
   const output = Buffer.concat(prints.map(({ bytes }) => bytes))
-  return { layout, afterSetup, atEnd, permissions, points: recorder.points, output, warnings }
+  const outsideMarkers = follower.outside.listMarkers(volatileFiles)
+  return { layout, afterSetup, atEnd, permissions, points: recorder.points, output, outsideMarkers, warnings }
 }
 
 /** Returns warnings. */
@@ -171,8 +174,3 @@ function listLinkTargets(disk: DiskState, layout: Layout): string[] {
 const describeLeftovers = (role: string, names: readonly string[]): string =>
   `the ${role} left ${names.join(', ')} running, which was stopped. ` +
   'Each command must start the processes that it needs, and should wait for them or stop them'
-
-const describeOutsideData = (path: string): string =>
-  `the workload changed ${path}, outside its data directories. Move it into the working directory, or ` +
-  `follow it with --data ${dirname(path)}. If it need not survive a power failure, ` +
-  `add --volatile ${basename(path)}`

@@ -32,7 +32,7 @@ function change(code: string) {
 
 test.each([
   'pwritev(f, [b"n", b"ew"], -1, RWF_DSYNC)',
-  'write(f, b"new"); mmap.mmap(f, 0).flush()',
+  'write(f, b"new"); c.mmap.restype = p = ctypes.c_void_p; c.msync(p(c.mmap(0, 3, mmap.PROT_READ, mmap.MAP_SHARED, f, 0)), 3, 4)',
   'write(f, b"new"); c.syncfs(d)',
   'read(f, 1); write(dup(f), b"ew"); pwrite(f, b"n", 0); fdatasync(f)',
   'copy_file_range(open("other", 0), f, 3); fsync(f)',
@@ -51,6 +51,7 @@ test.each([
   ['write(f, b"new"); c.sync_file_range(f, 0, 0, 7)', 1, 'leaves its write to store/data unsynced'],
   ['rename("other", "data")', 1, 'no directory sync after the rename of store/other to store/data'],
   ['m = mmap.mmap(f, 0); m[:] = b"new"; m.flush()', 3, 'writes store/data through mmap'],
+  ['write(f, b"new"); m = mmap.mmap(f, 0); m[0] = 0; m.flush(); m[:] = b"new"; m.flush()', 3, 'through mmap'],
   ['r, w = pipe(); write(w, b"new"); splice(r, f, 3); fsync(f)', 3, 'changes store/data with splice'],
   ['pass', 3, 'changed nothing'],
   ['write(f, b"bad")', 2, 'Even without a crash, the checker exited with code 1'],

@@ -142,10 +142,18 @@ class TraceFollower {
     const path = this.recorder.apply(call)
     this.outside.apply(call)
     if (path !== undefined && result?.startsWith('?')) this.interruptedPaths.push(path)
+    if (name === 'msync' && path !== undefined) this.#syncMapping(path)
     const isPolledRing = name === 'io_uring_setup' && /SETUP_SQPOLL/.test(`${args}`) && !isRefusedRing(call)
     if (name === 'io_uring_enter' || isPolledRing) this.recorder.replayer.unsupported ??= 'uses io_uring'
     const target = /write|sendfile/.test(name) ? 0 : /splice|copy/.test(name) ? 2 : -1
     if (Number(result) > 0 && parseDescriptorPath(args[target]) === this.#outputPath) this.#print(call)
+  }
+
+  /** A comparison with the final files misses bytes that were set through a mapping and then cleared. */
+  #syncMapping(path: string): void {
+    const { replayer } = this.recorder
+    if ([...replayer.disk.paths()].some((file) => file.path === path && replayer.mappedFiles.has(file.node)))
+      replayer.unsupported ??= `writes ${path} through mmap`
   }
 
   #print({ thread, name, args, result }: TracedCall): void {

@@ -36,6 +36,7 @@ class Store {
   /** Applies a change and acknowledges it a tick later, imitating group commit. */
   async groupCommit(change) {
     this.state = { ...this.state, ...change }
+    if (has('overlap-ack')) return await this.flushLater()
     // Planted bug: a change that arrives during a flush is acknowledged by it without being written.
     if (has('early-ack') && this.flushing !== undefined) return await this.flushing
     this.flushing = setImmediate().then(() => {
@@ -43,6 +44,15 @@ class Store {
     })
     this.write()
     await this.flushing
+  }
+
+  /** Planted bug: only the first change of a group waits for the flush that writes them all. */
+  async flushLater() {
+    if (this.flushing !== undefined) return
+    this.flushing = setImmediate()
+    await this.flushing
+    this.flushing = undefined
+    this.write()
   }
 }
 
@@ -63,7 +73,8 @@ const adapters = {
     isAtomic: true,
     open: (directory) => new Store(directory, { entries: [], firstIndex: 0 }),
     append(store, { entries }) {
-      if (has('early-ack')) return store.groupCommit({ entries: [...store.state.entries, ...entries] })
+      if (has('early-ack') || has('overlap-ack'))
+        return store.groupCommit({ entries: [...store.state.entries, ...entries] })
       const parts = has('append-in-parts') ? entries.map((entry) => [entry]) : [entries]
       for (const part of parts) store.change({ entries: [...store.state.entries, ...part] })
     },

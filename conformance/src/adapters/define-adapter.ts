@@ -143,11 +143,17 @@ function createDriver<H>(
     })
   }
   return {
-    async perform(modelCall) {
+    async perform(modelCall, onDurablePart) {
+      const invocations = toInvocations(modelCall)
+      let unacknowledged = invocations.length
       const results: Promise<unknown>[] = []
-      for (const [method, args, ticks = 0] of toInvocations(modelCall)) {
+      for (const [part, [method, args, ticks = 0]] of invocations.entries()) {
         for (let tick = 0; tick < ticks; tick++) await setImmediate()
-        const result = call(method, args)
+        const result = call(method, args).then((reply) => {
+          unacknowledged -= 1
+          if (unacknowledged > 0) onDurablePart?.(part)
+          return reply
+        })
         // Avoid an unhandled rejection while later invocations start. `Promise.all` reports the error.
         result.catch(() => undefined)
         results.push(result)

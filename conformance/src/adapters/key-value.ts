@@ -73,10 +73,13 @@ export const keyValueKind: StorageKind<State, Call> = {
     observe: (values) =>
       Object.fromEntries(Object.entries(values).map(([key, name]) => [`key ${key}`, name])),
     /** Lists every subset of the concurrent `set` calls, because they may persist in any order. */
-    partialStates(values, call) {
+    partialStates(values, call, durableParts = []) {
       if (call.kind !== 'set') return []
       return Object.entries(call.values).reduce<State[]>(
-        (states, [key, value]) => states.concat(states.map((state) => ({ ...state, [key]: value }))),
+        (states, [key, value], part) => {
+          const applied = states.map((state) => ({ ...state, [key]: value }))
+          return durableParts.includes(part) ? applied : states.concat(applied)
+        },
         [values],
       )
     },

@@ -53,17 +53,29 @@ type Call =
   | {
       readonly kind: 'append'
       readonly entries: readonly string[]
-      /** Entries for a second, overlapping append that starts `ticks` event loop ticks later. */
-      readonly concurrent?: readonly string[]
+      /** The one entry of a second, overlapping append that starts `ticks` event loop ticks later. */
+      readonly concurrent?: readonly [string]
       readonly ticks?: number
       readonly firstIndex?: number
     }
   | { readonly kind: 'truncate'; readonly from: number }
   | { readonly kind: 'trim'; readonly upTo: number }
 
+type Append = Extract<Call, { kind: 'append' }>
+
 /** Returns the entries of each `append` invocation. */
-const appendBatches = ({ entries, concurrent = [] }: Extract<Call, { kind: 'append' }>): string[][] =>
-  [entries, concurrent].map(expandNames).filter(({ length }) => length > 0)
+const appendBatches = ({ entries, concurrent }: Append): string[][] =>
+  [entries, concurrent ?? []].map(expandNames).filter(({ length }) => length > 0)
+
+/** Lists the entries that an unfinished call may have added. Either of two overlapping appends may fail alone. */
+function partialAppends(call: Append, isAtomic: boolean, durableParts: readonly number[]): string[][] {
+  const [firstBatch = [], secondBatch = []] = appendBatches(call)
+  const prefixes = isAtomic ? [] : properPrefixes(firstBatch)
+  if (secondBatch.length === 0) return prefixes
+  if (durableParts.includes(0)) return [firstBatch]
+  if (durableParts.includes(1)) return [[], ...prefixes].map((prefix) => [...prefix, ...secondBatch])
+  return [secondBatch, firstBatch, ...prefixes]
+}
 
 const endIndex = ({ first, entries }: State): number => first + entries.length
 
@@ -89,7 +101,7 @@ export const logKind: StorageKind<State, Call> = {
         const more = draw.list(3, (at) => drawValue(draw, stepId, at + 1))
         const added = [drawValue(draw, stepId), ...more]
         if (start || draw.below(4) < 3) return { kind: 'append', entries: added, ...start }
-        const concurrent = [drawValue(draw, stepId, 4)]
+        const concurrent = [drawValue(draw, stepId, 4)] as const
         const ticks = draw.below(4)
         return { kind: 'append', entries: added, concurrent, ...(ticks > 0 && { ticks }) }
       }
@@ -125,7 +137,7 @@ export const logKind: StorageKind<State, Call> = {
       ...bounds(state, anyFirstIndex),
     }),
     summarize: (state) => bounds(state, anyFirstIndex),
-    partialStates({ first, entries }, call) {
+    partialStates({ first, entries }, call, durableParts = []) {
       if (call.kind === 'readRange' || (call.kind !== 'append' && isAtomic)) return []
       if (call.kind === 'truncate')
         return partialTruncations(entries, Math.max(0, call.from - first)).map((partial) => ({
@@ -136,11 +148,10 @@ export const logKind: StorageKind<State, Call> = {
         return entries
           .slice(1, Math.max(0, call.upTo - first))
           .map((_, at) => ({ first: first + at + 1, entries: entries.slice(at + 1) }))
-      const [firstBatch = [], secondBatch = []] = appendBatches(call)
-      // Either of two overlapping appends may succeed without the other.
-      const parts = secondBatch.length > 0 ? [secondBatch, firstBatch] : []
-      const partial = isAtomic ? parts : [...parts, ...properPrefixes([...firstBatch, ...secondBatch])]
-      return partial.map((added) => ({ first: call.firstIndex ?? first, entries: [...entries, ...added] }))
+      return partialAppends(call, isAtomic, durableParts).map((added) => ({
+        first: call.firstIndex ?? first,
+        entries: [...entries, ...added],
+      }))
     },
   }),
   toInvocations(call) {

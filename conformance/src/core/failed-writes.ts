@@ -19,6 +19,8 @@ export interface PastCall {
   readonly before: unknown
   /** `unknown` is for a call that failed or was interrupted. A `deferred` one is not durable yet. */
   readonly outcome: 'unknown' | 'deferred' | 'durable'
+  /** The overlapping writes of the call that were acknowledged, whatever became of the others. */
+  readonly durableParts: readonly number[]
 }
 
 /**
@@ -29,7 +31,7 @@ export interface PastCall {
 export function statesAfterFailedWrites(subject: AnySubject, calls: readonly PastCall[]): unknown[] {
   let latest = calls.slice(0, 1).map(({ before }) => before)
   let recoverable = latest
-  for (const { call, before, outcome } of calls) {
+  for (const { call, before, outcome, durableParts } of calls) {
     const visible = subject.apply(before, call)
     const compatible = latest.filter(
       (state) =>
@@ -37,12 +39,13 @@ export function statesAfterFailedWrites(subject: AnySubject, calls: readonly Pas
         isDeepStrictEqual(subject.apply(state, call).result, visible.result),
     )
     const applied = compatible.map((state) => subject.apply(state, call).state)
-    const partial = compatible.flatMap((state) => subject.partialStates?.(state, call) ?? [])
-    if (outcome === 'unknown') latest = [...latest, ...partial, ...applied]
+    const partial = compatible.flatMap((state) => subject.partialStates?.(state, call, durableParts) ?? [])
+    const hasDurablePart = durableParts.length > 0
+    if (outcome === 'unknown') latest = [...(hasDurablePart ? [] : latest), ...partial, ...applied]
     // A store may skip a call that changes nothing visible, such as a truncation at the end of the log.
     else if (isDeepStrictEqual(visible.state, before)) latest = [...new Set([...latest, ...applied])]
     else latest = applied
-    recoverable = outcome === 'durable' ? latest : [...recoverable, ...partial, ...applied]
+    recoverable = outcome === 'durable' || hasDurablePart ? latest : [...recoverable, ...partial, ...applied]
   }
   return recoverable
 }

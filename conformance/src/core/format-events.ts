@@ -23,10 +23,14 @@ export function formatEvents(events: readonly Event[]): string[] {
   const calls = new Map<number, string>()
   /** Lines to print after the call in flight has ended. */
   const queued: string[] = []
+  /** The one-based positions of its overlapping writes that have been acknowledged. */
+  let durableParts: number[] = []
   let isInFlight = false
   const end = (outcome: string): void => {
     if (isInFlight) lines.push(`${lines.pop()}${outcome}`)
     isInFlight = false
+    lines.push(...durableParts.map((part) => `its overlapping call ${part} had returned`))
+    durableParts = []
     lines.push(...queued.splice(0))
   }
   for (const event of events) {
@@ -41,7 +45,10 @@ export function formatEvents(events: readonly Event[]): string[] {
     } else if (event.kind === 'settled') {
       const outcome = 'threw' in event.result ? `threw ${event.result.threw}` : 'was acknowledged as durable'
       ;(isInFlight ? queued : lines).push(`${calls.get(event.at)} ${outcome}`)
+    } else if (event.kind === 'part-durable') {
+      durableParts.push(event.part + 1)
     } else if (event.kind === 'ended') {
+      if (!('threw' in event.result)) durableParts = []
       end('threw' in event.result ? ` threw ${event.result.threw}` : ' returned')
     } else if (event.kind === 'crashed') {
       end(' was in flight')

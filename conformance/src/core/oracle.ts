@@ -49,6 +49,8 @@ export type Event =
       readonly result: CallResult
       readonly isFaulted: boolean
     }
+  /** One of the overlapping writes of step `at` was acknowledged before the step ended. */
+  | { readonly kind: 'part-durable'; readonly at: number; readonly part: number }
   | { readonly kind: 'closed' }
   /** The store was opened and read. */
   | ({ readonly kind: 'opened' } & Observation)
@@ -74,6 +76,7 @@ interface InFlight {
   readonly call: unknown
   readonly at: number
   readonly transition: Transition<unknown>
+  readonly durableParts: readonly number[]
   /**
    * Returns the states that a crash or failure of this call may leave, ending with the fully applied one.
    * Computed lazily because there can be thousands.
@@ -162,6 +165,9 @@ export class Oracle {
       case 'settled':
         this.#settle(event)
         break
+      case 'part-durable':
+        this.#acknowledgePart(event)
+        break
       case 'closed':
         this.#recoverable = [{ state: this.state, at: -1 }]
         this.#sinceFailure = this.#sinceFailure.map(asDurable)
@@ -189,8 +195,10 @@ export class Oracle {
     if (this.#sinceFailure.length === 0 || usual.some(({ state }) => this.#fits(state, observed)))
       return usual
     const calls = [...this.#sinceFailure]
-    if (this.#inFlight?.call !== undefined)
-      calls.push({ at: this.#inFlight.at, call: this.#inFlight.call, before: this.state, outcome: 'unknown' })
+    if (this.#inFlight?.call !== undefined) {
+      const { at, call, durableParts } = this.#inFlight
+      calls.push({ at, call, before: this.state, outcome: 'unknown', durableParts })
+    }
     const isAllowed = (state: unknown): boolean =>
       this.#durable === undefined || (this.#subject.canRecoverTo?.(state, this.state, this.#durable) ?? true)
     const others = statesAfterFailedWrites(this.#subject, calls).filter(isAllowed)
@@ -209,10 +217,23 @@ export class Oracle {
       at,
       transition,
       call: action.call,
+      durableParts: [],
       outcomes: () => (outcomes ??= [...partialStates(), transition.state].map((state) => ({ state, at }))),
     }
     this.#transitions = new Map([...this.#transitions, [at, transition]])
     this.#seen = [...this.#seen, transition.state]
+  }
+
+  #acknowledgePart({ at, part }: Extract<Event, { kind: 'part-durable' }>): void {
+    // A step that has timed out can still have writes running.
+    if (this.#inFlight?.at !== at) return
+    const { call, transition } = this.#inFlight
+    const durableParts = [...this.#inFlight.durableParts, part]
+    const partial = this.#subject.partialStates?.(this.state, call, durableParts) ?? []
+    const outcomes = [...partial, transition.state].map((state) => ({ state, at }))
+    this.#inFlight = { ...this.#inFlight, durableParts, outcomes: () => outcomes }
+    this.#recoverable = outcomes
+    this.acknowledged += 1
   }
 
   #end({
@@ -224,7 +245,7 @@ export class Oracle {
   }: Extract<Event, { kind: 'ended' }>): void {
     if (this.#inFlight === undefined) throw new Error('Received an "ended" event with no call in flight')
     const call = this.#inFlight
-    const { at, transition } = call
+    const { at, transition, durableParts } = call
     this.#inFlight = undefined
     const before = this.state
     const isExpected = 'isPending' in result || isSameResult(transition.result, result)
@@ -238,11 +259,12 @@ export class Oracle {
     if (call.call !== undefined && (isInDoubt || (isExpected && this.#sinceFailure.length > 0))) {
       const isDurable = transition.isDurable && !('isPending' in result)
       const outcome = isInDoubt ? 'unknown' : isDurable ? 'durable' : 'deferred'
-      this.#sinceFailure = [...this.#sinceFailure, { at, call: call.call, before, outcome }]
+      this.#sinceFailure = [...this.#sinceFailure, { at, call: call.call, before, outcome, durableParts }]
     }
     const outcomes = isInDoubt ? call.outcomes() : []
     this.#recoverable = [...this.#recoverable, ...outcomes]
-    const visible = [...(this.#mayRollBack ? this.#recoverable : []), { state: this.state, at }, ...outcomes]
+    const current = isInDoubt && durableParts.length > 0 ? [] : [{ state: this.state, at }]
+    const visible = [...(this.#mayRollBack ? this.#recoverable : []), ...current, ...outcomes]
     this.#mayRollBack = false
     if (observation.observed !== undefined) this.#matchObservation(visible, observation as Observation)
     else if (!isFaulted && !isUnobserved)

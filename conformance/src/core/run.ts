@@ -139,7 +139,8 @@ export class Run {
   }
 
   async #call(at: number, call: unknown): Promise<CallResult> {
-    const result = await attempt(() => this.#storage?.perform(call))
+    const onDurablePart = (part: number) => this.#emit({ kind: 'part-durable', at, part })
+    const result = await attempt(() => this.#storage?.perform(call, onDurablePart))
     if (!('returned' in result && result.returned instanceof PendingResult)) return result
     this.#trackPending(at, result.returned)
     return { isPending: true }

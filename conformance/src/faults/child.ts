@@ -95,7 +95,7 @@ const reportingSubject: AnySubject = {
     reportErrors(async () => {
       const storage = await subject.open(directory, failpoints)
       return {
-        perform: (call) => reportErrors(() => storage.perform(call)),
+        perform: (call, onDurablePart) => reportErrors(() => storage.perform(call, onDurablePart)),
         observe: () => reportErrors(() => storage.observe()),
         ...(storage.durable && { durable: () => storage.durable?.() ?? 0 }),
         close: () => reportErrors(() => storage.close()),

@@ -312,6 +312,9 @@ export class Recording {
         !this.#adapter.syncsOnOpen && disk.pending().some(({ number }) => certain.get(number) !== 'whole')
       if (mayRegress && (isFaulted || oracle.showsUnacknowledged())) this.#coversPowerLoss = false
       recorder.addPoint('opened', true)
+    } else if (event.kind === 'part-durable') {
+      // No mark, because a diagnosis would take the writes of the other calls for acknowledged ones.
+      recorder.addPoint('partly acknowledged', true)
     } else if (oracle.acknowledged > acknowledged || event.kind === 'closed') {
       recorder.mark('acknowledgement', event.kind === 'closed' ? 'closed' : 'acknowledged')
       recorder.addPoint('acknowledged', true)

@@ -106,6 +106,11 @@ test('checks data that refers to the working directory by its absolute path', ()
   expectRun({ setup, check, workload: appendLines('log', ':') }, 1)
 })
 
+test('checks data that has an absolute path only until the next clean state', () => {
+  const workload = `echo $PWD/log > journal; ${correct.workload}; rm journal`
+  expectRun({ workload, check: `! grep -aq log journal || [ -e "$(cat journal)" ] && ${correct.check}` }, 0)
+})
+
 describe('io_uring', () => {
   const setUp = 'import ctypes; c = ctypes.CDLL(None); ring = c.syscall(425, 8, bytes(120))'
   const hasRings = spawnSync('sh', ['-c', inPython(`${setUp}; assert ring >= 0`)]).status === 0

@@ -55,8 +55,9 @@ export class Checker {
    */
   static async prepare(command: string, workload: RecordedWorkload): Promise<Checker> {
     const checker = new Checker(command, workload)
+    if (workload.mentionsRoot) checker.#fixedRoot = workload.layout.root
     let first = await checker.#observe()
-    if (first.failure !== undefined || first.usesWorkloadRoot) {
+    if (!workload.mentionsRoot && (first.failure !== undefined || first.usesWorkloadRoot)) {
       checker.#fixedRoot = workload.layout.root
       first = await checker.#observe()
     }

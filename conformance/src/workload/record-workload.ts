@@ -27,6 +27,8 @@ export interface RecordedWorkload {
   readonly permissions: PermissionHistory
   readonly points: readonly CrashPoint<number>[]
   readonly output: Buffer
+  /** Whether the data ever contained the absolute path of the workspace, as a journal may. */
+  readonly mentionsRoot: boolean
   /** The names outside the data directories that the workload created or removed. */
   readonly outsideMarkers: readonly string[]
   readonly warnings: readonly string[]
@@ -88,8 +90,19 @@ async function record(
     throw new IncompleteError('the workload changed nothing in its working directory')
   warnings.push(...judgeAcknowledgements(prints, follower.step))
   const output = Buffer.concat(prints.map(({ bytes }) => bytes))
+  const mentionsRoot = follower.hasWrittenRoot || containsText(afterSetup, root)
   const outsideMarkers = follower.outside.listMarkers(volatileFiles)
-  return { layout, afterSetup, atEnd, permissions, points: recorder.points, output, outsideMarkers, warnings }
+  return {
+    layout,
+    afterSetup,
+    atEnd,
+    permissions,
+    points: recorder.points,
+    output,
+    outsideMarkers,
+    mentionsRoot,
+    warnings,
+  }
 }
 
 /** Returns warnings. */
@@ -118,6 +131,9 @@ class TraceFollower {
   readonly prints: Print[] = []
   /** The files whose change was cut short by a kill, so that it may or may not have happened. */
   readonly interruptedPaths: string[] = []
+  /** Whether a write to the data contained the absolute path of the workspace. */
+  hasWrittenRoot = false
+  readonly #root: string
   readonly #outputPath: string
   /** The length of the output up to its last line break. What follows has no line end to wait for. */
   readonly #terminatedBytes: number
@@ -128,6 +144,7 @@ class TraceFollower {
     this.recorder = new Recorder(options, () => this.#printedBytes)
     this.recorder.phase = 'the workload'
     this.outside = new OutsideEffects(layout)
+    this.#root = layout.root
     this.#outputPath = join(layout.root, outputName)
     this.#terminatedBytes = readFileSync(this.#outputPath).lastIndexOf('\n') + 1
   }
@@ -142,6 +159,8 @@ class TraceFollower {
     const path = this.recorder.apply(call)
     this.outside.apply(call)
     if (path !== undefined && result?.startsWith('?')) this.interruptedPaths.push(path)
+    if (path !== undefined && syscallEffects.get(name) === 'write')
+      this.hasWrittenRoot ||= parseTracedBytes(args[1]).includes(this.#root)
     if (name === 'msync' && path !== undefined) this.#syncMapping(path)
     const isPolledRing = name === 'io_uring_setup' && /SETUP_SQPOLL/.test(`${args}`) && !isRefusedRing(call)
     if (name === 'io_uring_enter' || isPolledRing) this.recorder.replayer.unsupported ??= 'uses io_uring'
@@ -170,6 +189,12 @@ class TraceFollower {
     recorder.mark('acknowledgement', `${this.#printedBytes} bytes printed`)
     recorder.addPoint('printed', true)
   }
+}
+
+function containsText(disk: DiskState, text: string): boolean {
+  for (const { node } of disk.paths())
+    for (const [, block] of disk.contentOf(node)?.blocks() ?? []) if (block.includes(text)) return true
+  return false
 }
 
 function listLinkTargets(disk: DiskState, layout: Layout): string[] {

@@ -52,6 +52,13 @@ test.each(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL'] as const)('%s stops a workl
   expect(readdirSync(data)).toEqual([])
 })
 
+test('a signal stops a daemon that the checker starts only in recovery', async () => {
+  const note = join(temporaryDirectory(), 'note')
+  const daemon = `env -i setsid sh -c 'echo $$ $(pwd) > ${note}; exec sleep 600'`
+  const check = `[ -e log ] || { (${daemon} &); sleep 600; }`
+  await interrupt([main, '--workload', 'echo 1 > log; echo 1', '--check', check], note, 'SIGINT')
+})
+
 test('a signal stops a store that has an adapter', async () => {
   const directory = temporaryDirectory()
   const note = join(directory, 'note')

@@ -31,7 +31,6 @@ const tracedCalls = [
   ...processCalls,
   ...lookupCalls,
   'bind',
-  'setsid',
 ]
 
 export class Checker {
@@ -39,7 +38,6 @@ export class Checker {
   readonly #workload: RecordedWorkload
   /** Set if the checker must run where the workload did, because the data contains absolute paths. */
   #fixedRoot: string | undefined
-  #startsDaemons = false
   #isIsolated = false
 
   private constructor(command: string, workload: RecordedWorkload) {
@@ -77,9 +75,7 @@ export class Checker {
 
   /** Returns how the checker failed, if it did. */
   check(disk: DiskState, printed: Buffer): Promise<string | undefined> {
-    return this.#withState(disk, printed, ({ root }) =>
-      this.#run(root, this.#startsDaemons ? idleTracer : []),
-    )
+    return this.#withState(disk, printed, ({ root }) => this.#run(root, idleTracer))
   }
 
   /** Saves a state in the empty directory `root`, with a script that runs the checker on it. */
@@ -117,7 +113,6 @@ export class Checker {
         let usesWorkloadRoot = false
         await readTrace(tracePath, (call) => {
           outside.apply(call)
-          this.#startsDaemons ||= call.name === 'setsid'
           usesWorkloadRoot ||= parseTracedBytes(call.args.join()).includes(workloadLayout.root)
         })
         const marker = outside.findConsulted(this.#workload.outsideMarkers)

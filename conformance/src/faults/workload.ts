@@ -99,6 +99,12 @@ export const workloadMode = (program: Program): FaultMode => ({
     const width = recorded.isIsolated ? undefined : 1
     const checker = new CrashChecker(recorded, fileSystem)
     yield* inParallel(samples, (sample) => checker.run(sample), width)
+    if (recorded.hasInterference()) {
+      const warning =
+        'the checker failed beside other checkers, but passed the same state alone, so the rest ran one at a time. ' +
+        'Unless they share a lock, a file or a port, recovery fails only sometimes'
+      yield { ...emptyTrial, warning }
+    }
   },
   async replay({ fileSystem = 'posix' }, _steps, faultParams) {
     const recorded = await recordProgram(program)

@@ -3,6 +3,7 @@ import { type DiskState, rootInode } from 'holdfast/disk'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import { printRemedy } from './acknowledgements.ts'
+import { CheckScheduler } from './check-scheduler.ts'
 import { Checker } from './checker.ts'
 import type { Program } from './program.ts'
 import { type RecordedWorkload, recordWorkload } from './record-workload.ts'
@@ -19,6 +20,8 @@ export interface RecordedProgram {
   readonly warnings: readonly string[]
   /** Whether several checkers may run at once. */
   readonly isIsolated: boolean
+  /** Whether a failure of the checker has proved to depend on other checkers that ran beside it. */
+  hasInterference(): boolean
   /** Runs the checker. Returns how it failed, as a phrase that completes "the checker ...", if it did. */
   check(disk: DiskState, printed: Buffer): Promise<string | undefined>
   /** Saves all that the checker needs in the empty directory `root`. */
@@ -34,12 +37,14 @@ export interface RecordedProgram {
 export async function recordProgram(program: Program): Promise<RecordedProgram> {
   const workload = await recordWorkload(program, nameDataDirectories(program.dataDirectories ?? []))
   const checker = await Checker.prepare(program.check, workload)
+  const scheduler = new CheckScheduler()
   return {
     points: workload.points,
     output: workload.output,
     warnings: [...workload.warnings, ...(await judgeChecker(checker, workload))],
     isIsolated: checker.isIsolated,
-    check: (disk, printed) => checker.check(disk, printed),
+    hasInterference: () => scheduler.hasInterference,
+    check: (disk, printed) => scheduler.run(() => checker.check(disk, printed)),
     keep: (disk, printed, root) => checker.keep(disk, printed, root),
   }
 }

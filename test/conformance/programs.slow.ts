@@ -75,6 +75,17 @@ describe('modes and owners', () => {
     expectRun({ setup, workload, check }, 0)
   })
 
+  test('make the test incomplete if they deny reading', () => {
+    // Root could read the file otherwise.
+    const prefix =
+      process.getuid?.() === 0 ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] : []
+    const main = [process.execPath, projectPath('conformance/dist/run/main.js')]
+    const options = ['--workload', ': > lock; chmod 200 lock', '--check', 'true']
+    const { status, stdout } = spawnSync('env', [...prefix, ...main, ...options], { encoding: 'utf8' })
+    expect(status, stdout).toBe(3)
+    expect(stdout).toContain('store/lock is not readable')
+  })
+
   test.skipIf(process.getuid?.() !== 0)('let root switch to another user (needs root)', () => {
     const asNobody = (command: string) => `runuser -u nobody -- sh -c '${command}'`
     const workload = asNobody(`umask 077; ${appendLines('$PWD/new', 'sync new .')}`)

@@ -1,6 +1,6 @@
 /** Runs the setup and the workload, and turns the workload's trace into crash points. */
 import { chmodSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
@@ -63,7 +63,7 @@ async function record(
   const { root, mounts } = layout
   const volatileFiles = [outputName, messagesName, ...(program.volatileFiles ?? [])]
   const warnings = await runSetup(program, root)
-  const afterSetup = loadDisk(root, volatileFiles, mounts)
+  const afterSetup = loadData(layout, volatileFiles)
   const permissions = new PermissionHistory()
   for (const { path, node } of afterSetup.paths())
     permissions.set(afterSetup, node, lstatSync(layout.toReal(path)))
@@ -76,7 +76,7 @@ async function record(
   }
   if (leftovers.length > 0) warnings.push(describeLeftovers('workload', leftovers))
 
-  const finalDisk = loadDisk(root, volatileFiles, mounts)
+  const finalDisk = loadData(layout, volatileFiles)
   const options = { root, mounts, disk: afterSetup, finalDisk, volatileFiles, permissions }
   const follower = new TraceFollower(layout, { ...options, umask: process.umask() })
   await readTrace(tracePath, (call) => follower.apply(call))
@@ -114,6 +114,20 @@ async function runSetup({ setup }: Program, root: string): Promise<string[]> {
   const { failure, leftovers } = await runShell(setup, { role: 'setup', root, tracer: idleTracer })
   if (failure !== undefined) throw new AdapterError(`The setup ${failure}\n${pathAdvice}`)
   return leftovers.length > 0 ? [describeLeftovers('setup', leftovers)] : []
+}
+
+function loadData(layout: Layout, volatileFiles: readonly string[]): DiskState {
+  try {
+    return loadDisk(layout.root, volatileFiles, layout.mounts)
+  } catch (cause) {
+    const { code, path = '' } = cause as NodeJS.ErrnoException
+    if (code !== 'EACCES') throw cause
+    throw new IncompleteError(
+      `${layout.toInner(path)} is not readable, so its crash states cannot be built. Make it readable, run as ` +
+        `root, or, if it need not survive a power failure, add --volatile ${basename(path)}`,
+      { cause },
+    )
+  }
 }
 
 async function wasRefusedRing(tracePath: string): Promise<boolean> {

@@ -15,16 +15,20 @@ def with_checksum(text):
 class Log:
     def __init__(self, directory):
         self.first, self.entries = 0, []
-        self.file = open(os.path.join(directory, "log"), "a+b")
-        self.file.seek(0)
-        valid_bytes = 0
+        self.file = open(os.open(os.path.join(directory, "log"), os.O_RDWR | os.O_CREAT, 0o666), "r+b")
+        valid_bytes, last_line = 0, b""
         for line in self.file:
             text = line[9:-1].decode(errors="replace")
             if line != with_checksum(text).encode():
                 break  # A torn write, which was never acknowledged.
             self.apply(json.loads(text))
-            valid_bytes += len(line)
+            valid_bytes, last_line = valid_bytes + len(line), line
         self.file.truncate(valid_bytes)
+        # If the last line's fsync failed, it is only in the page cache, and no later fsync writes it. Write it
+        # again, because its loss would hide every later line.
+        self.file.seek(valid_bytes - len(last_line))
+        self.file.write(last_line)
+        self.file.flush()
         os.fsync(self.file.fileno())
         # Sync the directory so that a newly created file survives a power failure.
         parent = os.open(directory, os.O_RDONLY)

@@ -56,15 +56,20 @@ for line in sys.stdin:
         for number in range(max(1, len(os.listdir(directory)))):
             if file:
                 os.close(file)
-            file, size = open_segment(), 0
+            file, size, last = open_segment(), 0, b""
             for record in read_all(file).splitlines(True):
                 if record != frame(record[9:-1]):
                     break
                 entries += json.loads(record[9:])
-                size += len(record)
+                size, last = size + len(record), record
         is_stuck = "stuck-rotation" in bugs and number > 0 and os.fstat(file).st_size == 0
         if "keep-torn-tail" not in bugs:
             os.ftruncate(file, size)
+        if last:
+            # If the sync of the last record failed, no later sync writes it.
+            with open(os.open(f"{number}.log", os.O_WRONLY, dir_fd=directory), "wb") as segment:
+                segment.seek(size - len(last))
+                segment.write(last)
         sync(file)
         if number == 0 or "no-recovery-sync" not in bugs:
             sync(directory)

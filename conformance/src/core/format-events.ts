@@ -50,6 +50,11 @@ export function formatEvents(events: readonly Event[]): string[] {
     } else if (event.kind === 'ended') {
       if (!('threw' in event.result)) durableParts = []
       end('threw' in event.result ? ` threw ${event.result.threw}` : ' returned')
+      if (event.readError !== undefined) {
+        lines.push(`read threw ${event.readError}`)
+        // A run that goes on after a failed read first restarts the store.
+        if (event !== events.at(-1)) lines.push('crash and reopen')
+      }
     } else if (event.kind === 'crashed') {
       end(' was in flight')
       if (lines.at(-1) === 'crash' && events[events.indexOf(event) - 1]?.kind === 'started') lines.pop()

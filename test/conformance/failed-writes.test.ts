@@ -1,6 +1,7 @@
 /** Checks which states the oracle accepts at a restart that follows a failed write. */
 import { describe, expect, test } from 'vitest'
 import { defineAdapter, storageKinds } from '../../conformance/src/adapters/index.ts'
+import { formatEvents } from '../../conformance/src/core/format-events.ts'
 import { Oracle } from '../../conformance/src/core/oracle.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
 import { logSubject } from '../../conformance/src/holdfast/subjects/log.ts'
@@ -175,4 +176,82 @@ test('state machine: a failed batch may survive a flush, but not replace a later
   expect(
     restartAfter(machine, [put('x'), 'fails'], [put('a'), 'returns'], [flush, 'returns'])(put('x')),
   ).toBe(false)
+})
+
+describe('a write that a restart recovers without syncing it', () => {
+  const set = (values: object) => ({ kind: 'set', values })
+  const append = (...entries: string[]) => ({ kind: 'append', entries })
+
+  /** Kills the store during `recovered`, restarts it, and makes the `later` steps. Then crashes it again. */
+  function crashAfter(kind: keyof typeof storageKinds, recovered: object, ...later: (object | 'reopen')[]) {
+    const subject = adapterSubject(kind)
+    const oracle = new Oracle(subject)
+    const open = (state: unknown) =>
+      oracle.record({ kind: 'opened', observed: subject.observe(state), isUnsynced: true })
+    oracle.record({ kind: 'started', at: 0, action: { kind: 'call', call: recovered, choices: [] } })
+    open(subject.apply(subject.initial, recovered).state)
+    for (const [at, call] of later.entries()) {
+      if (call === 'reopen') {
+        oracle.record({ kind: 'closed' })
+        open(oracle.state)
+        continue
+      }
+      const { result } = subject.apply(oracle.state, call)
+      oracle.record({ kind: 'started', at: at + 1, action: { kind: 'call', call, choices: [] } })
+      oracle.record({ kind: 'ended', result, isFaulted: false, isUnobserved: true })
+    }
+    expect(oracle.violation).toBeUndefined()
+    return (text: 'kill' | 'power failure', ...calls: object[]): boolean => {
+      const restarted = oracle.copy()
+      const state = calls.reduce((before, call) => subject.apply(before, call).state, subject.initial)
+      restarted.record({ kind: 'crashed', text, isPowerFailure: text === 'power failure' })
+      restarted.record({ kind: 'opened', observed: subject.observe(state) })
+      return restarted.violation === undefined
+    }
+  }
+
+  test('may be lost by a power failure, unlike the writes that are acknowledged later', () => {
+    const [a, b, c] = [set({ a: 'x' }), set({ b: 'y' }), set({ c: 'z' })]
+    const allows = crashAfter('key-value', a, { kind: 'get', key: 'a' }, b, 'reopen', c)
+    expect(allows('power failure', a, b, c)).toBe(true)
+    expect(allows('power failure', b, c)).toBe(true)
+    expect(allows('power failure', a, b)).toBe(false)
+    expect(allows('power failure', a, c)).toBe(false)
+    expect(allows('kill', b, c)).toBe(false)
+  })
+
+  test('must survive once an acknowledged entry follows it', () => {
+    expect(crashAfter('log', append('x'))('power failure')).toBe(true)
+    const allows = crashAfter('log', append('x'), append('a'))
+    expect(allows('power failure', append('x', 'a'))).toBe(true)
+    expect(allows('power failure', append('a'))).toBe(false)
+    expect(allows('power failure')).toBe(false)
+  })
+})
+
+test('a failed write that the next read does not show must stay hidden until a restart', () => {
+  const oracle = new Oracle(adapterSubject('key-value'), { a: 'old' })
+  const start = (at: number, call: object) =>
+    oracle.record({ kind: 'started', at, action: { kind: 'call', call, choices: [] } })
+  start(0, { kind: 'set', values: { a: 'new' } })
+  oracle.record({ kind: 'ended', result: { threw: 'EIO' }, isFaulted: true, observed: { 'key a': 'old' } })
+  start(1, { kind: 'get', key: 'a' })
+  expect(oracle.violation).toBeUndefined()
+  oracle.record({
+    kind: 'ended',
+    result: { returned: { value: 'new' } },
+    isFaulted: true,
+    isUnobserved: true,
+  })
+  expect(oracle.violation?.rule).toBe('wrong-result')
+})
+
+test('a trace shows the restart that follows a failed read', () => {
+  const events = [
+    { kind: 'started', at: 0, action: { kind: 'call', call: trim(1), choices: [] } },
+    { kind: 'ended', result: { threw: 'EIO' }, isFaulted: true, readError: 'Poisoned' },
+  ] as const
+  const lines = ['trim(1) threw EIO', 'read threw Poisoned']
+  expect(formatEvents(events)).toEqual(lines)
+  expect(formatEvents([...events, { kind: 'opened', observed: {} }])).toEqual([...lines, 'crash and reopen'])
 })

@@ -17,8 +17,8 @@ test.each([
   ['planted-file', 'no-checksum', 'corruption'],
   ['planted-file', 'type-error', 'corruption'],
   ['planted-file', 'recover-in-place', 'power-loss'],
-  ['planted-file', 'expose-unsynced', 'power-loss'],
   ['planted-log', 'hole', 'io-errors'],
+  ['planted-log', 'trust-cache', 'io-errors'],
 ] as const)('detects the %s bug %s in mode %s', async (storage, bug, mode) => {
   expect(await findIn(storage, bug, mode)).toBeDefined()
 })
@@ -34,6 +34,11 @@ test.each(['power-loss', 'io-errors', 'in-process', 'kill', 'syscall-kills'])(
 test('detects an ignored sync error on a background thread, and passes a reported one', async () => {
   expect(await findIn('planted-background', 'ignore-sync-error', 'io-errors', 0.1)).toBeDefined()
   expect(await findIn('planted-background', 'none', 'io-errors', 0.1)).toBeUndefined()
+})
+
+test('passes a store that loses a recovered, unacknowledged write, unless it sets syncsOnOpen', async () => {
+  expect(await findIn('planted-file', 'expose-unsynced', 'power-loss')).toBeDefined()
+  expect(await findIn('planted-file', 'expose-unsynced&syncsOnOpen=false', 'power-loss')).toBeUndefined()
 })
 
 test('passes a store that detects corruption', async () => {

@@ -17,7 +17,8 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { defineAdapter } from '../../conformance/dist/index.js'
 
-const bug = new URL(import.meta.url).searchParams.get('bug')
+const query = new URL(import.meta.url).searchParams
+const bug = query.get('bug')
 
 function sync(path) {
   const descriptor = openSync(path, 'r')
@@ -99,7 +100,7 @@ class Store {
 export default defineAdapter({
   name: 'planted',
   kind: 'key-value',
-  syncsOnOpen: true,
+  syncsOnOpen: query.get('syncsOnOpen') !== 'false',
   detectsCorruption: true,
   open: (directory) => new Store(directory),
   set: (store, args) => store.set(args),

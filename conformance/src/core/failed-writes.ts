@@ -7,11 +7,17 @@
  *
  * The write takes effect at its own place in the history or not at all. It can therefore neither overwrite a
  * later write nor move one to another index.
+ *
+ * The same holds for an unacknowledged write that a store recovers without syncing it. It stays in doubt until
+ * a power failure, which may undo it but none of the writes that were acknowledged after the restart:
+ *
+ *     set(a) is killed    restart    set(b) returns    power failure
+ *     reads:              {a}        {a, b}            {a, b} or {b}
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { AnySubject } from './subject.ts'
 
-/** A call that was made at or after a failure. */
+/** A call that was made while the outcome of a write was in doubt. */
 export interface PastCall {
   readonly at: number
   readonly call: unknown
@@ -26,12 +32,18 @@ export interface PastCall {
 /**
  * Lists the states that a restart may produce, given every combination of outcomes of the failed calls.
  *
- * @param calls The calls since the store was opened, starting with the first that failed.
+ * @param starts The states that may have been on disk before the first of `calls`.
+ * @param isWanted Selects among the partial outcomes of the last call, of which there can be millions.
  */
-export function statesAfterFailedWrites(subject: AnySubject, calls: readonly PastCall[]): unknown[] {
-  let latest = calls.slice(0, 1).map(({ before }) => before)
+export function statesAfterFailedWrites(
+  subject: AnySubject,
+  starts: readonly unknown[],
+  calls: readonly PastCall[],
+  isWanted: (state: unknown) => boolean = () => true,
+): readonly unknown[] {
+  let latest = starts
   let recoverable = latest
-  for (const { call, before, outcome, durableParts } of calls) {
+  for (const [position, { call, before, outcome, durableParts }] of calls.entries()) {
     const visible = subject.apply(before, call)
     const compatible = latest.filter(
       (state) =>
@@ -39,11 +51,15 @@ export function statesAfterFailedWrites(subject: AnySubject, calls: readonly Pas
         isDeepStrictEqual(subject.apply(state, call).result, visible.result),
     )
     const applied = compatible.map((state) => subject.apply(state, call).state)
-    const partial = compatible.flatMap((state) => subject.partialStates?.(state, call, durableParts) ?? [])
+    const partial = (outcome === 'durable' ? [] : compatible).flatMap((state) => {
+      const states = subject.partialStates?.(state, call, durableParts) ?? []
+      return position === calls.length - 1 ? states.filter(isWanted) : states
+    })
     const hasDurablePart = durableParts.length > 0
     if (outcome === 'unknown') latest = [...(hasDurablePart ? [] : latest), ...partial, ...applied]
     // A store may skip a call that changes nothing visible, such as a truncation at the end of the log.
-    else if (isDeepStrictEqual(visible.state, before)) latest = [...new Set([...latest, ...applied])]
+    else if (isDeepStrictEqual(visible.state, before))
+      latest = [...latest, ...applied.filter((state, at) => !isDeepStrictEqual(state, compatible[at]))]
     else latest = applied
     recoverable = outcome === 'durable' || hasDurablePart ? latest : [...recoverable, ...partial, ...applied]
   }

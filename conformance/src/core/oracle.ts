@@ -2,7 +2,8 @@
  * Checks a store against its model. The same two rules apply to every storage kind and fault mode:
  * - While the store runs, its results and visible state match the model.
  * - After a crash, it recovers the state left by the last durable call or by a later one, including the call
- *   in flight. A call that failed may or may not be part of that state (see `failed-writes.ts`).
+ *   in flight. A call that failed, or that an earlier restart recovered without syncing it, may or may not be
+ *   part of that state (see `failed-writes.ts`).
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { StepChoices } from './draw.ts'
@@ -52,11 +53,11 @@ export type Event =
   /** One of the overlapping writes of step `at` was acknowledged before the step ended. */
   | { readonly kind: 'part-durable'; readonly at: number; readonly part: number }
   | { readonly kind: 'closed' }
-  /** The store was opened and read. */
-  | ({ readonly kind: 'opened' } & Observation)
+  /** The store was opened and read. With `isUnsynced`, what it recovered need not be durable. */
+  | ({ readonly kind: 'opened'; readonly isUnsynced?: boolean } & Observation)
   | { readonly kind: 'unusable'; readonly text: string }
   /** The store was stopped from outside, for example by a `power failure`. */
-  | { readonly kind: 'crashed'; readonly text: string }
+  | { readonly kind: 'crashed'; readonly text: string; readonly isPowerFailure?: boolean }
   /** A failpoint or the tracer injected a fault, for example `log.commit.before fails`. */
   | { readonly kind: 'faulted'; readonly text: string }
 
@@ -98,8 +99,12 @@ export class Oracle {
   #mayRollBack = false
   /** The states from which {@link state} was chosen at the last observation. */
   #candidates: readonly Candidate[] = []
-  /** The calls since the first one that failed with an unknown outcome. A restart settles them. */
+  /** The calls since the first one that failed with an unknown outcome, or since an unsynced recovery. */
   #sinceFailure: readonly PastCall[] = []
+  /** Lists the states that may be on disk, if the last restart recovered one of several without syncing it. */
+  #unsyncedRecovery: (() => readonly unknown[]) | undefined
+  /** Whether the power has failed since the store was last opened. */
+  #hasLostPower = false
   /** The durable index that the store last reported. */
   #durable: number | undefined
   events: readonly Event[] = []
@@ -126,6 +131,8 @@ export class Oracle {
     copy.#transitions = this.#transitions
     copy.#mayRollBack = this.#mayRollBack
     copy.#sinceFailure = this.#sinceFailure
+    copy.#unsyncedRecovery = this.#unsyncedRecovery
+    copy.#hasLostPower = this.#hasLostPower
     copy.#durable = this.#durable
     copy.events = this.events
     copy.state = this.state
@@ -141,11 +148,6 @@ export class Oracle {
     return this.#candidates.some(
       ({ state }) => !isDeepStrictEqual(state, this.state) && this.#fits(state, observed),
     )
-  }
-
-  /** Whether the observation just made includes a write that was never acknowledged as durable. */
-  showsUnacknowledged(): boolean {
-    return !isDeepStrictEqual(this.#candidates[0]?.state, this.state)
   }
 
   #fits(state: unknown, observed: ObservedState): boolean {
@@ -173,15 +175,14 @@ export class Oracle {
         this.#sinceFailure = this.#sinceFailure.map(asDurable)
         break
       case 'opened':
-        this.#matchObservation(this.#afterRestart(event), event)
-        this.#inFlight = undefined
-        this.#sinceFailure = []
-        this.#recoverable = [{ state: this.state, at: -1 }]
+        this.#open(event)
         break
       case 'unusable':
         this.#report('unusable', event.text)
         break
       case 'crashed':
+        this.#hasLostPower ||= event.isPowerFailure === true
+        break
       case 'faulted':
         break
       default:
@@ -189,20 +190,41 @@ export class Oracle {
     }
   }
 
-  #afterRestart({ observed }: Observation): Candidate[] {
+  #hasDoubt(): boolean {
+    return this.#sinceFailure.length > 0 || this.#unsyncedRecovery !== undefined
+  }
+
+  #open(event: Extract<Event, { kind: 'opened' }>): void {
+    const before = this.copy()
     const usual = [...this.#recoverable, ...(this.#inFlight?.outcomes() ?? [])]
-    // The combinations of failed writes are many, so list them only if nothing else explains the observation.
-    if (this.#sinceFailure.length === 0 || usual.some(({ state }) => this.#fits(state, observed)))
-      return usual
+    const fits = (state: unknown): boolean => this.#fits(state, event.observed)
+    // The combinations of writes in doubt are many, so list them only if nothing else explains the observation.
+    const isUsual = !this.#hasDoubt() || usual.some(({ state }) => fits(state))
+    const others = isUsual ? [] : this.#statesInDoubt(this.#hasLostPower, fits)
+    this.#matchObservation([...usual, ...others.map((state) => ({ state, at: -1 }))], event)
+    this.#unsyncedRecovery =
+      event.isUnsynced && (usual.length > 1 || this.#hasDoubt())
+        ? () => [...usual.map(({ state }) => state), ...before.#statesInDoubt(true)]
+        : undefined
+    this.#hasLostPower = false
+    this.#inFlight = undefined
+    this.#sinceFailure = []
+    this.#recoverable = [{ state: this.state, at: -1 }]
+  }
+
+  /** Lists the states that the writes in doubt may leave. Only a power failure can undo a recovery. */
+  #statesInDoubt(isPowerFailure: boolean, isWanted?: (state: unknown) => boolean): unknown[] {
+    if (!this.#hasDoubt()) return []
     const calls = [...this.#sinceFailure]
     if (this.#inFlight?.call !== undefined) {
       const { at, call, durableParts } = this.#inFlight
       calls.push({ at, call, before: this.state, outcome: 'unknown', durableParts })
     }
+    const recovered = isPowerFailure ? this.#unsyncedRecovery?.() : undefined
+    const starts = recovered ?? calls.slice(0, 1).map(({ before }) => before)
     const isAllowed = (state: unknown): boolean =>
       this.#durable === undefined || (this.#subject.canRecoverTo?.(state, this.state, this.#durable) ?? true)
-    const others = statesAfterFailedWrites(this.#subject, calls).filter(isAllowed)
-    return [...usual, ...others.map((state) => ({ state, at: -1 }))]
+    return statesAfterFailedWrites(this.#subject, starts, calls, isWanted).filter(isAllowed)
   }
 
   #begin({ at, action }: Extract<Event, { kind: 'started' }>): void {
@@ -256,7 +278,7 @@ export class Oracle {
     const isInDoubt =
       !isExpected &&
       (!('inDoubt' in result) || result.inDoubt !== false || observation.observed === undefined)
-    if (call.call !== undefined && (isInDoubt || (isExpected && this.#sinceFailure.length > 0))) {
+    if (call.call !== undefined && (isInDoubt || (isExpected && this.#hasDoubt()))) {
       const isDurable = transition.isDurable && !('isPending' in result)
       const outcome = isInDoubt ? 'unknown' : isDurable ? 'durable' : 'deferred'
       this.#sinceFailure = [...this.#sinceFailure, { at, call: call.call, before, outcome, durableParts }]

@@ -1,5 +1,6 @@
 /** Recovers a store from a disk state, checks it against the oracle, and optionally tests further calls. */
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { DiskState } from 'holdfast/disk'
 import { loadSubject } from '../core/adapter.ts'
 import { formatEvents } from '../core/format-events.ts'
@@ -56,7 +57,7 @@ async function recover(
     const request = { directory: join(root, storeName), from, start, steps, readsRarely: true }
     const hits = await process.run(request, (event, thrown) => {
       const isFirst = oracle.events === before.events
-      if (oracle.violation !== undefined || (!isFirst && recovered !== start)) return
+      if (oracle.violation !== undefined || (!isFirst && !isDeepStrictEqual(recovered, start))) return
       oracle.record(event)
       error = oracle.violation && (thrown ?? error)
       if (isFirst && !oracle.isAmbiguous()) recovered = oracle.state

@@ -19,7 +19,6 @@ import {
   groupBy,
   type Sample,
   sampleLength,
-  seedFor,
   survivorsOf,
   variantOf,
 } from './crash-states.ts'
@@ -32,16 +31,13 @@ import { describeSymptom } from './symptoms.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
 
-/** Replaces the power failure with a kill at crash points where the store does not guarantee durability. */
-const permitted = (sample: Sample<StorePoint>): Sample<StorePoint> =>
-  sample.point.promises.coversPowerLoss ? sample : { ...sample, seed: seedFor('kill', seeded(sample.seed)) }
-
-function oracleAfter(point: StorePoint, crash: string): Oracle {
+function oracleAfter(point: StorePoint, crash: 'kill' | 'power failure'): Oracle {
   const oracle = point.promises.oracle.copy()
   const last = point.marks().at(-1)
   oracle.record({
     kind: 'crashed',
     text: last?.path && last.kind !== 'fault' ? `${crash} after ${last.text}` : crash,
+    isPowerFailure: crash === 'power failure',
   })
   return oracle
 }
@@ -49,13 +45,10 @@ function oracleAfter(point: StorePoint, crash: string): Oracle {
 /** Recovers from a crash state, makes more calls, and restarts again. */
 export function checkCrash(target: Target, sample: Sample<StorePoint>, error?: IoError): Promise<Verdict> {
   const { point, seed } = sample
-  const check = (disk: DiskState, crash: string) =>
+  const check = (disk: DiskState, crash: 'kill' | 'power failure') =>
     checkRecovery(target, disk, oracleAfter(point, crash), seed)
   const hasData = point.promises.oracle.acknowledged > 0
-  return diagnose(
-    { point, hasData, error, check },
-    survivorsOf(permitted(sample), target.fileSystem ?? 'posix'),
-  )
+  return diagnose({ point, hasData, error, check }, survivorsOf(sample, target.fileSystem ?? 'posix'))
 }
 
 /** Returns the parts of a replay token for a fault that needs the steps up to `lastStep`. */
@@ -104,11 +97,11 @@ export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
  */
 async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Promise<Scenario | undefined> {
   const { target } = recording.scenario
-  const { point, seed } = permitted(sample)
-  const disk = diskAfter(permitted(sample), target.fileSystem ?? 'posix')
+  const { point, seed } = sample
+  const disk = diskAfter(sample, target.fileSystem ?? 'posix')
   const crash = variantOf(seed) === 'kill' ? 'kill' : 'power failure'
   const oracle = oracleAfter(point, crash)
-  const { violation, recovered: start } = await checkRecovery(target, disk, oracle, sample.seed)
+  const { violation, recovered: start } = await checkRecovery(target, disk, oracle, seed)
   if (violation !== undefined || start === undefined) return undefined
   const from = firstStepAfter(oracle)
   const subject = await loadSubject(target.kind, target.adapterUrl)
@@ -163,13 +156,12 @@ async function* checkRecording(
   draw: Source,
 ): AsyncGenerator<Trial> {
   const { scenario, points } = recording
-  const checked =
-    points.findLast(({ promises }) => promises.coversPowerLoss)?.promises.oracle ?? scenario.oracle
+  const checked = points.at(-1)?.promises.oracle ?? scenario.oracle
   const counts = scenario.origin
     ? { 'recoveries interrupted': 1 }
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
   const identify = (sample: Sample<StorePoint>): string => {
-    const disk = diskAfter(permitted(sample), scenario.target.fileSystem ?? 'posix')
+    const disk = diskAfter(sample, scenario.target.fileSystem ?? 'posix')
     return `${disk.hash()} ${sample.point.promises.oracle.events.length}`
   }
   const { samples, possible } = chooseCrashes(points, { budget, identify, sampler, draw })

@@ -22,8 +22,6 @@ interface Promises {
   readonly oracle: Oracle
   /** The position of the latest step. */
   readonly at: number
-  /** False once a store without `syncsOnOpen` has recovered unsynced data, which it may still lose. */
-  readonly coversPowerLoss: boolean
 }
 
 export type StorePoint = CrashPoint<Promises>
@@ -114,7 +112,6 @@ export class Recording {
   #at: number
   #isClosing = false
   #wasRefusedRing = false
-  #coversPowerLoss: boolean
 
   /** @throws {IncompleteError} If no fault is injected and the trace does not explain the store's files. */
   static async of(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
@@ -147,12 +144,7 @@ export class Recording {
     this.#adapter = adapter
     this.#tampering = tampering
     this.#at = from - 1
-    this.#coversPowerLoss = origin?.point.promises.coversPowerLoss ?? true
-    const promises = () => ({
-      oracle: this.oracle.copy(),
-      at: this.#at,
-      coversPowerLoss: this.#coversPowerLoss,
-    })
+    const promises = () => ({ oracle: this.oracle.copy(), at: this.#at })
     this.recorder = new Recorder(
       { root, disk, volatileFiles: adapter.volatileFiles ?? [] },
       promises,
@@ -287,6 +279,14 @@ export class Recording {
     return { ordinal, isShadowed: ordinal <= highest }
   }
 
+  /** Whether a power failure can undo what the store has just recovered, and its adapter allows that. */
+  #mayLoseRecovery(): boolean {
+    if (this.#adapter.syncsOnOpen) return false
+    const { disk } = this.recorder.replayer
+    const certain = disk.complete(new Map(), this.scenario.target.fileSystem ?? 'posix')
+    return disk.pending().some(({ number }) => certain.get(number) !== 'whole')
+  }
+
   #onEvent(event: Event): void {
     const { oracle, recorder } = this
     const isFaulted = this.faults.length > 0
@@ -295,7 +295,8 @@ export class Recording {
     const { acknowledged } = oracle
     const hasHung = 'result' in event && 'threw' in event.result && isHang(event.result.threw)
     // The child cannot see injected errors and marks every call as faulted. Use the trace instead.
-    oracle.record('isFaulted' in event ? { ...event, isFaulted: isFaulted && !hasHung } : event)
+    if ('isFaulted' in event) oracle.record({ ...event, isFaulted: isFaulted && !hasHung })
+    else oracle.record(event.kind === 'opened' ? { ...event, isUnsynced: this.#mayLoseRecovery() } : event)
     if (event.kind === 'started') {
       const { kind, call } = event.action
       // The crash that ends a faulted run is not a step of its history.
@@ -306,11 +307,6 @@ export class Recording {
       recorder.phase = (call as { kind?: string } | undefined)?.kind ?? (kind === 'crash' ? 'recovery' : kind)
       recorder.mark('call', formatModelCall(call ?? kind).slice(0, 200))
     } else if (event.kind === 'opened') {
-      const { disk } = recorder.replayer
-      const certain = disk.complete(new Map(), this.scenario.target.fileSystem ?? 'posix')
-      const mayRegress =
-        !this.#adapter.syncsOnOpen && disk.pending().some(({ number }) => certain.get(number) !== 'whole')
-      if (mayRegress && (isFaulted || oracle.showsUnacknowledged())) this.#coversPowerLoss = false
       recorder.addPoint('opened', true)
     } else if (event.kind === 'part-durable') {
       // No mark, because a diagnosis would take the writes of the other calls for acknowledged ones.

@@ -55,7 +55,8 @@ test('reports two bugs as two findings, although a missing sync has many effects
       cause: 'append leaves its write to store/#.log unsynced',
       related: expect.arrayContaining([expect.stringContaining('interrupted')]),
     },
-    { cause: 'no directory sync after the creation of store/#.log' },
+    // Without the sync of the file, nothing commits ext4's journal.
+    { cause: 'no directory sync after the creation of store/#.log', fileSystems: ['posix', 'ext4'] },
   ])
 })
 

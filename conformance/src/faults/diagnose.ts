@@ -72,6 +72,22 @@ class FailingState {
     this.model = model
     return true
   }
+
+  /** ext4 may allow the first loss only together with all later changes. Switches to that state if it fails alike. */
+  async loseLaterChanges(): Promise<void> {
+    const [first] = this.lost
+    const violation = this.verdict.violation as Violation
+    if (first === undefined || isHang(violation.text)) return
+    const earlier = this.pending.filter(({ number }) => number < first.number)
+    const kept = this.crash.point.disk.complete(withChanges(new Map(), earlier), 'ext4')
+    if (kept.has(first.number)) return
+    const verdict = await checkState(this.crash, kept)
+    if (verdict.violation === undefined || describeSymptom(verdict.violation) !== describeSymptom(violation))
+      return
+    this.survivors = kept
+    this.verdict = verdict
+    this.model = 'ext4'
+  }
 }
 
 async function checkState({ point, check }: Crash, survivors: Survivors): Promise<Verdict> {
@@ -98,6 +114,7 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
     if (state.lost.length > group.length) await state.restore(group)
   // Fewer losses may be allowed where more were not.
   await state.restore([], 'ext4')
+  if (state.model === 'posix') await state.loseLaterChanges()
   const diagnosis = {
     ...(await findCause(state, acknowledgedPhase)),
     isBeforeData: !crash.hasData,

@@ -1,10 +1,14 @@
 /**
  * Power failures, kills, I/O errors, full disks and corruption on a `SimulatedDisk`. Needs no external tool.
  */
+import { on } from 'node:events'
+import { Worker } from 'node:worker_threads'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { recorded, seeded } from '../core/draw.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { runOnSimulatedDisk, type SimulationResult } from '../holdfast/simulated/simulated-run.ts'
 import type { FaultMode, Trial } from './fault-mode.ts'
+import type { HistoryRequest } from './simulated-disk-worker.ts'
 
 const stepsPerHistory = 50
 
@@ -23,12 +27,21 @@ export const simulatedDiskMode: FaultMode = {
       : "the store does not use Holdfast's FileSystem"
   },
   async *trials({ kind, adapterUrl }, seed, effort) {
-    const subject = await loadSubject(kind, adapterUrl)
+    const program = new URL('./simulated-disk-worker.js', import.meta.url)
+    const worker = new Worker(program, { workerData: { kind, adapterUrl } })
+    const replies = on(worker, 'message', { close: ['exit'] })
     const seeds = seeded(seed)
-    for (let at = 0; at < 20 * effort; at++) {
-      const runSeed = seeds(2 ** 32)
-      const sources = Array.from({ length: stepsPerHistory }, () => seeded(seeds(2 ** 32)))
-      yield toTrial(await runOnSimulatedDisk(subject, runSeed, sources), runSeed)
+    try {
+      for (let at = 0; at < 20 * effort; at++) {
+        const runSeed = seeds(2 ** 32)
+        const stepSeeds = Array.from({ length: stepsPerHistory }, () => seeds(2 ** 32))
+        worker.postMessage({ runSeed, stepSeeds } satisfies HistoryRequest)
+        const { done, value } = await replies.next()
+        if (done) throw new IncompleteError('the store ended its thread')
+        yield toTrial(value[0], runSeed)
+      }
+    } finally {
+      await worker.terminate()
     }
   },
   async replay({ kind, adapterUrl }, steps, [seed = 0]) {

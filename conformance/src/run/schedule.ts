@@ -10,8 +10,8 @@ export interface Test {
   run(options: JobOptions): Promise<TestResult>
 }
 
-/** Even one core fits two tests, because they mostly wait for other processes and the disk. */
-const concurrency = Math.max(2, availableParallelism())
+/** One more than the cores, because some tests share the main thread or wait for other processes. */
+const concurrency = availableParallelism() + 1
 
 /** Returns the result of a test that did not run, or not to its end. */
 export const cancelled = ({ id, job }: Test, reason: string): TestResult => ({

@@ -26,6 +26,11 @@ test.each([
   expect(await find(mode, 'log', await commandUrl(store(bug)))).toBeDefined()
 })
 
+test.each(['1', '2', '3'])('finds a reply that precedes its sync, with seed %s', (seed) => {
+  const { findings } = powerLoss('late-sync', '--seed', seed)
+  expect(findings).toMatchObject([{ cause: 'append leaves its write to store/#.log unsynced' }])
+})
+
 test('passes a correct store after the same work, however slow it is', () => {
   const [fast, slow] = ['', 'slow'].map((speed) => {
     const { status, output, results } = crashTest(['--command', store(speed), '--effort', '0.05'])

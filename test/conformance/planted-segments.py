@@ -3,6 +3,10 @@ import json, os, sys, time, zlib
 
 bugs = sys.argv[1:]
 
+# Keep stray output out of the replies, as many programs do. What is printed must not count as a reply.
+replies = open(os.dup(1), "w")
+os.dup2(2, 1)
+
 
 def frame(text):
     # This checksum covers only the two ends of a record.
@@ -44,7 +48,7 @@ for line in sys.stdin:
     elif call["call"] == "append" and "forget" in bugs:
         pass
     elif call["call"] == "append" and "half-reply" in bugs:
-        os.write(1, b'{"err')
+        os.write(replies.fileno(), b'{"err')
         os._exit(9)
     elif call["call"] == "open":
         directory, limit, entries, file = os.open(call["directory"], os.O_RDONLY), call["segmentBytes"], [], None
@@ -84,11 +88,15 @@ for line in sys.stdin:
             sync(directory, skip="no-directory-sync")
         record = frame(json.dumps(call["entries"]).encode())
         assert os.write(file, record) == len(record) or "ignore-short-write" in bugs
-        sync(file, skip="no-sync", ignore="ignore-sync-error")
+        print("syncing", flush=True)
+        if "late-sync" not in bugs:
+            sync(file, skip="no-sync", ignore="ignore-sync-error")
         entries, size = entries + call["entries"], size + len(record)
     elif call["call"] == "read":
         reply["entries"] = 7 if "nonsense" in bugs and entries else entries or None
     else:
         os.close(file)
         os.close(directory)
-    print(json.dumps(reply), flush=True)
+    print(json.dumps(reply), file=replies, flush=True)
+    if call["call"] == "append" and "late-sync" in bugs:
+        sync(file)

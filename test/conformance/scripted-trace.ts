@@ -2,7 +2,7 @@
 import { DiskState } from 'holdfast/disk'
 import { Recorder } from '../../conformance/src/trace/recorder.ts'
 
-const escaped = (text: string): string => Buffer.from(text).toString('hex').replaceAll(/../g, '\\x$&')
+export const escaped = (text: string): string => Buffer.from(text).toString('hex').replaceAll(/../g, '\\x$&')
 const resolve = (path: string): string => escaped(path === '.' ? '/data' : `/data/${path}`)
 
 /** Each step is a call and its arguments, such as `write PATH OFFSET TEXT`, `rename FROM TO` or `fsync PATH`. */

@@ -3,6 +3,7 @@
  * stdout, one JSON object per line. See docs/line-protocol.md.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { readlinkSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
 import { runEnvironment } from '../core/cleanup.ts'
@@ -37,16 +38,17 @@ class StorageCommand {
 
   constructor(command: string) {
     // `exec` replaces the shell, so that signals reach the store's process. Ignoring SIGXFSZ turns a
-    // file size limit into an ordinary write error.
-    this.#child = spawn('/bin/sh', ['-c', `trap '' XFSZ; exec /usr/bin/env ${command}`], {
+    // file size limit into an ordinary write error. `read` waits until we have seen the standard output,
+    // because a program may move it to another descriptor.
+    this.#child = spawn('/bin/sh', ['-c', `trap '' XFSZ; read -r _; exec /usr/bin/env ${command}`], {
       stdio: 'pipe',
       env: runEnvironment(),
     })
     this.#exited = describeExit(this.#child)
-    runningCommands.add(this.#child)
+    runningCommands.set(this.#child, outputPathOf(this.#child))
     this.#child.once('exit', () => runningCommands.delete(this.#child))
     // Ignore write errors from a dead child. `request` reports the missing reply.
-    this.#child.stdin?.on('error', () => undefined)
+    this.#child.stdin?.on('error', () => undefined).write('\n')
     if (this.#child.stdout === null) throw new AdapterError(`${command} has no standard output`)
     this.#child.stdout.on('data', (chunk: Buffer) => {
       this.#isInsideLine = chunk.at(-1) !== 0x0a
@@ -84,6 +86,15 @@ class StorageCommand {
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL')
     await this.#exited
+  }
+}
+
+/** Returns the name under which strace shows the standard output of `child`, or '' if it cannot be traced. */
+function outputPathOf({ pid }: ChildProcess): string {
+  try {
+    return readlinkSync(`/proc/${pid}/fd/1`)
+  } catch {
+    return ''
   }
 }
 

@@ -4,11 +4,11 @@ import { readdirSync, readFileSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
 
-/** The line protocol programs that this process has started. */
-export const runningCommands: Set<ChildProcess> = new Set()
+/** The line protocol programs that this process has started, with the path of the socket on which each replies. */
+export const runningCommands: Map<ChildProcess, string> = new Map()
 
 process.once('exit', () => {
-  for (const command of runningCommands) command.kill('SIGKILL')
+  for (const command of runningCommands.keys()) command.kill('SIGKILL')
 })
 
 /** Resolves to a phrase such as "exited with code 1: ...", with the most telling line of standard error. */

@@ -23,9 +23,13 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill'> {
   readonly sizeLimit?: { readonly at: number; readonly bytes: number } | undefined
 }
 
+type Opened = Extract<Event, { kind: 'opened' }>
+
 /** A message to the parent. `finished` ends a run and carries the failpoint hit count of each step. */
 export type ChildMessage =
-  | Event
+  | Exclude<Event, Opened>
+  /** `replyChannels` has the paths to which line protocol programs write their replies. */
+  | (Opened & { readonly replyChannels: readonly string[] })
   | { readonly kind: 'finished'; readonly hits: readonly number[] }
   /** The history has ended, and the store is about to be closed. */
   | { readonly kind: 'closing' }
@@ -60,17 +64,21 @@ function onEvent(event: Event): void {
   const { sizeLimit } = request
   if (event.kind === 'started' && event.at === sizeLimit?.at) limitFileSize(sizeLimit.bytes)
   if (event.kind === 'started' && event.at - 1 === sizeLimit?.at) limitFileSize('unlimited')
-  send(event)
+  send(
+    event.kind === 'opened'
+      ? { ...event, replyChannels: [...runningCommands.values()].filter(Boolean) }
+      : event,
+  )
 }
 
 function limitFileSize(bytes: number | 'unlimited'): void {
-  const pids = runningCommands.size > 0 ? Array.from(runningCommands, ({ pid }) => pid) : [realPid]
+  const pids = runningCommands.size > 0 ? Array.from(runningCommands.keys(), ({ pid }) => pid) : [realPid]
   for (const pid of pids) spawnSync('prlimit', [`--fsize=${bytes}:`, `--pid=${pid}`], { stdio: 'ignore' })
 }
 
 /** Kills the store. Under strace it spares the process group, so that the end of the trace is written. */
 function kill(): never {
-  for (const command of runningCommands) command.kill('SIGKILL')
+  for (const command of runningCommands.keys()) command.kill('SIGKILL')
   process.kill(request.hasExternalFaults ? realPid : 0, 'SIGKILL')
   throw new Error('The process survived SIGKILL')
 }

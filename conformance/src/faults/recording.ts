@@ -16,6 +16,7 @@ import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import type { Target } from './fault-mode.ts'
+import { ReplyOrder } from './reply-order.ts'
 import { messageSink, runInChild, StorageProcess } from './storage-process.ts'
 
 interface Promises {
@@ -165,7 +166,7 @@ export class Recording {
     // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
     const process = StorageProcess.acquire(target, straceCommand(fileCalls, '|exec cat >&4', extra))
     const awaitsWrites = this.#tampering !== undefined
-    const reader = new CallReader()
+    const [reader, order] = [new CallReader(), new ReplyOrder()]
     process.send({
       steps,
       start,
@@ -177,14 +178,19 @@ export class Recording {
     })
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const call = reader.parse(line)
-      const message = call && this.#onSyscall(call)
-      if (message === undefined || message.kind === 'threw') continue
+      if (call === undefined) continue
+      order.hold(call)
+      const message = messageIn(call)
+      if (message === undefined) continue
+      for (const earlier of order.release(message)) this.#onSyscall(earlier)
+      if (message.kind === 'threw') continue
       if (message.kind === 'closing') this.#startClosing()
       else if (message.kind !== 'finished') this.#onEvent(message)
       // strace counts calls from the start of a process, so one that injects faults cannot be reused.
       else if (faults === undefined) return process.release()
       else process.kill()
     }
+    for (const call of order.release()) this.#onSyscall(call)
     const { cause, description } = await process.exited
     if (faults === undefined || cause !== 'kill')
       this.#onEvent({ kind: 'unusable', text: `the process ${description}` })
@@ -205,25 +211,23 @@ export class Recording {
     this.recorder.mark('call', 'close')
   }
 
-  /** Returns the child's message, if the call carries one. See `child.ts`. */
-  #onSyscall(call: TracedCall): ChildMessage | undefined {
-    const { name, args, result } = call
-    if (name === 'writev' && parseDescriptorPath(args[0]) === messageSink) {
+  #onSyscall(call: TracedCall): void {
+    const { name, result } = call
+    if (isMessage(call)) {
       if (result !== undefined) this.#count(call)
-      return Number(result) > 0 ? JSON.parse(parseTracedBytes(args[1]).toString()) : undefined
+      return
     }
     if (isRefusedRing(call)) {
       this.#wasRefusedRing = true
-      return undefined
+      return
     }
     const pointsBefore = this.recorder.points.length
     const path = this.recorder.apply(call)
-    if (result === undefined) return undefined
+    if (result === undefined) return
     this.hasPathlessSync ||= ['sync', 'syncfs', 'msync'].includes(name)
     if (path !== undefined) this.#onStoreSyscall(call, path, result, pointsBefore)
     else if (result.endsWith('(INJECTED)') || result.includes('EFBIG')) this.hasMisfired = true
     else if (!isCommonSyscall(name)) this.#count(call)
-    return undefined
   }
 
   #onStoreSyscall(call: TracedCall, path: string, result: string, pointsBefore: number): void {
@@ -317,6 +321,15 @@ export class Recording {
     }
   }
 }
+
+const isMessage = ({ name, args }: TracedCall): boolean =>
+  name === 'writev' && parseDescriptorPath(args[0]) === messageSink
+
+/** Returns the child's message, if the call has delivered one. See `child.ts`. */
+const messageIn = (call: TracedCall): ChildMessage | undefined =>
+  isMessage(call) && Number(call.result) > 0
+    ? JSON.parse(parseTracedBytes(call.args[1]).toString())
+    : undefined
 
 /** Runtimes make these calls all the time, so strace must count only those on the store's files. */
 export const isCommonSyscall = (name: string): boolean => /^(writev?|p?read.*|open.*)$/.test(name)

@@ -1,0 +1,67 @@
+/** Checks that an acknowledgement takes the place of its reply, wherever the scheduler put its message. */
+import { expect, test } from 'vitest'
+import type { ChildMessage } from '../../conformance/src/faults/child.ts'
+import { ReplyOrder } from '../../conformance/src/faults/reply-order.ts'
+import type { TracedCall } from '../../conformance/src/trace/traced-call.ts'
+import { escaped } from './scripted-trace.ts'
+
+const write = (path: string, text: string): TracedCall => ({
+  thread: 2,
+  name: 'write',
+  args: [`1<${escaped(path)}>`, `"${escaped(text)}"`],
+  result: `${text.length}`,
+})
+const reply = write('socket:[1]', '{}\n')
+
+const calls: Readonly<Record<string, TracedCall>> = {
+  sync: { thread: 3, name: 'fsync', args: [], result: '0' },
+  reply,
+  'two-replies': write('socket:[1]', '{}\n{}\n'),
+  'half-reply': write('socket:[1]', '{'),
+  'reply-starts': { ...reply, result: undefined },
+  'reply-ends': { ...reply },
+  log: write('socket:[2]', '{}\n'),
+}
+
+const messages: Readonly<Record<string, ChildMessage>> = {
+  STARTED: { kind: 'started', at: 0, action: { kind: 'call', call: {}, choices: [] } },
+  FIRST: { kind: 'part-durable', at: 0, part: 0 },
+  ENDED: { kind: 'ended', result: { returned: null }, isFaulted: false, isUnobserved: true },
+  FAILED: { kind: 'ended', result: { threw: 'Error' }, isFaulted: false, isUnobserved: true },
+  CLOSED: { kind: 'closed' },
+}
+
+function reorder(trace: string): string {
+  const order = new ReplyOrder()
+  order.release({ kind: 'opened', observed: {}, replyChannels: ['socket:[1]'] })
+  const nameOf = (call: TracedCall) => Object.keys(calls).find((name) => calls[name] === call)
+  const names = trace.split(' ').flatMap((name) => {
+    const call = calls[name]
+    if (call === undefined) return [...order.release(messages[name]).map(nameOf), name]
+    order.hold(call)
+    return []
+  })
+  return [...names, ...order.release().map(nameOf)].join(' ')
+}
+
+test.each([
+  ['reply sync ENDED', 'reply ENDED sync'],
+  ['reply sync CLOSED', 'reply CLOSED sync'],
+  ['reply sync FIRST reply ENDED', 'reply FIRST sync reply ENDED'],
+  ['reply sync reply sync FIRST ENDED', 'reply FIRST sync reply ENDED sync'],
+  ['two-replies sync FIRST ENDED', 'two-replies FIRST ENDED sync'],
+  ['reply-starts sync reply-ends ENDED', 'reply-starts ENDED sync reply-ends'],
+  ['reply ENDED STARTED reply sync FIRST', 'reply ENDED STARTED reply FIRST sync'],
+])('%s becomes %s', (trace, expected) => {
+  expect(reorder(trace)).toBe(expected)
+})
+
+test.each([
+  ['the store makes no reply that can be traced', 'sync FIRST sync ENDED'],
+  ['a line goes to another file', 'log sync ENDED'],
+  ['a reply is incomplete', 'half-reply sync reply FIRST'],
+  ['the call failed', 'reply sync FAILED'],
+  ['a reply ends during the next step', 'reply-starts ENDED STARTED reply-ends sync reply FIRST'],
+])('keeps the order if %s', (_, trace) => {
+  expect(reorder(trace)).toBe(trace)
+})

@@ -1,6 +1,5 @@
+import { blockBytes } from './content.ts'
 import type { Inode } from './disk-change.ts'
-
-const blockBytes = 4096
 
 /** The blocks that files do not own: holes, and blocks shared with a copy. Writing to one allocates it. */
 export class SharedBlocks {

@@ -2,11 +2,13 @@
  * Chooses the distinct crash states to check. If they do not all fit the budget, the kinds of state take
  * turns, so that a rare rename is tested as surely as the write of an append.
  */
+
 import { type DiskChange, numberOutcomes } from 'holdfast/disk'
 import type { Source } from '../core/draw.ts'
+import { groupBy } from '../core/group-by.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import type { CoverageSampler } from './coverage-sampler.ts'
-import { groupBy, type Sample, seedFor, shuffle, type Variant } from './crash-states.ts'
+import { type Sample, seedFor, shuffle, type Variant } from './crash-states.ts'
 
 type Point = CrashPoint<unknown>
 

@@ -70,17 +70,6 @@ export const diskAfter = (sample: Sample<CrashPoint<unknown>>, model: FileSystem
     ? sample.point.disk
     : sample.point.disk.afterPowerLoss(survivorsOf(sample, model))
 
-export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key) ?? []
-    group.push(item)
-    groups.set(key, group)
-  }
-  return groups
-}
-
 export const shuffle = <T>(items: readonly T[], draw: Source): T[] =>
   items
     .map((item) => ({ item, rank: draw(2 ** 30) }))

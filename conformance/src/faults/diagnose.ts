@@ -1,10 +1,12 @@
 /** Checks a crash state, and traces a violation to the lost changes that cause it. */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { DiskChange, DiskState, FileSystemModel, Survivors } from 'holdfast/disk'
+import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
-import { groupBy, withChanges } from './crash-states.ts'
+import { withChanges } from './crash-states.ts'
 import type { Diagnosis, Verdict } from './fault-mode.ts'
 import { describeEffect, describeSymptom } from './symptoms.ts'
 

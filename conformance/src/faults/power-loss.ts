@@ -2,10 +2,12 @@
  * Simulates power failures. The possible crash states are derived by replaying the store's system calls into
  * the disk model from `holdfast/disk`.
  */
+
 import type { DiskState } from 'holdfast/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
+import { groupBy } from '../core/group-by.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { maskNumbers } from '../trace/file-roles.ts'
@@ -16,7 +18,6 @@ import {
   decodeSamples,
   diskAfter,
   encodeSample,
-  groupBy,
   type Sample,
   sampleLength,
   survivorsOf,

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import type { DiskState } from 'holdfast/disk'
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
+import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
@@ -17,7 +18,6 @@ import { CoverageSampler } from './coverage-sampler.ts'
 import {
   decodeSamples,
   encodeSample,
-  groupBy,
   type Sample,
   sampleLength,
   seedFor,

@@ -1,4 +1,5 @@
 /** The data behind every report: one result per named case, and one per fault mode and storage kind. */
+import type { FileSystemModel } from 'holdfast/disk'
 import type { Trial } from '../faults/fault-mode.ts'
 
 export interface TestResult {
@@ -40,7 +41,7 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   /** From 0 to 15, where higher is worse. See "Findings" in `docs/crash-tests.md`. */
   readonly severity: number
   /** The file system models that allow it. */
-  readonly fileSystems: readonly ('posix' | 'ext4')[]
+  readonly fileSystems: readonly FileSystemModel[]
   /** Other causes that this one explains. */
   readonly related: readonly string[]
   /** The command that reproduces it. */

@@ -1,6 +1,7 @@
 /** Names files by their role, so that sites and findings do not depend on the names that one run chose. */
 import { posix } from 'node:path'
 import type { DiskChange } from 'holdfast/disk'
+import { groupBy } from '../core/group-by.ts'
 
 const variableParts = [
   /(?<=te?mp)[.\w-]\w{5,}/, // A suffix of "tmp", which error messages may quote.
@@ -107,14 +108,11 @@ export class FileRoles {
 
   /** A template gives names of one length. One of them may look like a word by chance, but hardly all. */
   #findRandomNames(): Set<string> {
-    const series = new Map<string, string[]>()
-    for (const [path, { isExclusive, isGone }] of this.#fates) {
-      if (!isExclusive || isGone) continue
-      const key = `${posix.dirname(path)} ${path.length}`
-      const members = series.get(key) ?? []
-      members.push(path)
-      series.set(key, members)
-    }
+    const lasting = [...this.#fates].filter(([, { isExclusive, isGone }]) => isExclusive && !isGone)
+    const series = groupBy(
+      lasting.map(([path]) => path),
+      (path) => `${posix.dirname(path)} ${path.length}`,
+    )
     const isRandom = (paths: readonly string[]): boolean =>
       new Set(paths.map(maskNumbers)).size > 1 && paths.some((path) => looksRandom(posix.basename(path)))
     return new Set([...series.values()].filter(isRandom).flat())

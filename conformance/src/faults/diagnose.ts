@@ -53,42 +53,43 @@ class FailingState {
     return this.pending.filter(({ number }) => this.survivors.get(number) !== 'whole')
   }
 
-  /** Restores `changes` if the store fails with them too, in a way that `accepts`. Returns whether it did. */
+  /** Restores `changes` if the store fails with them too, in a way that `accepts`. */
   async restore(
     changes: readonly DiskChange[],
     model: FileSystemModel = this.model,
     accepts: (violation: Violation) => boolean = () => true,
-  ): Promise<boolean> {
+  ): Promise<void> {
     const kept = this.crash.point.disk.complete(withChanges(this.survivors, changes), model)
     const isSame = this.lost.every(({ number }) =>
       isDeepStrictEqual(kept.get(number), this.survivors.get(number)),
     )
-    if (!isSame) {
-      // Every further check would wait for the timeout again.
-      if (isHang(this.verdict.violation?.text)) return false
-      const verdict = await checkState(this.crash, kept)
-      if (verdict.violation === undefined || !accepts(verdict.violation)) return false
-      this.survivors = kept
-      this.verdict = verdict
-    }
-    this.model = model
-    return true
+    if (isSame) this.model = model
+    else await this.#switchIfFailing(kept, model, accepts)
   }
 
   /** ext4 may allow the first loss only together with all later changes. Switches to that state if it fails alike. */
   async loseLaterChanges(): Promise<void> {
     const [first] = this.lost
-    const violation = this.verdict.violation as Violation
-    if (first === undefined || isHang(violation.text)) return
+    if (first === undefined) return
     const earlier = this.pending.filter(({ number }) => number < first.number)
     const kept = this.crash.point.disk.complete(withChanges(new Map(), earlier), 'ext4')
     if (kept.has(first.number)) return
-    const verdict = await checkState(this.crash, kept)
-    if (verdict.violation === undefined || describeSymptom(verdict.violation) !== describeSymptom(violation))
-      return
-    this.survivors = kept
+    const symptom = describeSymptom(this.verdict.violation as Violation)
+    await this.#switchIfFailing(kept, 'ext4', (violation) => describeSymptom(violation) === symptom)
+  }
+
+  async #switchIfFailing(
+    survivors: Survivors,
+    model: FileSystemModel,
+    accepts: (violation: Violation) => boolean,
+  ): Promise<void> {
+    // Every further check would wait for the timeout again.
+    if (isHang(this.verdict.violation?.text)) return
+    const verdict = await checkState(this.crash, survivors)
+    if (verdict.violation === undefined || !accepts(verdict.violation)) return
+    this.survivors = survivors
     this.verdict = verdict
-    this.model = 'ext4'
+    this.model = model
   }
 }
 

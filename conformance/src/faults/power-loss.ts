@@ -69,7 +69,9 @@ const locateCrash = ({ scenario, points }: Recording, sample: Sample<StorePoint>
 
 async function runCrash(recording: Recording, sample: Sample<StorePoint>): Promise<Trial> {
   const verdict = await checkCrash(recording.scenario.target, sample)
-  return { ...verdict, ...locateCrash(recording, sample), counts: { 'crash states': 1 } }
+  // Locating a crash scans all points, and only a failure needs a token.
+  const location = verdict.violation && locateCrash(recording, sample)
+  return { ...emptyTrial, ...verdict, ...location, counts: { 'crash states': 1 } }
 }
 
 /** Returns the trial for the recorded run, without a simulated crash. */

@@ -107,7 +107,7 @@ export function formatWork({ counts, possibleStates }: TestResult, name: string)
   const done = counts[name]?.toLocaleString('en')
   if (done === undefined || name !== 'crash states' || possibleStates === undefined) return done ?? ''
   if (possibleStates === 'too many') return `${done} of many`
-  return `${done} of ${possibleStates < 1e9 ? possibleStates.toLocaleString('en') : possibleStates.toExponential(1)}`
+  return `${done} of ${possibleStates.toLocaleString('en')}`
 }
 
 interface Note {

@@ -25,7 +25,7 @@ export interface JobOptions {
   readonly signal?: AbortSignal | undefined
   /** Builds the shell command that replays a token. */
   readonly replayCommand: (token: string) => string
-  readonly onProgress?: ((id: string, search: Search) => void) | undefined
+  readonly onProgress?: ((search: Search) => void) | undefined
 }
 
 export interface NamedTarget extends Target {
@@ -78,7 +78,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
     effort: options.effort * (job.isSimulated ? (mode.effortIfSimulated ?? 1) : 1),
-    onProgress: (progress) => options.onProgress?.(id, progress),
+    onProgress: options.onProgress,
     stopsAfter: (trial) => options.signal?.aborted === true || (options.bail === true && isNew(trial)),
   })
   const { counts, warnings, possibleStates, incomplete } = search

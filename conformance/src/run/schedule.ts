@@ -34,7 +34,7 @@ export async function runTests(tests: readonly Test[], options: JobOptions): Pro
       const result = await test.run({
         ...options,
         signal,
-        onProgress: (_, { counts, failures }) => progress.update(test, counts, failures.size),
+        onProgress: ({ counts, failures }) => progress.update(test, counts, failures.size),
       })
       progress.finish(test, result)
       // A test that was interrupted has not passed, whatever it has checked so far.

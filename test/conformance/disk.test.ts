@@ -2,7 +2,10 @@
 
 import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
+import { saveDisk } from '../../conformance/src/trace/disk-image.ts'
 import { Content, DiskState, partialSurvivors, rootInode } from '../../src/disk/index.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { canMount, mountTmpfs } from '../tmpfs.ts'
 
 test('a failed fsync does not lose previously synced data', () => {
   const empty = DiskState.empty()
@@ -37,4 +40,10 @@ test('a large write can tear, or cut its file short, in any quarter', () => {
     [-1, 0, 1, 2, 3],
     [0, 1, 2, 3, 4],
   ])
+})
+
+test.skipIf(!canMount())('does not save half of a state on a full disk (needs permission to mount)', () => {
+  const content = new Content(2 ** 21).write(0, Buffer.alloc(2 ** 21, 1))
+  const disk = DiskState.empty().create(rootInode, 'file', content, '')
+  expect(() => saveDisk(disk, mountTmpfs(temporaryDirectory(), 1))).toThrow('no room for a crash state')
 })

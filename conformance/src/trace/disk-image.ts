@@ -2,6 +2,7 @@
 import fs from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/disk'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { Layout } from './layout.ts'
 
 /** The name of the store's directory under the disk root. */
@@ -115,16 +116,24 @@ function saveFile(content: Content, path: string): void {
   // Write each run of adjacent blocks with one call.
   let run: Buffer[] = []
   let [start, end] = [0, 0]
-  for (const [offset, block] of content.blocks()) {
-    if (offset !== end) {
-      fs.writevSync(descriptor, run, start)
-      run = []
-      start = offset
-    }
-    run.push(block)
-    end = offset + block.length
+  const writeRun = (): void => {
+    // A short write would leave a hole, for which the store would get the blame.
+    if (fs.writevSync(descriptor, run, start) < end - start)
+      throw new IncompleteError(`there is no room for a crash state at ${path}. Free some space there`)
   }
-  fs.writevSync(descriptor, run, start)
-  fs.ftruncateSync(descriptor, content.size)
-  fs.closeSync(descriptor)
+  try {
+    for (const [offset, block] of content.blocks()) {
+      if (offset !== end) {
+        writeRun()
+        run = []
+        start = offset
+      }
+      run.push(block)
+      end = offset + block.length
+    }
+    writeRun()
+    fs.ftruncateSync(descriptor, content.size)
+  } finally {
+    fs.closeSync(descriptor)
+  }
 }

@@ -28,7 +28,17 @@ test.each([
 
 test.each(['1', '2', '3'])('finds a reply that precedes its sync, with seed %s', (seed) => {
   const { findings } = powerLoss('late-sync', '--seed', seed)
-  expect(findings).toMatchObject([{ cause: 'append leaves its write to store/#.log unsynced' }])
+  expect(findings).toMatchObject([
+    { violation: { rule: 'lost' }, cause: expect.stringContaining('store/#.log') },
+  ])
+})
+
+test.each(['1', '2', '3'])('finds a JavaScript store that does not await its sync, with seed %s', (seed) => {
+  const url = new URL('planted-file.mjs?bug=unawaited-sync', import.meta.url).href
+  const { findings } = crashTest([url, '--fault', 'power-loss', '--effort', '0.04', '--seed', seed])
+  expect(findings).toContainEqual(
+    expect.objectContaining({ cause: expect.stringContaining('no directory sync') }),
+  )
 })
 
 test('passes a correct store after the same work, however slow it is', () => {
@@ -196,5 +206,6 @@ test('the Go package rejects an optional method with the wrong signature', () =>
 test('finds the sealed segment of raft-wal through the Go package', () => {
   const program = buildGoAdapter('raft-wal')
   const { output } = crashTest(['--command', program, '--fault', 'power-loss', '--effort', '0.15'])
-  expect(output).toMatch(/\d\. restart\n( +\d+\. .*\n)* +\d+\. append.* threw Error: segment is sealed/)
+  // It rotates in the background, so a close can interrupt the rotation just as a crash does.
+  expect(output).toMatch(/\d\. append.* threw Error: segment is sealed/)
 })

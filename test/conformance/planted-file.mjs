@@ -5,6 +5,7 @@
 import {
   closeSync,
   existsSync,
+  fsync,
   fsyncSync,
   openSync,
   readFileSync,
@@ -30,6 +31,12 @@ function sync(path) {
   } finally {
     closeSync(descriptor)
   }
+}
+
+/** Planted bug: does not wait for the sync. */
+function startSync(path) {
+  const descriptor = openSync(path, 'r')
+  fsync(descriptor, () => closeSync(descriptor))
 }
 
 function write(path, text) {
@@ -92,7 +99,8 @@ class Store {
     const body = JSON.stringify(values)
     write(`${this.path}.new`, `${crc32(body)} ${body}`)
     renameSync(`${this.path}.new`, this.path)
-    sync(this.directory)
+    if (bug === 'unawaited-sync') startSync(this.directory)
+    else sync(this.directory)
     this.values = values
   }
 }

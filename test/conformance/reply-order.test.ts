@@ -26,22 +26,25 @@ const calls: Readonly<Record<string, TracedCall>> = {
 const messages: Readonly<Record<string, ChildMessage>> = {
   STARTED: { kind: 'started', at: 0, action: { kind: 'call', call: {}, choices: [] } },
   FIRST: { kind: 'part-durable', at: 0, part: 0 },
+  SECOND: { kind: 'part-durable', at: 0, part: 1 },
   ENDED: { kind: 'ended', result: { returned: null }, isFaulted: false, isUnobserved: true },
   FAILED: { kind: 'ended', result: { threw: 'Error' }, isFaulted: false, isUnobserved: true },
   CLOSED: { kind: 'closed' },
 }
 
+/** Starts a step, and returns what has been passed on by the end of `trace`. */
 function reorder(trace: string): string {
-  const order = new ReplyOrder()
-  order.release({ kind: 'opened', observed: {}, replyChannels: ['socket:[1]'] })
-  const nameOf = (call: TracedCall) => Object.keys(calls).find((name) => calls[name] === call)
-  const names = trace.split(' ').flatMap((name) => {
-    const call = calls[name]
-    if (call === undefined) return [...order.release(messages[name]).map(nameOf), name]
-    order.hold(call)
-    return []
-  })
-  return [...names, ...order.release().map(nameOf)].join(' ')
+  const names: string[] = []
+  const order = new ReplyOrder((call) =>
+    names.push(`${Object.keys(calls).find((name) => calls[name] === call)}`),
+  )
+  order.addMessage({ kind: 'opened', observed: {}, replyChannels: ['socket:[1]'] }, () => undefined)
+  for (const name of ['STARTED', ...trace.split(' ')]) {
+    const [call, message] = [calls[name], messages[name]]
+    if (call) order.addCall(call)
+    if (message) order.addMessage(message, () => names.push(name))
+  }
+  return names.slice(1).join(' ')
 }
 
 test.each([
@@ -49,6 +52,7 @@ test.each([
   ['reply sync CLOSED', 'reply CLOSED sync'],
   ['reply sync FIRST reply ENDED', 'reply FIRST sync reply ENDED'],
   ['reply sync reply sync FIRST ENDED', 'reply FIRST sync reply ENDED sync'],
+  ['reply sync reply sync SECOND FAILED', 'reply sync reply SECOND sync FAILED'],
   ['two-replies sync FIRST ENDED', 'two-replies FIRST ENDED sync'],
   ['reply-starts sync reply-ends ENDED', 'reply-starts ENDED sync reply-ends'],
   ['reply ENDED STARTED reply sync FIRST', 'reply ENDED STARTED reply FIRST sync'],
@@ -60,6 +64,8 @@ test.each([
   ['the store makes no reply that can be traced', 'sync FIRST sync ENDED'],
   ['a line goes to another file', 'log sync ENDED'],
   ['a reply is incomplete', 'half-reply sync reply FIRST'],
+  ['no reply has been made yet', 'sync log sync'],
+  ['no acknowledgement is due', 'reply ENDED sync reply sync'],
   ['the call failed', 'reply sync FAILED'],
   ['a reply ends during the next step', 'reply-starts ENDED STARTED reply-ends sync reply FIRST'],
 ])('keeps the order if %s', (_, trace) => {

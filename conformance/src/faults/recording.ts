@@ -11,7 +11,7 @@ import { withScratchDirectory } from '../core/scratch.ts'
 import { isHang } from '../core/watchdog.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
-import { fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
+import { delaySyncs, fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
@@ -90,6 +90,8 @@ export async function newScenario(target: Target, steps: readonly StepChoices[])
 }
 
 const maxAttempts = 3
+/** Enough for the child to report an acknowledgement, and small enough for every sync of a long history. */
+const syncDelayMs = 2
 
 export class Recording {
   readonly scenario: Scenario
@@ -162,11 +164,12 @@ export class Recording {
   async #run(root: string): Promise<void> {
     const { target, steps, start, from } = this.scenario
     const faults = this.#tampering?.request
-    const extra = [...refuseRings, ...(this.#tampering?.strace(root) ?? [])]
+    const extra = [...refuseRings, ...(this.#tampering?.strace(root) ?? delaySyncs(syncDelayMs))]
     // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
     const process = StorageProcess.acquire(target, straceCommand(fileCalls, '|exec cat >&4', extra))
     const awaitsWrites = this.#tampering !== undefined
-    const [reader, order] = [new CallReader(), new ReplyOrder()]
+    const reader = new CallReader()
+    const order = new ReplyOrder((call) => this.#onSyscall(call))
     process.send({
       steps,
       start,
@@ -179,18 +182,16 @@ export class Recording {
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const call = reader.parse(line)
       if (call === undefined) continue
-      order.hold(call)
+      order.addCall(call)
       const message = messageIn(call)
       if (message === undefined) continue
-      for (const earlier of order.release(message)) this.#onSyscall(earlier)
-      if (message.kind === 'threw') continue
-      if (message.kind === 'closing') this.#startClosing()
-      else if (message.kind !== 'finished') this.#onEvent(message)
+      order.addMessage(message, () => this.#onMessage(message))
+      if (message.kind !== 'finished') continue
       // strace counts calls from the start of a process, so one that injects faults cannot be reused.
-      else if (faults === undefined) return process.release()
-      else process.kill()
+      if (faults === undefined) return process.release()
+      process.kill()
     }
-    for (const call of order.release()) this.#onSyscall(call)
+    order.flush()
     const { cause, description } = await process.exited
     if (faults === undefined || cause !== 'kill')
       this.#onEvent({ kind: 'unusable', text: `the process ${description}` })
@@ -202,6 +203,11 @@ export class Recording {
     if (!this.#wasRefusedRing || origin !== undefined || this.#tampering?.request) return false
     if (this.oracle.violation === undefined || this.oracle.acknowledged > 0) return false
     return (await runInChild(target, steps, true)).oracle.violation === undefined
+  }
+
+  #onMessage(message: ChildMessage): void {
+    if (message.kind === 'closing') this.#startClosing()
+    else if (message.kind !== 'threw' && message.kind !== 'finished') this.#onEvent(message)
   }
 
   /** A faulted run ends in a crash, so it cannot reach the calls of the final close. */

@@ -6,52 +6,69 @@
 import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage } from './child.ts'
 
-/** Holds traced calls back until the child's next message shows which of them followed a reply. */
+/** Holds back the calls that follow a reply, until the child has reported that reply. */
 export class ReplyOrder {
-  readonly #held: { readonly call: TracedCall; readonly isResumed: boolean }[] = []
+  readonly #onCall: (call: TracedCall) => void
+  readonly #held: { readonly call: TracedCall; readonly replies: number }[] = []
   readonly #threadsInCall = new Set<number>()
   #channels: readonly string[] = []
-  /** The number of replies that have been released in the current step. */
-  #released = 0
+  /** The number of replies in this step that have been passed on. */
+  #replies = 0
+  /** The number of them that the child has reported. Infinite while no acknowledgement is due. */
+  #reported = Number.POSITIVE_INFINITY
 
-  hold(call: TracedCall): void {
-    const isResumed = this.#threadsInCall.delete(call.thread)
-    if (call.result === undefined) this.#threadsInCall.add(call.thread)
-    this.#held.push({ call, isResumed })
+  /** @param onCall Receives every call, in the order of the trace. */
+  constructor(onCall: (call: TracedCall) => void) {
+    this.#onCall = onCall
   }
 
-  /** Releases the calls that precede `message`, in order. Default: all of them. */
-  release(message?: ChildMessage): TracedCall[] {
-    if (message?.kind === 'opened') this.#channels = message.replyChannels
+  addCall(call: TracedCall): void {
+    const isResumed = this.#threadsInCall.delete(call.thread)
+    if (call.result === undefined) this.#threadsInCall.add(call.thread)
     // A reply counts from the start of its write, which always precedes the message.
-    const replies = this.#held.map(({ call, isResumed }) => (isResumed ? 0 : this.#countReplies(call)))
-    const total = replies.reduce((sum, count) => sum + count, this.#released)
-    const reply = replyBehind(message, total)
-    const isTraced = reply > 0 && reply <= total
-    let count = 0
-    while (count < replies.length && !(isTraced && this.#released >= reply))
-      this.#released += replies[count++] as number
-    if (message?.kind === 'started') this.#released = 0
-    return this.#held.splice(0, count).map(({ call }) => call)
+    this.#held.push({ call, replies: isResumed ? 0 : this.#countReplies(call) })
+    this.#release(this.#reported)
+  }
+
+  /** Calls `handle` at the place of `message` among the calls. */
+  addMessage(message: ChildMessage, handle: () => void): void {
+    if (message.kind === 'part-durable') {
+      // Earlier parts may have failed, which is not reported separately.
+      this.#release(message.part)
+      handle()
+      this.#release(message.part + 1)
+      return
+    }
+    const isAcknowledgement =
+      message.kind === 'closed' || (message.kind === 'ended' && 'returned' in message.result)
+    if (!isAcknowledgement) this.flush()
+    handle()
+    this.flush()
+    if (message.kind === 'opened') this.#channels = message.replyChannels
+    if (message.kind === 'started' && ['call', 'reopen'].includes(message.action.kind)) {
+      this.#replies = 0
+      this.#reported = 0
+    }
+  }
+
+  /** Passes on all calls that are held. */
+  flush(): void {
+    this.#release(Number.POSITIVE_INFINITY)
+  }
+
+  /** Passes on the calls up to and including the first reply after the `reported` ones. */
+  #release(reported: number): void {
+    this.#reported = reported
+    while (this.#replies <= reported) {
+      const next = this.#held.shift()
+      if (next === undefined) return
+      this.#replies += next.replies
+      this.#onCall(next.call)
+    }
   }
 
   #countReplies({ name, args }: TracedCall): number {
     if (!name.startsWith('write') || !this.#channels.includes(parseDescriptorPath(args[0]) ?? '')) return 0
     return parseTracedBytes(args[1]).toString('latin1').split('\n').length - 1
-  }
-}
-
-/** Returns which reply of its step `message` reports, counted from 1, or 0 if it is no acknowledgement. */
-function replyBehind(message: ChildMessage | undefined, latest: number): number {
-  switch (message?.kind) {
-    case 'part-durable':
-      return message.part + 1
-    case 'ended':
-      return 'returned' in message.result ? latest : 0
-    case 'opened':
-    case 'closed':
-      return latest
-    default:
-      return 0
   }
 }

@@ -159,10 +159,12 @@ async function* checkAftermath(
   yield await check(end, 'kill')
   if (fault === 'SIGKILL') return
   // Wait for all overlapping calls, because the fault may have hit any of them.
-  const next = run.points.find(
-    ({ isAcknowledgement, promises: { at, oracle } }) =>
-      isAcknowledgement && at >= hit.at && oracle.events.at(-1)?.kind !== 'part-durable',
-  )
+  const next = run.points
+    .slice(hit.pointsBefore)
+    .find(
+      ({ isAcknowledgement, promises }) =>
+        isAcknowledgement && promises.oracle.events.at(-1)?.kind !== 'part-durable',
+    )
   const earlier = isFiltered(injection) ? [] : [next, run.points.findLast(showsFailedWrite)]
   const points = new Set([...earlier.filter((point) => point !== undefined), end])
   // Lose only the failed writes first, so that an unrelated missing sync cannot hide their effect.

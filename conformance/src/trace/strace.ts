@@ -15,6 +15,15 @@ export const refuseRings: readonly string[] = ['-e', 'inject=io_uring_setup:erro
 export const isRefusedRing = ({ name, result }: TracedCall): boolean =>
   name === 'io_uring_setup' && result?.endsWith('(INJECTED)') === true
 
+/**
+ * Returns arguments that delay the first `count` syncs of each thread. Default: all. A sync on tmpfs returns at
+ * once, so a store that does not wait for its sync would still finish it before its acknowledgement is seen.
+ */
+export const delaySyncs = (delayMs: number, count?: number): string[] => [
+  '-e',
+  `inject=fsync,fdatasync,syncfs,sync:delay_enter=${delayMs * 1000}${count ? `:when=1..${count}` : ''}`,
+]
+
 /** Returns a command prefix that writes a trace of `calls` to `output`, which is a path or `|command`. */
 export function straceCommand(calls: readonly string[], output: string, extra: readonly string[]): string[] {
   const command = ['strace', '-f', '-y', '-xx', '-qq', '-s', String(96 * 2 ** 20), '-e', 'signal=none']

@@ -9,7 +9,7 @@ import type { Layout } from '../trace/layout.ts'
 import { PermissionHistory, permissionCalls } from '../trace/permissions.ts'
 import { processCalls } from '../trace/process-table.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
-import { fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
+import { delaySyncs, fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
 import { type SyscallReplayerOptions, syscallEffects } from '../trace/syscall-replayer.ts'
 import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import { judgeAcknowledgements, type Print } from './acknowledgements.ts'
@@ -35,11 +35,8 @@ export interface RecordedWorkload {
 }
 
 const tracedCalls = [...fileCalls, ...processCalls, ...permissionCalls, 'io_uring_enter']
-/**
- * A sync on tmpfs returns at once, so a server that replies before its sync would finish it before the client
- * has printed. strace counts the calls of each thread separately.
- */
-const delaySyncs = ['-e', 'inject=fsync,fdatasync,syncfs,sync:delay_enter=20000:when=1..25']
+/** The reply of a server may pass through several processes before the client prints it. */
+const slowSyncs = delaySyncs(20, 25)
 const pathAdvice = 'Commands run in a new directory, so use absolute paths'
 
 /**
@@ -68,7 +65,7 @@ async function record(
   for (const { path, node } of afterSetup.paths())
     permissions.set(afterSetup, node, lstatSync(layout.toReal(path)))
 
-  const tracer = straceCommand(tracedCalls, tracePath, [...delaySyncs, ...straceArguments])
+  const tracer = straceCommand(tracedCalls, tracePath, [...slowSyncs, ...straceArguments])
   const { failure, leftovers } = await runShell(program.workload, { role: 'workload', root, tracer })
   if (failure !== undefined) {
     if (await wasRefusedRing(tracePath)) return undefined

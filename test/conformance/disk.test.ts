@@ -44,6 +44,10 @@ test('a large write can tear, or cut its file short, in any quarter', () => {
 
 test.skipIf(!canMount())('does not save half of a state on a full disk (needs permission to mount)', () => {
   const content = new Content(2 ** 21).write(0, Buffer.alloc(2 ** 21, 1))
-  const disk = DiskState.empty().create(rootInode, 'file', content, '')
-  expect(() => saveDisk(disk, mountTmpfs(temporaryDirectory(), 1))).toThrow('no room for a crash state')
+  const root = mountTmpfs(temporaryDirectory(), 1)
+  // The first write is cut short. The second finds no space at all.
+  for (const name of ['first', 'second']) {
+    const disk = DiskState.empty().create(rootInode, name, content, '')
+    expect(() => saveDisk(disk, root)).toThrow('no room for a crash state')
+  }
 })

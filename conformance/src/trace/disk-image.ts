@@ -118,8 +118,7 @@ function saveFile(content: Content, path: string): void {
   let [start, end] = [0, 0]
   const writeRun = (): void => {
     // A short write would leave a hole, for which the store would get the blame.
-    if (fs.writevSync(descriptor, run, start) < end - start)
-      throw new IncompleteError(`there is no room for a crash state at ${path}. Free some space there`)
+    if (fs.writevSync(descriptor, run, start) < end - start) throw noRoomAt(path)
   }
   try {
     for (const [offset, block] of content.blocks()) {
@@ -133,7 +132,12 @@ function saveFile(content: Content, path: string): void {
     }
     writeRun()
     fs.ftruncateSync(descriptor, content.size)
+  } catch (error) {
+    throw (error as NodeJS.ErrnoException).code === 'ENOSPC' ? noRoomAt(path) : error
   } finally {
     fs.closeSync(descriptor)
   }
 }
+
+const noRoomAt = (path: string): IncompleteError =>
+  new IncompleteError(`there is no room for a crash state at ${path}. Free some space there`)

@@ -19,14 +19,18 @@ export function flushStore(lock: OwnerLock): void {
  * Gives real blocks to the files that will be overwritten, in the order of their importance on a full disk.
  * The torn records in the next segment's file must have been erased.
  */
-export function claimPreallocatedFiles(directory: Path, { sequence: tail, end }: FoundJournal): void {
+export function claimPreallocatedFiles(directory: Path, found: FoundJournal): void {
+  const { sequence: tail, end, reserveBytes = 0 } = found
+  const tailPath = directory.join(segmentName(tail))
   // Without the space, the store must still open. Writes to the tail may then fail.
-  claimBlocks(directory.join(segmentName(tail)), end)
+  claimBlocks(tailPath, end)
   // A missing file rejects a commit cleanly, whereas a failed write to one without blocks poisons the journal.
   for (const number of parseNumberedNames('reserve', directory.names())) {
     const path = directory.join(numberedName('reserve', number))
     if (!claimBlocks(path)) path.unlink()
   }
+  // The tail may have come from the reserve, which depends on getting it back.
+  claimBlocks(tailPath, 0, Math.min(end, reserveBytes))
   const unused = listSegments(directory).flatMap((number) =>
     number > tail ? [directory.join(segmentName(number))] : [],
   )

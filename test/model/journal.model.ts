@@ -252,6 +252,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
     bytes: fc.constantFrom(10, 400, 4000, 9000),
     repeats: fc.integer({ min: 1, max: 60 }),
   })
+  type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
   let rejections = 0
   const mayBeRejected = (write: () => void): void => {
     try {
@@ -339,22 +340,38 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       expect(disk.openFiles).toBe(0)
     },
   )
+  const toHistory = (...rows: (readonly [Step['kind'], repeats: number, bytes?: number])[]): Step[] =>
+    rows.map(([kind, repeats, bytes = 10]) => ({ kind, repeats, bytes: bytes as Step['bytes'] }))
   // Regression: the crash leaves no reserve file from which to learn the reserve's size.
-  const emptyReserve = (
-    [
-      ['append', 1],
-      ['asyncVote', 8],
-      ['newKeys', 13],
-      ['replace', 1],
-      ['vote', 31],
-      ['asyncVote', 34],
-      ['crash', 1],
-      ['vote', 33],
-    ] as const
-  ).map(([kind, repeats]) => ({ kind, repeats, bytes: kind === 'newKeys' ? 400 : 10 }) as const)
+  const emptyReserve = toHistory(
+    ['append', 1],
+    ['asyncVote', 8],
+    ['newKeys', 13, 400],
+    ['replace', 1],
+    ['vote', 31],
+    ['asyncVote', 34],
+    ['crash', 1],
+    ['vote', 33],
+  )
+  // Regression: the log is copied while its tail is one of the last two files that votes can use.
+  const votes = (length: number) => Array.from({ length }, () => ['vote', 60] as const)
+  const copiedInReserve = toHistory(
+    ['append', 2],
+    ...votes(12),
+    ['replace', 1],
+    ...votes(19),
+    ['copy', 1],
+    ...votes(25),
+  )
   await assertReaching(
     property,
-    { ...propertyParameters(60), examples: [[942895292, 4096, emptyReserve]] },
+    {
+      ...propertyParameters(61),
+      examples: [
+        [942895292, 4096, emptyReserve],
+        [0, undefined, copiedInReserve],
+      ],
+    },
     () => (rejections > 0 ? [] : ['a rejected write']),
   )
 })

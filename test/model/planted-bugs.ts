@@ -98,6 +98,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '  claimPreallocatedFiles(directory, found)',
     '',
   ],
+  'a copied tail cannot return to the reserve': [
+    fullDisk,
+    'journal/copied-store.ts',
+    '  claimBlocks(tailPath, 0, Math.min(end, reserveBytes))',
+    '',
+  ],
   'a copied journal is not flushed': [
     copied,
     'journal/copied-store.ts',

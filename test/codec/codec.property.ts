@@ -110,10 +110,11 @@ test('an arbitrary value either round-trips or is rejected', () => {
       if (encoded === undefined) return
       const decoded = codec.decode(encoded.result)
       // The first round trip normalizes null prototypes, holes and -0, so only the second is exact.
-      assert.deepStrictEqual(codec.decode(codec.encode(decoded)), decoded)
+      // Compare as text, because `deepStrictEqual` takes two invalid dates for different values.
+      assert.equal(fc.stringify(codec.decode(codec.encode(decoded))), fc.stringify(decoded))
       assert.ok(isLooselyEqual(decoded, input), `${fc.stringify(decoded)} for ${fc.stringify(input)}`)
     }),
-    propertyParameters(3000),
+    { ...propertyParameters(3000), examples: [[new Date(Number.NaN)]] },
   )
 })
 

@@ -13,16 +13,21 @@ interface PropertyParameters {
   readonly seed: number
   readonly path?: string
   readonly endOnFailure?: boolean
+  readonly interruptAfterTimeLimit?: number
+  readonly markInterruptAsFailure?: boolean
 }
 
 /** The seed of every generated test. */
 export const testSeed = Number(process.env['HOLDFAST_SEED'] || 20)
 
+/** Shorter than the timeout of a model test, so that slow shrinking reports its counterexample and not a timeout. */
+const timeLimit = { interruptAfterTimeLimit: 15 * 60_000, markInterruptAsFailure: true }
+
 /** Returns fast-check parameters. HOLDFAST_RUNS overrides `numRuns`. */
 export function propertyParameters(numRuns: number): PropertyParameters {
   const { HOLDFAST_RUNS, HOLDFAST_PATH, HOLDFAST_BUG } = process.env
   return {
-    numRuns: HOLDFAST_RUNS ? Number(HOLDFAST_RUNS) : numRuns,
+    ...(HOLDFAST_RUNS ? { numRuns: Number(HOLDFAST_RUNS) } : { numRuns, ...timeLimit }),
     // A planted bug only has to be found, not shrunk.
     ...(HOLDFAST_BUG && { endOnFailure: true }),
     seed: testSeed,

@@ -56,6 +56,8 @@ export class SimulatedDisk implements FileSystem {
   renameNeedsSpace = false
   readonly #delayTicks: number
   readonly #kernel: Kernel
+  /** The result of `#linkedInodes` for one state. Walking the tree would dominate the cost of `stat`. */
+  #linked: { readonly state: DiskState; readonly inodes: readonly Inode[] } | undefined
 
   /** @throws {InvalidArgumentError} If an option is unknown or out of range. */
   constructor(options: SimulatedDiskOptions = {}) {
@@ -305,8 +307,10 @@ export class SimulatedDisk implements FileSystem {
   }
 
   #stat(inode: Inode): FileStats {
-    const size = this.#kernel.state.contentOf(inode)?.size ?? 0
-    const links = this.#linkedInodes().filter((linked) => linked === inode).length
+    const { state } = this.#kernel
+    if (this.#linked?.state !== state) this.#linked = { state, inodes: this.#linkedInodes() }
+    const size = state.contentOf(inode)?.size ?? 0
+    const links = this.#linked.inodes.filter((linked) => linked === inode).length
     return { kind: this.#kindOf(inode), size, links, device: 0, inode, permissions: 0o777, userId: 0 }
   }
 

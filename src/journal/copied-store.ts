@@ -8,6 +8,7 @@ import {
   parseNumberedNames,
 } from '../files/index.ts'
 import { type FoundJournal, listSegments } from './find-journal.ts'
+import { filesForVotes } from './reserve.ts'
 import { segmentName } from './segment-header.ts'
 
 /** Makes the whole store durable: its segments, reserve, value files and checkpoints. */
@@ -29,8 +30,6 @@ export function claimPreallocatedFiles(directory: Path, found: FoundJournal): vo
     const path = directory.join(numberedName('reserve', number))
     if (!claimBlocks(path)) path.unlink()
   }
-  // The tail may have come from the reserve, which depends on getting it back.
-  claimBlocks(tailPath, 0, Math.min(end, reserveBytes))
   const unused = listSegments(directory).flatMap((number) =>
     number > tail ? [directory.join(segmentName(number))] : [],
   )
@@ -40,4 +39,7 @@ export function claimPreallocatedFiles(directory: Path, found: FoundJournal): vo
     path.unlink()
     flushDirectorySync(directory)
   }
+  // A depleted reserve depends on getting the tail back.
+  if (parseNumberedNames('reserve', directory.names()).length < filesForVotes)
+    claimBlocks(tailPath, 0, Math.min(end, reserveBytes))
 }

@@ -8,7 +8,7 @@
  * - After a failed flush, nothing more is written or acknowledged.
  *
  * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
- * range.
+ * range, and none that already has the value being written.
  */
 import assert from 'node:assert/strict'
 import { FailpointHoldError, type FailpointRegistry } from '../../failpoints/index.ts'
@@ -474,6 +474,11 @@ export class Journal {
 
   #rotate(bytes: number, priority: WritePriority, allocation: Allocation): void {
     hitSite(this.#options.failpoints, this.#options.sites.nextSegment)
+    // Without a reserve file, recovery learns the reserve's size from the tail's header.
+    if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
+      this.assertCanBlock()
+      this.flushSync()
+    }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
     const sealed = new Map([...this.#sealed, [this.sequence, previous]])
     const segmentCheckpoint = encodeSegmentCheckpoint({ sealed, body: this.#options.segmentCheckpoint() })

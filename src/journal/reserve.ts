@@ -21,8 +21,14 @@ import { fullSegmentBytes } from './segment-size.ts'
 /** A write's claim on the reserve. */
 export type WritePriority = 'normal' | 'replacement' | 'essential'
 
+/** The number of files between which votes can alternate forever. */
+export const filesForVotes = 2
 /** The number of files that must remain after a write of each priority. */
-const filesToKeep: Readonly<Record<WritePriority, number>> = { normal: 3, replacement: 2, essential: 0 }
+const filesToKeep: Readonly<Record<WritePriority, number>> = {
+  normal: 3,
+  replacement: filesForVotes,
+  essential: 0,
+}
 const minFileBytes = 16 * 1024
 
 /** Returns the default size of a reserve file, which is reduced if segments are small. */
@@ -64,6 +70,11 @@ export class Reserve {
 
   get totalBytes(): number {
     return this.#present.length * this.#fileBytes
+  }
+
+  /** Whether taking a file would leave none. */
+  get isAlmostEmpty(): boolean {
+    return this.#present.length === 1
   }
 
   /** Returns whether a write of `priority` may proceed after taking `files` files. */

@@ -241,6 +241,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       'defer',
       'vote',
       'asyncVote',
+      'unawaitedVote',
       'trim',
       'reopen',
       'crash',
@@ -287,8 +288,8 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
         log = open()
       }
       for (const [at, { kind, bytes, repeats }] of history.entries()) {
-        // A large `defer` is written in the background, and is the only write that this test does not await.
-        mayBeAllocating ||= kind === 'defer' && disk.capacityBytes > 0
+        // A large `defer` is written in the background too.
+        mayBeAllocating ||= (kind === 'defer' || kind === 'unawaitedVote') && disk.capacityBytes > 0
         if (kind === 'space') await limitSpace(disk.capacityBytes > 0 ? 0 : disk.usedBytes + bytes * repeats)
         else if (kind === 'grow') {
           // Space is available for one bulky commit only, and may run out while the reserve grows.
@@ -331,6 +332,11 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
           if (kind === 'defer') mayBeRejected(() => log.defer([setMeta(`deferred ${round}`, bytes)]))
           if (kind === 'vote') log.commit([setMeta('vote', 200 + round)])
           if (kind === 'asyncVote') await log.write([setMeta('vote', 200 + round)])
+          if (kind === 'unawaitedVote') {
+            log.apply([setMeta('vote', 200 + round)])
+            // A failure poisons the log, so a later step notices it.
+            log.sync().catch(() => undefined)
+          }
         }
       }
       disk.capacityBytes = Number.POSITIVE_INFINITY

@@ -101,8 +101,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'a copied tail cannot return to the reserve': [
     fullDisk,
     'journal/copied-store.ts',
-    '  claimBlocks(tailPath, 0, Math.min(end, reserveBytes))',
-    '',
+    'Math.min(end, reserveBytes)',
+    '0',
   ],
   'a copied journal is not flushed': [
     copied,

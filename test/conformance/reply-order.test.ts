@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { ChildMessage } from '../../conformance/src/faults/child.ts'
 import { ReplyOrder } from '../../conformance/src/faults/reply-order.ts'
-import type { TracedCall } from '../../conformance/src/trace/traced-call.ts'
+import { CallReader, type TracedCall } from '../../conformance/src/trace/traced-call.ts'
 import { escaped } from './scripted-trace.ts'
 
 const write = (path: string, text: string): TracedCall => ({
@@ -13,13 +13,16 @@ const write = (path: string, text: string): TracedCall => ({
 })
 const reply = write('socket:[1]', '{}\n')
 
+const reader = new CallReader()
+const parse = (line: string) => reader.parse(`2 ${line}`) as TracedCall
+
 const calls: Readonly<Record<string, TracedCall>> = {
   sync: { thread: 3, name: 'fsync', args: [], result: '0' },
   reply,
   'two-replies': write('socket:[1]', '{}\n{}\n'),
   'half-reply': write('socket:[1]', '{'),
-  'reply-starts': { ...reply, result: undefined },
-  'reply-ends': { ...reply },
+  'reply-starts': parse(`write(${reply.args.join(', ')}, 3 <unfinished ...>`),
+  'reply-ends': parse('<... write resumed>) = 3'),
   log: write('socket:[2]', '{}\n'),
 }
 

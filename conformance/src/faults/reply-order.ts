@@ -10,7 +10,6 @@ import type { ChildMessage } from './child.ts'
 export class ReplyOrder {
   readonly #onCall: (call: TracedCall) => void
   readonly #held: { readonly call: TracedCall; readonly replies: number }[] = []
-  readonly #threadsInCall = new Set<number>()
   #channels: readonly string[] = []
   /** The number of replies in this step that have been passed on. */
   #replies = 0
@@ -23,10 +22,8 @@ export class ReplyOrder {
   }
 
   addCall(call: TracedCall): void {
-    const isResumed = this.#threadsInCall.delete(call.thread)
-    if (call.result === undefined) this.#threadsInCall.add(call.thread)
     // A reply counts from the start of its write, which always precedes the message.
-    this.#held.push({ call, replies: isResumed ? 0 : this.#countReplies(call) })
+    this.#held.push({ call, replies: call.isResumed ? 0 : this.#countReplies(call) })
     this.#release(this.#reported)
   }
 

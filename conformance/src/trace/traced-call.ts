@@ -6,6 +6,8 @@ export interface TracedCall {
   readonly args: readonly string[]
   /** The return value, such as `3</path>` or `-1 ENOENT (...)`. `undefined` if the call is unfinished. */
   readonly result: string | undefined
+  /** Whether the call was reported before, as unfinished. */
+  readonly isResumed?: boolean
 }
 
 const linePattern = /^(\d+) +/
@@ -32,7 +34,9 @@ export class CallReader {
     const complete = rest === undefined ? text : `${this.#unfinished.get(number) ?? ''}${rest}`
     const equals = complete.lastIndexOf(' = ')
     const end = complete.lastIndexOf(')', equals)
-    return equals < 0 ? undefined : parseCall(number, complete.slice(0, end), complete.slice(equals + 3))
+    if (equals < 0) return undefined
+    const call = parseCall(number, complete.slice(0, end), complete.slice(equals + 3))
+    return resumed === undefined ? call : { ...call, isResumed: true }
   }
 }
 

@@ -106,13 +106,13 @@ const engines = [
   {
     name: 'etcd-raft',
     build: buildWithGo,
-    user: 'holdfast/cluster',
+    user: 'a Raft member',
     advice: 'Install Go 1.26, or Go 1.21 or later if it may download toolchains',
   },
   {
     name: 'omnipaxos',
     build: buildWithCargo,
-    user: 'holdfast/paxos-cluster',
+    user: 'a Paxos member',
     advice: 'Install Rust 1.85 or later with rustup, or add the wasm32-unknown-unknown target',
   },
 ]

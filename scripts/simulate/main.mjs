@@ -1,8 +1,8 @@
 /**
  * Runs many simulation seeds on the built package, and prints the failures and the totals.
  *
- *     node scripts/simulate/main.mjs [--seed 1] [--seeds 5000] [--machine memory|disk|kv] [--members N]
- *       [--faults 'crash,slow disk'] [--bail] [--shrink] [--twice]
+ *     node scripts/simulate/main.mjs [--seed 1] [--seeds 5000] [--protocol raft|paxos]
+ *       [--machine memory|disk|kv] [--members N] [--faults 'crash,slow disk'] [--bail] [--shrink] [--twice]
  *
  * Without `--machine`, the seed selects it. `--shrink` prints a minimized trace of each failure. `--twice`
  * repeats each run to check that it is deterministic. To use several cores, start one range of seeds on each.
@@ -16,6 +16,7 @@ const { values } = parseArgs({
   options: {
     seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '5000' },
+    protocol: { type: 'string' },
     machine: { type: 'string' },
     members: { type: 'string' },
     faults: { type: 'string' },
@@ -32,6 +33,7 @@ async function run(name, seed) {
     ...machines[name],
     seed,
     seeds: 1,
+    protocol: values.protocol,
     members: values.members && Number(values.members),
     faults: values.faults?.split(',').filter(Boolean),
     shrink: values.shrink,

@@ -50,7 +50,7 @@ export class IdentityMismatchError extends HoldfastError {
 
   constructor(expected: string, actual: string) {
     super(
-      `Cannot open ${expected}: the store belongs to ${actual}. Check the directory, id and cluster options`,
+      `Cannot open ${expected}: the store belongs to ${actual}. Check the directory, id, cluster and protocol options`,
     )
   }
 }

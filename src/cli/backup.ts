@@ -43,7 +43,6 @@ export async function restore(from: string, to: string, isNewCluster: boolean): 
     ...render(report),
     'Open it alone, with a new id and a new cluster name. Then add the other nodes with empty stores.',
     'Never start a node of the old cluster again.',
-    'A Paxos member cannot open it. To recover its state, see "Replace a member" in docs/paxos.md.',
   ])
   return exitCodes.success
 }

@@ -51,7 +51,7 @@ function parseTimeoutMs(text: string): number {
 async function ask(directory: string, request: AdminRequest): Promise<AdminStatus> {
   const { status, error } = await askMember(directory, request).catch((cause) => {
     throw new InconclusiveError(
-      `Cannot reach a member in ${directory}: ${messageOf(cause)}. Check that a Raft member is running there, and use its user account`,
+      `Cannot reach a member in ${directory}: ${messageOf(cause)}. Check that a member is running there, and use its user account`,
     )
   })
   if (error === undefined) return status

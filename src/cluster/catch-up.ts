@@ -1,6 +1,5 @@
 /** Brings lagging followers up to date: sends snapshots, and keeps the log that follows them. */
 import { encodeFields } from '../codec/index.ts'
-import type { EngineMessage } from '../engines/index.ts'
 import type { OutgoingSnapshot } from '../replica/index.ts'
 import type { MemberContext } from './member-context.ts'
 import type { Peers } from './peers.ts'
@@ -19,7 +18,6 @@ export class CatchUp {
    * count as caught up.
    */
   #samples: readonly [older: number, newer: number] | undefined
-  #outgoing: OutgoingSnapshot | undefined
   /** The tick before which no snapshot is offered, because one is being written or has just failed. */
   #retryAt = 0
 
@@ -49,12 +47,12 @@ export class CatchUp {
    * for longer than the failure detector waits.
    */
   limitPurge(index: number, logBytes: number): number {
-    const { engine, storage, maxRetainedLogBytes } = this.#context
+    const { driver, store, maxRetainedLogBytes } = this.#context
     const purges = this.#purges
     purges.push({ index, logBytes })
     const overdue = purges.findLast((purge) => logBytes - purge.logBytes >= maxRetainedLogBytes)
-    const floor = Math.max(storage.log.purgeBoundary.index, overdue?.index ?? 0)
-    const progress = engine.progress()
+    const floor = Math.max(store.replicaLog.purgeBoundary.index, overdue?.index ?? 0)
+    const progress = driver.progress()
     for (const [id, sentIndex] of this.#sentIndexes)
       if ((progress.get(id) ?? Number.POSITIVE_INFINITY) >= Math.max(index, sentIndex))
         this.#sentIndexes.delete(id)
@@ -63,41 +61,41 @@ export class CatchUp {
       .map(([id, matchIndex]) => Math.max(matchIndex, this.#sentIndexes.get(id) ?? 0))
     const limit = Math.min(index, ...needed.filter((neededAfter) => neededAfter >= floor))
     purges.splice(0, purges.findLastIndex((purge) => purge.index <= limit) + 1)
-    return limit
+    return Math.min(limit, driver.releasedIndex)
   }
 
-  /** Returns the snapshot to send. If none is suitable, starts writing one. The engine asks again. */
-  snapshotToSend(): OutgoingSnapshot | undefined {
+  /**
+   * Returns the snapshot to send. If none is suitable, starts writing one, and the caller asks again later.
+   *
+   * @param minIndex Default: the index of the current membership.
+   */
+  snapshotToSend(minIndex?: number): OutgoingSnapshot | undefined {
     const { replica, ticks } = this.#context
     if (ticks < this.#retryAt) return undefined
-    this.#outgoing = replica.sendSnapshot()
-    if (this.#outgoing === undefined) void this.#writeSnapshot()
-    return this.#outgoing
+    const snapshot = replica.sendSnapshot(minIndex)
+    if (snapshot === undefined) void this.#writeSnapshot()
+    return snapshot
   }
 
-  async sendSnapshot({ to: peer, snapshot: index, data }: EngineMessage): Promise<void> {
-    const { transport, engine, waits, emit, input } = this.#context
-    let isReceived = false
+  /** Resolves with whether `peer` has received the snapshot. Its driver is given `data`. Never rejects. */
+  async sendSnapshot(peer: number, snapshot: OutgoingSnapshot, data: Uint8Array): Promise<boolean> {
+    const { transport, waits, emit } = this.#context
+    const { offer, info, read } = snapshot
+    const { index } = info
     // A stalled follower may still be installing an earlier snapshot, and further ones would fill its disk.
-    if (this.#outgoing?.info.index === index && this.#peers.isAvailable(peer)) {
-      const { offer, info, read } = this.#outgoing
-      this.#sentIndexes.set(peer, index)
-      try {
-        await transport.sendSnapshot(
-          peer,
-          this.#peers.frame('snapshot', encodeFields([offer, data])),
-          info.bytes,
-          read,
-        )
-        isReceived = true
-        emit({ kind: 'snapshot-sent', peer, index })
-      } catch (error) {
-        emit({ kind: 'snapshot-sent', peer, index, error })
-        // Delay the failure report, because the engine retries with the next heartbeat after it.
-        await waits.until(() => this.#context.isClosing, { timeoutMs: transferRetryMs })
-      }
+    if (!this.#peers.isAvailable(peer)) return false
+    this.#sentIndexes.set(peer, index)
+    try {
+      const message = this.#peers.frame('snapshot', encodeFields([offer, data]))
+      await transport.sendSnapshot(peer, message, info.bytes, read)
+      emit({ kind: 'snapshot-sent', peer, index })
+      return true
+    } catch (error) {
+      emit({ kind: 'snapshot-sent', peer, index, error })
+      // Delay the failure report, because the driver may retry immediately.
+      await waits.until(() => this.#context.isClosing, { timeoutMs: transferRetryMs })
+      return false
     }
-    input(() => engine.snapshotSent(peer, isReceived))
   }
 
   async #writeSnapshot(): Promise<void> {
@@ -108,7 +106,7 @@ export class CatchUp {
   }
 
   #leaderApplied(): number | undefined {
-    const { id, raft, replica } = this.#context
-    return raft.leader === id ? replica.applied.index : this.#peers.lastReport(raft.leader ?? 0)?.applied
+    const { id, view, replica } = this.#context
+    return view.leader === id ? replica.applied.index : this.#peers.lastReport(view.leader ?? 0)?.applied
   }
 }

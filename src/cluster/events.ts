@@ -24,6 +24,8 @@ export type MemberEvent =
       readonly error?: unknown
     }
   | { readonly kind: 'snapshot-installed'; readonly index: number }
+  /** Paxos only: this voter is too far behind `peer` to vote, until it has copied the decided entries. */
+  | { readonly kind: 'fell-behind'; readonly peer: number }
   /** The log's disk or the state machine stopped making progress, or resumed. */
   | { readonly kind: 'stall'; readonly isStalled: boolean }
   /** This member started to hand its leadership to member `to`. */

@@ -35,8 +35,8 @@ export class Handover {
 
   /** Whether a requested transfer is under way, during which no leader task may start. */
   get isPlanned(): boolean {
-    const { raft, ticks } = this.#context
-    return this.#plan?.term === raft.term && ticks < this.#plan.endsAt
+    const { view, ticks } = this.#context
+    return this.#plan?.term === view.term && ticks < this.#plan.endsAt
   }
 
   /** Whether the other voters can form a quorum. Otherwise, stepping down gains nothing. */
@@ -59,13 +59,13 @@ export class Handover {
   /** Resolves once member `to` leads, or by default any member except the current leader. */
   async transfer(to: number | undefined, call: LimitedCall): Promise<void> {
     const context = this.#context
-    const { membership, raft, waits } = context
+    const { membership, view, waits } = context
     if (to === undefined ? hasSoleVoter(membership) : !isVoter(membership, to)) {
       const detail = to === undefined ? 'there is no other voter' : `member ${to} is not a voter`
       throw new InvalidArgumentError('to', `Cannot transfer leadership: ${detail}`)
     }
     const isDone = (): boolean =>
-      to === undefined ? ![undefined, raft.leader].includes(context.raft.leader) : context.raft.leader === to
+      to === undefined ? ![undefined, view.leader].includes(context.view.leader) : context.view.leader === to
     call.waitingFor = 'a leadership transfer. Check that the successor is running and has caught up'
     while (!isDone()) {
       context.input(() => this.#request(to))
@@ -76,27 +76,27 @@ export class Handover {
   /** Handles the request of a follower. */
   requested(body: Uint8Array): void {
     const fields = new FieldReader(body)
-    if (body.length >= requestBytes && fields.number() === this.#context.raft.term)
+    if (body.length >= requestBytes && fields.number() === this.#context.view.term)
       this.#start(fields.number() || undefined, 'requested')
   }
 
   #request(to: number | undefined): void {
-    const { leader, term, role } = this.#context.raft
+    const { leader, term, role } = this.#context.view
     if (role === 'leader') this.#start(to, 'requested')
     else if (leader !== undefined) this.#peers.send(leader, 'transfer', encodeFields([term, to ?? 0]))
   }
 
   #start(wanted: number | undefined, reason: 'requested' | 'closing' | 'stalled'): void {
-    const { raft, membership, engine, ticks, electionTicks, emit } = this.#context
-    const previous = this.#attempt?.term === raft.term ? this.#attempt : undefined
+    const { view, membership, driver, ticks, electionTicks, emit } = this.#context
+    const previous = this.#attempt?.term === view.term ? this.#attempt : undefined
     if (
-      raft.role !== 'leader' ||
+      view.role !== 'leader' ||
       (previous && ticks < previous.endsAt && this.#peers.isAvailable(previous.to))
     )
       return
-    const progress = engine.progress()
+    const progress = driver.progress()
     const rank = (id: number): number => (id === previous?.to ? -1 : (progress.get(id) ?? 0))
-    // The engine accepts no proposals during a transfer, so never wait for a member that is far behind.
+    // The Raft engine accepts no proposals during a transfer, so never wait for a member that is far behind.
     const [to] = votersOf(membership)
       .filter((id) => id === (wanted ?? id) && this.#peers.isAvailable(id) && this.#isClose(id, progress))
       .sort((a, b) => rank(b) - rank(a))
@@ -104,19 +104,19 @@ export class Handover {
     // Wait one more tick after the engine aborts the transfer, so that pending proposals are accepted.
     const endsAt = ticks + electionTicks + 1
     if (reason === 'requested') {
-      this.#plan = { term: raft.term, endsAt }
+      this.#plan = { term: view.term, endsAt }
       this.#tasks.setTerm(undefined)
       // Let the tasks finish before the successor starts its own. The request is repeated on every tick.
       if (!this.#tasks.isIdle) return
     }
-    this.#attempt = { to, term: raft.term, endsAt }
+    this.#attempt = { to, term: view.term, endsAt }
     emit({ kind: 'step-down', to, reason })
-    engine.transferLeader(to)
+    driver.transferLeader(to)
   }
 
   #isClose(id: number, progress: ReadonlyMap<number, number>): boolean {
     const { membership, replica } = this.#context
-    // The engine ignores the order to campaign while a membership change is unapplied.
+    // Both engines ignore the order to campaign while a membership change is unapplied.
     if ((this.#peers.lastReport(id)?.membershipIndex ?? 0) < membership.index) return false
     return this.#catchUp.isCaughtUp(id) || (progress.get(id) ?? 0) >= replica.applied.index
   }

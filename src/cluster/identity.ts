@@ -8,13 +8,14 @@ import {
 } from '../base/index.ts'
 import { type Codec, createCborCodec } from '../codec/index.ts'
 import type { LogStore } from '../log/index.ts'
-import type { RaftStorage } from '../raft/index.ts'
+import type { ProtocolStore } from './driver.ts'
 import { StaleStoreError } from './errors.ts'
+import type { Protocol } from './member-tuning.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
 import type { MemberRun } from './peer-report.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
-const formatVersion = 4
+const formatVersion = 5
 /** Number of recent run ids to keep. Older runs can be checked only by their start count. */
 const maxRunIds = 32
 
@@ -26,6 +27,7 @@ type Retirement =
 export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds'> {
   /** Format version of the store's cluster records. Absent in version 1. */
   readonly formatVersion?: number
+  readonly protocol: Protocol
   readonly cluster: string
   readonly id: number
   /** Random id of the store, which lets peers detect a member that has lost its disk and its votes. */
@@ -56,12 +58,12 @@ export class StoredIdentity {
   #current: MemberIdentity
 
   /** Durably records a new run, before any peer can learn of it. */
-  constructor(storage: RaftStorage, stored: MemberIdentity, runId: number) {
+  constructor(store: ProtocolStore, stored: MemberIdentity, runId: number) {
     const history = { starts: stored.starts + 1, runIds: [runId, ...stored.runIds].slice(0, maxRunIds) }
-    const startTerm = storage.hardState.load()?.currentTerm ?? 0
+    const startIndex = store.replicaLog.lastIndex
     this.runId = runId
-    this.run = { ...history, storageId: stored.storageId, startTerm, startIndex: storage.log.lastIndex }
-    this.#log = storage.logStore
+    this.run = { ...history, storageId: stored.storageId, startTerm: store.term, startIndex }
+    this.#log = store.logStore
     this.#current = stored
     this.update(history)
   }
@@ -96,7 +98,7 @@ function retirementError(id: number, retirement: Retirement): Error {
 }
 
 interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
-  readonly storage: RaftStorage
+  readonly store: ProtocolStore
   readonly random: () => number
   readonly members: ReadonlyMap<number, string>
 }
@@ -105,45 +107,53 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
  * Assigns an empty or restored store to this member, or verifies that the store already belongs to it.
  *
  * @throws {FormatVersionError} If the cluster records have another format version.
- * @throws {IdentityMismatchError} If the store belongs to another member, cluster or program.
+ * @throws {IdentityMismatchError} If the store belongs to another member, cluster, protocol or program.
  * @throws {InvalidArgumentError} If a restored store is opened with the old cluster name, or if this member
  *   is not its only initial member.
  * @throws {MemberRemovedError} If the member has learned of its removal.
  * @throws {StaleStoreError} If a peer has found the store to be stale.
  */
 export async function claimStore(options: ClaimOptions): Promise<StoredIdentity> {
-  const { storage, random } = options
-  const bytes = storage.logStore.getMeta(identityKey)
+  const { store, random } = options
+  const bytes = store.logStore.getMeta(identityKey)
   const stored = bytes && identityCodec.decode(bytes)
   if (stored !== undefined && stored.formatVersion !== formatVersion)
     throw new FormatVersionError(
-      storage.name,
+      store.logStore.name,
       stored.formatVersion ?? 1,
       formatVersion,
       'the cluster metadata',
     )
   if (stored?.isRestored) await prepareRestored(options, stored)
-  const isNew = stored === undefined ? storage.log.lastIndex === 0 : stored.isRestored
+  const isNew = stored === undefined ? store.replicaLog.lastIndex === 0 : stored.isRestored
   return new StoredIdentity(
-    storage,
+    store,
     isNew ? createIdentity(options) : verifyIdentity(options, stored),
     random(),
   )
 }
 
-function createIdentity({ storage, cluster, id, members, random }: ClaimOptions): MemberIdentity {
-  const founding = { index: Math.max(storage.log.lastIndex, 1), members, learners: [], removed: [] }
-  const identity = { formatVersion, cluster, id, storageId: random(), starts: 0, runIds: [] }
+function createIdentity({ store, cluster, id, members, random }: ClaimOptions): MemberIdentity {
+  const founding = { index: Math.max(store.replicaLog.lastIndex, 1), members, learners: [], removed: [] }
+  const identity = {
+    formatVersion,
+    protocol: store.protocol,
+    cluster,
+    id,
+    storageId: random(),
+    starts: 0,
+    runIds: [],
+  }
   return members.has(id) ? { ...identity, bootstrapMembership: founding } : identity
 }
 
 function verifyIdentity(
-  { cluster, id, members }: ClaimOptions,
+  { store: { protocol }, cluster, id, members }: ClaimOptions,
   stored: MemberIdentity | undefined,
 ): MemberIdentity {
-  if (stored?.cluster !== cluster || stored.id !== id)
+  if (stored?.cluster !== cluster || stored.id !== id || stored.protocol !== protocol)
     throw new IdentityMismatchError(
-      formatIdentity({ cluster, id }),
+      formatIdentity({ protocol, cluster, id }),
       stored ? formatIdentity(stored) : 'another program',
     )
   if (stored.retirement) throw retirementError(id, stored.retirement)
@@ -158,7 +168,7 @@ function verifyIdentity(
 }
 
 async function prepareRestored(
-  { storage, cluster, id, members }: ClaimOptions,
+  { store, cluster, id, members }: ClaimOptions,
   stored: MemberIdentity,
 ): Promise<void> {
   if (stored.cluster === cluster)
@@ -168,26 +178,19 @@ async function prepareRestored(
       'members',
       `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
     )
-  await installNewerSnapshot(storage)
+  await store.adoptBackup()
   // The new cluster may reuse the old member ids.
-  storage.logStore.commit([{ kind: 'deleteMeta', key: peerRecordsKey }], 'set_metadata')
-}
-
-/** Completes an install that was in progress during the backup, since no leader will repeat it. */
-async function installNewerSnapshot(storage: RaftStorage): Promise<void> {
-  const { info } = await storage.snapshots.latestUsable()
-  if (
-    info !== undefined &&
-    info.index > storage.log.purgeBoundary.index &&
-    storage.log.match(info).kind !== 'same'
-  )
-    storage.log.installSnapshot(info)
+  store.logStore.commit([{ kind: 'deleteMeta', key: peerRecordsKey }], 'set_metadata')
 }
 
 function bootstrapError(argument: string, detail: string): InvalidArgumentError {
   return new InvalidArgumentError(argument, `Cannot bootstrap a cluster from this backup: ${detail}`)
 }
 
-function formatIdentity({ cluster, id }: Pick<MemberIdentity, 'cluster' | 'id'>): string {
-  return `member ${id} of cluster "${cluster}"`
+function formatIdentity({
+  protocol,
+  cluster,
+  id,
+}: Pick<MemberIdentity, 'protocol' | 'cluster' | 'id'>): string {
+  return `${protocol} member ${id} of cluster "${cluster}"`
 }

@@ -1,5 +1,5 @@
 /**
- * State machine replication built on etcd's raft library. See `docs/cluster.md`.
+ * State machine replication with Raft or Paxos. See `docs/cluster.md`.
  * @module holdfast/cluster
  */
 
@@ -38,6 +38,7 @@ export { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../tr
 export * from './errors.ts'
 export type { MemberEvent } from './events.ts'
 export type { MemberStatus } from './member-status.ts'
+export type { Protocol } from './member-tuning.ts'
 export * from './open-key-value.ts'
 export { type Member, type MemberOptions, openMember } from './open-member.ts'
 export type { CallOptions } from './waits.ts'

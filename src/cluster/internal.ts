@@ -1,7 +1,11 @@
 /** Exports for higher layers of this package. Not part of the public API. */
 
 export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.ts'
+export type { ProtocolStore } from './driver.ts'
 export { identityCodec, identityKey } from './identity.ts'
+export { resolveProtocol } from './member-tuning.ts'
 export { reduceMembership } from './membership.ts'
+export { openStore } from './open-store.ts'
+export { PaxosStore } from './paxos/store.ts'
 export { RunningMember } from './running-member.ts'
 export { type SupervisedMember, startMember } from './start-member.ts'

@@ -5,12 +5,14 @@ import type { MemberFailure } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { MemberEvent } from './events.ts'
 import type { MemberContext } from './member-context.ts'
-import { hasQuorum, isVoter } from './membership.ts'
+import type { Protocol } from './member-tuning.ts'
+import { hasQuorum, isVoter, votersOf } from './membership.ts'
 import type { Peers } from './peers.ts'
 
 /** One member's view of itself and its cluster. It may be out of date. */
 export interface MemberStatus {
   readonly id: number
+  readonly protocol: Protocol
   /**
    * `ready` means that the member is a voter, is not stalled, and lags by at most two election timeouts. It
    * must also have a two-way link to the leader, or lead a quorum that is not stalled.
@@ -23,9 +25,11 @@ export interface MemberStatus {
   readonly failure: MemberFailure | undefined
   /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
   readonly clusterId: string | undefined
+  /** A Paxos member is only ever `leader` or `follower`. */
   readonly role: Role
   /** Id of the leader, or `undefined` if no leader is known. */
   readonly leader: number | undefined
+  /** Grows with every election. Under Paxos it encodes the ballot, so it grows in large steps. */
   readonly term: number
   /** Index of the last entry applied on this member. */
   readonly applied: number
@@ -39,7 +43,10 @@ export interface MemberStatus {
   readonly unreachable: readonly number[]
   /** Rejection reasons, keyed by peer id, for the peers that currently fail the identity check. */
   readonly rejected: ReadonlyMap<number, string>
-  /** Highest replicated log index (match index) by member id. Empty unless this member is the leader. */
+  /**
+   * Highest replicated log index by member id: the match index under Raft, and the decided index under Paxos.
+   * Empty unless this member is the leader.
+   */
   readonly progress: ReadonlyMap<number, number>
 }
 
@@ -63,13 +70,14 @@ export class StatusReporter {
 
   get status(): MemberStatus {
     const context = this.#context
-    const { id, identity, raft, replica, membership, isStalled } = context
+    const { id, protocol, identity, view, replica, membership, isStalled } = context
     return {
       id,
+      protocol,
       state: this.#state(),
       failure: undefined,
       clusterId: identity.current.clusterId,
-      ...raft,
+      ...view,
       applied: replica.applied.index,
       isStalled,
       members: new Map(membership.members),
@@ -79,7 +87,7 @@ export class StatusReporter {
       ),
       rejected: this.#peers.rejections,
       get progress() {
-        return context.raft.role === 'leader' ? context.engine.progress() : new Map()
+        return context.view.role === 'leader' ? context.driver.progress() : new Map()
       },
     }
   }
@@ -90,7 +98,6 @@ export class StatusReporter {
     const last = Math.max(...progress.values())
     const others = [...progress].filter(([member]) => member !== id)
     const { membership, isClosing } = this.#context
-    const voters = [...membership.members.keys()].filter((member) => isVoter(membership, member))
     return {
       ...this.#counts,
       role,
@@ -98,7 +105,7 @@ export class StatusReporter {
       term,
       isReady: state === 'ready',
       isStalled,
-      voters: voters.length,
+      voters: votersOf(membership).length,
       hasQuorum: !isClosing && this.#hasQuorum,
       learners: learners.length,
       unreachablePeers: unreachable.length,
@@ -114,12 +121,12 @@ export class StatusReporter {
   }
 
   #state(): MemberStatus['state'] {
-    const { id, raft, replica, membership, isStalled, isClosing } = this.#context
+    const { id, view, driver, membership, isStalled, isClosing } = this.#context
     if (isClosing) return membership.removed.includes(id) ? 'removed' : 'stopped'
     // Heartbeats also arrive over a link that works in only one direction.
-    if (raft.leader !== id && !this.#peers.isReachable(raft.leader ?? 0)) return 'no-leader'
-    const isCurrent = replica.applied.term === raft.term && this.#catchUp.isCaughtUp(id)
-    const canCommit = raft.leader !== id || this.#hasQuorum
+    if (view.leader !== id && !this.#peers.isReachable(view.leader ?? 0)) return 'no-leader'
+    const isCurrent = driver.isCurrent && this.#catchUp.isCaughtUp(id)
+    const canCommit = view.leader !== id || this.#hasQuorum
     return isCurrent && canCommit && !isStalled && isVoter(membership, id) ? 'ready' : 'catching-up'
   }
 }

@@ -8,8 +8,15 @@ import type { MemberEvent } from './events.ts'
 /** Interval of ticks, and of the leader's heartbeats. */
 export const tickMs = 100
 const minElectionTimeoutMs = 3 * tickMs
+/** A term of Paxos has two decimal digits for the leader's position among the voters. */
+const maxPaxosMembers = 99
+
+/** A consensus protocol: Raft as in etcd's raft library, or Paxos as in OmniPaxos. */
+export type Protocol = 'raft' | 'paxos'
 
 export interface MemberTuning extends ReplicaTuning {
+  /** The same on every member, and fixed when the store is first opened. Default: `'raft'`. */
+  readonly protocol?: Protocol | undefined
   /** Address to bind, such as `0.0.0.0:7001`. Default: the member's advertised address. */
   readonly listen?: string | undefined
   /**
@@ -25,14 +32,14 @@ export interface MemberTuning extends ReplicaTuning {
    */
   readonly electionTimeoutMs?: number | undefined
   /**
-   * Limit on the extra log that a leader retains for lagging followers, in addition to the usual two
+   * Limit on the extra log that a member retains for lagging peers, in addition to the usual two
    * compaction intervals. Default: 1 GiB.
    */
   readonly maxRetainedLogBytes?: number | undefined
   /**
    * Whether small log writes run on the event loop while they take under 2 ms, which lowers latency. If the
    * disk hangs without warning, the process freezes, and its peers elect a new leader as after a crash.
-   * Default: `true`.
+   * Only for Raft, because a Paxos member never blocks on a write. Default: `true`.
    */
   readonly blockingWrites?: boolean | undefined
   /** Receives the member's events. Default: emits process warnings for rejected peers and failed tasks. */
@@ -41,6 +48,7 @@ export interface MemberTuning extends ReplicaTuning {
 
 export const memberTuningNames: readonly string[] = [
   ...replicaTuningNames,
+  'protocol',
   'listen',
   'create',
   'electionTimeoutMs',
@@ -50,6 +58,7 @@ export const memberTuningNames: readonly string[] = [
 ]
 
 export interface MemberLimits {
+  readonly protocol: Protocol
   readonly timeoutMs: number
   readonly maxPendingBytes: number
   readonly electionTimeoutMs: number
@@ -64,15 +73,27 @@ export function resolveMemberLimits(tuning: MemberTuning): MemberLimits {
   const check = (name: keyof MemberTuning, isValid: boolean, expected: string): void => {
     if (!isValid && tuning[name] !== undefined) throw invalidArgument(name, expected, tuning[name])
   }
+  const protocol = resolveProtocol(tuning.protocol)
   checkIndex('electionTimeoutMs', electionTimeoutMs)
   checkIndex('maxRetainedLogBytes', maxRetainedLogBytes)
   const isInRange = electionTimeoutMs >= minElectionTimeoutMs && electionTimeoutMs < 2 ** 31
   check('electionTimeoutMs', isInRange, `${minElectionTimeoutMs} to 2^31 - 1`)
   check('create', create === 'if-cluster-is-new', '"if-cluster-is-new"')
   check('blockingWrites', typeof blockingWrites === 'boolean', 'a boolean')
+  check('blockingWrites', protocol === 'raft', 'no value, because it applies only to Raft')
   check('onEvent', typeof onEvent === 'function', 'a function')
   const electionTicks = Math.ceil(electionTimeoutMs / tickMs)
-  return { timeoutMs, maxPendingBytes, electionTimeoutMs, electionTicks, maxRetainedLogBytes }
+  return { protocol, timeoutMs, maxPendingBytes, electionTimeoutMs, electionTicks, maxRetainedLogBytes }
+}
+
+export function resolveProtocol(protocol: unknown = 'raft'): Protocol {
+  if (protocol === 'raft' || protocol === 'paxos') return protocol
+  throw invalidArgument('protocol', '"raft" or "paxos"', protocol)
+}
+
+export function checkMemberCount(protocol: Protocol, count: number): void {
+  if (protocol === 'paxos' && count > maxPaxosMembers)
+    throw invalidArgument('members', `at most ${maxPaxosMembers} under Paxos`, count)
 }
 
 export function checkMemberId(id: unknown): number {

@@ -1,7 +1,6 @@
 /** Cluster membership, and the rules for changing it. */
 import assert from 'node:assert/strict'
 import { type Codec, createCborCodec } from '../codec/index.ts'
-import type { EngineMembers } from '../engines/index.ts'
 
 export interface ClusterMembership {
   /** Log index of the last membership change, or 0 if the membership comes from the `members` option. */
@@ -93,11 +92,6 @@ export function reduceMembership(
 
 export function decodeMemberIds(membership: Uint8Array | undefined): number[] {
   return membership === undefined ? [] : [...membershipCodec.decode(membership).members.keys()]
-}
-
-export function decodeEngineMembers(bytes: Uint8Array | undefined): EngineMembers {
-  const membership = bytes && membershipCodec.decode(bytes)
-  return { voters: membership ? votersOf(membership) : [], learners: membership?.learners ?? [] }
 }
 
 /** Formats a member list canonically, so that equal lists give equal strings. */

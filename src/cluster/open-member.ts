@@ -6,10 +6,8 @@ import {
   checkOptions,
   InvalidArgumentError,
   invalidArgument,
-  LogNotFoundError,
   messageOf,
 } from '../base/index.ts'
-import { RaftStorage } from '../raft/index.ts'
 import type { LeaderTask } from '../replica/index.ts'
 import { type Machine, type ProposeOptions, systemRuntime, toStateMachine } from '../replica/index.ts'
 import { type Transport, tcpTransport } from '../transport/index.ts'
@@ -18,6 +16,7 @@ import { warnOfProblem } from './events.ts'
 import type { MemberStatus } from './member-status.ts'
 import {
   checkMemberAddress,
+  checkMemberCount,
   checkMemberId,
   type MemberTuning,
   memberTuningNames,
@@ -25,6 +24,7 @@ import {
   tickMs,
 } from './member-tuning.ts'
 import type { MemberChange } from './membership.ts'
+import { openStore } from './open-store.ts'
 import { type SupervisedMember, startMember } from './start-member.ts'
 import type { CallOptions } from './waits.ts'
 
@@ -141,10 +141,10 @@ export interface Member<C, R> {
  *
  * @throws {LogNotFoundError} If `directory` has no store. For a new member, pass `create`. Otherwise,
  *   check that the disk is mounted. If the data is lost, remove the member and add one with a new id.
- * @throws {IdentityMismatchError} If the store belongs to another member or cluster.
+ * @throws {IdentityMismatchError} If the store belongs to another member, cluster or protocol.
  * @throws {MemberRemovedError} If the member has learned of its removal.
  * @throws {StaleStoreError} If a peer has found that the store was emptied or rolled back.
- * @throws {FeatureDisabledError} If the WebAssembly build of etcd's raft library is missing.
+ * @throws {FeatureDisabledError} If the WebAssembly build of the protocol's engine is missing.
  */
 export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Member<C, R>> {
   checkOptions(options, [
@@ -164,9 +164,11 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   const transport = options.transport ?? tcpTransport()
   const members = checkMembers(options, transport)
   // Validate the remaining options before a store is created.
-  resolveMemberLimits(options)
+  const { protocol } = resolveMemberLimits(options)
+  checkMemberCount(protocol, members.size)
   checkClusterName(cluster)
   checkFunction('onFailed', onFailed)
+  const { observer, failpoints, allowUnlocked } = options
   const name = `${cluster}-${id}`
   const stopped = new AbortController()
   const member = await startMember({
@@ -174,7 +176,8 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
     cluster,
     members,
     address,
-    openStorage: (create) => openStorage(options, name, create),
+    openStore: (create) =>
+      openStore(protocol, directory, { name, observer, failpoints, allowUnlocked, create }),
     machine,
     transport,
     runtime: systemRuntime,
@@ -186,26 +189,6 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   })
   await drive(member, directory, stopped.signal)
   return toMember(member)
-}
-
-function openStorage<C, R>(
-  { directory, observer, failpoints, allowUnlocked }: MemberOptions<C, R>,
-  name: string,
-  create: boolean,
-): RaftStorage {
-  try {
-    return RaftStorage.open(directory, {
-      name,
-      observer,
-      failpoints,
-      allowUnlocked,
-      create,
-    })
-  } catch (error) {
-    if (!(error instanceof LogNotFoundError)) throw error
-    // The store's message recommends `create: true`, which is not a valid option for a member.
-    throw new LogNotFoundError(name, error.message.replace('create: true', "create: 'if-cluster-is-new'"))
-  }
 }
 
 /** Supplies the member with ticks and administrative requests until it has stopped. */

@@ -33,7 +33,7 @@ export class PeerRecords {
   #writes = 0
 
   constructor(context: MemberContext) {
-    const stored = context.storage.logStore.getMeta(peerRecordsKey)
+    const stored = context.store.logStore.getMeta(peerRecordsKey)
     this.#context = context
     this.#records = stored ? codec.decode(stored) : new Map()
   }
@@ -52,13 +52,11 @@ export class PeerRecords {
     if (known?.starts !== starts) void this.save()
   }
 
-  /** Records the leader's match indexes, which are more recent than any report. */
+  /** Records what the peers have acknowledged to the driver, which is more recent than any report. */
   noteProgress(): void {
-    const { engine, raft } = this.#context
-    if (raft.role !== 'leader') return
-    for (const [id, ackedIndex] of engine.progress()) {
+    for (const [id, { term, index }] of this.#context.driver.acknowledged()) {
       const known = this.#records.get(id)
-      if (known && ackedIndex > 0) this.#records.set(id, { ...known, ackedTerm: raft.term, ackedIndex })
+      if (known) this.#records.set(id, { ...known, ackedTerm: term, ackedIndex: index })
     }
   }
 
@@ -69,12 +67,12 @@ export class PeerRecords {
   /** Never rejects. Losing the records only weakens the detection. */
   async save(): Promise<void> {
     if (!this.#isDirty) return
-    const { storage, membership } = this.#context
+    const { store, membership } = this.#context
     for (const id of membership.removed) this.#records.delete(id)
     this.#isDirty = false
     this.#writes += 1
     try {
-      await storage.logStore.write(
+      await store.logStore.write(
         [{ kind: 'setMeta', key: peerRecordsKey, value: codec.encode(this.#records) }],
         'set_metadata',
       )

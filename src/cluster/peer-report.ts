@@ -3,6 +3,7 @@
  *
  * It is JSON, and unknown fields are ignored, so that a later release can extend it.
  */
+import type { Protocol } from './member-tuning.ts'
 
 /** The newest and oldest versions of the member protocol that this release supports. */
 export const reportVersions = { version: 1, minVersion: 1 } as const
@@ -33,6 +34,7 @@ export interface PeerRecord {
 export interface PeerReport extends MemberRun {
   readonly version: number
   readonly minVersion: number
+  readonly protocol: Protocol
   /** Absent until the sender has founded or joined a cluster. */
   readonly clusterId: string | undefined
   /** During bootstrap: the sender's list of founders, and the cluster id that it has durably proposed. */
@@ -86,6 +88,7 @@ export function decodePeerReport(bytes: Buffer): PeerReport | undefined {
     ]
     const isValid =
       counts.every((count) => Number.isSafeInteger(count) && count >= 0) &&
+      typeof parsed.protocol === 'string' &&
       [parsed.clusterId, parsed.founders, parsed.proposedId].every((text = '') => typeof text === 'string')
     const { version, minVersion } = reportVersions
     return isValid && parsed.minVersion <= version && parsed.version >= minVersion ? parsed : undefined

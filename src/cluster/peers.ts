@@ -117,9 +117,10 @@ export class Peers {
 
   sendReport(to: number, wantsReply: boolean): void {
     const { identity, membership, replica, isStalled, isClosing, transport } = this.#context
-    const { clusterId, proposedId } = identity.current
+    const { protocol, clusterId, proposedId } = identity.current
     this.records.noteProgress()
     const report = encodePeerReport({
+      protocol,
       clusterId,
       founders: clusterId === undefined ? this.bootstrap.founders : undefined,
       proposedId,
@@ -171,6 +172,8 @@ export class Peers {
     const { identity } = this.#context
     if (report === undefined)
       return 'it speaks no common protocol version. Upgrade Holdfast one release at a time'
+    if (report.protocol !== identity.current.protocol)
+      return `it runs ${report.protocol}, but this member runs ${identity.current.protocol}. Set the same \`protocol\` on every member, and delete the store that was created with the wrong one`
     const reason = identity.current.clusterId === undefined ? this.bootstrap.receive(from, report) : undefined
     if (identity.current.clusterId === undefined) return reason
     this.records.noteProgress()

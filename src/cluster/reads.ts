@@ -1,6 +1,6 @@
 /**
  * Linearizable reads using ReadIndex. Each read waits until this member has applied every entry that was
- * committed when the read started.
+ * committed when the read started. The driver finds that index.
  *
  * @see Ongaro 2014, section 6.4
  */
@@ -72,7 +72,7 @@ export class Reads {
     const now = this.#context.runtime.now()
     if (this.#answered < this.#sent && now < this.#retryAt) return
     this.#retryAt = now + retryMs
-    this.#context.engine.readIndex(++this.#sent)
+    this.#context.driver.requestRead(++this.#sent)
   }
 
   /** Repeats the request in flight, because a new leader has not received it. */

@@ -5,7 +5,7 @@ import type { CatchUp } from './catch-up.ts'
 import { QuorumLossError } from './errors.ts'
 import type { Handover } from './handover.ts'
 import type { MemberContext } from './member-context.ts'
-import { checkMemberAddress, checkMemberId } from './member-tuning.ts'
+import { checkMemberAddress, checkMemberCount, checkMemberId } from './member-tuning.ts'
 import {
   type ClusterMembership,
   changeMembership,
@@ -52,9 +52,9 @@ export class Reconfiguration {
   }
 
   tick(): void {
-    const { raft, membership, isClosing } = this.#context
+    const { view, membership, isClosing } = this.#context
     const { peers, catchUp } = this.#deps
-    if (raft.role !== 'leader' || isClosing || this.#isPromoting) return
+    if (view.role !== 'leader' || isClosing || this.#isPromoting) return
     const id = membership.learners.find(
       (learner) => peers.isAvailable(learner) && catchUp.isCaughtUp(learner),
     )
@@ -75,8 +75,10 @@ export class Reconfiguration {
     const base = context.membership
     if (isInEffect(base, change)) return true
     assertAllowed(base, change)
-    await this.#assertQuorumRemains(changeMembership(base, change, 0), change, signal)
-    if (context.raft.leader === change.id && !hasSoleVoter(base))
+    const next = changeMembership(base, change, 0)
+    checkMemberCount(context.protocol, next.members.size)
+    await this.#assertQuorumRemains(next, change, signal)
+    if (context.view.leader === change.id && !hasSoleVoter(base))
       await this.#deps.handover.transfer(undefined, call)
     call.waitingFor = 'the change to commit. Repeat the call to learn its outcome'
     try {

@@ -5,6 +5,7 @@
  * A member has no timers: time advances only through {@link RunningMember.tick} and `runtime`. Input that
  * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
+import assert from 'node:assert/strict'
 import {
   MemberClosedError,
   type MemberFailedError,
@@ -13,22 +14,28 @@ import {
   reportFailure,
   toStopError,
 } from '../base/index.ts'
-import type { RaftStorage } from '../raft/index.ts'
-import type { OutgoingSnapshot, ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
+import { FieldReader } from '../codec/index.ts'
+import type { ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
 import { type LeaderTask, LeaderTasks, type RunHooks } from '../replica/index.ts'
 import type { IncomingSnapshot, Transport, TransportReceiver } from '../transport/index.ts'
 import { CatchUp } from './catch-up.ts'
+import type { CreateDriver, Driver, ProtocolStore } from './driver.ts'
 import type { MemberEvent } from './events.ts'
 import { Handover } from './handover.ts'
-import { LogWriter } from './log-writer.ts'
-import type { MemberContext } from './member-context.ts'
+import type { LeaderView, MemberContext } from './member-context.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'
 import { type MemberTuning, resolveMemberLimits } from './member-tuning.ts'
-import { changeMembership, hasSoleVoter, type MemberChange, membershipCodec } from './membership.ts'
+import {
+  type ClusterMembership,
+  changeMembership,
+  hasSoleVoter,
+  type MemberChange,
+  membershipCodec,
+} from './membership.ts'
 import { Peers } from './peers.ts'
 import { Reads } from './reads.ts'
-import { ReadyLoop } from './ready-loop.ts'
 import { Reconfiguration } from './reconfiguration.ts'
+import { StallDetector } from './stall-detector.ts'
 import { type CallOptions, Waits } from './waits.ts'
 
 /** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
@@ -37,12 +44,12 @@ const minListenTicks = 10
 export interface MemberDeps extends MemberTuning, Pick<RunHooks, 'onStopped'> {
   readonly id: number
   readonly cluster: string
-  readonly storage: RaftStorage
+  readonly store: ProtocolStore
   readonly transport: Transport
   readonly runtime: ReplicaRuntime
 }
 
-type Recovered = Pick<MemberContext, 'identity' | 'engine' | 'replica' | 'membership'>
+type Recovered = Pick<MemberContext, 'identity' | 'replica' | 'membership'>
 
 export class RunningMember<C, R> implements TransportReceiver {
   /** Resolves once the store, the machine and the transport are closed. Never rejects. */
@@ -54,8 +61,8 @@ export class RunningMember<C, R> implements TransportReceiver {
   readonly #handover: Handover
   readonly #reconfiguration: Reconfiguration
   readonly #reads: Reads
-  readonly #writer: LogWriter
-  readonly #loop: ReadyLoop
+  readonly #stalls: StallDetector
+  readonly #driver: Driver
   readonly #reporter: StatusReporter
   readonly #tasks: LeaderTasks
   #markReleased!: () => void
@@ -63,7 +70,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   #stopped: MemberClosedError | MemberFailedError | undefined
   #closing: Promise<void> | undefined
 
-  constructor(deps: MemberDeps, recovered: Recovered) {
+  constructor(deps: MemberDeps, recovered: Recovered, createDriver: CreateDriver) {
     const context = this.#createContext(deps, recovered)
     const schedule = (): void => this.#schedule()
     const peers = new Peers(context)
@@ -74,7 +81,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#peers = peers
     this.#catchUp = catchUp
     this.#reads = reads
-    this.#writer = new LogWriter({ ...deps, now: () => deps.runtime.now(), onFailed: context.fail })
+    this.#stalls = new StallDetector(context, peers)
     this.released = new Promise((resolve) => {
       this.#markReleased = resolve
     })
@@ -85,24 +92,23 @@ export class RunningMember<C, R> implements TransportReceiver {
     })
     this.#handover = new Handover(context, peers, catchUp, this.#tasks)
     this.#reconfiguration = new Reconfiguration(context, { peers, catchUp, reads, handover: this.#handover })
-    this.#loop = new ReadyLoop(context, { peers, catchUp, reads, writer: this.#writer, schedule })
+    this.#driver = createDriver(context, { peers, catchUp, reads, schedule })
     this.#reporter = new StatusReporter(context, peers, catchUp)
     context.replica.listen({
       onProposals: schedule,
       onApplied: schedule,
-      onMembership: ({ bytes }) => this.#input(() => this.#loop.setMembership(membershipCodec.decode(bytes))),
-      limitPurge: (index, logBytes) =>
-        Math.min(catchUp.limitPurge(index, logBytes), this.#loop.releasedIndex),
+      onMembership: ({ bytes }) => this.#input(() => this.#setMembership(membershipCodec.decode(bytes))),
+      limitPurge: (index, logBytes) => catchUp.limitPurge(index, logBytes),
       onFailed: context.fail,
     })
   }
 
   /** Begins work once the transport has started. */
   start(): void {
-    const { transport, membership, storage, identity } = this.#context
+    const { transport, membership, store, identity } = this.#context
     notify(() =>
       this.#deps.observer?.onOpen?.({
-        log: storage.name,
+        log: store.logStore.name,
         store: 'member',
         stats: () => this.#reporter.stats,
       }),
@@ -167,7 +173,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     const context = this.#context
     context.ticks += 1
     this.#input(() => {
-      if (context.identity.current.clusterId !== undefined) this.#loop.tick()
+      if (context.identity.current.clusterId !== undefined) this.#driver.tick(this.#stalls.tick())
       else if (context.ticks >= Math.max(context.electionTicks, minListenTicks)) this.#startAlone()
       for (const part of [
         context.replica,
@@ -186,10 +192,8 @@ export class RunningMember<C, R> implements TransportReceiver {
   message(from: number, bytes: Uint8Array): void {
     this.#input(() => {
       const message = this.#peers.receive(from, bytes)
-      if (message?.kind === 'raft') this.#loop.step(from, message.body)
-      if (message?.kind === 'proposal') this.#loop.admitForwarded(message.body)
       if (message?.kind === 'transfer') this.#handover.requested(message.body)
-      if (message?.kind === 'report') this.#loop.learnCommit(from)
+      else if (message) this.#driver.receive(from, message)
     })
   }
 
@@ -200,7 +204,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   disconnected(id: number): void {
     this.#input(() => {
       this.#peers.disconnected(id)
-      this.#context.engine.unreachable(id)
+      this.#driver.disconnected(id)
     })
   }
 
@@ -208,11 +212,9 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#assertOpen()
     const message = this.#peers.receive(from, bytes)
     if (message?.kind !== 'snapshot') throw new Error(`member ${from} has not passed the identity check`)
-    return this.#loop.receiveSnapshot(from, message.body)
-  }
-
-  snapshotToSend(): OutgoingSnapshot | undefined {
-    return this.#catchUp.snapshotToSend()
+    const fields = new FieldReader(message.body)
+    const [offer, data] = [fields.bytes(), fields.bytes()]
+    return this.#driver.receiveSnapshot(from, this.#context.replica.receiveSnapshot(offer), data)
   }
 
   /**
@@ -231,45 +233,78 @@ export class RunningMember<C, R> implements TransportReceiver {
   simulateCrash(): void {
     this.#halt(new MemberClosedError(this.#context.id))
     this.#context.replica.simulateCrash()
-    this.#context.storage.simulateCrash()
+    this.#context.store.simulateCrash()
   }
 
   #createContext(deps: MemberDeps, recovered: Recovered): MemberContext {
-    const { id, storage, transport, runtime } = deps
+    const { id, store, transport, runtime } = deps
     const limits = resolveMemberLimits(deps)
+    const driver = (): Driver => this.#driver
     return {
       ...limits,
       ...recovered,
       id,
-      storage,
+      store,
       transport,
       runtime,
+      // The driver is created from this context.
+      get driver() {
+        return driver()
+      },
       waits: new Waits(() => runtime.now(), limits.timeoutMs),
-      raft: { leader: undefined, term: storage.hardState.load()?.currentTerm ?? 0, role: 'follower' },
+      view: { leader: undefined, term: store.term, role: 'follower' },
       ticks: 0,
       isStalled: false,
       isClosing: false,
+      setView: (view) => this.#setView(view),
       emit: (event) => this.#emit(event),
       input: (action) => this.#input(action),
       fail: (error) => this.#fail(error),
     }
   }
 
+  #setView({ leader, term, role }: LeaderView): void {
+    const { id, view: previous, replica } = this.#context
+    assert((role === 'leader') === (leader === id), 'a leader knows itself')
+    this.#context.view = { leader, term, role }
+    if (leader === previous.leader && term === previous.term) return
+    replica.leaderChanged(role === 'leader')
+    this.#reads.resend()
+    if (leader !== undefined || previous.leader !== undefined) this.#emit({ kind: 'leader', leader, term })
+  }
+
+  #setMembership(next: ClusterMembership): void {
+    const { membership: previous, transport } = this.#context
+    const { index, members, learners } = next
+    assert(index >= previous.index, 'memberships are applied in order')
+    if (index === previous.index) return
+    this.#context.membership = next
+    transport.setMembers(members, index)
+    this.#emit({ kind: 'membership', index, members: Object.fromEntries(members), learners: [...learners] })
+    this.#peers.broadcastReport()
+    this.#driver.membershipChanged(previous)
+  }
+
   /** A sole voter has no reason to wait for peers or for the election timeout. */
   #startAlone(): void {
     if (!hasSoleVoter(this.#context.membership)) return
     this.#peers.bootstrap.advance()
-    this.#context.engine.campaign()
+    this.#driver.startAlone()
   }
 
   async #close(): Promise<void> {
-    const { replica, transport, storage } = this.#context
+    const { replica, transport, store } = this.#context
     if (!this.#stopped) await this.#drain()
     const saving = this.#stopped ? undefined : this.#peers.records.save()
     this.#stop(undefined)
-    const outcomes = await Promise.allSettled([replica.close(), transport.close(), this.#writer.idle, saving])
+    const outcomes = await Promise.allSettled([
+      replica.close(),
+      transport.close(),
+      this.#driver.idle(),
+      saving,
+    ])
     try {
-      storage.close()
+      store.close()
     } finally {
       void this.#tasks.idle().then(this.#markReleased)
     }
@@ -280,14 +315,14 @@ export class RunningMember<C, R> implements TransportReceiver {
     const context = this.#context
     if (!this.#tasks.isIdle) await this.#tasks.idle()
     context.isClosing = true
-    const hadLeader = context.raft.leader !== undefined
+    const hadLeader = context.view.leader !== undefined
     this.#input(() => {
       this.#peers.broadcastReport()
       this.#handover.stepDown('closing')
     })
     const isDrained = (): boolean => {
       if (this.#stopped || !hadLeader) return true
-      const hasSuccessor = ![undefined, context.id].includes(context.raft.leader)
+      const hasSuccessor = ![undefined, context.id].includes(context.view.leader)
       return (
         (hasSuccessor || !this.#handover.isDispensable) &&
         context.replica.pendingBytes === 0 &&
@@ -314,15 +349,15 @@ export class RunningMember<C, R> implements TransportReceiver {
   #halt(stopError: MemberClosedError | MemberFailedError): void {
     if (this.#stopped) return
     const context = this.#context
-    const { id, membership, raft, storage } = context
+    const { id, membership, view, store } = context
     const isRemoved = stopError.cause instanceof MemberRemovedError
     const hasFailed = stopError.cause !== undefined && !isRemoved
     this.#stopped = stopError
     context.isClosing = true
-    context.raft = { leader: undefined, term: raft.term, role: 'follower' }
+    context.view = { leader: undefined, term: view.term, role: 'follower' }
     if (isRemoved) context.membership = changeMembership(membership, { kind: 'remove', id }, membership.index)
     if (hasFailed) this.#reportFailure('consensus', stopError.cause)
-    notify(() => this.#deps.observer?.onClose?.({ log: storage.name, store: 'member', hasFailed }))
+    notify(() => this.#deps.observer?.onClose?.({ log: store.logStore.name, store: 'member', hasFailed }))
     this.#tasks.setTerm(undefined)
     this.#reads.rejectAll(stopError)
     context.waits.abortCalls(stopError)
@@ -337,7 +372,12 @@ export class RunningMember<C, R> implements TransportReceiver {
   }
 
   #reportFailure(operation: 'task' | 'consensus', error: unknown): void {
-    reportFailure(this.#deps.observer, { log: this.#context.storage.name, store: 'member', operation, error })
+    reportFailure(this.#deps.observer, {
+      log: this.#context.store.logStore.name,
+      store: 'member',
+      operation,
+      error,
+    })
   }
 
   #closedError(): Error {
@@ -372,11 +412,11 @@ export class RunningMember<C, R> implements TransportReceiver {
     if (!this.#isScheduled) return
     this.#isScheduled = false
     this.#guard(() => {
-      this.#loop.process()
-      const { raft, replica, isClosing, waits } = this.#context
-      const isLeading = raft.role === 'leader' && replica.applied.term === raft.term
+      this.#driver.process()
+      const { view, isClosing, waits } = this.#context
+      const isLeading = view.role === 'leader' && this.#driver.isCurrent
       const isLeaving = isClosing || this.#closing !== undefined || this.#handover.isPlanned
-      this.#tasks.setTerm(isLeading && !isLeaving ? raft.term : undefined)
+      this.#tasks.setTerm(isLeading && !isLeaving ? view.term : undefined)
       waits.poll()
     })
   }

@@ -1,4 +1,4 @@
 /** Third-party consensus engines, compiled to WebAssembly. */
 export * from './engine.ts'
 export { EtcdRaftFactory, type EtcdRaftOptions, startEtcdRaft } from './etcd-raft.ts'
-export { loadOmniPaxos, type OmniPaxos, type StartOmniPaxos } from './omnipaxos.ts'
+export { loadOmniPaxos, type OmniPaxos, type OmniPaxosOptions, type StartOmniPaxos } from './omnipaxos.ts'

@@ -21,8 +21,6 @@ const operationKinds = [
   'setPromise',
   'setAcceptedRound',
   'setDecidedIdx',
-  'setCompactedIdx',
-  'trim',
   'setStopsign',
 ] as const
 
@@ -30,7 +28,6 @@ const operationKinds = [
 const fields: readonly ((storage: Storage, baseIndex: number) => number | undefined)[] = [
   (storage, baseIndex) => storage.log.nextIndex - baseIndex,
   (storage, baseIndex) => storage.getDecidedIdx() - baseIndex,
-  (storage, baseIndex) => Math.max(storage.getCompactedIdx() - baseIndex, 0),
   (storage) => storage.getPromise()?.n,
   (storage) => storage.getPromise()?.pid,
   (storage) => storage.getAcceptedRound()?.n,
@@ -47,17 +44,12 @@ export function storageImports(
   const toIndex = (value: number): number => baseIndex + (value >>> 0)
   const values: Uint8Array[] = []
   const staged: Operation[] = []
-  const reply = (bytes: Uint8Array | undefined): boolean => {
-    if (bytes !== undefined) memory.setInput(bytes)
-    return bytes !== undefined
-  }
   const toOperation = (code: number, value: number, pid: number, entries: Uint8Array[]): Operation => {
     const kind = operationKinds[code] ?? assert.fail(`unknown storage operation ${code}`)
     if (kind === 'appendEntries') return { kind, entries }
     if (kind === 'appendOnPrefix') return { kind, from: toIndex(value), entries }
-    if (kind === 'trim') return { kind, upTo: toIndex(value) }
     if (kind === 'setStopsign') return { kind, stopsign: entries[0] && stopSignCodec.decode(entries[0]) }
-    if (kind === 'setDecidedIdx' || kind === 'setCompactedIdx') return { kind, index: toIndex(value) }
+    if (kind === 'setDecidedIdx') return { kind, index: toIndex(value) }
     return { kind, ballot: { configId, n: value >>> 0, priority: 0, pid } }
   }
   return {
@@ -66,10 +58,15 @@ export function storageImports(
       staged.push(toOperation(code, value, pid, values.splice(0))),
     write_staged: () => write(storage, staged.splice(0)),
     read_number: (field: number) => fields[field]?.(storage, baseIndex) ?? 0,
-    read_entry: (index: number) => reply(storage.getEntries(toIndex(index), toIndex(index) + 1)[0]),
+    read_entry(index: number) {
+      const [entry] = storage.getEntries(toIndex(index), toIndex(index) + 1)
+      // The engine would take a missing entry for an empty suffix.
+      memory.setInput(entry ?? assert.fail(`the engine needs entry ${toIndex(index)}, which is trimmed`))
+    },
     read_stop_sign() {
       const stopSign = storage.getStopsign()
-      return reply(stopSign && stopSignCodec.encode(stopSign))
+      if (stopSign !== undefined) memory.setInput(stopSignCodec.encode(stopSign))
+      return stopSign !== undefined
     },
   }
 }

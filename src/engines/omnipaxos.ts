@@ -16,6 +16,13 @@ export interface OmniPaxosOptions {
    * same on every node, and not above any node's decided index.
    */
   readonly baseIndex: number
+  /** The length of a heartbeat round. */
+  readonly roundTicks: number
+  /**
+   * Decides whether to handle a peer's prepare or promise, which may be answered with all entries after the
+   * peer's decided index. Those must then stay in the log until {@link OmniPaxos.leader} is known.
+   */
+  readonly admit: (peer: number, decidedIndex: number) => boolean
   /**
    * Receives a message, to be sent once all earlier writes are durable. Except for heartbeats, messages must
    * arrive in order and exactly once, or else both nodes must call {@link OmniPaxos.sessionChanged}.
@@ -23,12 +30,17 @@ export interface OmniPaxosOptions {
   readonly send: (to: number, message: Uint8Array, isHeartbeat: boolean) => void
 }
 
-/** A node in one configuration. It writes to its storage itself. Discard it if any method throws. */
+/**
+ * A node in one configuration. It writes to its storage itself, but leaves trimming to its host. Discard it if
+ * any method throws.
+ */
 export interface OmniPaxos {
   /** Returns the ID of the leader with which this node is synchronized. */
   leader(): number | undefined
-  /** Advances the clock. A heartbeat round takes four ticks. */
+  /** Advances the clock. */
   tick(): void
+  /** Starts an election with a ballot above any that this node knows. */
+  campaign(): void
   /** Reports that the session with a peer has ended or begun. */
   sessionChanged(peer: number): void
   /** Returns false if the message is malformed. */
@@ -37,8 +49,6 @@ export interface OmniPaxos {
   append(entry: Uint8Array): boolean
   /** Appends a stop sign on the leader. Returns false after another one. */
   reconfigure(stopSign: StopSign): boolean
-  /** Trims every node's log. Has no effect unless this node leads and all nodes have accepted `index`. */
-  trim(index: number): void
 }
 
 export type StartOmniPaxos = (options: OmniPaxosOptions) => OmniPaxos
@@ -47,14 +57,14 @@ export type StartOmniPaxos = (options: OmniPaxosOptions) => OmniPaxos
 interface Exports {
   readonly memory: WasmMemory
   reserve(length: number): number
-  start(configurationId: number, pid: number, nodes: number): void
+  start(configurationId: number, pid: number, nodes: number, roundTicks: number): void
+  campaign(): void
   leader(): number
   tick(): void
   reconnected(pid: number): void
   receive(from: number): number
   append(): number
   reconfigure(): number
-  trim(index: number): number
 }
 
 /** @throws {FeatureDisabledError} If the WebAssembly module is missing. Building it requires Rust. */
@@ -65,8 +75,8 @@ export async function loadOmniPaxos(): Promise<StartOmniPaxos> {
 }
 
 function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniPaxos {
-  const { id, configurationId, nodes, storage, baseIndex, send } = options
-  // Pids are positions in `nodes`, because OmniPaxos never trims if any pid below the highest is unused.
+  const { id, configurationId, nodes, storage, baseIndex, roundTicks, admit, send } = options
+  // Pids are positions in `nodes`, because OmniPaxos allocates a slot for every pid up to the highest.
   const pidOf = (node: number): number => nodes.indexOf(node) + 1
   const view = (address: number, length: number) => new Uint8Array(wasm.memory.buffer, address >>> 0, length)
   const memory: EngineMemory = {
@@ -77,6 +87,8 @@ function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniP
     ...storageImports(storage, configurationId, baseIndex, memory),
     send: (pid: number, isHeartbeat: number, address: number, length: number) =>
       send(nodes[pid - 1] ?? 0, memory.copy(address, length), isHeartbeat === 1),
+    admit: (pid: number, decidedIndex: number) =>
+      admit(nodes[pid - 1] ?? 0, baseIndex + (decidedIndex >>> 0)),
     panicked(address: number, length: number) {
       throw new EngineFailedError(new Error(new TextDecoder().decode(view(address, length))))
     },
@@ -86,14 +98,14 @@ function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniP
     memory.setInput(bytes)
     return wasm
   }
-  wasm.start(configurationId, pidOf(id), nodes.length)
+  wasm.start(configurationId, pidOf(id), nodes.length, roundTicks)
   return {
     leader: () => nodes[wasm.leader() - 1],
     tick: () => wasm.tick(),
+    campaign: () => wasm.campaign(),
     sessionChanged: (peer) => wasm.reconnected(pidOf(peer)),
     receive: (from, message) => withInput(message).receive(pidOf(from)) === 1,
     append: (entry) => withInput(entry).append() === 1,
     reconfigure: (stopSign) => withInput(stopSignCodec.encode(stopSign)).reconfigure() === 1,
-    trim: (index) => void wasm.trim(Math.max(index - baseIndex, 0)),
   }
 }

@@ -160,6 +160,7 @@ export class ApplyLoop {
   #prepare(lastIndex: number): PreparedBatch {
     const entries = this.#settings.log.entries(this.#applied.index + 1, lastIndex + 1, maxBatchBytes)
     assert(entries.length > 0, 'the log must contain every committed entry after its purge boundary')
+    assert(this.#control.position.index === this.#applied.index, 'one batch is prepared at a time')
     const effects = entries.flatMap((entry) => this.#control.advance(entry) ?? [])
     return { effects, through: this.#control.position }
   }
@@ -168,6 +169,7 @@ export class ApplyLoop {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const startedAt = runtime.now()
     const expected = through.revision - this.#applied.revision
+    assert(through.index <= this.#committedIndex, 'only committed entries are applied')
     let results: readonly unknown[]
     try {
       // Persist the commit index first, or a restart would resume with an outdated membership or version.
@@ -229,6 +231,7 @@ export class ApplyLoop {
       if (this.#stopError || log.purgeBoundary.index !== index) return
       const snapshot = matchingSnapshots(this.#settings).find((info) => info.index === index)
       if (snapshot === undefined) throw missingSnapshotError(index)
+      assert(index > this.#applied.index, 'a restore never moves the machine backward')
       hitFailpoint('replica.install.committed')
       this.#isMutating = true
       this.#control = await restoreSnapshot(this.#settings, snapshot)

@@ -1,4 +1,5 @@
 /** Writes checkpoints and snapshots, and deletes the log entries and snapshots that they make obsolete. */
+import assert from 'node:assert/strict'
 import {
   HoldfastError,
   InvalidArgumentError,
@@ -69,8 +70,8 @@ export class Compactor {
     return this.#writing
   }
 
-  newestSnapshot(index?: number): SnapshotInfo | undefined {
-    return this.#intactSnapshots().find((info) => index === undefined || info.index === index)
+  newestSnapshot(): SnapshotInfo | undefined {
+    return this.#intactSnapshots()[0]
   }
 
   /** Starts a compaction or checkpoint in the background if one is due. */
@@ -104,6 +105,7 @@ export class Compactor {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const { index } = control.position
     if (machine.disk === undefined || index === this.#checkpointIndex) return
+    assert(index === this.#deps.appliedIndex(), 'a checkpoint is taken between two batches')
     this.#checkpointAttemptIndex = index
     const startedAt = runtime.now()
     // Rule R2: sync before writing the record, so that it is never ahead of the machine's durable state.
@@ -236,7 +238,7 @@ export class Compactor {
       if (index > coveredIndex) return false
       if (index < log.purgeBoundary.index) return true
       const successor = intact[snapshots.isKnownCorrupt(id) ? 0 : retainedSnapshots - 1]
-      return successor !== undefined && id < successor.id && index !== this.#settings.pinnedSnapshotIndex()
+      return successor !== undefined && id < successor.id
     }
     const ids = new Set([...snapshots.list(), ...snapshots.unusable()].map(({ id }) => id))
     const obsolete = [...ids].filter(isObsolete)

@@ -105,8 +105,6 @@ export interface ReplicaOptions<C, R> extends ReplicaTuning {
   readonly initialMembership?: ReplicaMembership | undefined
   /** Default: each change replaces the membership. */
   readonly reduceMembership?: MembershipReducer | undefined
-  /** Returns the index of a snapshot to keep besides the newest two, as long as the log continues from it. */
-  readonly pinnedSnapshotIndex?: (() => number | undefined) | undefined
   /** Default: {@link systemRuntime}. */
   readonly runtime?: ReplicaRuntime | undefined
 }
@@ -158,7 +156,6 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
     'clusterId',
     'initialMembership',
     'reduceMembership',
-    'pinnedSnapshotIndex',
     'runtime',
   ])
   const { log, snapshots, id = 0, clusterId = '', initialMembership, runtime = systemRuntime } = options
@@ -186,7 +183,6 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
     clusterId,
     initialMembership,
     runtime,
-    pinnedSnapshotIndex: options.pinnedSnapshotIndex ?? (() => undefined),
     memberIds: options.memberIds ?? (() => []),
     reduceMembership: options.reduceMembership ?? ((_, change) => change),
     hitFailpoint: (site) => hitFailpoint(failpoints, site, { log: log.name, operation: site }),

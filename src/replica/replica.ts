@@ -1,4 +1,5 @@
 /** Joins a consensus log with a state machine. See `docs/replica.md`. */
+import assert from 'node:assert/strict'
 import {
   checkIndex,
   checkOptions,
@@ -247,12 +248,6 @@ export class Replica<C, R> {
     this.#proposals.send(send, this.applied.index)
   }
 
-  /** Fails all pending proposals and barriers with `cause`, for example after this member's removal. */
-  rejectProposals(cause: unknown): void {
-    this.#assertOpen()
-    this.#proposals.rejectAll(cause)
-  }
-
   /**
    * Stamps `entry` in place with the leader's time and passes it to `append`, unless it is a retransmission.
    *
@@ -313,7 +308,7 @@ export class Replica<C, R> {
   }
 
   /**
-   * Purges a Raft log through `index` now, instead of at a later compaction. Has no effect under Paxos.
+   * Purges the log through `index` now, instead of at a later compaction. Has no effect on a `paxosLog`.
    *
    * @throws {PurgeRefusedError} If `index` exceeds {@link coveredIndex}.
    */
@@ -325,14 +320,15 @@ export class Replica<C, R> {
 
   /**
    * Returns the newest snapshot for transfer to a peer, or `undefined` if {@link takeSnapshot} is needed
-   * first: none is intact, reaches the start of the log, and includes the current membership.
+   * first: none is intact, reaches the start of the log, and reaches `minIndex`.
    *
-   * @param index Selects the snapshot at exactly this index. See `pinnedSnapshotIndex`.
+   * @param minIndex Default: the index of the current membership, which a Raft follower needs.
    */
-  sendSnapshot(index?: number): OutgoingSnapshot | undefined {
+  sendSnapshot(minIndex: number = this.membership?.index ?? 0): OutgoingSnapshot | undefined {
     this.#assertOpen()
-    const info = this.#compactor.newestSnapshot(index)
-    if (info === undefined || info.index < (this.membership?.index ?? 0)) return undefined
+    checkIndex('minIndex', minIndex)
+    const info = this.#compactor.newestSnapshot()
+    if (info === undefined || info.index < minIndex) return undefined
     return this.#clusterOf(info) === this.#settings.clusterId
       ? offerSnapshot(this.#settings.snapshots, info)
       : undefined
@@ -468,6 +464,7 @@ export class Replica<C, R> {
       this.#proposals.settle(envelope, answers)
       if (membership) this.#listener.onMembership?.(membership)
     }
+    assert(next === results.length, 'every result belongs to a new command')
     this.#onApplied()
   }
 

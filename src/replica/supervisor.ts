@@ -74,7 +74,7 @@ interface SupervisorDeps<Run> {
   readonly onFailed: (error: unknown) => void
 }
 
-/** Runs a member, and replaces its run after each storage failure. The Raft and Paxos members share it. */
+/** Runs a member, and replaces its run after each storage failure. */
 export class Supervisor<Run extends MemberRun> {
   /** Resolves when the member has stopped for good and needs no more ticks. */
   readonly ended: Promise<void>

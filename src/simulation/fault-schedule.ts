@@ -3,6 +3,7 @@
  * generated before the run starts, so that it can be printed and shrunk.
  */
 import { inspect } from 'node:util'
+import type { Protocol } from '../cluster/index.ts'
 import type { Ailment } from './host.ts'
 import type { LinkFault } from './memory-network.ts'
 
@@ -76,12 +77,14 @@ export interface FaultSchedule {
   /** Number of founding members. */
   readonly members: number
   readonly tuning: {
+    readonly protocol: Protocol
     readonly timeoutMs: number
     readonly maxPendingBytes: number
     readonly snapshotAfterBytes: number
     readonly checkpointAfterEntries: number
     readonly maxRetainedLogBytes: number | undefined
-    readonly blockingWrites: boolean
+    readonly blockingWrites: boolean | undefined
+    readonly maxPieceBytes: number | undefined
   }
   readonly segmentBytes: number
   readonly maxSkewMs: number

@@ -1,15 +1,18 @@
+import type { Protocol } from '../cluster/index.ts'
 import { Dice } from './dice.ts'
 import { type ClientRequest, type FaultEvent, type FaultSchedule, lastingFaults } from './fault-schedule.ts'
 import { faultScenarios, type SimulatedFault, type WeightedScenario, workload } from './scenarios.ts'
 
 export interface ScheduleOptions {
   readonly commands: (random: () => number) => unknown
+  readonly protocol?: Protocol | undefined
   readonly members?: number | undefined
   readonly faults?: readonly SimulatedFault[] | undefined
 }
 
 export function generateSchedule(seed: number, options: ScheduleOptions): FaultSchedule {
   const dice = new Dice(seed, 'schedule')
+  const { protocol = 'raft' } = options
   const members = options.members ?? dice.pick([1, 2, 3, 3, 3, 4, 5])
   const faults = options.faults ?? selectSwarm(dice)
   const request = requestSource(seed, options)
@@ -20,12 +23,15 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     seed,
     members,
     tuning: {
+      protocol,
       timeoutMs: dice.pick([2000, 4000]),
       maxPendingBytes: dice.pick([4096, 1024 * 1024]),
       snapshotAfterBytes: dice.pick([300, 1000, 3000, 10_000]),
       checkpointAfterEntries: dice.pick([2, 10, 100]),
       maxRetainedLogBytes: dice.pick([0, 2000, undefined]),
-      blockingWrites: dice.chance(0.7),
+      blockingWrites: protocol === 'raft' ? dice.chance(0.7) : undefined,
+      // The smallest piece holds one entry, so that short partitions also end in a catch-up.
+      maxPieceBytes: protocol === 'paxos' ? dice.pick([256, 256, 1024, 2048, undefined]) : undefined,
     },
     segmentBytes: dice.pick([8192, 32_768]),
     maxSkewMs: dice.pick([50, 5000, 100_000_000]),

@@ -36,6 +36,8 @@ export class Host {
   /** A crash that waits for its failpoint and disk calls. It outlasts restarts, so it can hit a recovery. */
   pendingCrash: CrashEvent | undefined
   skewMs: number
+  /** The end of the log when the member last ran. */
+  lastIndex = 0
   /** The step at which each ailment ends. */
   readonly #ailments = new Map<Ailment, number>()
 

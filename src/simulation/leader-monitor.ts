@@ -1,7 +1,7 @@
 /** Observes the events of one process, and checks the invariants that a leader must maintain. */
 import { SnapshotError } from '../base/index.ts'
 import type { MemberEvent } from '../cluster/index.ts'
-import type { RaftStorage } from '../raft/index.ts'
+import type { ReplicaLog } from '../replica/index.ts'
 import { decodeEnvelope } from '../replica/internal.ts'
 import type { World } from './world.ts'
 
@@ -24,9 +24,9 @@ export class LeaderMonitor {
     this.#id = id
   }
 
-  record(event: MemberEvent, storage: RaftStorage): void {
-    if (event.kind === 'leader') this.#recordLeader(event.leader, event.term)
-    if (event.kind === 'snapshot-sent' && !event.error) this.#recordSnapshot(event.peer, event.index, storage)
+  record(event: MemberEvent, log: ReplicaLog): void {
+    if (event.kind === 'leader') this.#recordLeader(event.leader, event.term, log)
+    if (event.kind === 'snapshot-sent' && !event.error) this.#recordSnapshot(event.peer, event.index, log)
     if (
       event.kind === 'snapshot-sent' &&
       event.error instanceof SnapshotError &&
@@ -42,23 +42,24 @@ export class LeaderMonitor {
   }
 
   /** Checks that the leader appends no retransmissions, which would multiply its load during an overload. */
-  checkRetries({ log, name }: RaftStorage): void {
+  checkRetries(log: ReplicaLog): void {
     if (this.leader !== this.#id) return
     const from = Math.max(this.#checkedIndex, log.purgeBoundary.index) + 1
     if (from > log.lastIndex) return
     this.#checkedIndex = log.lastIndex
-    for (const { kind, term, data } of log.entries(from, log.lastIndex + 1)) {
-      if (kind !== 'command' || term !== this.term) continue
-      const { session, sequence } = decodeEnvelope(data, name)
+    for (const { term, data } of log.entries(from, log.lastIndex + 1, Number.MAX_SAFE_INTEGER)) {
+      if (data.length === 0 || (term !== 0 && term !== this.term)) continue
+      const { session, sequence, isConfig } = decodeEnvelope(data, log.name)
+      if (isConfig) continue
       const key = `${session}:${sequence}`
       if (this.#entries.has(key))
-        this.#world.history.fail(`member ${this.#id} appended the same proposals twice in term ${term}`)
+        this.#world.history.fail(`member ${this.#id} appended the same proposals twice in term ${this.term}`)
       this.#entries.add(key)
     }
   }
 
   /** Checks, before a snapshot is sent, that the leader has retained the log after the previous one. */
-  checkRetention(peer: number, { log }: RaftStorage): void {
+  checkRetention(peer: number, log: ReplicaLog): void {
     const { history, schedule } = this.#world
     const index = this.#snapshotIndexes.get(peer)
     this.#snapshotIndexes.delete(peer)
@@ -67,15 +68,16 @@ export class LeaderMonitor {
       history.fail(`member ${this.#id} purged the log that member ${peer} needed after its snapshot`)
   }
 
-  #recordLeader(leader: number | undefined, term: number): void {
-    const { history, report } = this.#world
+  #recordLeader(leader: number | undefined, term: number, log: ReplicaLog): void {
+    const { history, report, schedule } = this.#world
     if (this.leader === this.#id) report.stepDowns += 1
     if (leader === this.#id) report.elections += 1
     // Record a leader only once it has a follower, because its own vote may not be durable before then.
     else if (leader !== undefined) history.recordLeader(leader, term)
     this.leader = leader
     this.term = term
-    this.#checkedIndex = 0
+    // Paxos entries have no term by which to recognize those of earlier leaders.
+    this.#checkedIndex = schedule.tuning.protocol === 'paxos' ? log.lastIndex : 0
     this.#entries.clear()
     this.#snapshotIndexes.clear()
   }
@@ -87,7 +89,7 @@ export class LeaderMonitor {
     this.#corruptSends.add(key)
   }
 
-  #recordSnapshot(peer: number, index: number, { log }: RaftStorage): void {
+  #recordSnapshot(peer: number, index: number, log: ReplicaLog): void {
     if (this.leader === this.#id && this.#connected.has(peer) && index >= log.purgeBoundary.index)
       this.#snapshotIndexes.set(peer, index)
   }

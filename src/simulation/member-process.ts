@@ -10,15 +10,21 @@ import {
   MemberTimeoutError,
   StaleStoreError,
 } from '../cluster/index.ts'
-import { type RunningMember, type SupervisedMember, startMember } from '../cluster/internal.ts'
+import {
+  openStore,
+  type ProtocolStore,
+  type RunningMember,
+  type SupervisedMember,
+  startMember,
+} from '../cluster/internal.ts'
 import type { DiskCall, DiskFault } from '../disk/index.ts'
 import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
-import { RaftStorage } from '../raft/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { crashSites } from './fault-schedule.ts'
 import type { NumberedCommand } from './history.ts'
 import type { Host } from './host.ts'
 import { LeaderMonitor } from './leader-monitor.ts'
+import { LogMonitor } from './log-monitor.ts'
 import { RecordingMachine } from './recording-machine.ts'
 import { stepMs, stepsPerTick } from './timeline.ts'
 import { storeDirectory } from './volume.ts'
@@ -45,7 +51,7 @@ const logPrefix = resolve(storeDirectory, 'segment-')
 const mutatingCalls = new Set(['write', 'fsync', 'ftruncate', 'mkdir', 'rmdir', 'unlink', 'rename'])
 
 export class MemberProcess {
-  storage: RaftStorage | undefined
+  store: ProtocolStore | undefined
   machine: RecordingMachine | undefined
   hasSeenDiskError = false
   monitor: LeaderMonitor
@@ -54,6 +60,7 @@ export class MemberProcess {
   readonly #calls = new Set<PendingCall>()
   readonly #hasFastDisk: boolean
   #member: SupervisedMember<NumberedCommand, number> | undefined
+  #logMonitor: LogMonitor | undefined
   #isClosing = false
   #hasFailed = false
   /** Whether a fault may have delayed the shutdown beyond its timeout. */
@@ -73,8 +80,8 @@ export class MemberProcess {
     // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
     this.#transport.sendSnapshot = (to, message, bytes, read) => {
-      if (this.#isAlive && this.storage && !this.hasSeenDiskError)
-        this.monitor.checkRetention(to, this.storage)
+      if (this.#isAlive && this.store && !this.hasSeenDiskError)
+        this.monitor.checkRetention(to, this.store.replicaLog)
       return sendSnapshot(to, message, bytes, (from) => host.dice.split(read(from), 3))
     }
   }
@@ -109,8 +116,9 @@ export class MemberProcess {
     if (!host.has('hung disk') && !host.has('hung log') && (!host.has('slow disk') || host.dice.chance(0.15)))
       disk.resume()
     disk.advanceTime(stepMs)
+    if (this.serving && this.#isAlive && !this.hasSeenDiskError) this.#logMonitor?.check()
     if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
-    if (this.serving && this.storage && !this.hasSeenDiskError) this.monitor.checkRetries(this.storage)
+    if (this.serving && this.store && !this.hasSeenDiskError) this.monitor.checkRetries(this.store.replicaLog)
     this.#ticks += 1
     this.#member?.tick()
   }
@@ -167,7 +175,7 @@ export class MemberProcess {
     // The process may have died inside a system call, so let its stack unwind first.
     queueMicrotask(() => {
       this.#member?.run.simulateCrash()
-      this.storage?.simulateCrash()
+      this.store?.simulateCrash()
     })
   }
 
@@ -185,15 +193,12 @@ export class MemberProcess {
       members: host.members,
       // Like an operator, set the address only where it is required.
       address: host.members.get(id) === host.address ? undefined : host.address,
-      openStorage: (create) => {
-        const { segmentBytes } = world.schedule
-        this.storage = RaftStorage.open(storeDirectory, {
-          fileSystem: disk,
-          create,
-          segmentBytes,
-          failpoints,
-        })
-        return this.storage
+      openStore: (create) => {
+        const { segmentBytes, tuning } = world.schedule
+        const settings = { name: 'log', fileSystem: disk, create, segmentBytes, failpoints }
+        this.store = openStore(tuning.protocol, storeDirectory, settings)
+        this.#logMonitor = new LogMonitor(host, this.store)
+        return this.store
       },
       machine: this.machine,
       transport: this.#transport,
@@ -202,7 +207,7 @@ export class MemberProcess {
       onEvent: (event) => {
         if (this.#isAlive) this.#onEvent(event)
       },
-      startEngine: (options) => this.#startEngine(options),
+      startRaft: (options) => this.#startRaft(options),
       runtime: {
         // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
         random: () => dice.integer(0, 2 ** 32 - 1),
@@ -216,13 +221,14 @@ export class MemberProcess {
   #onEvent(event: MemberEvent): void {
     const { id, world } = this.#host
     if (event.kind === 'snapshot-installed') world.report.snapshotInstalls += 1
+    if (event.kind === 'fell-behind') world.report.catchUps += 1
     if (event.kind === 'failed') this.#onStorageFailure(event.error)
     if (event.kind === 'reopened') {
       this.#hasFailed = false
       world.report.reopens += 1
     }
-    if (this.storage && (event.kind !== 'snapshot-sent' || !this.hasSeenDiskError))
-      this.monitor.record(event, this.storage)
+    if (this.store && (event.kind !== 'snapshot-sent' || !this.hasSeenDiskError))
+      this.monitor.record(event, this.store.replicaLog)
     if (event.kind !== 'shutdown' || event.reason !== 'removed') return
     this.#isClosing = true
     // Leave time for the answer to a member that has removed itself.
@@ -237,7 +243,7 @@ export class MemberProcess {
       world.history.fail(`member ${id} failed on a healthy disk: ${messageOf(error)}`)
   }
 
-  #startEngine(options: EtcdRaftOptions): Promise<ConsensusEngine> {
+  #startRaft(options: EtcdRaftOptions): Promise<ConsensusEngine> {
     const { id, world } = this.#host
     if (!this.#isAlive) throw new Error('The process has died, and its successor owns the engine')
     const factory = world.engines.get(id) ?? new EtcdRaftFactory()

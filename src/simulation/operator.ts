@@ -122,7 +122,7 @@ export class Operator {
     if (mistake) world.report.operatorMistakes += 1
     if (mistake === 'wrong member list') {
       const founders = new Map(via.dice.pick([members, undefined])).set(id, address)
-      const apart = { ...world, history: new History(), report: emptyReport() }
+      const apart = { ...world, history: new History(), decided: new Map(), report: emptyReport() }
       this.#strays.push(new Host(apart, id, address, founders))
     } else world.hosts.set(id, new Host(world, id, address, members))
     await this.#change(via, {

@@ -9,6 +9,8 @@ import {
   HoldfastError,
   InvalidArgumentError,
 } from '../base/index.ts'
+import type { Protocol } from '../cluster/index.ts'
+import { resolveProtocol } from '../cluster/internal.ts'
 import type { Machine } from '../replica/index.ts'
 import type { FaultSchedule } from './fault-schedule.ts'
 import { generateSchedule } from './generate-schedule.ts'
@@ -32,6 +34,8 @@ export interface SimulateOptions<C, M extends Machine<C, unknown>> {
    * reference machine that never saved or loaded. Default: the bytes of a snapshot, compared at shutdown.
    */
   readonly observe?: ((machine: M) => unknown) | undefined
+  /** The protocol that the members run. Default: `'raft'`. */
+  readonly protocol?: Protocol | undefined
   /** Number of founding members. Default: from 1 to 5, depending on the seed. */
   readonly members?: number | undefined
   /** The faults that every run may include. Default: a different subset of all faults for each seed. */
@@ -66,7 +70,7 @@ export class SimulationError extends HoldfastError {
  * @throws {SimulationError} If members diverge or stop unexpectedly, a read is stale, an acknowledged command
  *   is not applied exactly once, or a healthy quorum makes no progress.
  * @throws {InvalidArgumentError} If an option is unknown or invalid.
- * @throws {FeatureDisabledError} If the WebAssembly build of etcd's raft library is missing.
+ * @throws {FeatureDisabledError} If the WebAssembly build of the protocol's engine is missing.
  */
 export async function simulate<C, M extends Machine<C, unknown>>(
   options: SimulateOptions<C, M>,
@@ -91,13 +95,24 @@ export async function simulate<C, M extends Machine<C, unknown>>(
 }
 
 function checkSimulateOptions<C, M extends Machine<C, unknown>>(options: SimulateOptions<C, M>): void {
-  checkOptions(options, ['machine', 'commands', 'observe', 'members', 'faults', 'seeds', 'seed', 'shrink'])
+  checkOptions(options, [
+    'machine',
+    'commands',
+    'observe',
+    'protocol',
+    'members',
+    'faults',
+    'seeds',
+    'seed',
+    'shrink',
+  ])
   const { machine, commands, observe = machine, members = 1, seeds = 1, seed = 0, faults = [] } = options
   for (const [name, value] of Object.entries({ machine, commands, observe }))
     if (typeof value !== 'function')
       throw new InvalidArgumentError(name, `Invalid ${name}: expected a function, got ${formatValue(value)}`)
   for (const [name, value] of Object.entries({ members, seeds })) checkPositive(name, value)
   for (const [name, value] of Object.entries({ members, seeds, seed })) checkIndex(name, value)
+  resolveProtocol(options.protocol)
   const known = Object.keys(faultScenarios)
   if (!Array.isArray(faults) || !faults.every((fault) => known.includes(fault)))
     throw new InvalidArgumentError(

@@ -91,7 +91,7 @@ export class SimulatedCluster {
         // Ignore the outcome, because a fatal error also stops the member and is checked on exit.
         return process?.serving && process.call('a snapshot', process.serving.takeSnapshot())
       case 'corrupt snapshot': {
-        const newest = process?.serving && process.storage?.snapshots.list()[0]
+        const newest = process?.serving && process.store?.snapshots.list()[0]
         if (newest && host.volume.corruptSnapshot(newest.id, host.dice)) report.corruptedSnapshots += 1
         return
       }

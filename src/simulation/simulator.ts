@@ -5,7 +5,7 @@
  */
 import { setImmediate } from 'node:timers/promises'
 import { messageOf, TimeSlice } from '../base/index.ts'
-import { EtcdRaftFactory } from '../engines/index.ts'
+import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
 import { Dice } from './dice.ts'
 import { type ClientRequest, type FaultSchedule, formatRequest } from './fault-schedule.ts'
 import { History } from './history.ts'
@@ -41,7 +41,7 @@ export async function runSchedule(
   application: Application,
 ): Promise<ScheduleResult> {
   // Compiling takes real time, so finish it first. Then start from a known phase of the event loop.
-  await EtcdRaftFactory.preload()
+  await (schedule.tuning.protocol === 'raft' ? EtcdRaftFactory.preload() : loadOmniPaxos())
   await setImmediate()
   const [history, report, hosts] = [new History(), emptyReport(), new Map<number, Host>()]
   const engines = idleEngines ?? new Map()
@@ -52,6 +52,7 @@ export async function runSchedule(
     engines,
     schedule,
     history,
+    decided: new Map(),
     report,
     hosts,
     network,
@@ -219,7 +220,7 @@ function hasConverged(world: World): boolean {
 }
 
 function checkHousekeeping({ id, status, process, world }: Host): void {
-  const snapshots = process?.storage?.snapshots.list().length ?? 0
+  const snapshots = process?.store?.snapshots.list().length ?? 0
   if (snapshots > maxSnapshots) world.history.fail(`member ${id} keeps ${snapshots} snapshots`)
   if (status?.role !== 'leader') return
   const [tracked, listed] = [status.progress, status.members].map(

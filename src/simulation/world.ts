@@ -27,6 +27,10 @@ export interface SimulationReport {
   shutdowns: number
   /** Snapshots that a member received from another and restored. */
   snapshotInstalls: number
+  /** Times that a Paxos voter was too far behind for its engine, and copied the log. Always 0 under Raft. */
+  catchUps: number
+  /** Times that a member trimmed entries which a member that was down still lacked. */
+  trimsPastDeadMember: number
   corruptedSnapshots: number
   /** Acknowledged additions, removals and changes of address. */
   membershipChanges: number
@@ -50,6 +54,8 @@ export function emptyReport(): SimulationReport {
     reopens: 0,
     shutdowns: 0,
     snapshotInstalls: 0,
+    catchUps: 0,
+    trimsPastDeadMember: 0,
     corruptedSnapshots: 0,
     membershipChanges: 0,
     operatorMistakes: 0,
@@ -65,12 +71,14 @@ export function addReport(total: SimulationReport, report: SimulationReport): vo
 
 export interface World {
   readonly application: Application
-  /** Engine factories by member id. */
+  /** Raft engine factories by member id. */
   readonly engines: Map<number, EtcdRaftFactory>
   readonly schedule: FaultSchedule
   readonly timeline: Timeline
   readonly network: MemoryNetwork
   readonly history: History
+  /** The entries that some member has durably stored as committed, by index. */
+  readonly decided: Map<number, Uint8Array>
   readonly report: SimulationReport
   /** The hosts that the operator has not retired, by member id. */
   readonly hosts: Map<number, Host>

@@ -5,6 +5,8 @@ use std::cell::RefCell;
 #[link(wasm_import_module = "host")]
 unsafe extern "C" {
     pub safe fn send(to: u32, is_heartbeat: bool, message: *const u8, length: usize);
+    /// Returns whether the host can send a peer the entries after its decided index.
+    pub safe fn admit(pid: u32, decided_index: usize) -> bool;
     pub safe fn panicked(message: *const u8, length: usize);
     /// Adds an entry or a stop sign to the next staged operation.
     pub safe fn stage_bytes(bytes: *const u8, length: usize);
@@ -12,8 +14,8 @@ unsafe extern "C" {
     pub safe fn stage(operation: u32, value: usize, pid: u32);
     pub safe fn write_staged();
     pub safe fn read_number(field: u32) -> usize;
-    /// Copies an entry to the input buffer. Returns false if it does not exist.
-    pub safe fn read_entry(index: usize) -> bool;
+    /// Copies an entry to the input buffer.
+    pub safe fn read_entry(index: usize);
     /// Copies the stop sign to the input buffer. Returns false if there is none.
     pub safe fn read_stop_sign() -> bool;
 }

@@ -7,10 +7,11 @@ use std::cell::RefCell;
 
 use omnipaxos::{
     ClusterConfig, OmniPaxos, ServerConfig,
+    ballot_leader_election::Ballot,
     messages::{
         Message,
         ballot_leader_election::{HeartbeatMsg, HeartbeatReply},
-        sequence_paxos::{Compaction, PaxosMsg},
+        sequence_paxos::{PaxosMsg, Promise},
     },
     storage::{Entry, NoSnapshot},
     util::LogSync,
@@ -18,7 +19,6 @@ use omnipaxos::{
 use serde::{Deserialize, Serialize};
 use storage::{Field, HostStorage, read};
 
-const HEARTBEAT_TICKS: u64 = 4;
 const MAX_EXCLUDED_ROUNDS: u32 = 4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ fn with_node<R>(work: impl FnOnce(&mut Node) -> R) -> R {
 
 /// Starts node `pid` from its stored state, in a configuration with pids 1 to `nodes`.
 #[unsafe(no_mangle)]
-extern "C" fn start(configuration_id: u32, pid: u32, nodes: u32) {
+extern "C" fn start(configuration_id: u32, pid: u32, nodes: u32, round_ticks: u32) {
     std::panic::set_hook(Box::new(|info| {
         let text = info.to_string();
         host::panicked(text.as_ptr(), text.len());
@@ -70,7 +70,7 @@ extern "C" fn start(configuration_id: u32, pid: u32, nodes: u32) {
     };
     let server = ServerConfig {
         pid: pid.into(),
-        election_tick_timeout: HEARTBEAT_TICKS,
+        election_tick_timeout: round_ticks.into(),
         // The host retransmits. A repeated promise would make the leader send the whole suffix again.
         resend_message_tick_timeout: u64::MAX,
         buffer_size: 16,
@@ -113,8 +113,14 @@ extern "C" fn reconfigure() -> bool {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn trim(index: usize) -> bool {
-    with_node(|node| node.paxos.trim(Some(index)).is_ok())
+extern "C" fn campaign() {
+    with_node(|node| {
+        node.paxos.try_become_leader();
+        // In a new configuration, every node starts with a ballot of round 1, and the highest pid would win.
+        if node.paxos.get_promise().n == 1 {
+            node.paxos.try_become_leader();
+        }
+    });
 }
 
 /// Returns the pid of the leader with which this node is synchronized, or 0.
@@ -140,14 +146,21 @@ impl Node {
     }
 
     fn receive(&mut self, mut message: Message<Command>) -> bool {
+        let from = message.get_sender() as u32;
         match &mut message {
             Message::SequencePaxos(message) => match &mut message.msg {
                 PaxosMsg::AcceptSync(accept) => align_sync(&mut accept.log_sync),
-                PaxosMsg::Promise(promise) => promise.log_sync.iter_mut().for_each(align_sync),
-                // No correct peer sends these: the host forwards proposals itself, to validate them.
+                PaxosMsg::Prepare(prepare) if !host::admit(from, prepare.decided_idx) => {
+                    return true;
+                }
+                PaxosMsg::Promise(promise) if !host::admit(from, promise.decided_idx) => {
+                    return true;
+                }
+                PaxosMsg::Promise(promise) => self.align_promise(promise),
+                // No correct peer sends these: the host forwards proposals and compacts by itself.
                 PaxosMsg::ProposalForward(_)
                 | PaxosMsg::ForwardStopSign(_)
-                | PaxosMsg::Compaction(Compaction::Snapshot(_)) => return false,
+                | PaxosMsg::Compaction(_) => return false,
                 _ => (),
             },
             Message::BLE(message) => {
@@ -158,6 +171,16 @@ impl Node {
         }
         self.paxos.handle_incoming(message);
         true
+    }
+
+    /// An elected leader may synchronize a follower from where its own log ended at the election. The
+    /// follower may since have copied and decided far more. With an accepted round that matches no other, it
+    /// is synchronized from its decided index instead, which is always correct.
+    fn align_promise(&self, promise: &mut Promise<Command>) {
+        promise.log_sync.iter_mut().for_each(align_sync);
+        if self.leader().is_some() {
+            promise.n_accepted = Ballot::with(u32::MAX, u32::MAX, 0, 0);
+        }
     }
 
     /// A node that promised a failed candidate cannot follow a working leader with a lower ballot, and

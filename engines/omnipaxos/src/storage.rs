@@ -1,4 +1,5 @@
-//! Forwards OmniPaxos's storage calls to the host's `PaxosStorage`.
+//! Forwards OmniPaxos's storage calls to the host's `PaxosStorage`. The host trims the log without telling the
+//! engine, which therefore sees a log that was never compacted.
 
 use omnipaxos::{
     ClusterConfig,
@@ -15,8 +16,6 @@ enum Operation {
     SetPromise,
     SetAcceptedRound,
     SetDecidedIdx,
-    SetCompactedIdx,
-    Trim,
     SetStopsign,
 }
 
@@ -24,7 +23,6 @@ enum Operation {
 pub enum Field {
     NextIndex,
     DecidedIndex,
-    CompactedIndex,
     PromiseNumber,
     PromisePid,
     AcceptedNumber,
@@ -65,15 +63,15 @@ fn stage(operation: StorageOp<Command>) {
         StorageOp::SetPromise(b) => (Operation::SetPromise, b.n as usize, b.pid),
         StorageOp::SetAcceptedRound(b) => (Operation::SetAcceptedRound, b.n as usize, b.pid),
         StorageOp::SetDecidedIndex(index) => (Operation::SetDecidedIdx, index, 0),
-        StorageOp::SetCompactedIdx(index) => (Operation::SetCompactedIdx, index, 0),
-        StorageOp::Trim(index) => (Operation::Trim, index, 0),
         StorageOp::SetStopsign(stop_sign) => {
             if let Some(bytes) = stop_sign.and_then(|sign| sign.metadata) {
                 host::stage_bytes(bytes.as_ptr(), bytes.len());
             }
             (Operation::SetStopsign, 0, 0)
         }
-        StorageOp::SetSnapshot(_) => unreachable!("snapshots are disabled"),
+        StorageOp::SetSnapshot(_) | StorageOp::SetCompactedIdx(_) | StorageOp::Trim(_) => {
+            unreachable!("only the host compacts the log")
+        }
     };
     host::stage(kind as u32, value, pid as u32);
 }
@@ -128,16 +126,17 @@ impl Storage<Command> for HostStorage {
         Ok(read(Field::DecidedIndex))
     }
     fn get_compacted_idx(&self) -> StorageResult<usize> {
-        Ok(read(Field::CompactedIndex))
+        Ok(0)
     }
     fn get_log_len(&self) -> StorageResult<usize> {
-        Ok(read(Field::NextIndex) - read(Field::CompactedIndex))
+        Ok(read(Field::NextIndex))
     }
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Command>> {
-        let entries: Option<_> = (from..to)
-            .map(|index| host::read_entry(index).then(|| Command(host::take_input())))
-            .collect();
-        Ok(entries.unwrap_or_default())
+        let read_entry = |index| {
+            host::read_entry(index);
+            Command(host::take_input())
+        };
+        Ok((from..to).map(read_entry).collect())
     }
     fn get_suffix(&self, from: usize) -> StorageResult<Vec<Command>> {
         self.get_entries(from, read(Field::NextIndex))

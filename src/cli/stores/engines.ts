@@ -7,7 +7,6 @@ import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { readCodecName } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
-import { paxosOwnerKey } from '../../paxos-cluster/internal.ts'
 import type { LogId } from '../../raft/index.ts'
 import {
   committedIndex,
@@ -197,6 +196,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     snapshotCodec: named(paxosKeys.snapshotCodec),
   })
   const common = plain(view)
+  const owner = readMeta(view, identityKey, identityCodec.decode)
   const replica = readReplicaRecords(view)
   const decidedIndex = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, view.nextIndex)
   return {
@@ -229,7 +229,12 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
         meta.set(paxosKeys.decidedIdx, encodeNumber(Math.min(Math.max(decidedIndex, minCommitted), end)))
       // A stop sign follows the last entry, so remove it if that entry is removed.
       if (end < view.nextIndex) meta.set(paxosKeys.stopsign, undefined)
-      if (newClusterAfterTerm !== undefined) meta.set(paxosOwnerKey, undefined)
+      if (newClusterAfterTerm !== undefined && owner) {
+        meta.set(identityKey, identityCodec.encode({ ...owner, isRestored: true }))
+        // An accepted entry may have been acknowledged, although this store has not recorded its decision.
+        meta.set(paxosKeys.decidedIdx, encodeNumber(end))
+        meta.set(paxosKeys.stopsign, undefined)
+      }
       return { from, to, compactedIndex, meta }
     },
   }

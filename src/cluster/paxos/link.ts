@@ -2,8 +2,8 @@
  * Reliable FIFO sessions with one peer, over a transport that loses, duplicates and reorders packets.
  *
  * A session is identified by one epoch from each side. Epochs never repeat, even across restarts, so a packet
- * from an earlier session is never delivered. Messages are fragmented, because OmniPaxos sends a lagging node
- * all of its missing entries in one message.
+ * from an earlier session is never delivered. Messages are fragmented, because OmniPaxos sends a node all of
+ * its missing entries in one message.
  *
  * @see Ng, Haridi and Carbone 2023, "Omni-Paxos", which assumes session-based FIFO perfect links
  */
@@ -13,12 +13,13 @@ const fragmentBytes = 32 * 1024
 const windowPackets = 256
 const retransmitPackets = 32
 const retransmitTicks = 2
-const maxSilentTicks = 20
 /** Limit on unacknowledged data, in addition to the largest message of the session. */
-const maxBacklogBytes = 64 * 1024 * 1024
+const maxBacklogBytes = 32 * 1024 * 1024
 
 export interface LinkDeps {
   readonly nextEpoch: () => number
+  /** The number of ticks without a packet after which a session ends. */
+  readonly maxSilentTicks: number
   readonly transmit: (packet: PacketInit) => void
   readonly deliver: (kind: Packet['kind'], message: Uint8Array) => void
   /** Called when a session begins or ends. */
@@ -55,11 +56,11 @@ export class SessionLink {
     return this.#session !== undefined
   }
 
-  /** Queues a message in the current session. Returns false if there is none. */
-  send(kind: 'paxos' | 'proposal', message: Uint8Array): boolean {
+  /** Queues a message in the current session, or drops it if there is none. */
+  send(kind: 'paxos' | 'behind', message: Uint8Array): void {
     const session = this.#session
-    if (session === undefined) return false
-    for (let end = fragmentBytes; end - fragmentBytes < message.length; end += fragmentBytes) {
+    if (session === undefined) return
+    for (let end = fragmentBytes; end - fragmentBytes < Math.max(message.length, 1); end += fragmentBytes) {
       const sequence = ++session.queued
       const payload = message.subarray(end - fragmentBytes, end)
       session.unacknowledged.set(sequence, {
@@ -71,13 +72,12 @@ export class SessionLink {
     session.backlogBytes += message.length
     session.largestBytes = Math.max(session.largestBytes, message.length)
     this.#fillWindow(session)
-    return true
   }
 
   /** Sends a packet once, together with the epochs and an acknowledgement. */
   transmit(packet: PacketInit): void {
     // Do not confirm the epoch of a silent peer, or it would open a session that works in one direction only.
-    const receiverEpoch = this.#silentTicks < maxSilentTicks ? this.#peerEpoch : 0
+    const receiverEpoch = this.#silentTicks < this.#deps.maxSilentTicks ? this.#peerEpoch : 0
     const acknowledged = this.#session?.received ?? 0
     this.#deps.transmit({ senderEpoch: this.#epoch, receiverEpoch, acknowledged, ...packet })
   }
@@ -103,7 +103,10 @@ export class SessionLink {
     this.transmit({ kind: 'status' })
     const session = this.#session
     if (session === undefined) return
-    if (this.#silentTicks >= maxSilentTicks || session.backlogBytes > maxBacklogBytes + session.largestBytes)
+    if (
+      this.#silentTicks >= this.#deps.maxSilentTicks ||
+      session.backlogBytes > maxBacklogBytes + session.largestBytes
+    )
       this.reset()
     else if (session.sent > session.acknowledged && ++session.stalledTicks > retransmitTicks) {
       session.stalledTicks = 0

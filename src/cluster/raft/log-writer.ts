@@ -5,7 +5,7 @@
  * than the write itself. After a slow write, writes are asynchronous until one is fast again, so that a slow
  * disk does not block the event loop. So is a write that a failpoint may hold.
  */
-import type { RaftSave, RaftStorage } from '../raft/index.ts'
+import type { RaftSave, RaftStorage } from '../../raft/index.ts'
 
 const maxSyncWriteBytes = 256 * 1024
 const slowWriteMs = 2

@@ -1,0 +1,106 @@
+/**
+ * The boundary between a member and its consensus protocol. The member owns identity, peers, membership calls,
+ * status, limits and shutdown. A protocol supplies a store, and a loop that drives its engine.
+ */
+import type { LogId } from '../base/index.ts'
+import type { ConsensusEngine, EtcdRaftOptions } from '../engines/index.ts'
+import type { StoreOptions } from '../journal/index.ts'
+import type { LogStore } from '../log/index.ts'
+import type { Replica, ReplicaLog, ReplicaRuntime, SnapshotStore } from '../replica/index.ts'
+import type { IncomingSnapshot } from '../transport/index.ts'
+import type { CatchUp } from './catch-up.ts'
+import type { MemberContext } from './member-context.ts'
+import type { MemberTuning, Protocol } from './member-tuning.ts'
+import type { ClusterMembership } from './membership.ts'
+import type { ReceivedMessage } from './message.ts'
+import type { Peers } from './peers.ts'
+import type { Reads } from './reads.ts'
+
+export interface StoreSettings extends StoreOptions, Pick<MemberTuning, 'observer' | 'failpoints'> {
+  readonly name: string
+}
+
+/** A member's open store. Indexes are those of the replica, which start at 1. */
+export interface ProtocolStore {
+  readonly protocol: Protocol
+  readonly logStore: LogStore
+  readonly snapshots: SnapshotStore
+  readonly replicaLog: ReplicaLog
+  /** The stored term, or the promised ballot as a term. It never decreases. */
+  readonly term: number
+  /** Durably commits the empty first entry of a new cluster. The log must be empty. */
+  found(): void
+  /** Prepares a restored backup to begin a new cluster with everything that it holds. Idempotent. */
+  adoptBackup(): Promise<void>
+  /**
+   * Loads the engine, and returns a function that assembles its driver.
+   *
+   * @throws {FeatureDisabledError} If the WebAssembly build of the engine is missing.
+   */
+  loadDriver(settings: DriverSettings, replica: Replica<unknown, unknown>): Promise<CreateDriver>
+  close(): void
+  simulateCrash(): void
+}
+
+export interface DriverSettings extends MemberTuning {
+  readonly id: number
+  readonly runtime: ReplicaRuntime
+  /** Starts a Raft engine. A simulation reuses its instances. Default: `startEtcdRaft`. */
+  readonly startRaft?: ((options: EtcdRaftOptions) => Promise<ConsensusEngine>) | undefined
+  /** The size of a piece of a Paxos catch-up. A simulation lowers it. Default: 1 MiB. */
+  readonly maxPieceBytes?: number | undefined
+}
+
+export type CreateDriver = (context: MemberContext, parts: MemberParts) => Driver
+
+/** The parts of a member that its driver calls. */
+export interface MemberParts {
+  readonly peers: Peers
+  readonly catchUp: CatchUp
+  readonly reads: Reads
+  /** Requests another call of {@link Driver.process}. */
+  readonly schedule: () => void
+}
+
+/** The work that a driver is waiting for, from which the member detects a stall. */
+export interface Backlog {
+  readonly isWriting: boolean
+  readonly completedWrites: number
+  readonly isApplying: boolean
+}
+
+/**
+ * Runs an engine. It reports the leader through `MemberContext.setView`, and committed entries to the replica.
+ * An error from any method ends the member's run.
+ */
+export interface Driver {
+  /** Whether this member takes part in the current term, and has applied the entries of all earlier ones. */
+  readonly isCurrent: boolean
+  readonly backlog: Backlog
+  /** The index through which the engine allows a purge. */
+  readonly releasedIndex: number
+  /** Returns the index that each member is known to have reached. Complete at least on the leader. */
+  progress(): ReadonlyMap<number, number>
+  /** Returns a term and an index that each peer is known to have stored, in order to detect a rollback. */
+  acknowledged(): ReadonlyMap<number, LogId>
+  /** Advances the engine's clock. Not called until the member has a cluster id. */
+  tick(isDiskStalled: boolean): void
+  /** Does the work that the input since the last call has caused. */
+  process(): void
+  /** Elects a sole voter without waiting for the election timeout. */
+  startAlone(): void
+  /** Handles a message from an admitted peer. Kinds that mean nothing to the protocol are ignored. */
+  receive(from: number, message: ReceivedMessage): void
+  /** Wraps the transfer of a snapshot, in order to install it. `data` is from the sender's driver. */
+  receiveSnapshot(from: number, incoming: IncomingSnapshot & LogId, data: Uint8Array): IncomingSnapshot
+  /** Reports that the transport has lost its link to a peer. */
+  disconnected(id: number): void
+  /** Asks for the index at which a read is linearizable. The answer, if any, goes to `Reads.confirm`. */
+  requestRead(request: number): void
+  /** Reports that `MemberContext.membership` has changed. */
+  membershipChanged(previous: ClusterMembership): void
+  /** Starts to hand leadership to voter `to`. It may have no effect. */
+  transferLeader(to: number): void
+  /** Resolves when the writes in progress have ended. Never rejects. */
+  idle(): Promise<void>
+}

@@ -1,0 +1,25 @@
+/** Opens a member's store for its protocol. */
+import { IdentityMismatchError, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
+import type { ProtocolStore, StoreSettings } from './driver.ts'
+import type { Protocol } from './member-tuning.ts'
+import { PaxosStore } from './paxos/store.ts'
+import { RaftStore } from './raft/store.ts'
+
+/**
+ * @throws {LogNotFoundError} If `directory` has no store, and none may be created.
+ * @throws {IdentityMismatchError} If the other protocol has written the store.
+ */
+export function openStore(protocol: Protocol, directory: string, settings: StoreSettings): ProtocolStore {
+  try {
+    return protocol === 'raft' ? new RaftStore(directory, settings) : new PaxosStore(directory, settings)
+  } catch (error) {
+    if (error instanceof InvalidArgumentError && error.argument === 'log') {
+      const other = protocol === 'raft' ? 'paxos' : 'raft'
+      throw new IdentityMismatchError(`a ${protocol} member`, `a ${other} member`)
+    }
+    if (!(error instanceof LogNotFoundError)) throw error
+    // The store's message recommends `create: true`, which is not a valid option for a member.
+    const message = error.message.replace('create: true', "create: 'if-cluster-is-new'")
+    throw new LogNotFoundError(settings.name, message)
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Copies decided entries between members, outside their engines. This is how a learner follows the log, and
+ * how a voter catches up. OmniPaxos would send all missing entries in one message.
+ *
+ * The member that is behind asks for one piece at a time, so it sets the pace and keeps its progress, and a
+ * source holds nothing for it. If the source has trimmed the entries, it sends a snapshot instead.
+ */
+import type { LogId } from '../../base/index.ts'
+import type { IncomingSnapshot } from '../../transport/index.ts'
+import type { MemberParts } from '../driver.ts'
+import type { MemberContext } from '../member-context.ts'
+import { type Control, decodeControl, encodeControl, type LogPosition } from './control.ts'
+import type { DecidedLog, Piece, SnapshotOrigin } from './decided-log.ts'
+
+/** Limit on the wait for a piece, in election timeouts. */
+const maxPatienceTimeouts = 8
+
+export interface LogCopierDeps extends MemberParts {
+  readonly log: DecidedLog
+  readonly maxPieceBytes: number
+}
+
+interface Request {
+  readonly source: number
+  /** The tick at which the entries were first asked for. */
+  readonly since: number
+  /** The tick at which the next source is asked. */
+  retryAt: number
+}
+
+export class LogCopier {
+  /** The position that each peer has announced last. */
+  readonly positions: Map<number, LogPosition> = new Map()
+  readonly #context: MemberContext
+  readonly #deps: LogCopierDeps
+  /** The peers to which a snapshot is on its way. */
+  readonly #recipients = new Set<number>()
+  #request: Request | undefined
+  #patienceTicks: number
+  #timeouts = 0
+  /** What has arrived for the next step. */
+  #piece: { readonly piece: Piece; readonly sourceIndex: number } | undefined
+  #snapshot: { readonly index: number; readonly origin: SnapshotOrigin } | undefined
+
+  constructor(context: MemberContext, deps: LogCopierDeps) {
+    this.#context = context
+    this.#deps = deps
+    this.#patienceTicks = context.electionTicks
+  }
+
+  /** The positions of the peers that this member can reach. */
+  get reachable(): [number, LogPosition][] {
+    return [...this.positions].filter(([id]) => this.#deps.peers.isReachable(id))
+  }
+
+  /** Whether a snapshot is waiting for {@link advance}. */
+  get hasSnapshot(): boolean {
+    return this.#snapshot !== undefined && this.#snapshot.index > this.#deps.log.decidedIndex
+  }
+
+  /** Answers a request. `position` is this member's own, which covers only durable decisions. */
+  serve(peer: number, from: number, position: LogPosition): void {
+    const { log, maxPieceBytes } = this.#deps
+    if (from < log.storage.log.firstIndex) void this.#sendSnapshot(peer)
+    else if (from < position.decidedIndex) {
+      const piece = log.readPiece(from, position.decidedIndex, maxPieceBytes)
+      this.#send(peer, { kind: 'piece', piece, position })
+    }
+  }
+
+  receivePiece(piece: Piece, source: LogPosition): void {
+    if (piece.from === this.#deps.log.decidedIndex) this.#piece = { piece, sourceIndex: source.decidedIndex }
+  }
+
+  receiveSnapshot(from: number, incoming: IncomingSnapshot & LogId, data: Uint8Array): IncomingSnapshot {
+    const message = decodeControl(data)
+    if (message?.kind !== 'snapshot') throw new Error(`member ${from} sent a snapshot without its origin`)
+    // A request to another source would replace this transfer, so make none while it is making progress.
+    const withoutRetries = async (work: Promise<void>): Promise<void> => {
+      const request = this.#request
+      if (request) request.retryAt = Number.POSITIVE_INFINITY
+      try {
+        await work
+      } finally {
+        if (request) request.retryAt = this.#context.ticks + this.#patienceTicks
+      }
+    }
+    return {
+      offset: incoming.offset,
+      write: (chunk) => withoutRetries(incoming.write(chunk)),
+      finish: async () => {
+        await withoutRetries(incoming.finish())
+        this.#context.input(() => {
+          if (incoming.index <= (this.#snapshot?.index ?? 0)) return
+          this.#snapshot = { index: incoming.index, origin: message.origin }
+        })
+      },
+    }
+  }
+
+  /**
+   * Writes what has arrived, and asks for more. Call it in a step, while the engine is stopped.
+   *
+   * @returns Whether the log has reached its source, or no reachable peer is ahead.
+   */
+  advance(): boolean {
+    const { log } = this.#deps
+    const before = log.decidedIndex
+    this.#installSnapshot()
+    const received = this.#piece
+    this.#piece = undefined
+    if (received?.piece.from === log.decidedIndex) log.writePiece(received.piece)
+    if (log.decidedIndex > before) this.#endRequest()
+    const hasSource = this.#fetch()
+    return !hasSource || received?.sourceIndex === log.decidedIndex
+  }
+
+  /** Forgets the copy in progress, because the engine takes over. */
+  stop(): void {
+    this.#request = undefined
+    this.#piece = undefined
+  }
+
+  #installSnapshot(): void {
+    const { replica, emit } = this.#context
+    const snapshot = this.hasSnapshot ? this.#snapshot : undefined
+    if (snapshot === undefined) return
+    const { index, origin } = snapshot
+    this.#deps.log.skipTo(index, origin)
+    // The replica reports its own failure.
+    replica.install({ index, term: 0 }).then(
+      () => emit({ kind: 'snapshot-installed', index }),
+      () => undefined,
+    )
+  }
+
+  /** Adapts the patience to the link, because repeated requests would further slow down a slow one. */
+  #endRequest(): void {
+    const { ticks, electionTicks } = this.#context
+    const tookTicks = ticks - (this.#request?.since ?? ticks)
+    this.#patienceTicks = Math.min(this.#patienceTicks, Math.max(2 * tookTicks, electionTicks))
+    this.#request = undefined
+  }
+
+  /** Returns whether any reachable peer is ahead. */
+  #fetch(): boolean {
+    const { ticks, electionTicks } = this.#context
+    const from = this.#deps.log.decidedIndex
+    const cost = ({ firstIndex, isLeader }: LogPosition): number => (firstIndex > from ? 2 : Number(isLeader))
+    const sources = this.reachable
+      .filter(([, { decidedIndex }]) => decidedIndex > from)
+      .sort(([, a], [, b]) => cost(a) - cost(b))
+      .map(([id]) => id)
+    if (sources.length === 0) return false
+    const request = this.#request
+    if (request !== undefined && sources.includes(request.source)) {
+      if (ticks < request.retryAt) return true
+      this.#timeouts += 1
+      this.#patienceTicks = Math.min(2 * this.#patienceTicks, maxPatienceTimeouts * electionTicks)
+    }
+    const source = sources[this.#timeouts % sources.length] as number
+    this.#request = { source, since: request?.since ?? ticks, retryAt: ticks + this.#patienceTicks }
+    this.#send(source, { kind: 'fetch', from })
+    return true
+  }
+
+  async #sendSnapshot(peer: number): Promise<void> {
+    const { catchUp, log } = this.#deps
+    if (this.#recipients.has(peer)) return
+    // Any snapshot will do, because the peer learns of later changes from the entries that follow it.
+    const snapshot = catchUp.snapshotToSend(0)
+    if (snapshot === undefined) return
+    const origin = log.originOf(snapshot.info.index)
+    this.#recipients.add(peer)
+    await catchUp.sendSnapshot(peer, snapshot, encodeControl({ kind: 'snapshot', origin }))
+    this.#recipients.delete(peer)
+  }
+
+  #send(to: number, message: Control): void {
+    this.#deps.peers.send(to, 'control', encodeControl(message))
+  }
+}

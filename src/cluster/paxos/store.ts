@@ -1,0 +1,71 @@
+/** The store of a Paxos member. */
+import type { LogId } from '../../base/index.ts'
+import { bytesCodec } from '../../codec/index.ts'
+import { loadOmniPaxos } from '../../engines/index.ts'
+import type { LogStore } from '../../log/index.ts'
+import { PaxosStorage } from '../../paxos/index.ts'
+import { paxosLog, type ReplicaLog, type SnapshotStore } from '../../replica/index.ts'
+import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
+import { DecidedLog } from './decided-log.ts'
+import { StepLoop } from './step-loop.ts'
+
+export class PaxosStore implements ProtocolStore {
+  readonly protocol = 'paxos'
+  readonly storage: PaxosStorage<Uint8Array>
+  readonly logStore: LogStore
+  readonly snapshots: SnapshotStore
+  readonly replicaLog: ReplicaLog
+  readonly #log: DecidedLog
+
+  constructor(directory: string, settings: StoreSettings) {
+    this.storage = PaxosStorage.open(directory, { ...settings, entryCodec: bytesCodec })
+    this.logStore = this.storage.log
+    this.snapshots = this.storage.snapshots
+    try {
+      this.#log = new DecidedLog(this.storage)
+    } catch (error) {
+      this.simulateCrash()
+      throw error
+    }
+    // A member may trim on its own, because it keeps every peer that is behind its log away from the engine.
+    const purge = ({ index }: LogId): void => this.#log.trim(index)
+    this.replicaLog = Object.assign(paxosLog(this.storage), { purge })
+  }
+
+  get term(): number {
+    return this.#log.term
+  }
+
+  found(): void {
+    this.#log.begin()
+  }
+
+  /** An accepted entry may have been acknowledged, although this store has not recorded its decision. */
+  async adoptBackup(): Promise<void> {
+    const log = this.#log
+    const [newest] = this.snapshots.list()
+    // Complete an install that was in progress during the backup.
+    if (newest !== undefined && newest.index > this.logStore.nextIndex) {
+      await this.snapshots.verify(newest.id)
+      log.skipTo(newest.index, { startIndex: log.startIndex, ballot: log.promise })
+    }
+    log.begin()
+  }
+
+  async loadDriver({ maxPieceBytes = 2 ** 20 }: DriverSettings): Promise<CreateDriver> {
+    const startEngine = await loadOmniPaxos()
+    return (context, parts) => new StepLoop(context, { ...parts, log: this.#log, startEngine, maxPieceBytes })
+  }
+
+  close(): void {
+    this.storage.close()
+  }
+
+  simulateCrash(): void {
+    try {
+      this.snapshots.close()
+    } finally {
+      this.logStore.simulateCrash()
+    }
+  }
+}

@@ -1,0 +1,97 @@
+/** The store of a Raft member. */
+import { UnavailableError } from '../../base/index.ts'
+import { type EngineMembers, startEtcdRaft } from '../../engines/index.ts'
+import type { LogStore } from '../../log/index.ts'
+import { asEtcdRaftStorage, RaftStorage } from '../../raft/index.ts'
+import { type Replica, type ReplicaLog, raftLog, type SnapshotStore } from '../../replica/index.ts'
+import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
+import { resolveMemberLimits } from '../member-tuning.ts'
+import { membershipCodec, votersOf } from '../membership.ts'
+import { LogWriter } from './log-writer.ts'
+import { ReadyLoop } from './ready-loop.ts'
+
+export class RaftStore implements ProtocolStore {
+  readonly protocol = 'raft'
+  readonly storage: RaftStorage
+  readonly logStore: LogStore
+  readonly snapshots: SnapshotStore
+  readonly replicaLog: ReplicaLog
+
+  constructor(directory: string, settings: StoreSettings) {
+    this.storage = RaftStorage.open(directory, settings)
+    this.logStore = this.storage.logStore
+    this.snapshots = this.storage.snapshots
+    this.replicaLog = raftLog(this.storage)
+  }
+
+  get term(): number {
+    return this.storage.hardState.load()?.currentTerm ?? 0
+  }
+
+  found(): void {
+    const { storage } = this
+    storage.saveSync({
+      hardState: { currentTerm: 1, votedFor: undefined, ...storage.hardState.load(), commit: 1 },
+      entries: [{ index: 1, term: 1, kind: 'noop', data: new Uint8Array() }],
+    })
+  }
+
+  /**
+   * Completes an install that was in progress during the backup, since no leader will repeat it. The first
+   * leader commits the rest of the log.
+   */
+  async adoptBackup(): Promise<void> {
+    const { log, snapshots } = this.storage
+    const { info } = await snapshots.latestUsable()
+    if (info !== undefined && info.index > log.purgeBoundary.index && log.match(info).kind !== 'same')
+      log.installSnapshot(info)
+  }
+
+  async loadDriver(settings: DriverSettings, replica: Replica<unknown, unknown>): Promise<CreateDriver> {
+    const { id, runtime, blockingWrites, startRaft = startEtcdRaft } = settings
+    const { storage } = this
+    const membership = replica.membership?.bytes
+    let loop: ReadyLoop | undefined
+    const engine = await startRaft({
+      id,
+      storage: {
+        ...asEtcdRaftStorage(storage, { membership }, { confState: decodeEngineMembers }),
+        snapshot() {
+          const info = loop?.snapshotToSend()?.info
+          const { lastIndex } = storage.log
+          if (!info)
+            throw new UnavailableError({ index: lastIndex, lastIndex }, 'A snapshot is being written')
+          return { metadata: { ...info, confState: decodeEngineMembers(info.membership) }, open: undefined }
+        },
+      },
+      applied: replica.applied.index,
+      electionTicks: resolveMemberLimits(settings).electionTicks,
+      fillRandom(bytes) {
+        for (const offset of bytes.keys()) bytes[offset] = runtime.random() % 256
+      },
+    })
+    return (context, parts) => {
+      const writer = new LogWriter({
+        storage,
+        blockingWrites,
+        now: () => runtime.now(),
+        onFailed: context.fail,
+      })
+      loop = new ReadyLoop(context, { ...parts, engine, writer })
+      return loop
+    }
+  }
+
+  close(): void {
+    this.storage.close()
+  }
+
+  simulateCrash(): void {
+    this.storage.simulateCrash()
+  }
+}
+
+function decodeEngineMembers(bytes: Uint8Array | undefined): EngineMembers {
+  const membership = bytes && membershipCodec.decode(bytes)
+  return { voters: membership ? votersOf(membership) : [], learners: membership?.learners ?? [] }
+}

@@ -1,2 +1,0 @@
-/** Exports for higher layers of this package. Not part of the public API. */
-export { ownerKey as paxosOwnerKey } from './store.ts'

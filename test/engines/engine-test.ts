@@ -1,8 +1,15 @@
 import { existsSync } from 'node:fs'
-import { test } from 'vitest'
+import { describe, test } from 'vitest'
+import type { Protocol } from '../../src/cluster/index.ts'
 
 /** Declares a test that is skipped if the WebAssembly engine is missing. Building the engine requires Go. */
 export const engineTest = test.skipIf(!existsSync('dist/engines/etcd-raft.wasm'))
 
 /** Like {@link engineTest}, for OmniPaxos. Building it requires Rust. */
 export const paxosTest = test.skipIf(!existsSync('dist/engines/omnipaxos.wasm'))
+
+/** Declares the same tests once for each protocol. They are skipped if that protocol's engine is missing. */
+export function forEachProtocol(declare: (protocol: Protocol, test: typeof engineTest) => void): void {
+  describe('raft', () => declare('raft', engineTest))
+  describe('paxos', () => declare('paxos', paxosTest))
+}

@@ -1,9 +1,9 @@
 // One member of the timestamp oracle. start.mjs launches three. To run one by hand: node member.mjs 4
 import { createServer } from 'node:http'
+import { openMember } from 'holdfast/cluster'
 import { failpoints } from 'holdfast/failpoints'
 import { serveFailpoints } from 'holdfast/failpoints/http'
 import { createMetrics } from 'holdfast/metrics'
-import { openPaxosMember } from 'holdfast/paxos-cluster'
 import { Registry } from 'prom-client'
 import { Oracle } from './oracle.mjs'
 import { founders, settingsOf } from './settings.mjs'
@@ -13,8 +13,10 @@ const { directory, address, httpPort, failpointPort } = settingsOf(id)
 const registry = new Registry()
 const oracle = new Oracle()
 
-const member = await openPaxosMember({
+const member = await openMember({
+  protocol: 'paxos',
   directory,
+  create: 'if-cluster-is-new',
   id,
   address,
   cluster: 'oracle',
@@ -42,15 +44,17 @@ async function timestamp() {
   ]
 }
 
+const mapsAsObjects = (_, value) => (value instanceof Map ? Object.fromEntries(value) : value)
+
 async function handle({ method, url }) {
   if (url === '/timestamp') return await timestamp()
   if (url === '/metrics') return [200, await registry.metrics(), { 'content-type': registry.contentType }]
-  if (url === '/status')
-    return [200, JSON.stringify({ ...member.status, members: [...member.status.members.keys()] })]
+  if (url === '/status') return [200, JSON.stringify(member.status, mapsAsObjects)]
   const [, oldId, newId] = /^\/replace\/([1-9])\/([1-9])$/.exec(url)?.map(Number) ?? []
   if (method !== 'POST' || oldId === undefined)
     return [404, 'Expected /timestamp, /status, /metrics or POST /replace/OLD/NEW']
-  await member.members.replace(oldId, newId, settingsOf(newId).address)
+  await member.members.remove(oldId)
+  await member.members.add(newId, settingsOf(newId).address)
   return [200, `Replaced member ${oldId} with member ${newId}`]
 }
 

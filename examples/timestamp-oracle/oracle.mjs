@@ -1,49 +1,55 @@
 // Hands out strictly increasing timestamps from windows that are reserved through the replicated log.
+// README.md states the guarantees, and what they assume.
 import { text } from 'node:stream/consumers'
 
-const windowSize = 1000
+const windowSize = 1_000_000
+/** How long a window serves new requests. It must be the same on every member. */
+const leaseMs = 2000
+/** Outlasts the lease of another member, with a margin for clocks that run at different rates. */
+const takeoverMs = 1.1 * leaseMs
 
 export class Oracle {
   /** The replicated state: the end of the last window that any member has reserved. */
-  #ceiling = 0
+  #ceiling = 0n
   /** The unused part of this process's window. A restart abandons it. */
-  #window = { next: 0, end: 0 }
+  #window = { next: 0n, end: 0n, expiresAt: 0 }
   #reserving
 
   machine = {
     apply: (size, { time }) => {
-      // Start at the replicated time in microseconds, unless an earlier window already extends past it.
-      const next = Math.max(this.#ceiling, time * 1000)
-      this.#ceiling = next + size
-      return { next, end: this.#ceiling }
+      const previousEnd = this.#ceiling
+      const microseconds = BigInt(Math.floor(time)) * 1000n
+      const next = microseconds > previousEnd ? microseconds : previousEnd
+      this.#ceiling = next + BigInt(size)
+      return { previousEnd, next, end: this.#ceiling }
     },
     save: () => [Buffer.from(`${this.#ceiling}`)],
     load: async (data) => {
-      this.#ceiling = Number(await text(data))
+      this.#ceiling = BigInt(await text(data))
     },
   }
 
   async next(member) {
+    // A request that arrives within the lease began before any other member served a later window. It may
+    // therefore be answered however late, and a commit that is slower than the lease still makes progress.
+    const arrivedAt = performance.now()
     for (;;) {
-      // A paused leader may wake up with an outdated window. The linearizable read reveals any newer one.
-      const timestamp = await member.read(() => this.#take())
-      if (timestamp !== undefined) return timestamp
+      const window = this.#window
+      if (arrivedAt < window.expiresAt && window.next < window.end) return window.next++
       if (member.status.role !== 'leader') throw new Error('This member is no longer the leader. Try again')
-      this.#reserving ??= this.#reserve(member)
+      this.#reserving ??= this.#reserve(member).finally(() => {
+        this.#reserving = undefined
+      })
       await this.#reserving
     }
   }
 
-  #take() {
-    const window = this.#window
-    return window.end === this.#ceiling && window.next < window.end ? window.next++ : undefined
-  }
-
   async #reserve(member) {
-    try {
-      this.#window = await member.propose(windowSize)
-    } finally {
-      this.#reserving = undefined
-    }
+    // The lease starts before the proposal, and so before anyone can begin to wait for its end.
+    const expiresAt = performance.now() + leaseMs
+    const { previousEnd, next, end } = await member.propose(windowSize)
+    // Unless the previous window is this process's own, its holder may still be serving it.
+    if (previousEnd !== this.#window.end) await new Promise((resolve) => setTimeout(resolve, takeoverMs))
+    this.#window = { next, end, expiresAt }
   }
 }

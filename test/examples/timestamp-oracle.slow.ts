@@ -1,6 +1,6 @@
 /** Runs the timestamp oracle as real processes. HOLDFAST_RUNS sets the number of SIGKILLs. */
 import assert from 'node:assert/strict'
-import { type ChildProcess, execFileSync, fork } from 'node:child_process'
+import { type ChildProcess, fork } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -57,14 +57,14 @@ async function deploy() {
     assert(response.ok, body)
     return body
   }
-  const ready = (id: number): Promise<{ leader: number; configurationId: number }> =>
+  const ready = (id: number): Promise<{ leader: number; applied: number; members: object }> =>
     eventually(async () => {
       expect(crashes).toEqual([])
       const status = JSON.parse(await call(id, '/status'))
       assert.equal(status.state, 'ready')
       return status
     })
-  return { data, crashes, launch, call, ready }
+  return { crashes, launch, call, ready }
 }
 
 test('one command starts the oracle, and the failpoint in its README raises the failure counter', async () => {
@@ -84,12 +84,28 @@ test('one command starts the oracle, and the failpoint in its README raises the 
   expect(Number(await eventually(() => call(1, '/timestamp')))).toBeGreaterThan(first)
 })
 
+test('requests that never overlap share log entries', async () => {
+  const { launch, call, ready } = await deploy()
+  launch('start.mjs')
+  const { leader, applied: before } = await ready(1)
+  const timestamps: bigint[] = []
+  while (timestamps.length < 200) {
+    timestamps.push(BigInt(await eventually(() => call(leader, '/timestamp'))))
+    await sleep(10)
+  }
+  const windows = timestamps.filter((timestamp, at) => timestamp - 1n !== timestamps[at - 1]).length
+  const entries = (await ready(leader)).applied - before
+  expect(windows).toBeLessThanOrEqual(timestamps.length / 10)
+  expect(entries).toBeGreaterThan(0)
+  expect(entries).toBeLessThanOrEqual(timestamps.length / 10)
+})
+
 const { seed, numRuns: kills } = propertyParameters(4)
 
 test(`no timestamp repeats or goes backwards under SIGKILL, SIGSTOP and a replacement (seed ${seed})`, async ({
   annotate,
 }) => {
-  const { data, crashes, launch, call, ready } = await deploy()
+  const { crashes, launch, call, ready } = await deploy()
   const random = new SeededRandom(seed)
   const children = new Map<number, ChildProcess>()
   const child = (id: number) => children.get(id) ?? assert.fail(`member ${id} is down`)
@@ -130,11 +146,9 @@ test(`no timestamp repeats or goes backwards under SIGKILL, SIGSTOP and a replac
     const survivor = anyId()
     start(4)
     await eventually(() => call(survivor, `/replace/${leader}/4`, { method: 'POST' }))
-    expect((await ready(4)).configurationId).toBeGreaterThan(1)
+    expect(Object.keys((await ready(4)).members).map(Number)).toEqual([...children.keys()].sort())
   }
 
-  for (const id of [1, 2, 3, 4])
-    execFileSync(process.execPath, ['dist/src/cli/main.js', 'init', join(data, `node-${id}`)])
   for (const id of [1, 2, 3]) start(id)
   let isRunning = true
   onTestFinished(() => {

@@ -3,15 +3,15 @@ import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
+import { openMember } from 'holdfast/cluster'
 import { openLog } from '../../dist/src/index.js'
 import { quantileOf } from './statistics.mjs'
 
-const [engine, id, directory, addresses] = process.argv.slice(2)
-// Load only one engine, so that the other does not count toward memory.
-const library = await import(engine === 'paxos' ? 'holdfast/paxos-cluster' : 'holdfast/cluster')
+const [protocol, id, directory, addresses] = process.argv.slice(2)
 openLog(directory, { create: true }).close()
 let state = { values: new Map(), applied: 0 }
-const member = await (library.openPaxosMember ?? library.openMember)({
+const member = await openMember({
+  protocol,
   directory,
   id: Number(id),
   members: Object.fromEntries(addresses.split(',').map((address, at) => [at + 1, address])),

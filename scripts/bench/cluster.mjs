@@ -31,7 +31,7 @@ const roundSeconds = 1
 function programOf(library) {
   const here = import.meta.dirname
   if (library === 'holdfast' || library === 'paxos')
-    return [process.execPath, join(here, 'cluster-member.mjs'), library]
+    return [process.execPath, join(here, 'cluster-member.mjs'), library === 'paxos' ? 'paxos' : 'raft']
   const program = join(here, '../../node_modules/.cache/raft-peers', library)
   const args = ['build', '-buildvcs=false', '-o', program, `./${library}`]
   try {

@@ -201,16 +201,6 @@ groups:
           description: A member was added 30 minutes ago and still does not vote.
           runbook_url: docs/operate.md#holdfastlearnerstuck
 
-      - alert: HoldfastTrimBlocked
-        expr: holdfast_trim_blocked > 0
-        for: 5m
-        labels:
-          severity: warning
-        annotations:
-          summary: "Member {{ $labels.member }} keeps {{ $labels.log }} from trimming its Paxos log"
-          description: The log grows on every member until this one returns or is replaced.
-          runbook_url: docs/operate.md#holdfasttrimblocked
-
       - alert: HoldfastMemberBehind
         expr: holdfast_follower_lag_entries > 1000
         for: 5m

@@ -362,21 +362,6 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 33m
-  - name: fires for a dead member that blocks trimming but not for one that restarts
-    interval: 1m
-    input_series:
-      - series: 'holdfast_trim_blocked{job="node", instance="a:1", log="cluster-1", member="2"}'
-        values: _x5 1x2 stale
-      - series: 'holdfast_trim_blocked{job="node", instance="a:1", log="cluster-1", member="3"}'
-        values: 1x8 stale
-    promql_expr_test:
-      - expr: count by (alertname, member) (ALERTS{alertstate="firing"})
-        eval_time: 7m
-        exp_samples:
-          - labels: '{alertname="HoldfastTrimBlocked", member="3"}'
-            value: 1
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 11m
   - name: fires for a lagging member but not for one that catches up
     interval: 1m
     input_series:

@@ -87,7 +87,7 @@ export interface ReplicaStats {
 
 /** Current statistics of a cluster member. */
 export interface MemberStats {
-  /** `leader`, `follower`, `candidate` or `precandidate`. */
+  /** `leader` or `follower`, and under Raft also `candidate` or `precandidate`. */
   readonly role: string
   /** The ID of the leader, if known. */
   readonly leader: number | undefined
@@ -103,15 +103,13 @@ export interface MemberStats {
   readonly isStalled: boolean
   /** The number of voters in this member's view of the membership. */
   readonly voters: number
-  /** Whether the member runs and reaches a majority of the voters, including itself if it votes. */
+  /** Whether the member runs and reaches a majority of the voters, not counting stalled or closing ones. */
   readonly hasQuorum: boolean
   /** The number of members that do not vote yet. */
   readonly learners: number
   readonly unreachablePeers: number
   /** The number of peers that currently fail the identity check. */
   readonly rejectedPeers: number
-  /** The unreachable members for which a Paxos leader retains entries. */
-  readonly trimBlockedBy?: readonly number[]
   /** The replication lag in entries, by member ID. Empty unless this member is the leader. */
   readonly followerLags: ReadonlyMap<number, number>
 }

@@ -210,7 +210,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   },
   {
     ...gauge('member_role', 'sum', ['log', 'role']),
-    help: "1 for the member's current role: leader, follower, candidate or precandidate.",
+    help: "1 for the member's current role: leader or follower, and under Raft also candidate or precandidate.",
     collect: collectMembersBy('role', 'sum', ({ role }) => [[role, 1]]),
   },
   memberGauge({
@@ -222,7 +222,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   memberGauge({
     name: 'member_term',
     aggregator: 'max',
-    help: 'Current term of the member.',
+    help: 'Current term of the member. Under Paxos it encodes the ballot, so it grows in large steps.',
     read: ({ term }) => term,
   }),
   {
@@ -251,7 +251,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   memberGauge({
     name: 'member_has_quorum',
     aggregator: 'min',
-    help: '1 if the member runs and reaches a majority of the voters. Under Raft, stalled ones do not count.',
+    help: '1 if the member runs and reaches a majority of the voters. Stalled or closing ones do not count.',
     read: ({ hasQuorum }) => Number(hasQuorum),
   }),
   memberGauge({
@@ -279,15 +279,8 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   },
   {
     ...counter('snapshot_send_failures_total'),
-    help: 'Snapshot transfers to followers that failed.',
+    help: 'Snapshot transfers to other members that failed.',
     collect: collectMemberCount('snapshotSendFailures'),
-  },
-  {
-    ...gauge('trim_blocked', 'max', ['log', 'member']),
-    help: '1 for each unreachable member that keeps a Paxos log from being trimmed. Exported only by the leader.',
-    collect: collectMembersBy('member', 'max', ({ trimBlockedBy = [] }) =>
-      trimBlockedBy.map((id) => [id, 1]),
-    ),
   },
   {
     ...gauge('follower_lag_entries', 'max', ['log', 'member']),

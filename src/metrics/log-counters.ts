@@ -155,7 +155,6 @@ export class LogCounters {
       isReady: false,
       isStalled: false,
       hasQuorum: false,
-      trimBlockedBy: [],
       followerLags: new Map(),
     }
   }

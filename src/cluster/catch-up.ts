@@ -26,6 +26,10 @@ export class CatchUp {
     this.#peers = peers
   }
 
+  get isWritingSnapshot(): boolean {
+    return this.#retryAt === Number.POSITIVE_INFINITY
+  }
+
   tick(): void {
     const { ticks, electionTicks } = this.#context
     const applied = this.#leaderApplied()

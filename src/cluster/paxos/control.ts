@@ -19,6 +19,8 @@ export type Control =
   /** Asks for the decided entries after the first `from`. The answer is a piece, or else a snapshot. */
   | { readonly kind: 'fetch'; readonly from: number }
   | { readonly kind: 'piece'; readonly piece: Piece; readonly position: LogPosition }
+  /** Answers a fetch while the snapshot is being written. */
+  | { readonly kind: 'wait' }
   /** Accompanies a snapshot. */
   | { readonly kind: 'snapshot'; readonly origin: SnapshotOrigin }
   /** The leader of `term` asks the recipient to succeed it. */
@@ -48,6 +50,8 @@ function isValid(message: Control): boolean {
       return areCounts(message.from)
     case 'piece':
       return isPosition(message.position) && isPiece(message.piece)
+    case 'wait':
+      return true
     case 'snapshot':
       return areCounts(message.origin.startIndex) && isBallot(message.origin.ballot)
     case 'campaign':

@@ -14,6 +14,8 @@ import type { DecidedLog, Piece, SnapshotOrigin } from './decided-log.ts'
 
 /** Limit on the wait for a piece, in election timeouts. */
 const maxPatienceTimeouts = 8
+/** The cost of each kind of source. Every request that a peer leaves unanswered adds 1. */
+const sourceCosts = { follower: 0, leader: 1, snapshot: 3 }
 
 export interface LogCopierDeps extends MemberParts {
   readonly log: DecidedLog
@@ -24,8 +26,10 @@ interface Request {
   readonly source: number
   /** The tick at which the entries were first asked for. */
   readonly since: number
-  /** The tick at which the next source is asked. */
+  /** The tick at which they are asked for again. */
   retryAt: number
+  /** Whether the source has said that it is writing a snapshot. */
+  isAnswered: boolean
 }
 
 export class LogCopier {
@@ -35,9 +39,10 @@ export class LogCopier {
   readonly #deps: LogCopierDeps
   /** The peers to which a snapshot is on its way. */
   readonly #recipients = new Set<number>()
+  /** The number of requests that each peer has left unanswered since it last sent anything. */
+  readonly #timeouts = new Map<number, number>()
   #request: Request | undefined
   #patienceTicks: number
-  #timeouts = 0
   /** What has arrived for the next step. */
   #piece: { readonly piece: Piece; readonly sourceIndex: number } | undefined
   #snapshot: { readonly index: number; readonly origin: SnapshotOrigin } | undefined
@@ -70,6 +75,13 @@ export class LogCopier {
 
   receivePiece(piece: Piece, source: LogPosition): void {
     if (piece.from === this.#deps.log.decidedIndex) this.#piece = { piece, sourceIndex: source.decidedIndex }
+  }
+
+  /** Asks again soon, because the source may trim past its new snapshot, and every other would write one too. */
+  receiveWait(from: number): void {
+    if (this.#request?.source !== from) return
+    this.#request.isAnswered = true
+    this.#request.retryAt = this.#context.ticks + 1
   }
 
   receiveSnapshot(from: number, incoming: IncomingSnapshot & LogId, data: Uint8Array): IncomingSnapshot {
@@ -119,6 +131,7 @@ export class LogCopier {
   stop(): void {
     this.#request = undefined
     this.#piece = undefined
+    this.#timeouts.clear()
   }
 
   #installSnapshot(): void {
@@ -137,7 +150,9 @@ export class LogCopier {
   /** Adapts the patience to the link, because repeated requests would further slow down a slow one. */
   #endRequest(): void {
     const { ticks, electionTicks } = this.#context
-    const tookTicks = ticks - (this.#request?.since ?? ticks)
+    if (this.#request === undefined) return
+    const tookTicks = ticks - this.#request.since
+    this.#timeouts.delete(this.#request.source)
     this.#patienceTicks = Math.min(this.#patienceTicks, Math.max(2 * tookTicks, electionTicks))
     this.#request = undefined
   }
@@ -146,20 +161,22 @@ export class LogCopier {
   #fetch(): boolean {
     const { ticks, electionTicks } = this.#context
     const from = this.#deps.log.decidedIndex
-    const cost = ({ firstIndex, isLeader }: LogPosition): number => (firstIndex > from ? 2 : Number(isLeader))
-    const sources = this.reachable
-      .filter(([, { decidedIndex }]) => decidedIndex > from)
-      .sort(([, a], [, b]) => cost(a) - cost(b))
-      .map(([id]) => id)
-    if (sources.length === 0) return false
+    const sources = new Map(this.reachable.filter(([, { decidedIndex }]) => decidedIndex > from))
     const request = this.#request
-    if (request !== undefined && sources.includes(request.source)) {
+    if (request !== undefined && sources.has(request.source)) {
       if (ticks < request.retryAt) return true
-      this.#timeouts += 1
-      this.#patienceTicks = Math.min(2 * this.#patienceTicks, maxPatienceTimeouts * electionTicks)
+      if (!request.isAnswered) {
+        this.#timeouts.set(request.source, (this.#timeouts.get(request.source) ?? 0) + 1)
+        this.#patienceTicks = Math.min(2 * this.#patienceTicks, maxPatienceTimeouts * electionTicks)
+      }
     }
-    const source = sources[this.#timeouts % sources.length] as number
-    this.#request = { source, since: request?.since ?? ticks, retryAt: ticks + this.#patienceTicks }
+    const costOf = ([id, { firstIndex, isLeader }]: [number, LogPosition]): number =>
+      sourceCosts[firstIndex > from ? 'snapshot' : isLeader ? 'leader' : 'follower'] +
+      (this.#timeouts.get(id) ?? 0)
+    const [source] = [...sources].sort((a, b) => costOf(a) - costOf(b)).map(([id]) => id)
+    if (source === undefined) return false
+    const since = request?.since ?? ticks
+    this.#request = { source, since, retryAt: ticks + this.#patienceTicks, isAnswered: false }
     this.#send(source, { kind: 'fetch', from })
     return true
   }
@@ -169,7 +186,10 @@ export class LogCopier {
     if (this.#recipients.has(peer)) return
     // Any snapshot will do, because the peer learns of later changes from the entries that follow it.
     const snapshot = catchUp.snapshotToSend(0)
-    if (snapshot === undefined) return
+    if (snapshot === undefined) {
+      if (catchUp.isWritingSnapshot && !this.#context.isStalled) this.#send(peer, { kind: 'wait' })
+      return
+    }
     const origin = log.originOf(snapshot.info.index)
     this.#recipients.add(peer)
     await catchUp.sendSnapshot(peer, snapshot, encodeControl({ kind: 'snapshot', origin }))

@@ -25,6 +25,8 @@ import { LogCopier, type LogCopierDeps } from './log-copier.ts'
 import { decodePacket, encodePacket, type PacketInit } from './packet.ts'
 
 const maxInboxBytes = 64 * 1024 * 1024
+/** Approximate memory of a queued message apart from its body. */
+const messageOverheadBytes = 512
 /** The number of pieces by which a voter may lag and still be synchronized by the engine. */
 const maxSyncPieces = 8
 const epochsPerStart = 2 ** 28
@@ -118,7 +120,7 @@ export class StepLoop implements Driver {
     if (kind === 'control') this.#onControl(from, decodeControl(body))
     // If the inbox is full, the sender retransmits.
     else if ((kind === 'engine' || kind === 'proposal') && this.#inboxBytes <= maxInboxBytes) {
-      this.#inboxBytes += body.length
+      this.#inboxBytes += body.length + messageOverheadBytes
       this.#inbox.push({ from, ...message })
     }
   }
@@ -199,7 +201,9 @@ export class StepLoop implements Driver {
     for (const { kind, body } of inbox) if (kind === 'proposal') this.#forwarding.receive(body)
     this.#forwarding.submit()
     this.#passStopSign()
-    this.#context.replica.committed(log.decidedIndex)
+    // An on-disk machine that survives a power failure restores the decided index, but not the promise that
+    // must accompany it (rule 2 of `DecidedLog`). So apply nothing ahead of a new promise.
+    if (log.term === this.#durable.term) this.#context.replica.committed(log.decidedIndex)
   }
 
   #passStopSign(): void {
@@ -226,6 +230,9 @@ export class StepLoop implements Driver {
     if (!hasCaughtUp || !canVote() || isOutdated()) return
     copier.stop()
     this.#configuration = this.#startEngine()
+    // This member cannot follow a ballot below its promise. By the time that its engine noticed, it could be
+    // too far behind again.
+    this.#mustCampaign ||= (this.#announcedLeader?.term ?? Number.POSITIVE_INFINITY) < log.term
   }
 
   get #configurationId(): number {
@@ -271,14 +278,16 @@ export class StepLoop implements Driver {
     setView({ leader, term, role: leader === id ? 'leader' : 'follower' })
   }
 
+  get #announcedLeader(): Omit<LeaderView, 'role'> | undefined {
+    return this.#copier.reachable
+      .filter(([, { isLeader, configurationId }]) => isLeader && configurationId >= this.#configurationId)
+      .map(([leader, { term }]) => ({ leader, term }))
+      .sort((a, b) => b.term - a.term)[0]
+  }
+
   #findLeader(): Omit<LeaderView, 'role'> | undefined {
     const elected = this.#elected
-    const [announced] = this.#copier.reachable
-      .filter(
-        ([, { isLeader, configurationId }]) => isLeader && configurationId >= this.#durable.configurationId,
-      )
-      .map(([leader, { term }]) => ({ leader, term }))
-      .sort((a, b) => b.term - a.term)
+    const announced = this.#announcedLeader
     if (this.#configuration === undefined) return announced
     if (elected?.leader !== this.#context.id) return elected
     // An OmniPaxos leader never steps down by itself.
@@ -292,6 +301,7 @@ export class StepLoop implements Driver {
     this.#durable = this.#readPosition()
     assert(this.#durable.term >= previous.term, 'the promise never decreases')
     assert(this.#durable.decidedIndex >= previous.decidedIndex, 'the decided index never decreases')
+    this.#context.replica.committed(this.#durable.decidedIndex)
     for (const { to, packet } of this.#held.splice(0)) {
       const bytes = encodePacket(packet)
       if (packet.kind === 'status') this.#keepalives.set(to, bytes)
@@ -325,6 +335,7 @@ export class StepLoop implements Driver {
     if (message.kind === 'fetch') this.#copier.serve(from, message.from, this.#position)
     if (message.kind === 'piece' && !this.#configuration)
       this.#copier.receivePiece(message.piece, message.position)
+    if (message.kind === 'wait') this.#copier.receiveWait(from)
     if (message.kind === 'campaign' && this.#configuration)
       this.#mustCampaign ||= from === leader && message.term === term
   }

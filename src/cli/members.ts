@@ -61,6 +61,7 @@ async function ask(directory: string, request: AdminRequest): Promise<AdminStatu
 
 function formatState({
   id,
+  protocol,
   state,
   failure,
   isStalled,
@@ -71,7 +72,7 @@ function formatState({
   rejected,
 }: AdminStatus): string[] {
   return [
-    `member ${id}: ${state}${isStalled ? ' (its disk or state machine has stalled)' : ''}`,
+    `${protocol} member ${id}: ${state}${isStalled ? ' (its disk or state machine has stalled)' : ''}`,
     ...(failure ? [`cause: ${failure.message}`] : []),
     clusterId === undefined
       ? 'no cluster yet: a founder waits for all other founders, and any other member waits to be added'

@@ -2,18 +2,19 @@
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { openMember } from '../../src/cluster/index.ts'
+import { openMember, type Protocol } from '../../src/cluster/index.ts'
 import { Puts } from '../cluster/test-cluster.ts'
-import { engineTest } from '../engines/engine-test.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { freeAddress, recordedWarnings } from '../transport/transports.ts'
 import { run } from './command.ts'
 
-async function open(members: Record<number, string>) {
+async function open(protocol: Protocol, members: Record<number, string>) {
   recordedWarnings()
   // On Linux, use a path that is too long for a socket address.
   const directory = join(temporaryDirectory(), process.platform === 'linux' ? 'n'.repeat(120) : 'n')
   const member = await openMember({
+    protocol,
     directory,
     id: 1,
     members,
@@ -28,22 +29,26 @@ async function open(members: Record<number, string>) {
   return { member, holdfast, socket: join(directory, 'admin.sock') }
 }
 
-engineTest('status names the missing founder, and fails once the member has closed', async () => {
-  const { member, holdfast, socket } = await open({ 1: await freeAddress(), 2: '127.0.0.1:1' })
-  expect(statSync(socket).mode & 0o777).toBe(0o600)
-  expect(await holdfast('status')).toMatch(
-    /^1 member 1: no-leader\nno cluster yet.*:1 {2}voter, unreachable/s,
-  )
-  await member.close()
-  expect(existsSync(socket)).toBe(false)
-  expect(await holdfast('status')).toMatch(/^3 holdfast: Cannot reach a member/)
-})
+forEachProtocol((protocol, test) => {
+  test('status names the missing founder, and fails once the member has closed', async () => {
+    const { member, holdfast, socket } = await open(protocol, { 1: await freeAddress(), 2: '127.0.0.1:1' })
+    expect(statSync(socket).mode & 0o777).toBe(0o600)
+    expect(await holdfast('status')).toMatch(
+      new RegExp(`^1 ${protocol} member 1: no-leader\nno cluster yet.*:1 {2}voter, unreachable`, 's'),
+    )
+    await member.close()
+    expect(existsSync(socket)).toBe(false)
+    expect(await holdfast('status')).toMatch(/^3 holdfast: Cannot reach a member/)
+  })
 
-engineTest('members reports mistakes, and the cluster stays ready', async () => {
-  const { member, holdfast } = await open({ 1: await freeAddress() })
-  await member.read(() => undefined, { timeoutMs: 60_000 })
-  expect(await holdfast('members', 'add', '2')).toMatch(/^2 .*add ID HOST:PORT/)
-  expect(await holdfast('members', 'add', '2', '127.0.0.1')).toMatch(/^2 .*expected host:port/)
-  expect(await holdfast('members', 'add', '2', '127.0.0.1:1', '--timeout', '2')).toMatch(/^3 .*Timed out/)
-  expect(await holdfast('status')).toMatch(/^0 member 1: ready.*:1 {2}learner, unreachable/s)
+  test('members reports mistakes, and the cluster stays ready', async () => {
+    const { member, holdfast } = await open(protocol, { 1: await freeAddress() })
+    await member.read(() => undefined, { timeoutMs: 60_000 })
+    expect(await holdfast('members', 'add', '2')).toMatch(/^2 .*add ID HOST:PORT/)
+    expect(await holdfast('members', 'add', '2', '127.0.0.1')).toMatch(/^2 .*expected host:port/)
+    expect(await holdfast('members', 'add', '2', '127.0.0.1:1', '--timeout', '2')).toMatch(/^3 .*Timed out/)
+    expect(await holdfast('status')).toMatch(
+      new RegExp(`^0 ${protocol} member 1: ready.*:1 {2}learner, unreachable`, 's'),
+    )
+  })
 })

@@ -62,7 +62,9 @@ export interface EngineAdapter {
   readonly replica?: ReplicaRecords | undefined
   /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
   readonly hasOwnSnapshot?: boolean
-  readonly raft?: RaftState & { readonly isClusterMember: boolean }
+  /** Whether `openMember` wrote the log, so that its membership changes are understood. */
+  readonly isClusterMember?: boolean
+  readonly raft?: RaftState
   /** @throws {CorruptionError} If the entry contradicts the metadata. */
   validate(entry: LogEntry): void
   /** Throws an integrity error if a replica could not decode the entry. */
@@ -72,8 +74,11 @@ export interface EngineAdapter {
 }
 
 export function detectEngine(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
-  const has = (prefix: string): boolean => view.metaKeys().some((key) => key.startsWith(prefix))
-  return has('raft.') ? raft(view, salvaged) : has('paxos.') ? paxos(view, salvaged) : plain(view)
+  // A member that is waiting for its first snapshot has an identity, but no metadata of its engine yet.
+  const owner = readMeta(view, identityKey, identityCodec.decode)
+  const uses = (protocol: string): boolean =>
+    owner?.protocol === protocol || view.metaKeys().some((key) => key.startsWith(`${protocol}.`))
+  return uses('raft') ? raft(view, salvaged) : uses('paxos') ? paxos(view, salvaged) : plain(view)
 }
 
 function plain(view: LogView): EngineAdapter {
@@ -122,7 +127,8 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     prefix: 'raft.',
     isDense: true,
     replica,
-    raft: { ...state, isClusterMember: owner !== undefined },
+    isClusterMember: owner !== undefined,
+    raft: state,
     positions: {
       name: view.name,
       purgeBoundary: boundary,
@@ -207,6 +213,8 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     }),
     kind: 'Paxos storage',
     prefix: 'paxos.',
+    isDense: owner !== undefined,
+    isClusterMember: owner !== undefined,
     hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
     positions: {
       ...describeTermlessLog(view, decidedIndex),
@@ -234,6 +242,8 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
         // An accepted entry may have been acknowledged, although this store has not recorded its decision.
         meta.set(paxosKeys.decidedIdx, encodeNumber(end))
         meta.set(paxosKeys.stopsign, undefined)
+        // The new cluster's first round follows the promise, which a corrupt log may have lost.
+        meta.set(paxosKeys.acceptedRound, undefined)
       }
       return { from, to, compactedIndex, meta }
     },

@@ -51,7 +51,7 @@ function rebuildCheckpoint(
 ): { checkpoint: Uint8Array; isExact: boolean } {
   let isExact = true
   const reduce = (current: Uint8Array | undefined, change: Uint8Array, index: number) => {
-    if (engine.raft?.isClusterMember) return current && reduceMembership(current, change, index)
+    if (engine.isClusterMember) return current && reduceMembership(current, change, index)
     // Another engine's reducer is unknown here, so assume the default one.
     isExact = false
     return change

@@ -91,7 +91,10 @@ export class DecidedLog {
 
   /** Begins a cluster: decides the whole log and an empty entry, which then precede a new configuration. */
   begin(): void {
-    this.#endConfiguration(this.storage.log.nextIndex + 1, [{ kind: 'appendEntry', entry: new Uint8Array() }])
+    const { nextIndex } = this.storage.log
+    // A salvaged log may have been cut before the start of its last configurations.
+    this.#starts = this.#starts.filter(({ index }) => index <= nextIndex)
+    this.#endConfiguration(nextIndex + 1, [{ kind: 'appendEntry', entry: new Uint8Array() }])
   }
 
   /** If the stop sign is decided, replaces it with the entry that it carries and enters the next configuration. */

@@ -44,10 +44,12 @@ export class PaxosStore implements ProtocolStore {
   async adoptBackup(): Promise<void> {
     const log = this.#log
     const [newest] = this.snapshots.list()
-    // Complete an install that was in progress during the backup.
-    if (newest !== undefined && newest.index > this.logStore.nextIndex) {
+    // The snapshot may be a peer's that was not installed yet. The accepted entries below it may then differ
+    // from the decided ones, so an on-disk machine must not replay them.
+    if (newest !== undefined && newest.index > this.logStore.firstIndex) {
       await this.snapshots.verify(newest.id)
-      log.skipTo(newest.index, { startIndex: log.startIndex, ballot: log.promise })
+      if (newest.index <= log.decidedIndex) log.trim(newest.index)
+      else log.skipTo(newest.index, { startIndex: log.startIndex, ballot: log.promise })
     }
     log.begin()
   }

@@ -2,7 +2,7 @@
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
-import type { TlsIdentity } from '../../src/cluster/index.ts'
+import type { Protocol, TlsIdentity } from '../../src/cluster/index.ts'
 import type { AdminStatus } from '../../src/cluster/internal.ts'
 import { run } from '../cli/command.ts'
 import { namedSnippet, newProject } from '../document-examples.ts'
@@ -10,10 +10,12 @@ import { MemberProcess } from './member-process.ts'
 
 export class Deployment {
   readonly #home = newProject()
+  readonly #protocol: Protocol
   readonly #founders: Record<number, string>
   readonly #processes = new Map<number, MemberProcess>()
 
-  constructor(founders: Record<number, string>) {
+  constructor(protocol: Protocol, founders: Record<number, string>) {
+    this.#protocol = protocol
     this.#founders = founders
     writeFileSync(join(this.#home, 'service.mjs'), namedSnippet('docs/deploy.md', 'service.mjs'))
     copyFileSync('test/cluster/children/app.mjs', join(this.#home, 'app.mjs'))
@@ -36,7 +38,14 @@ export class Deployment {
     const directory = this.directory(id)
     const env = { TLS_DIRECTORY: this.#home, LINGER_SECONDS: '0', ...variables }
     const program = { path: join(this.#home, 'service.mjs'), env }
-    const member = new MemberProcess({ id, address, directory, members: this.#founders, program })
+    const member = new MemberProcess({
+      protocol: this.#protocol,
+      id,
+      address,
+      directory,
+      members: this.#founders,
+      program,
+    })
     onTestFinished(() => member.kill())
     this.#processes.set(id, member)
     member.start()
@@ -67,7 +76,9 @@ export class Deployment {
       code: 0,
       stderr: '',
     })
-    return JSON.parse(stdout)
+    const status: AdminStatus = JSON.parse(stdout)
+    expect(status.protocol).toBe(this.#protocol)
+    return status
   }
 
   async ready(id: number): Promise<AdminStatus> {

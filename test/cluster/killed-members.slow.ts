@@ -1,15 +1,16 @@
 /**
  * Runs three member processes under load while randomly killing, pausing and replacing them and filling one
- * member's disk. HOLDFAST_SECONDS sets the duration (default 60). HOLDFAST_SEED seeds the random choices, but
- * timing still varies between runs.
+ * member's disk. HOLDFAST_SECONDS sets the duration for each protocol (default 30). HOLDFAST_SEED seeds the
+ * random choices, but timing still varies between runs.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
-import { RaftStorage } from '../../src/raft/index.ts'
-import { engineTest } from '../engines/engine-test.ts'
+import type { Protocol } from '../../src/cluster/index.ts'
+import { openLog } from '../../src/log/index.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
 import { testSeed } from '../property-parameters.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -17,7 +18,7 @@ import { freeAddress } from '../transport/transports.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 import { MemberProcess, type MemberReply } from './member-process.ts'
 
-const { HOLDFAST_SECONDS = '60' } = process.env
+const { HOLDFAST_SECONDS = '30' } = process.env
 const clients = 8
 
 interface State {
@@ -33,6 +34,7 @@ class ChaosCluster {
   readonly counters: Record<string, number> = {}
   members: MemberProcess[] = []
   isOver = false
+  readonly #protocol: Protocol
   readonly #directory = temporaryDirectory()
   /**
    * Small tmpfs used by one member at a time. Without permission to mount it, disk-full faults are skipped.
@@ -42,7 +44,8 @@ class ChaosCluster {
   #lastId = 3
   #commands = 0
 
-  constructor() {
+  constructor(protocol: Protocol) {
+    this.#protocol = protocol
     const disk = join(this.#directory, 'small')
     mkdirSync(disk)
     const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=200m', 'tmpfs', disk])
@@ -174,8 +177,14 @@ class ChaosCluster {
 
   #open(id: number, address: string, disk: string | undefined): void {
     const directory = join(disk ?? this.#directory, `${id}`)
-    RaftStorage.open(directory, { create: true }).close()
-    const member = new MemberProcess({ id, directory, address, members: this.#initialMembers })
+    openLog(directory, { create: true }).close()
+    const member = new MemberProcess({
+      protocol: this.#protocol,
+      id,
+      directory,
+      address,
+      members: this.#initialMembers,
+    })
     onTestFinished(() => member.kill())
     member.start()
     this.members.push(member)
@@ -209,8 +218,11 @@ class ChaosCluster {
  * Injects faults under load. Then checks that every acknowledged write was applied exactly once, that all
  * members have the same state, and that the history is linearizable.
  */
-async function runUnderLoad(injectFaults: (cluster: ChaosCluster) => Promise<void>): Promise<void> {
-  const cluster = new ChaosCluster()
+async function runUnderLoad(
+  protocol: Protocol,
+  injectFaults: (cluster: ChaosCluster) => Promise<void>,
+): Promise<void> {
+  const cluster = new ChaosCluster(protocol)
   await cluster.start()
   const load = Array.from({ length: clients }, async () => {
     while (!cluster.isOver) {
@@ -240,32 +252,34 @@ async function runUnderLoad(injectFaults: (cluster: ChaosCluster) => Promise<voi
   expect(findViolation(cluster.history), seed).toBeUndefined()
 }
 
-engineTest('loses no acknowledged write when members are killed, paused and replaced', async () => {
-  const endsAt = performance.now() + Number(HOLDFAST_SECONDS) * 1000
-  await runUnderLoad(async (cluster) => {
-    while (performance.now() < endsAt) {
-      const fault = cluster.random.weighted({ kill: 6, stop: 2, replace: 2, fillDisk: 1 })
-      cluster.counters[fault] = (cluster.counters[fault] ?? 0) + 1
-      await cluster[fault]()
-      await setTimeout(cluster.random.integer(0, 4000))
-    }
+forEachProtocol((protocol, test) => {
+  test('loses no acknowledged write when members are killed, paused and replaced', async () => {
+    const endsAt = performance.now() + Number(HOLDFAST_SECONDS) * 1000
+    await runUnderLoad(protocol, async (cluster) => {
+      while (performance.now() < endsAt) {
+        const fault = cluster.random.weighted({ kill: 6, stop: 2, replace: 2, fillDisk: 1 })
+        cluster.counters[fault] = (cluster.counters[fault] ?? 0) + 1
+        await cluster[fault]()
+        await setTimeout(cluster.random.integer(0, 4000))
+      }
+    })
   })
-})
 
-engineTest('a paused leader and a paused follower each catch up after resuming', async () => {
-  const pauseMs = (Number(HOLDFAST_SECONDS) * 1000) / 3
-  await runUnderLoad(async (cluster) => {
-    for (const role of ['leader', 'follower']) {
-      const leader = await cluster.leader()
-      const member = cluster.members.find(
-        (candidate) => (candidate === leader) === (role === 'leader'),
-      ) as MemberProcess
-      const before = cluster.acked.length
-      await cluster.pause(member, () => setTimeout(pauseMs))
-      // The other members must have made progress.
-      cluster.counters[`writes without the ${role}`] = cluster.acked.length - before
-      expect(cluster.acked.length).toBeGreaterThan(before)
-      await member.request('read', { key: '' })
-    }
+  test('a paused leader and a paused follower each catch up after resuming', async () => {
+    const pauseMs = (Number(HOLDFAST_SECONDS) * 1000) / 3
+    await runUnderLoad(protocol, async (cluster) => {
+      for (const role of ['leader', 'follower']) {
+        const leader = await cluster.leader()
+        const member = cluster.members.find(
+          (candidate) => (candidate === leader) === (role === 'leader'),
+        ) as MemberProcess
+        const before = cluster.acked.length
+        await cluster.pause(member, () => setTimeout(pauseMs))
+        // The other members must have made progress.
+        cluster.counters[`writes without the ${role}`] = cluster.acked.length - before
+        expect(cluster.acked.length).toBeGreaterThan(before)
+        await member.request('read', { key: '' })
+      }
+    })
   })
 })

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
-import { engineTest } from '../engines/engine-test.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
 import { Authority } from '../transport/certificates.ts'
 import { eventually, freeAddress } from '../transport/transports.ts'
 import { Deployment } from './deployment.ts'
@@ -119,12 +119,11 @@ function porcupine(history: readonly Operation[]): string {
   })
 }
 
-engineTest(
-  'grows, moves, replaces a disk, changes its CA, restarts and shrinks without failing a request',
-  async () => {
+forEachProtocol((protocol, test) => {
+  test('grows, moves, replaces a disk, changes its CA, restarts and shrinks without failing a request', async () => {
     const [old, next] = [new Authority().identity('127.0.0.1'), new Authority().identity('127.0.0.1')]
     const founder = await freeAddress()
-    const deployment = new Deployment({ 1: founder })
+    const deployment = new Deployment(protocol, { 1: founder })
     await deployment.installTls(old)
     deployment.start(1, founder)
     const { clusterId } = await deployment.ready(1)
@@ -162,5 +161,5 @@ engineTest(
       returnedAt: now + 1,
     } as const
     expect(porcupine([...history, lostWrites])).toBe('Illegal')
-  },
-)
+  })
+})

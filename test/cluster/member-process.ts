@@ -1,6 +1,7 @@
 /** Runs a member in a child process, so that tests can pause and kill it. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import type { Protocol } from '../../src/cluster/index.ts'
 
 const defaultProgram = fileURLToPath(new URL('./children/member.mjs', import.meta.url))
 
@@ -11,6 +12,7 @@ export interface MemberReply {
 }
 
 export interface MemberProcessOptions {
+  readonly protocol: Protocol
   readonly id: number
   readonly directory: string
   readonly address: string
@@ -49,8 +51,9 @@ export class MemberProcess {
   }
 
   start(): void {
-    const { directory, id, members, address, program } = this.options
+    const { protocol, directory, id, members, address, program } = this.options
     const env = {
+      PROTOCOL: protocol,
       STATE_DIRECTORY: directory,
       MEMBER_ID: `${id}`,
       FOUNDERS: JSON.stringify(members),

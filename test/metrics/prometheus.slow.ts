@@ -6,8 +6,9 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync } from 'node:fs'
 import { describe, expect, vi } from 'vitest'
+import type { Protocol } from '../../src/cluster/index.ts'
 import { Deployment } from '../cluster/deployment.ts'
-import { engineTest } from '../engines/engine-test.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
 import { canMount, fillUp, mountTmpfs } from '../tmpfs.ts'
 import { Authority } from '../transport/certificates.ts'
 import { freeAddress } from '../transport/transports.ts'
@@ -37,16 +38,16 @@ class MonitoredCluster {
   readonly #targets: Addresses
 
   /** Starts Prometheus, but no member yet. */
-  static async create(): Promise<MonitoredCluster> {
+  static async create(protocol: Protocol): Promise<MonitoredCluster> {
     const targets = await freeAddresses()
     const query = await startPrometheus(Object.values(targets))
-    const cluster = new MonitoredCluster(await freeAddresses(), targets, query)
+    const cluster = new MonitoredCluster(protocol, await freeAddresses(), targets, query)
     await cluster.deployment.installTls(new Authority().identity('127.0.0.1'))
     return cluster
   }
 
-  private constructor(founders: Addresses, targets: Addresses, query: Query) {
-    this.deployment = new Deployment(founders)
+  private constructor(protocol: Protocol, founders: Addresses, targets: Addresses, query: Query) {
+    this.deployment = new Deployment(protocol, founders)
     this.query = query
     this.#founders = founders
     this.#targets = targets
@@ -136,10 +137,9 @@ function limitFileSize(pid: number): () => void {
   return () => execFileSync('prlimit', [`--pid=${pid}`, '--fsize=unlimited:'])
 }
 
-engineTest(
-  'an EIO, a file size limit and a killed member each raise their alerts, which then resolve',
-  async () => {
-    const cluster = await MonitoredCluster.create()
+forEachProtocol((protocol, test) => {
+  test('an EIO, a file size limit and a killed member each raise their alerts, which then resolve', async () => {
+    const cluster = await MonitoredCluster.create(protocol)
     const { deployment } = cluster
     await cluster.startAll()
     expect(await cluster.alerts()).toEqual([])
@@ -184,28 +184,25 @@ engineTest(
       'Stores out of service': 3,
     })
     expect(await cluster.panel('Failures in the last hour')).toBeGreaterThanOrEqual(5)
-  },
-)
-
-describe.skipIf(!canMount())('on a full tmpfs (needs permission to mount)', () => {
-  engineTest('a member rejoins when space is freed, and its alert resolves', async () => {
-    const cluster = await MonitoredCluster.create()
-    const directory = cluster.deployment.directory(2)
-    mkdirSync(directory)
-    mountTmpfs(directory, 64)
-    await cluster.startAll()
-    await survivesFullDisk(cluster, () => {
-      const filler = fillUp(directory)
-      return () => rmSync(filler)
-    })
-    await soon(async () => expect(await cluster.alerts()).not.toContain('HoldfastStoreFailed 2'))
   })
-})
 
-engineTest(
-  'a failure that ends a member is scraped, and stays visible after the process has exited',
-  async () => {
-    const cluster = await MonitoredCluster.create()
+  describe.skipIf(!canMount())('on a full tmpfs (needs permission to mount)', () => {
+    test('a member rejoins when space is freed, and its alert resolves', async () => {
+      const cluster = await MonitoredCluster.create(protocol)
+      const directory = cluster.deployment.directory(2)
+      mkdirSync(directory)
+      mountTmpfs(directory, 64)
+      await cluster.startAll()
+      await survivesFullDisk(cluster, () => {
+        const filler = fillUp(directory)
+        return () => rmSync(filler)
+      })
+      await soon(async () => expect(await cluster.alerts()).not.toContain('HoldfastStoreFailed 2'))
+    })
+  })
+
+  test('a failure that ends a member is scraped, and stays visible after the process has exited', async () => {
+    const cluster = await MonitoredCluster.create(protocol)
     const { deployment } = cluster
     await cluster.startAll()
     await cluster.write(3, 'acknowledged')
@@ -223,5 +220,5 @@ engineTest(
     await cluster.probes(3, '503 not-open')
     deployment.process(3).signal('SIGTERM')
     expect(await deployment.process(3).exited).toBe(78)
-  },
-)
+  })
+})

@@ -10,6 +10,7 @@ let values = new Map()
 let applied = []
 
 const member = await openMember({
+  protocol: process.env.PROTOCOL,
   directory,
   id: Number(id),
   members: JSON.parse(members),

@@ -10,9 +10,9 @@ import {
   MemberFailedError,
   openKeyValue,
 } from '../../src/cluster/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
+import { openLog } from '../../src/log/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
-import { engineTest as test } from '../engines/engine-test.ts'
+import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { takeEvents } from './watch-events.ts'
 
@@ -23,7 +23,7 @@ function createCluster(ids: readonly number[], options: Partial<KeyValueOptions>
   const home = temporaryDirectory()
   const network = new MemoryNetwork()
   const members = Object.fromEntries(ids.map((id) => [id, `member-${id}:1`]))
-  for (const id of ids) RaftStorage.open(join(home, `${id}`), { create: true }).close()
+  for (const id of ids) openLog(join(home, `${id}`), { create: true }).close()
   async function open(id = 1): Promise<KeyValue> {
     const backend = id % 2 === 1 ? 'lmdb' : 'file'
     const kv = await openKeyValue({
@@ -132,13 +132,15 @@ test('rejects invalid requests without proposing them', async () => {
 })
 
 describe.each(['wall', 'uptime'] as const)('with the %s clock', (clock) => {
-  test('expires a key written on a follower in an otherwise idle cluster', async () => {
-    const { all, follower } = await startThree({ clock })
-    const watches = all.map((kv) => kv.watch())
-    await Promise.all(watches.map((events) => events.next()))
-    await follower.put('k', 'v', { ttlMs: 100 })
-    for (const events of watches) expect(await takeEvents(events, 2)).toEqual(['1 put k=v', '1 expire k'])
-    expect(await follower.get('k')).toBeUndefined()
+  forEachProtocol((protocol, test) => {
+    test('expires a key written on a follower in an otherwise idle cluster', async () => {
+      const { all, follower } = await startThree({ protocol, clock })
+      const watches = all.map((kv) => kv.watch())
+      await Promise.all(watches.map((events) => events.next()))
+      await follower.put('k', 'v', { ttlMs: 100 })
+      for (const events of watches) expect(await takeEvents(events, 2)).toEqual(['1 put k=v', '1 expire k'])
+      expect(await follower.get('k')).toBeUndefined()
+    })
   })
 
   test.each(['file', 'lmdb'] as const)(
@@ -160,24 +162,27 @@ describe.each(['wall', 'uptime'] as const)('with the %s clock', (clock) => {
   )
 })
 
-test('resets a watch after a snapshot install, and reaches equal digests on mixed backends', async () => {
-  const { all, network, follower, other } = await startThree({
-    snapshotAfterBytes: 1000,
-    maxRetainedLogBytes: 1,
+forEachProtocol((protocol, test) => {
+  test('resets a watch after a snapshot install, and reaches equal digests on mixed backends', async () => {
+    const { all, network, follower, other } = await startThree({
+      protocol,
+      snapshotAfterBytes: 1000,
+      maxRetainedLogBytes: 1,
+    })
+    await other.put('w/old', 'v')
+    const events = follower.watch('w/')
+    expect(await takeEvents(events, 1)).toEqual(['1 reset w/old=v'])
+    network.isolate(follower.member.status.id)
+    await other.delete('w/old')
+    await other.put('w/new', 'v', { ttlMs: hourMs })
+    await churn(other)
+    network.heal()
+    expect(await takeEvents(events, 1)).toEqual(['33 reset w/new=v'])
+    await follower.put('w/next', 'v')
+    expect(await takeEvents(events, 1)).toEqual(['34 put w/next=v'])
+    const digests = await Promise.all(all.map((kv) => kv.digest()))
+    expect(new Set(digests.map(({ rollingChecksum, sha256 }) => `${rollingChecksum} ${sha256}`)).size).toBe(1)
   })
-  await other.put('w/old', 'v')
-  const events = follower.watch('w/')
-  expect(await takeEvents(events, 1)).toEqual(['1 reset w/old=v'])
-  network.isolate(follower.member.status.id)
-  await other.delete('w/old')
-  await other.put('w/new', 'v', { ttlMs: hourMs })
-  await churn(other)
-  network.heal()
-  expect(await takeEvents(events, 1)).toEqual(['33 reset w/new=v'])
-  await follower.put('w/next', 'v')
-  expect(await takeEvents(events, 1)).toEqual(['34 put w/next=v'])
-  const digests = await Promise.all(all.map((kv) => kv.digest()))
-  expect(new Set(digests.map(({ rollingChecksum, sha256 }) => `${rollingChecksum} ${sha256}`)).size).toBe(1)
 })
 
 test('ends a watch on close, and throws if the member fails', async () => {

@@ -6,13 +6,13 @@ import { Readable } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { openKeyValue } from '../../src/cluster/index.ts'
+import { openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { decodeMessage } from '../../src/cluster/message.ts'
+import { decodeControl } from '../../src/cluster/paxos/control.ts'
+import { decodePacket } from '../../src/cluster/paxos/packet.ts'
 import { decodePeerReport } from '../../src/cluster/peer-report.ts'
 import { openLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
-import { openPaxosMember } from '../../src/paxos-cluster/index.ts'
-import { decodePacket } from '../../src/paxos-cluster/packet.ts'
 import { decodeEnvelope } from '../../src/replica/envelope.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { readFrames } from '../../src/transport/frames.ts'
@@ -44,6 +44,7 @@ const decoders: Record<string, (bytes: Buffer) => unknown> = {
   report: decodePeerReport,
   message: decodeMessage,
   packet: decodePacket,
+  control: decodeControl,
   envelope: (bytes) => decodeEnvelope(bytes, 'log'),
 }
 
@@ -114,7 +115,8 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
     const network = new MemoryNetwork()
     const readCommands = async (id: number) => {
       let commands: unknown[] = []
-      const member = await openPaxosMember({
+      const member = await openMember({
+        protocol: 'paxos',
         directory: extract(fixture, `paxos-${id}`),
         id,
         members: { 1: 'a:1', 2: 'b:1' },

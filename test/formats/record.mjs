@@ -7,13 +7,13 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { openKeyValue } from '../../dist/src/cluster/index.js'
+import { openKeyValue, openMember } from '../../dist/src/cluster/index.js'
 import { encodeMessage } from '../../dist/src/cluster/message.js'
+import { encodeControl } from '../../dist/src/cluster/paxos/control.js'
+import { encodePacket } from '../../dist/src/cluster/paxos/packet.js'
 import { encodePeerReport, reportVersions } from '../../dist/src/cluster/peer-report.js'
 import { openLog } from '../../dist/src/index.js'
 import { openLmdbLog } from '../../dist/src/log/lmdb/index.js'
-import { openPaxosMember } from '../../dist/src/paxos-cluster/index.js'
-import { encodePacket } from '../../dist/src/paxos-cluster/packet.js'
 import { encodeEnvelope, stampEnvelope } from '../../dist/src/replica/envelope.js'
 import { MemoryNetwork } from '../../dist/src/simulation/index.js'
 import { encodeHandshake } from '../../dist/src/transport/handshake.js'
@@ -56,7 +56,8 @@ async function recordPaxos() {
       save: () => [Buffer.from(JSON.stringify(commands))],
       load: () => Promise.reject(new Error('a new member has no snapshot')),
     }
-    return openPaxosMember({
+    return openMember({
+      protocol: 'paxos',
       directory,
       id,
       members: { 1: 'a:1', 2: 'b:1' },
@@ -91,6 +92,7 @@ function recordWire() {
     ...numbered('storageId starts startTerm startIndex membershipIndex applied appliedTerm ping pong'),
     ...{
       ...reportVersions,
+      protocol: 'paxos',
       runIds: [9],
       clusterId: 'c',
       isAvailable: true,
@@ -100,13 +102,21 @@ function recordWire() {
     record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
   }
   add('report', report, encodePeerReport)
-  for (const kind of ['raft', 'proposal', 'report', 'transfer', 'snapshot'])
+  for (const kind of ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control'])
     add('message', { kind, runId: 2 ** 40 + 1, body: payload }, encodeMessage)
-  const packet = numbered(
-    'storageId configurationId fingerprint decidedIndex coveredIndex trimmedIndex senderEpoch receiverEpoch sequence acknowledged',
-  )
-  for (const kind of ['status', 'heartbeat', 'snapshotRequest', 'fragment', 'paxos', 'proposal'])
+  const packet = numbered('configurationId senderEpoch receiverEpoch sequence acknowledged')
+  for (const kind of ['status', 'heartbeat', 'fragment', 'paxos', 'behind'])
     add('packet', { kind, ...packet, payload }, encodePacket)
+  const position = { ...numbered('configurationId firstIndex decidedIndex term'), isLeader: true }
+  const ballot = numbered('configId n priority pid')
+  for (const control of [
+    { kind: 'position', position },
+    { kind: 'fetch', from: 7 },
+    { kind: 'piece', piece: { from: 7, entries: [payload], ballot, endsConfiguration: true }, position },
+    { kind: 'snapshot', origin: { startIndex: 7, ballot } },
+    { kind: 'campaign', term: 7 },
+  ])
+    add('control', control, encodeControl)
   const header = numbered(
     'time minVersion agreedVersion maxVersion member session ackedBelow sequence baseIndex',
   )

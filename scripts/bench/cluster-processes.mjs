@@ -1,5 +1,5 @@
 // Runs three member processes of one library, and measures a load on them.
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync, fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -16,6 +16,21 @@ export async function freePorts(count) {
   const ports = servers.map((server) => server.address().port)
   await Promise.all(servers.map((server) => once(server.close(), 'close')))
   return ports
+}
+
+/** Starts `script` of this folder as a member that answers one request at a time. */
+export function forkMember(script, options) {
+  const child = fork(new URL(script, import.meta.url), [JSON.stringify(options)])
+  const exit = once(child, 'exit')
+  return {
+    async request(kind, payload) {
+      child.send({ kind, ...payload })
+      const [reply] = await Promise.race([once(child, 'message'), exit.then(() => [])])
+      if (reply === undefined) throw new Error(`Member ${options.id} exited during "${kind}"`)
+      return reply
+    },
+    kill: () => child.kill('SIGKILL') && exit,
+  }
 }
 
 /** Starts a member, which exits when its standard input closes. */

@@ -1,11 +1,10 @@
 // Measures a key-value member with a large state: its restart after SIGKILL, and the memory that a new member
 // needs to receive the state.
-import { fork, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { spawnSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { RaftStorage } from '../../dist/src/raft/index.js'
-import { freePorts } from './cluster-processes.mjs'
+import { forkMember, freePorts } from './cluster-processes.mjs'
 import { quantileOf } from './statistics.mjs'
 
 const rounds = 5
@@ -22,19 +21,7 @@ function emptyPageCache() {
   }
 }
 
-function start(options) {
-  const child = fork(new URL('large-state-member.mjs', import.meta.url), [JSON.stringify(options)])
-  const exit = once(child, 'exit')
-  return {
-    async request(kind, payload) {
-      child.send({ kind, ...payload })
-      const [reply] = await Promise.race([once(child, 'message'), exit.then(() => [])])
-      if (reply === undefined) throw new Error(`Member ${options.id} exited during "${kind}"`)
-      return reply
-    },
-    kill: () => child.kill('SIGKILL') && exit,
-  }
-}
+const start = (options) => forkMember('large-state-member.mjs', options)
 
 async function measureRestarts(options, mebibytes) {
   const times = []

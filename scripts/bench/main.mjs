@@ -11,6 +11,7 @@ import { setTimeout as sleep, setImmediate as yieldToEventLoop } from 'node:time
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { openLog } from '../../dist/src/index.js'
+import { benchCatchUp } from './catch-up.mjs'
 import { benchCluster, libraries, loads } from './cluster.mjs'
 import { benchLargeState } from './large-state.mjs'
 import { benchNode } from './node.mjs'
@@ -30,7 +31,7 @@ const { values: options } = parseArgs({
     part: {
       type: 'string',
       multiple: true,
-      default: ['commits', 'group', 'server', 'length', 'node', 'state', 'cluster'],
+      default: ['commits', 'group', 'server', 'length', 'node', 'state', 'catch-up', 'cluster'],
     },
     load: { type: 'string', multiple: true, default: Object.keys(loads) },
     library: { type: 'string', multiple: true, default: Object.keys(libraries) },
@@ -47,8 +48,8 @@ if (options.help) {
   --seconds N          duration of each node run with 64 and 1,000 clients (default 10)
   --entries N          entries in the long log (default 10,000,000, which takes 2.6 GB)
   --peer NAME=PROGRAM  compare with an external program: see programPeer in scripts/bench/peers.mjs
-  --mebibytes N        size of the state that restarts and is transferred (default 1,024, which takes 8 GB on disk)
-  --part NAME          commits, group, server, length, node, state or cluster; repeatable (default: all)
+  --mebibytes N        size of the state that is transferred, and of the log that is copied (default 1,024, which takes 8 GB on disk)
+  --part NAME          commits, group, server, length, node, state, catch-up or cluster; repeatable (default: all)
   --load NAME          cluster: ${Object.keys(loads).join(', ')}; repeatable
   --library NAME       cluster: ${Object.keys(libraries).join(', ')}; repeatable
   --warm-up N          cluster: seconds of load between the cold and the warm rounds (default 2)
@@ -276,6 +277,7 @@ try {
   const node = () =>
     benchNode(root, { seconds: Number(options.seconds), rounds: Number(options.rounds) / 2, print })
   const state = () => benchLargeState(root, { mebibytes: Number(options.mebibytes), print })
+  const catchUp = () => benchCatchUp(root, { mebibytes: Number(options.mebibytes), print })
   const cluster = () =>
     benchCluster(root, {
       loadNames: options.load,
@@ -283,7 +285,7 @@ try {
       warmUpSeconds: Number(options['warm-up']),
       print,
     })
-  const parts = { commits, group, server, length, node, state, cluster }
+  const parts = { commits, group, server, length, node, state, 'catch-up': catchUp, cluster }
   for (const part of options.part) {
     printed.length = 0
     const chart = await parts[part]()

@@ -28,7 +28,6 @@ const backup = ['tools', 'a backup of busy nodes'] as const
 const interrupted = ['tools', 'is interrupted'] as const
 const opens = ['tools', 'verify passes exactly'] as const
 const manifest = ['tools', 'restore rejects'] as const
-const paxos = ['paxos', 'OmniPaxos members agree'] as const
 const failures = ['failures', 'a failure is reported once'] as const
 const repair = ['tools', 'salvage accounts'] as const
 
@@ -363,24 +362,6 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'log/journal/value-files.ts',
     'flushDirectorySync(this.#directory)',
     '',
-  ],
-  'Paxos promise not synced': [
-    paxos,
-    'paxos/operations.ts',
-    "['setDecidedIdx',",
-    "['setPromise', 'setDecidedIdx',",
-  ],
-  'Paxos messages sent before the flush': [
-    paxos,
-    'paxos-cluster/step-loop.ts',
-    'storage.batch(() => this.#handleInput())',
-    'storage.batch(() => [this.#handleInput(), this.#release()])',
-  ],
-  'Paxos log trimmed locally': [
-    paxos,
-    'paxos-cluster/configuration.ts',
-    'if (this.#leader === this.#deps.id && index > trimmed) this.#engine.trim(index)',
-    "if (this.coveredIndex > this.#deps.storage.getCompactedIdx()) this.#deps.storage.writeAtomically([{ kind: 'trim', upTo: this.coveredIndex }, { kind: 'setCompactedIdx', index: this.coveredIndex }])",
   ],
   'value file deleted early': [
     log,

@@ -1,4 +1,5 @@
 /** Bugs in Holdfast's own source that the simulation must find. */
+import type { Protocol } from '../../src/cluster/index.ts'
 import type { SimulatedFault } from '../../src/simulation/index.ts'
 import type { SourceEdit } from '../mutation.ts'
 
@@ -8,6 +9,7 @@ interface ClusterBug {
   /** Options of `scripts/simulate`. They only shorten the search, which continues through later seeds. */
   readonly search: {
     readonly faults: readonly SimulatedFault[]
+    readonly protocol?: Protocol
     readonly machine?: 'disk'
     readonly members?: number
     readonly seed?: number
@@ -50,7 +52,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     edits: [
       ['replica/apply-loop.ts', 'await log.flush(index)', ''],
       [
-        'cluster/ready-loop.ts',
+        'cluster/raft/ready-loop.ts',
         'if (committed > 0) {',
         'if (save.snapshot) process.nextTick(() => this.#context.replica.install(save.snapshot).catch(() => {})); if (committed > 0) {',
       ],
@@ -59,14 +61,14 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { machine: 'disk', members: 3, faults: ['crash in install'], seed: 16 },
   },
   'the log is acknowledged before an asynchronous write is durable': {
-    edits: [['cluster/log-writer.ts', 'await writing', '']],
+    edits: [['cluster/raft/log-writer.ts', 'await writing', '']],
     violation: lostEntries,
     search: { members: 3, faults: ['slow disk', 'hung disk', 'blackout', 'crash'], seed: 5 },
   },
   'the vote is not saved': {
     edits: [
       [
-        'cluster/log-writer.ts',
+        'cluster/raft/log-writer.ts',
         '{ hardState: this.#hardState,',
         '{ hardState: this.#hardState && { ...this.#hardState, votedFor: undefined },',
       ],
@@ -91,6 +93,42 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /stale read/,
     search: { members: 3, faults: ['partition'] },
   },
+  'a Paxos promise is not flushed': {
+    edits: [['paxos/operations.ts', "['setDecidedIdx',", "['setPromise', 'setDecidedIdx',"]],
+    violation: lostEntries,
+    search: { protocol: 'paxos', members: 3, faults: ['blackout', 'crash', 'partition'] },
+  },
+  'Paxos messages are sent before the flush': {
+    edits: [['cluster/paxos/step-loop.ts', 'const finish = ', 'this.#release(); const finish = ']],
+    violation: lostEntries,
+    search: { protocol: 'paxos', members: 3, faults: ['slow disk', 'hung disk', 'blackout', 'crash'] },
+  },
+  'a piece skips an entry': {
+    edits: [
+      [
+        'cluster/paxos/decided-log.ts',
+        'return { from, entries, ballot,',
+        'return { from, entries: entries.length > 1 ? entries.slice(1) : entries, ballot,',
+      ],
+    ],
+    violation: /diverged/,
+    search: { protocol: 'paxos', members: 3, faults: ['partition', 'membership'] },
+  },
+  'an accepted entry is dropped during the copy': {
+    edits: [['cluster/paxos/decided-log.ts', '!isSame(entry, accepted[offset])', 'true']],
+    violation: /which it had accepted/,
+    search: { protocol: 'paxos', members: 3, faults: ['partition', 'slow links', 'overload'] },
+  },
+  'a trim goes past what a peer can obtain': {
+    edits: [['cluster/paxos/store.ts', 'this.#log.trim(index)', 'this.#log.trim(this.#log.decidedIndex)']],
+    violation: /can supply only/,
+    search: { protocol: 'paxos', members: 3, faults: ['slow machine'] },
+  },
+  'the engine serves a peer that is behind the start of the log': {
+    edits: [['cluster/paxos/configuration.ts', 'this.#deps.log.isWithinReach(', 'Boolean(1, ']],
+    violation: /stopped: .*which is trimmed/,
+    search: { protocol: 'paxos', members: 3, faults: ['slow install'] },
+  },
 
   // Each of the following reverts the fix of a real bug.
   'adding an existing id changes its address': {
@@ -106,7 +144,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 3, faults: ['wrong address'], seed: 7 },
   },
   'a member at a mistyped address votes at once': {
-    edits: [['cluster/ready-loop.ts', "'addLearner'", "'addVoter'"]],
+    edits: [['cluster/raft/ready-loop.ts', "'addLearner'", "'addVoter'"]],
     violation: /did not recover/,
     search: { members: 1, faults: ['wrong address'], seed: 4 },
   },
@@ -141,7 +179,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 3, faults: ['hung disk'], seed: 9 },
   },
   'a sole member reads stale data after a restart': {
-    edits: [['cluster/ready-loop.ts', 'replica.applied.term !== raft.term &&', 'false &&']],
+    edits: [['cluster/raft/ready-loop.ts', '!this.isCurrent &&', 'false &&']],
     violation: /stale read/,
     search: { members: 1, faults: ['blackout', 'slow disk'], seed: 2 },
   },
@@ -179,6 +217,11 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     edits: [['cluster/catch-up.ts', ' || this.#sentIndexes.has(id)', '']],
     violation: /needed after its snapshot/,
     search: { members: 3, faults: ['slow install'], seed: 65 },
+  },
+  'a source trims past its snapshot before it is asked again': {
+    edits: [['cluster/paxos/log-copier.ts', "this.#send(peer, { kind: 'wait' })", ';']],
+    violation: /did not converge|did not complete/,
+    search: { protocol: 'paxos', machine: 'disk', members: 3, faults: ['slow install'] },
   },
   'a rolled-back member is accepted': {
     edits: [['cluster/peer-records.ts', 'const age =', 'return undefined; const age =']],

@@ -1,19 +1,42 @@
 /** Runs HOLDFAST_RUNS seeds from HOLDFAST_SEED, on the in-memory, on-disk and key-value machines in turn. */
 import { expect } from 'vitest'
-import { engineTest } from '../engines/engine-test.ts'
+import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { runSimulationScript } from './run-script.ts'
 
-engineTest('clusters stay safe and live under random faults', async () => {
-  const { numRuns, seed } = propertyParameters(24)
-  const output = await runSimulationScript([`--seed=${seed >>> 0}`, `--seeds=${numRuns}`])
-  expect(output).toContain('failures: 0,')
-  // Every other total must be positive, or the runs have not covered that kind of event.
-  expect(output.match(/\w+: 0,/g)).toEqual(['failures: 0,'])
-})
+const maxBatches = 8
+const alwaysZero = { raft: ['failures', 'catchUps'], paxos: ['failures'] }
 
-engineTest('a seed takes the same course every time', async () => {
-  expect(await runSimulationScript(['--seed=1000', '--seeds=3', '--twice'])).toContain('failures: 0,')
+forEachProtocol((protocol, test) => {
+  test('clusters stay safe and live under random faults', async () => {
+    const { numRuns, seed } = propertyParameters(24)
+    let uncovered: readonly string[] | undefined
+    // Continue until every kind of event has occurred, because one batch may miss a rare kind.
+    for (let batch = 0; batch < maxBatches && uncovered?.length !== 0; batch++) {
+      const first = (seed >>> 0) + batch * numRuns
+      const output = await runSimulationScript([
+        `--protocol=${protocol}`,
+        `--seed=${first}`,
+        `--seeds=${numRuns}`,
+      ])
+      expect(output).toContain('failures: 0,')
+      const zeros = (output.match(/\w+(?=: 0,)/g) ?? []).filter(
+        (name) => !alwaysZero[protocol].includes(name),
+      )
+      uncovered = zeros.filter((name) => uncovered?.includes(name) ?? true)
+    }
+    expect(uncovered).toEqual([])
+  })
+
+  test('a seed takes the same course every time', async () => {
+    const output = await runSimulationScript([
+      `--protocol=${protocol}`,
+      '--seed=1000',
+      '--seeds=3',
+      '--twice',
+    ])
+    expect(output).toContain('failures: 0,')
+  })
 })
 
 engineTest('a membership change that commits after its timeout is not a violation', async () => {

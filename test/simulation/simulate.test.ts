@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { type Command, FileStateMachine } from '../../src/kv/index.ts'
 import type { SimpleMachine, StateMachine } from '../../src/replica/index.ts'
 import { type SimulateOptions, simulate } from '../../src/simulation/index.ts'
-import { engineTest } from '../engines/engine-test.ts'
+import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
 
 interface Words extends SimpleMachine<string, unknown> {
   words: Set<string>
@@ -181,27 +181,31 @@ engineTest('accepts a machine that waits for real I/O', async () => {
   expect((await run(compressed, { seeds: 1 })).commands).toBeGreaterThan(0)
 })
 
-engineTest('runs the key-value store through power failures', async () => {
-  const report = await simulate({
-    machine: ({ directory, fileSystem }) =>
-      new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
-    commands: (random): Command => ({
-      kind: 'put',
-      key: Buffer.from(commands(random)),
-      value: Buffer.of(1),
-      ttlMs: 500,
-    }),
-    observe: (store) => store.digest({ deep: true }),
-    faults: ['crash in write', 'crash in install'],
-    members: 3,
-    seed: 1,
-    seeds: 2,
+forEachProtocol((protocol, test) => {
+  test('runs the key-value store through power failures', async () => {
+    const report = await simulate({
+      protocol,
+      machine: ({ directory, fileSystem }) =>
+        new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
+      commands: (random): Command => ({
+        kind: 'put',
+        key: Buffer.from(commands(random)),
+        value: Buffer.of(1),
+        ttlMs: 500,
+      }),
+      observe: (store) => store.digest({ deep: true }),
+      faults: ['crash in write', 'crash in install'],
+      members: 3,
+      seed: 1,
+      seeds: 2,
+    })
+    expect(report.crashesInWrites).toBeGreaterThan(0)
   })
-  expect(report.crashesInWrites).toBeGreaterThan(0)
 })
 
 test.each([
   { machine: {} },
+  { protocol: 'zab' },
   { members: 0 },
   { seeds: 1.5 },
   { seed: -1 },

@@ -1,6 +1,6 @@
 /** Extracts the programs from the documentation, and runs them as a user would. */
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { temporaryDirectory } from './temporary-directory.ts'
@@ -19,6 +19,13 @@ export function namedSnippet(name: string, file: string): string {
   const [, code] = read(name).split(`\`\`\`js ${file}\n`)
   if (code === undefined) throw new Error(`${name} has no block named ${file}`)
   return code.slice(0, code.indexOf('```'))
+}
+
+/** Returns whether a program runs members whose engine has not been built. */
+export function lacksEngine(code: string): boolean {
+  const engine = code.includes("protocol: 'paxos'") ? 'omnipaxos' : 'etcd-raft'
+  const runsMembers = /\b(openMember|openKeyValue|simulate)\b/.test(code)
+  return runsMembers && !existsSync(join(root, `dist/engines/${engine}.wasm`))
 }
 
 /** Creates a project directory with the package installed. */

@@ -1,10 +1,10 @@
 /** Restarts the programs of the embedding guides many times in one directory. */
-import { existsSync, lstatSync, readdirSync } from 'node:fs'
+import { lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openLog } from '../src/index.ts'
 import { RaftStorage } from '../src/raft/index.ts'
-import { run, snippets, userProject } from './document-examples.ts'
+import { lacksEngine, run, snippets, userProject } from './document-examples.ts'
 
 const rounds = 100
 
@@ -46,24 +46,24 @@ test.for([
     printed: () => '',
   },
   {
-    name: 'the cluster of docs/paxos.md',
-    code: snippets('docs/paxos.md')[0],
+    name: 'the Paxos cluster of docs/cluster.md',
+    code: snippets('docs/cluster.md')[0],
     store: 'paxos-1',
     countEntries: paxosEntries,
-    // Without trimming, each round leaves at least three entries.
-    maxEntries: 1.5 * rounds,
+    // Without trimming, each round leaves at least one entry.
+    maxEntries: 0.5 * rounds,
     printed: sum,
   },
   {
     name: 'the storage of docs/paxos.md',
-    code: snippets('docs/paxos.md')[2],
+    code: snippets('docs/paxos.md')[0],
     store: 'node-1',
     countEntries: paxosEntries,
     maxEntries: 0,
     printed: sum,
   },
 ])('$name restarts with bounded disk use', ({ code = '', store, printed, ...limits }, { skip }) => {
-  skip(code.includes('openPaxosMember') && !existsSync('dist/engines/omnipaxos.wasm'), 'requires Rust')
+  skip(lacksEngine(code), 'requires Rust')
   const project = userProject()
   const directory = join(project, store)
   const uses = Array.from({ length: rounds }, (_, at) => {

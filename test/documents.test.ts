@@ -1,9 +1,9 @@
 /** Runs the code examples in the documentation and checks its links. */
 import { spawnSync } from 'node:child_process'
-import { accessSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { accessSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { newProject, read, root, run, snippets, userProject } from './document-examples.ts'
+import { lacksEngine, newProject, read, root, run, snippets, userProject } from './document-examples.ts'
 
 /** Extracts the `npx holdfast` commands from shell blocks. */
 function commands(name: string): string[] {
@@ -29,21 +29,17 @@ test('finds runnable examples in the documentation', () => {
 /** The expected output of examples that document it. */
 const printed: Readonly<Record<string, string>> = {
   'README.md 2': 'fast\n',
+  'docs/cluster.md 1': '5\n',
   'docs/embed.md 1': 'starting in term 0 after entry 0\nsending ack for entry 1\n',
   'docs/key-value.md 1': 'fast\nreset\nput\nexpire\n',
   'docs/log.md 1': "[ 'a', 'b', 'c' ]\n",
   'docs/paxos.md 1': '5\n',
-  'docs/paxos.md 3': '5\n',
   'docs/snapshots.md 1': 'true 4211 19\n19\n',
   'docs/state-machine.md 1': 'OK\nOK\nCAS_MISMATCH\n4\n',
 }
 
 test.for(runnable)('runs example %s', ([name, code], { skip }) => {
-  skip(code.includes('openPaxosMember') && !existsSync('dist/engines/omnipaxos.wasm'), 'requires Rust')
-  skip(
-    /\b(openMember|openKeyValue|simulate)\b/.test(code) && !existsSync('dist/engines/etcd-raft.wasm'),
-    'requires Go',
-  )
+  skip(lacksEngine(code), 'requires Go or Rust')
   const { status, stdout, stderr } = run(code, userProject())
   expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed[name] ?? stdout, stderr: '' })
 })

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { LogWriter } from '../../src/cluster/log-writer.ts'
+import { LogWriter } from '../../src/cluster/raft/log-writer.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { MemorySnapshotStore, type RaftSave, RaftStorage } from '../../src/raft/index.ts'
 

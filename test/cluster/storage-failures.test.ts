@@ -5,10 +5,11 @@ import {
   MemberClosedError,
   MemberFailedError,
   MemberTimeoutError,
+  type Protocol,
   StaleStoreError,
 } from '../../src/cluster/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { engineTest } from '../engines/engine-test.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
 import { TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
 
@@ -21,8 +22,8 @@ function retryDelays({ events }: TestNode): number[] {
 }
 
 /** Returns a cluster in which one follower has just failed. */
-async function withFailedFollower() {
-  const cluster = await TestCluster.start(1, 2, 3)
+async function withFailedFollower(protocol: Protocol) {
+  const cluster = await TestCluster.start(protocol, 1, 2, 3)
   const [leader, sick, other] = await cluster.ready()
   await cluster.write(sick.id)
   failFlushes(sick)
@@ -31,115 +32,121 @@ async function withFailedFollower() {
   return { cluster, leader, sick, other }
 }
 
-engineTest('a failed member reports the cause, backs off, and rejoins once its disk works', async () => {
-  const { cluster, leader, sick } = await withFailedFollower()
-  const failure = { code: 'HOLDFAST_WRITE_FAILED', reason: 'io', message: expect.stringContaining('EIO') }
-  expect(sick.supervisor.status).toMatchObject({ state: 'failed', failure, leader: undefined })
-  await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(MemberFailedError)
-  await cluster.while(() => sick.count('failed') < 8)
-  expect(retryDelays(sick)).toEqual([250, 500, 1000, 2000, 4000, 8000, 10_000, 10_000])
-  sick.disk.onCall = undefined
-  await cluster.ready()
-  expect(await cluster.write(sick.id)).toBe(3)
-  expect([sick.count('reopened'), sick.count('shutdown'), sick.failure]).toEqual([1, 0, undefined])
-
-  await cluster.ticks(300)
-  failFlushes(sick)
-  await cluster.write(leader.id)
-  await cluster.while(() => sick.count('failed') < 9)
-  expect(retryDelays(sick).at(-1)).toBe(250)
-})
-
-engineTest('a failed member neither votes nor acknowledges', async () => {
-  const { cluster, leader, other } = await withFailedFollower()
-  other.crash()
-  await expect(cluster.write(leader.id)).rejects.toMatchObject({ code: 'HOLDFAST_OUTCOME_UNKNOWN' })
-  expect(leader.member.status.leader).toBeUndefined()
-})
-
-engineTest('the backoff keeps growing on a full disk, where the store opens but cannot append', async () => {
-  const cluster = await TestCluster.start(1, 2, 3)
-  const [leader, full] = await cluster.ready()
-  full.disk.capacityBytes = full.disk.usedBytes
-  await cluster.write(leader.id, 'x'.repeat(300_000))
-  await cluster.while(() => full.count('failed') < 4)
-  expect(retryDelays(full)).toEqual([250, 500, 1000, 2000])
-  expect(full.supervisor.status.failure?.reason).toBe('no_space')
-  full.disk.capacityBytes = Number.POSITIVE_INFINITY
-  await cluster.ready()
-  expect(await cluster.write(full.id)).toBe(2)
-})
-
-engineTest('corruption that is found while reopening ends the member', async () => {
-  const { cluster, sick } = await withFailedFollower()
-  sick.disk.onCall = undefined
-  const segment = sick.disk.readdirSync('/node').find(({ name }) => name.startsWith('segment-'))?.name
-  for (const offset of [10, 520, 4100]) sick.disk.flipBit(`/node/${segment}`, offset)
-  await cluster.until(sick.supervisor.ended)
-  expect(sick.failure).toBeInstanceOf(CorruptionError)
-  expect(sick.supervisor.status).toMatchObject({ state: 'stopped', failure: { reason: 'corrupt' } })
-  expect(sick.events.at(-1)).toMatchObject({ kind: 'shutdown', reason: 'failed' })
-  await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(MemberClosedError)
-})
-
-engineTest('a snapshot that cannot be read during a recovery does not end the member', async () => {
-  const { cluster, sick } = await withFailedFollower()
-  sick.disk.onCall = ({ syscall, path }) =>
-    syscall === 'read' && path.includes('snapshots') ? { kind: 'error', code: 'EIO' } : undefined
-  await cluster.while(() => sick.count('failed') < 3)
-  expect(sick.supervisor.status).toMatchObject({ state: 'failed', failure: { reason: 'io' } })
-  sick.disk.onCall = undefined
-  await cluster.ready()
-  expect(await cluster.write(sick.id)).toBe(3)
-})
-
-engineTest('a store that was replaced by an empty one meanwhile ends the member', async () => {
-  const { cluster, sick } = await withFailedFollower()
-  sick.disk.onCall = undefined
-  await cluster.until(sick.member.released, false)
-  new Path('/node', sick.disk).renameTo(new Path('/old', sick.disk))
-  await cluster.until(sick.supervisor.ended)
-  expect(sick.failure).toBeInstanceOf(StaleStoreError)
-  expect(String(sick.failure)).toContain('this process has applied')
-})
-
-engineTest('close() ends the attempts to reopen, at whichever step it is called', async () => {
-  for (let steps = 0; steps < 24; steps += 2) {
-    const { cluster, sick } = await withFailedFollower()
+forEachProtocol((protocol, test) => {
+  test('a failed member reports the cause, backs off, and rejoins once its disk works', async () => {
+    const { cluster, leader, sick } = await withFailedFollower(protocol)
+    const failure = { code: 'HOLDFAST_WRITE_FAILED', reason: 'io', message: expect.stringContaining('EIO') }
+    expect(sick.supervisor.status).toMatchObject({ state: 'failed', failure, leader: undefined })
+    await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(MemberFailedError)
+    await cluster.while(() => sick.count('failed') < 8)
+    expect(retryDelays(sick)).toEqual([250, 500, 1000, 2000, 4000, 8000, 10_000, 10_000])
     sick.disk.onCall = undefined
-    for (let step = 0; step < steps; step++) await cluster.step(step % 5 === 4)
-    await cluster.until(sick.supervisor.close())
-    await cluster.ticks(10)
-    expect(sick.events.at(-1)).toEqual({ kind: 'shutdown', reason: 'closed' })
-    expect([sick.count('shutdown'), sick.supervisor.status.state]).toEqual([1, 'stopped'])
-    await sick.start()
+    await cluster.ready()
     expect(await cluster.write(sick.id)).toBe(3)
-  }
-})
+    expect([sick.count('reopened'), sick.count('shutdown'), sick.failure]).toEqual([1, 0, undefined])
 
-engineTest('does not reopen while the machine is busy, and close() then times out', async () => {
-  const cluster = await TestCluster.start(1, 2, 3)
-  const [leader, sick] = await cluster.ready()
-  sick.machine.apply = () => new Promise(() => undefined) as never
-  await cluster.write(leader.id)
-  await cluster.ticks(2)
-  failFlushes(sick)
-  await cluster.write(leader.id)
-  await cluster.ticks(2)
-  sick.disk.onCall = undefined
-  await cluster.ticks(200)
-  expect([sick.supervisor.status.state, sick.count('failed')]).toEqual(['failed', 1])
-  await expect(cluster.until(sick.supervisor.close())).rejects.toThrow(MemberTimeoutError)
-})
+    await cluster.ticks(300)
+    failFlushes(sick)
+    await cluster.write(leader.id)
+    await cluster.while(() => sick.count('failed') < 9)
+    expect(retryDelays(sick).at(-1)).toBe(250)
+  })
 
-engineTest('a leader task is aborted by the failure, and runs again in the next term', async () => {
-  const cluster = await TestCluster.start(1)
-  const [node] = await cluster.ready()
-  const signals: AbortSignal[] = []
-  node.supervisor.whileLeading(({ signal }) => signals.push(signal))
-  await cluster.while(() => signals.length === 0)
-  node.failpoints.arm('log.commit.before', '1*return(EIO)')
-  await expect(cluster.write(1)).rejects.toMatchObject({ code: 'HOLDFAST_OUTCOME_UNKNOWN' })
-  await cluster.while(() => signals.length < 2)
-  expect(signals.map(({ aborted }) => aborted)).toEqual([true, false])
+  test('a failed member neither votes nor acknowledges', async () => {
+    const { cluster, leader, other } = await withFailedFollower(protocol)
+    // Keep the link open, so that the leader accepts the proposal before it notices the silence.
+    cluster.network.inject(
+      { kind: 'delay', from: other.id, delaySteps: 1e6 },
+      { kind: 'delay', to: other.id, delaySteps: 1e6 },
+    )
+    await expect(cluster.write(leader.id)).rejects.toMatchObject({ code: 'HOLDFAST_OUTCOME_UNKNOWN' })
+    expect(leader.member.status.leader).toBeUndefined()
+  })
+
+  test('the backoff keeps growing on a full disk, where the store opens but cannot append', async () => {
+    const cluster = await TestCluster.start(protocol, 1, 2, 3)
+    const [leader, full] = await cluster.ready()
+    full.disk.capacityBytes = full.disk.usedBytes
+    await cluster.write(leader.id, 'x'.repeat(300_000))
+    await cluster.while(() => full.count('failed') < 4)
+    expect(retryDelays(full)).toEqual([250, 500, 1000, 2000])
+    expect(full.supervisor.status.failure?.reason).toBe('no_space')
+    full.disk.capacityBytes = Number.POSITIVE_INFINITY
+    await cluster.ready()
+    expect(await cluster.write(full.id)).toBe(2)
+  })
+
+  test('corruption that is found while reopening ends the member', async () => {
+    const { cluster, sick } = await withFailedFollower(protocol)
+    sick.disk.onCall = undefined
+    const segment = sick.disk.readdirSync('/node').find(({ name }) => name.startsWith('segment-'))?.name
+    for (const offset of [10, 520, 4100]) sick.disk.flipBit(`/node/${segment}`, offset)
+    await cluster.until(sick.supervisor.ended)
+    expect(sick.failure).toBeInstanceOf(CorruptionError)
+    expect(sick.supervisor.status).toMatchObject({ state: 'stopped', failure: { reason: 'corrupt' } })
+    expect(sick.events.at(-1)).toMatchObject({ kind: 'shutdown', reason: 'failed' })
+    await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(MemberClosedError)
+  })
+
+  test('a snapshot that cannot be read during a recovery does not end the member', async () => {
+    const { cluster, sick } = await withFailedFollower(protocol)
+    sick.disk.onCall = ({ syscall, path }) =>
+      syscall === 'read' && path.includes('snapshots') ? { kind: 'error', code: 'EIO' } : undefined
+    await cluster.while(() => sick.count('failed') < 3)
+    expect(sick.supervisor.status).toMatchObject({ state: 'failed', failure: { reason: 'io' } })
+    sick.disk.onCall = undefined
+    await cluster.ready()
+    expect(await cluster.write(sick.id)).toBe(3)
+  })
+
+  test('a store that was replaced by an empty one meanwhile ends the member', async () => {
+    const { cluster, sick } = await withFailedFollower(protocol)
+    sick.disk.onCall = undefined
+    await cluster.until(sick.member.released, false)
+    new Path('/node', sick.disk).renameTo(new Path('/old', sick.disk))
+    await cluster.until(sick.supervisor.ended)
+    expect(sick.failure).toBeInstanceOf(StaleStoreError)
+    expect(String(sick.failure)).toContain('this process has applied')
+  })
+
+  test('close() ends the attempts to reopen, at whichever step it is called', async () => {
+    for (let steps = 0; steps < 24; steps += 2) {
+      const { cluster, sick } = await withFailedFollower(protocol)
+      sick.disk.onCall = undefined
+      for (let step = 0; step < steps; step++) await cluster.step(step % 5 === 4)
+      await cluster.until(sick.supervisor.close())
+      await cluster.ticks(10)
+      expect(sick.events.at(-1)).toEqual({ kind: 'shutdown', reason: 'closed' })
+      expect([sick.count('shutdown'), sick.supervisor.status.state]).toEqual([1, 'stopped'])
+      await sick.start()
+      expect(await cluster.write(sick.id)).toBe(3)
+    }
+  })
+
+  test('does not reopen while the machine is busy, and close() then times out', async () => {
+    const cluster = await TestCluster.start(protocol, 1, 2, 3)
+    const [leader, sick] = await cluster.ready()
+    sick.machine.apply = () => new Promise(() => undefined) as never
+    await cluster.write(leader.id)
+    await cluster.ticks(2)
+    failFlushes(sick)
+    await cluster.write(leader.id)
+    await cluster.ticks(2)
+    sick.disk.onCall = undefined
+    await cluster.ticks(200)
+    expect([sick.supervisor.status.state, sick.count('failed')]).toEqual(['failed', 1])
+    await expect(cluster.until(sick.supervisor.close())).rejects.toThrow(MemberTimeoutError)
+  })
+
+  test('a leader task is aborted by the failure, and runs again in the next term', async () => {
+    const cluster = await TestCluster.start(protocol, 1)
+    const [node] = await cluster.ready()
+    const signals: AbortSignal[] = []
+    node.supervisor.whileLeading(({ signal }) => signals.push(signal))
+    await cluster.while(() => signals.length === 0)
+    node.failpoints.arm('log.commit.before', '1*return(EIO)')
+    await expect(cluster.write(1)).rejects.toMatchObject({ code: 'HOLDFAST_OUTCOME_UNKNOWN' })
+    await cluster.while(() => signals.length < 2)
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, false])
+  })
 })

@@ -1,6 +1,6 @@
 /** An in-process cluster without random faults. Simulated time advances only while a test waits. */
 import { setImmediate } from 'node:timers/promises'
-import type { SimpleMachine } from '../../src/cluster/index.ts'
+import type { Protocol, SimpleMachine } from '../../src/cluster/index.ts'
 import type { MemberChange } from '../../src/cluster/membership.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
 import { MemoryNetwork } from '../../src/simulation/memory-network.ts'
@@ -47,12 +47,12 @@ export class TestCluster {
   readonly nodes = new Map<number, TestNode>()
   readonly #settings: NodeSettings
 
-  constructor(founders: readonly number[], settings: NodeSettings = {}) {
-    this.#settings = { members: addressesOf(...founders), ...settings }
+  constructor(protocol: Protocol, founders: readonly number[], settings: NodeSettings = {}) {
+    this.#settings = { protocol, members: addressesOf(...founders), ...settings }
   }
 
-  static async start(...ids: readonly number[]): Promise<TestCluster> {
-    const cluster = new TestCluster(ids)
+  static async start(protocol: Protocol, ...ids: readonly number[]): Promise<TestCluster> {
+    const cluster = new TestCluster(protocol, ids)
     for (const id of ids) await cluster.add(id)
     return cluster
   }
@@ -107,17 +107,15 @@ export class TestCluster {
       isSettled = true
     }
     work.then(settle, settle)
-    for (let steps = 0; !isSettled; steps++) {
-      if (steps === 10_000) throw new Error('Timed out after 10,000 steps')
-      await this.step(isTicking && steps % 5 === 4)
-    }
+    await this.while(() => !isSettled, isTicking)
     return await work
   }
 
-  async while(predicate: () => boolean): Promise<void> {
+  /** A tick takes five steps. Otherwise, messages and flushes would be slow enough to cause elections. */
+  async while(predicate: () => boolean, isTicking = true): Promise<void> {
     for (let steps = 0; predicate(); steps++) {
       if (steps === 10_000) throw new Error('Timed out after 10,000 steps')
-      await this.step(true)
+      await this.step(isTicking && steps % 5 === 4)
     }
   }
 

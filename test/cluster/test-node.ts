@@ -1,12 +1,16 @@
 /** A member on a simulated disk, network and clock. */
+import assert from 'node:assert/strict'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { createRandom } from '../../failpoints/random.ts'
+import type { ProtocolStore } from '../../src/cluster/driver.ts'
 import type { MemberEvent, Transport } from '../../src/cluster/index.ts'
+import { resolveProtocol } from '../../src/cluster/member-tuning.ts'
+import { decodeMessage, encodeMessage, type ReceivedMessage } from '../../src/cluster/message.ts'
+import { openStore } from '../../src/cluster/open-store.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
 import { type MemberSettings, type SupervisedMember, startMember } from '../../src/cluster/start-member.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { EtcdRaftFactory } from '../../src/engines/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
 import { type Machine, toStateMachine } from '../../src/replica/index.ts'
 import type { MemoryNetwork } from '../../src/simulation/memory-network.ts'
 import type { Put, Puts } from './test-cluster.ts'
@@ -21,7 +25,7 @@ export class TestNode {
   readonly events: MemberEvent[] = []
   disk: SimulatedDisk = new SimulatedDisk()
   /** The parts of the latest run. */
-  storage!: RaftStorage
+  store!: ProtocolStore
   machine!: Puts
   supervisor!: SupervisedMember<Put, number>
   /** The last fatal error, if any. */
@@ -55,14 +59,14 @@ export class TestNode {
       cluster: 'simulated',
       address: `${id}`,
       members: new Map(),
-      openStorage: () => {
-        const options = { fileSystem: disk, create: true, segmentBytes: 65_536, failpoints }
-        this.storage = RaftStorage.open('/node', options)
-        return this.storage
+      openStore: () => {
+        const options = { name: 'node', fileSystem: disk, create: true, segmentBytes: 65_536, failpoints }
+        this.store = openStore(resolveProtocol(overrides.protocol ?? settings.protocol), '/node', options)
+        return this.store
       },
       transport,
       snapshotAfterBytes: 10_000,
-      startEngine: (options) => this.#engines.start({ ...options, now: () => 0 }),
+      startRaft: (options) => this.#engines.start({ ...options, now: () => 0 }),
       runtime: {
         // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
         random: () => Math.floor(this.#random() * 2 ** 32),
@@ -81,6 +85,18 @@ export class TestNode {
     return this.member
   }
 
+  /** Until the next crash, replaces the body of each outgoing message. `undefined` drops the message. */
+  intercept(filter: (message: ReceivedMessage, to: number) => Uint8Array | undefined): void {
+    const transport = this.#transport ?? assert.fail(`member ${this.id} is down`)
+    const send = transport.send.bind(transport)
+    transport.send = (to, bytes) => {
+      const message = decodeMessage(bytes)
+      assert(message?.kind !== undefined, 'a member sends well-formed messages')
+      const body = filter(message, to)
+      if (body) send(to, encodeMessage({ kind: message.kind, runId: message.runId, body }))
+    }
+  }
+
   tick(): void {
     this.#now += 100
     if (this.#transport) this.supervisor?.tick()
@@ -91,7 +107,6 @@ export class TestNode {
     void this.#transport?.close()
     this.#transport = undefined
     this.member.simulateCrash()
-    this.storage.simulateCrash()
     this.failpoints.disarmAll()
     this.disk = disk
   }

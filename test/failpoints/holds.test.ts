@@ -3,7 +3,7 @@ import { FailpointHoldError, FailpointRegistry, FailpointUnknownSiteError } from
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { openLog } from '../../src/index.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
-import { engineTest } from '../engines/engine-test.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
 
 const site = 'log.journal.write'
 const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
@@ -117,21 +117,23 @@ describe('a log', () => {
   })
 })
 
-engineTest('a member on a fast disk acknowledges nothing while its write is held', async () => {
-  const cluster = await TestCluster.start(1, 2, 3)
-  const [leader, ...followers] = await cluster.ready()
-  for (const { failpoints } of followers) failpoints.arm('log.journal.flush', 'pause')
-  let isCommitted = false
-  const proposal = leader.member.propose({ key: 'a', value: 'a' }).then(() => {
-    isCommitted = true
+forEachProtocol((protocol, test) => {
+  test('a member on a fast disk acknowledges nothing while its write is held', async () => {
+    const cluster = await TestCluster.start(protocol, 1, 2, 3)
+    const [leader, ...followers] = await cluster.ready()
+    for (const { failpoints } of followers) failpoints.arm('log.journal.flush', 'pause')
+    let isCommitted = false
+    const proposal = leader.member.propose({ key: 'a', value: 'a' }).then(() => {
+      isCommitted = true
+    })
+    await cluster.until(
+      Promise.all(followers.map(({ failpoints }) => failpoints.whenHeld('log.journal.flush'))),
+    )
+    await cluster.ticks(3)
+    expect(isCommitted).toBe(false)
+    for (const { failpoints } of followers) failpoints.disarmAll()
+    await cluster.until(proposal)
   })
-  await cluster.until(
-    Promise.all(followers.map(({ failpoints }) => failpoints.whenHeld('log.journal.flush'))),
-  )
-  await cluster.ticks(3)
-  expect(isCommitted).toBe(false)
-  for (const { failpoints } of followers) failpoints.disarmAll()
-  await cluster.until(proposal)
 })
 
 test('close() skips a hold, but not an injected error', async () => {

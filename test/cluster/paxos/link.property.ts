@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { SessionLink } from '../../src/paxos-cluster/link.ts'
-import { decodePacket, encodePacket, type Packet } from '../../src/paxos-cluster/packet.ts'
-import { propertyParameters } from '../property-parameters.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import { SessionLink } from '../../../src/cluster/paxos/link.ts'
+import { decodePacket, encodePacket, type Packet } from '../../../src/cluster/paxos/packet.ts'
+import { propertyParameters } from '../../property-parameters.ts'
+import { SeededRandom } from '../../seeded-random.ts'
 
 /** Each message holds the sender's session number, its position in that session, and its length. */
 class Endpoint {
@@ -22,6 +22,7 @@ class Endpoint {
   restart(): SessionLink {
     this.link = new SessionLink({
       nextEpoch: () => ++this.#epoch,
+      maxSilentTicks: 20,
       transmit: (packet) => this.wire.push(decodePacket(encodePacket(packet)) as Packet),
       onSessionChanged: () => {
         this.#session += 1

@@ -1,0 +1,75 @@
+/** Voters and learners that copy the decided entries outside the engine. */
+import assert from 'node:assert/strict'
+import { expect, vi } from 'vitest'
+import type { Piece } from '../../../src/cluster/paxos/decided-log.ts'
+import { paxosTest as test } from '../../engines/engine-test.ts'
+import { fill, filterControl, startThree, storageOf } from './three-members.ts'
+
+const maxPieceBytes = 2048
+const withoutSnapshots = { maxPieceBytes, snapshotAfterBytes: 1e9 }
+
+/** Returns a cluster in which `other` is down, and lacks more than the engine may send at once. */
+async function withLaggingMember() {
+  const members = await startThree(withoutSnapshots)
+  members.other.crash()
+  await fill(members.cluster, members.leader, 24)
+  return members
+}
+
+test('a catch-up comes in bounded pieces, and keeps its progress across a restart', async () => {
+  const { cluster, leader, follower, other } = await withLaggingMember()
+  const pieces: Piece[] = []
+  for (const source of [leader, follower])
+    filterControl(source, (message) => {
+      if (message.kind === 'piece') pieces.push(message.piece)
+      return true
+    })
+  await other.start()
+  await cluster.while(() => pieces.length < 4)
+  const earlier = pieces.splice(0)
+  // The member asks for a piece while it writes the previous one, so all before that are durable.
+  const reached = earlier.at(-2)?.from ?? assert.fail('there are pieces')
+  expect(reached).toBeGreaterThan(earlier[0]?.from ?? reached)
+  await other.restart()
+  await cluster.ready()
+  expect(await cluster.write(other.id)).toBe(26)
+  expect(pieces.length).toBeGreaterThan(3)
+  for (const { from } of pieces) expect(from).toBeGreaterThanOrEqual(reached)
+  for (const { entries } of [...earlier, ...pieces])
+    expect(Buffer.concat(entries.slice(0, -1)).length).toBeLessThanOrEqual(maxPieceBytes)
+  expect(other.count('snapshot-installed')).toBe(0)
+})
+
+test('a lagging member cannot be elected, even with the highest ballot', async () => {
+  const { cluster, leader, follower, other } = await withLaggingMember()
+  leader.crash()
+  await other.start()
+  const ballot = storageOf(other).getPromise() ?? assert.fail('it has promised')
+  storageOf(other).setPromise({ ...ballot, n: ballot.n + 5, pid: other.id })
+  await other.restart()
+  let mayCopy = false
+  filterControl(other, ({ kind }) => mayCopy || kind !== 'fetch')
+  await cluster.ticks(50)
+  expect(other.events).toContainEqual({ kind: 'fell-behind', peer: follower.id })
+  for (const { events } of [follower, other])
+    expect(events).not.toContainEqual(expect.objectContaining({ kind: 'leader', leader: other.id }))
+  expect(other.machine.count).toBeLessThanOrEqual(1)
+  mayCopy = true
+  await cluster.while(() => other.member.status.state !== 'ready')
+  expect(await cluster.write(other.id)).toBe(26)
+})
+
+test('a learner joins from an old snapshot, and no member writes one for a change', async () => {
+  const { cluster, leader, follower, other } = await startThree(withoutSnapshots)
+  const saves = [leader, follower, other].map(({ machine }) => vi.spyOn(machine, 'save'))
+  await cluster.change(leader.id, { kind: 'remove', id: other.id })
+  await fill(cluster, leader, 3)
+  await cluster.add(4)
+  saves.push(vi.spyOn(cluster.machine(4), 'save'))
+  await cluster.change(leader.id, { kind: 'add', id: 4, address: '4' })
+  // The founders' snapshot is two configurations old by now.
+  expect(cluster.node(4).events).toContainEqual({ kind: 'snapshot-installed', index: 1 })
+  follower.crash()
+  expect(await cluster.write(4)).toBe(5)
+  for (const save of saves) expect(save).not.toHaveBeenCalled()
+})

@@ -282,7 +282,14 @@ forEachProtocol((protocol, test) => {
 
   test('rejects a store with an older cluster format', async () => {
     const node = (await TestCluster.start(protocol, 1)).node(1)
-    const value = identityCodec.encode({ cluster: 'simulated', id: 1, storageId: 1, starts: 1, runIds: [1] })
+    const value = identityCodec.encode({
+      protocol,
+      cluster: 'simulated',
+      id: 1,
+      storageId: 1,
+      starts: 1,
+      runIds: [1],
+    })
     node.store.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
     node.crash()
     expect(await caught(node.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })

@@ -113,6 +113,7 @@ function recordWire() {
     { kind: 'position', position },
     { kind: 'fetch', from: 7 },
     { kind: 'piece', piece: { from: 7, entries: [payload], ballot, endsConfiguration: true }, position },
+    { kind: 'wait' },
     { kind: 'snapshot', origin: { startIndex: 7, ballot } },
     { kind: 'campaign', term: 7 },
   ])

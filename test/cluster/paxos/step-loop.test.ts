@@ -84,15 +84,18 @@ test('reopens its store after a write that had no effect', async () => {
 
 test('starts a new session after a malformed engine message, so that nothing is lost', async () => {
   const { cluster, leader, follower } = await startThree()
+  const epochs = new Set<number>()
   let isCorrupted = false
   leader.intercept(({ kind, body }, to) => {
     const packet = kind === 'engine' ? decodePacket(body) : undefined
-    if (isCorrupted || to !== follower.id || packet?.kind !== 'paxos') return body
+    if (to !== follower.id || packet?.kind !== 'paxos') return body
+    epochs.add(packet.receiverEpoch)
+    if (isCorrupted) return body
     isCorrupted = true
     return encodePacket({ ...packet, payload: Uint8Array.of(0xff) })
   })
   expect(await cluster.write(follower.id)).toBe(2)
-  expect([isCorrupted, follower.count('failed'), follower.failure]).toEqual([true, 0, undefined])
+  expect([epochs.size, follower.count('failed'), follower.failure]).toEqual([2, 0, undefined])
 })
 
 test('ignores malformed packets and control messages from an admitted peer', async () => {

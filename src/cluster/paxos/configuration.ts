@@ -37,6 +37,7 @@ export class Configuration {
   readonly #voters: readonly number[]
   readonly #links = new Map<number, SessionLink>()
   readonly #engine: OmniPaxos
+  #admittedIndex = Number.POSITIVE_INFINITY
   #leaderlessTicks = 0
   #skippedTicks = 0
 
@@ -72,6 +73,11 @@ export class Configuration {
   /** The leader with which this member is synchronized. It may be this member, even if it has no quorum. */
   get leader(): number | undefined {
     return this.#engine.leader()
+  }
+
+  /** The lowest decided index with which a peer has been admitted. */
+  get admittedIndex(): number {
+    return this.#admittedIndex
   }
 
   /** Returns whether this member has sessions with a quorum of which every peer satisfies `counts`. */
@@ -114,9 +120,10 @@ export class Configuration {
    * behind gets neither a promise, without which it cannot be elected, nor the entries.
    */
   #admit(peer: number, decidedIndex: number): boolean {
-    if (this.#deps.log.isWithinReach(decidedIndex, this.#deps.maxSyncBytes)) return true
-    this.#links.get(peer)?.send('behind', new Uint8Array())
-    return false
+    const isAdmitted = this.#deps.log.isWithinReach(decidedIndex, this.#deps.maxSyncBytes)
+    if (isAdmitted) this.#admittedIndex = Math.min(this.#admittedIndex, decidedIndex)
+    else this.#links.get(peer)?.send('behind', new Uint8Array())
+    return isAdmitted
   }
 
   #createLink(peer: number): SessionLink {

@@ -90,7 +90,8 @@ export class StepLoop implements Driver {
 
   /** A candidate synchronizes the peers that it has admitted only once it is elected. */
   get releasedIndex(): number {
-    return this.#configuration !== undefined && this.#elected === undefined ? 0 : Number.POSITIVE_INFINITY
+    if (this.#configuration === undefined || this.#elected !== undefined) return Number.POSITIVE_INFINITY
+    return this.#configuration.admittedIndex
   }
 
   progress(): ReadonlyMap<number, number> {

@@ -8,10 +8,12 @@ import { lacksEngine, run, snippets, userProject } from './document-examples.ts'
 
 const rounds = 100
 
-function diskUse(directory: string): { files: number; bytes: number } {
+function diskUse(directory: string, fillsSegments: boolean): { files: number; bytes: number } {
   const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' })
-  const sizes = paths.map((path) => lstatSync(join(directory, path)).size)
-  return { files: sizes.length, bytes: sizes.reduce((sum, size) => sum + size, 0) }
+  // Segments double in size up to 4 MiB, however short the log is. Their number is bounded through `files`.
+  const measured = paths.filter((path) => !(fillsSegments && path.startsWith('segment-')))
+  const sizes = measured.map((path) => lstatSync(join(directory, path)).size)
+  return { files: paths.length, bytes: sizes.reduce((sum, size) => sum + size, 0) }
 }
 
 /** The preallocated segment hides the growth of a short log, so its entries are counted as well. */
@@ -49,6 +51,7 @@ test.for([
     name: 'the Paxos cluster of docs/cluster.md',
     code: snippets('docs/cluster.md')[0],
     store: 'paxos-1',
+    fillsSegments: true,
     countEntries: paxosEntries,
     // Without trimming, each round leaves at least one entry.
     maxEntries: 0.5 * rounds,
@@ -69,7 +72,7 @@ test.for([
   const uses = Array.from({ length: rounds }, (_, at) => {
     const { status, stdout, stderr } = run(code, project)
     expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed(at + 1), stderr: '' })
-    return diskUse(directory)
+    return diskUse(directory, limits.fillsSegments === true)
   })
   for (const measure of ['files', 'bytes'] as const) {
     const values = uses.map((use) => use[measure])

@@ -227,8 +227,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'decided index not lowered': [
     repair,
     'cli/stores/engines.ts',
-    'meta.set(paxosKeys.decidedIdx,',
-    'void (0,',
+    'meta.set(paxosKeys.decidedIdx, encodeNumber(Math.min(',
+    'void (0, encodeNumber(Math.min(',
   ],
 
   'synchronous writes not durable': [

@@ -96,7 +96,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'a Paxos promise is not flushed': {
     edits: [['paxos/operations.ts', "['setDecidedIdx',", "['setPromise', 'setDecidedIdx',"]],
     violation: lostEntries,
-    search: { protocol: 'paxos', members: 3, faults: ['blackout', 'crash', 'partition'] },
+    search: { protocol: 'paxos', members: 3, faults: ['blackout', 'crash', 'partition'], seed: 120 },
   },
   'Paxos messages are sent before the flush': {
     edits: [['cluster/paxos/step-loop.ts', 'const finish = ', 'this.#release(); const finish = ']],
@@ -221,7 +221,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'a source trims past its snapshot before it is asked again': {
     edits: [['cluster/paxos/log-copier.ts', "this.#send(peer, { kind: 'wait' })", ';']],
     violation: /did not converge|did not complete/,
-    search: { protocol: 'paxos', machine: 'disk', members: 3, faults: ['slow install'] },
+    search: { protocol: 'paxos', machine: 'disk', members: 3, faults: ['slow install'], seed: 24 },
   },
   'a rolled-back member is accepted': {
     edits: [['cluster/peer-records.ts', 'const age =', 'return undefined; const age =']],

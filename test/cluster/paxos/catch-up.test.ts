@@ -73,3 +73,28 @@ test('a learner joins from an old snapshot, and no member writes one for a chang
   expect(await cluster.write(4)).toBe(5)
   for (const save of saves) expect(save).not.toHaveBeenCalled()
 })
+
+test("a member durably promises its source's ballot before it applies a copied decision", async () => {
+  const { cluster, leader, follower, other } = await startThree({ ...withoutSnapshots, maxPieceBytes: 1 })
+  const count = await cluster.write(leader.id)
+  await cluster.while(() => other.machine.count < count)
+  // The power failure keeps the accepted entry, but loses the decided index.
+  other.crash()
+  await cluster.until(leader.member.transferLeadership(follower.id))
+  const { term } = follower.member.status
+  // In another configuration, no engine can make the member promise.
+  await cluster.add(4)
+  await cluster.change(follower.id, { kind: 'add', id: 4, address: '4' })
+  await other.start()
+  const { applied } = other.member.status
+  const { replicaLog } = other.store
+  expect(replicaLog.lastIndex).toBeGreaterThan(applied)
+  other.disk.onCall = ({ syscall }) =>
+    syscall === 'fsync' && replicaLog.committedIndex > applied ? { kind: 'hang' } : undefined
+  await cluster.while(() => replicaLog.committedIndex === applied)
+  await cluster.ticks(3)
+  expect([other.store.term, other.member.status.applied]).toEqual([term, applied])
+  other.disk.onCall = undefined
+  other.disk.resume()
+  await cluster.ready()
+})

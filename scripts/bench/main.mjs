@@ -53,7 +53,7 @@ if (options.help) {
   --load NAME          cluster: ${Object.keys(loads).join(', ')}; repeatable
   --library NAME       cluster: ${Object.keys(libraries).join(', ')}; repeatable
   --warm-up N          cluster: seconds of load between the cold and the warm rounds (default 2)
-  --write              put the commits and cluster results in docs/benchmarks.md and the README
+  --write              put the commits, catch-up and cluster results in docs/benchmarks.md and the README
 `)
   process.exit()
 }

@@ -48,7 +48,7 @@ export interface DriverSettings extends MemberTuning {
   /** Starts a Raft engine. A simulation reuses its instances. Default: `startEtcdRaft`. */
   readonly startRaft?: ((options: EtcdRaftOptions) => Promise<ConsensusEngine>) | undefined
   /** The size of a piece of a Paxos catch-up. A simulation lowers it. Default: 1 MiB. */
-  readonly maxPieceBytes?: number | undefined
+  readonly pieceBytes?: number | undefined
 }
 
 export type CreateDriver = (context: MemberContext, parts: MemberParts) => Driver

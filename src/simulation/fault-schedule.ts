@@ -84,7 +84,7 @@ export interface FaultSchedule {
     readonly checkpointAfterEntries: number
     readonly maxRetainedLogBytes: number | undefined
     readonly blockingWrites: boolean | undefined
-    readonly maxPieceBytes: number | undefined
+    readonly pieceBytes: number | undefined
   }
   readonly segmentBytes: number
   readonly maxSkewMs: number

@@ -31,7 +31,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
       maxRetainedLogBytes: dice.pick([0, 2000, undefined]),
       blockingWrites: protocol === 'raft' ? dice.chance(0.7) : undefined,
       // The smallest piece holds one entry, so that short partitions also end in a catch-up.
-      maxPieceBytes: protocol === 'paxos' ? dice.pick([256, 256, 1024, 2048, undefined]) : undefined,
+      pieceBytes: protocol === 'paxos' ? dice.pick([256, 256, 1024, 2048, undefined]) : undefined,
     },
     segmentBytes: dice.pick([8192, 32_768]),
     maxSkewMs: dice.pick([50, 5000, 100_000_000]),

@@ -111,7 +111,7 @@ function recordWire() {
   const ballot = numbered('configId n priority pid')
   for (const control of [
     { kind: 'position', position },
-    { kind: 'fetch', from: 7 },
+    { kind: 'fetch', from: 7, maxBytes: 1024 },
     { kind: 'piece', piece: { from: 7, entries: [payload], ballot, endsConfiguration: true }, position },
     { kind: 'wait' },
     { kind: 'snapshot', origin: { startIndex: 7, ballot } },

@@ -9,17 +9,16 @@ import { changeMembership, type MemberChange, votersOf } from '../membership.ts'
 import type { DecidedLog } from './decided-log.ts'
 import { SessionLink } from './link.ts'
 import type { Packet, PacketInit } from './packet.ts'
+import type { RoundBackoff } from './round-backoff.ts'
 import { startSoleVoter } from './sole-voter.ts'
 
 /** The length of a heartbeat round, in election timeouts. An election takes two or three rounds. */
 const roundTimeouts = 0.4
-/** The round grows by its initial length for every period of this many election timeouts without a leader. */
-const backoffTimeouts = 2
-const maxBackoffs = 5
 
 export interface ConfigurationDeps {
   readonly log: DecidedLog
   readonly startEngine: StartOmniPaxos
+  readonly backoff: RoundBackoff
   /** Limit on the decided entries that the engine may send to a peer in one message. */
   readonly maxSyncBytes: number
   readonly nextEpoch: () => number
@@ -38,8 +37,6 @@ export class Configuration {
   readonly #links = new Map<number, SessionLink>()
   readonly #engine: OmniPaxos
   #admittedIndex = Number.POSITIVE_INFINITY
-  #leaderlessTicks = 0
-  #skippedTicks = 0
 
   constructor(context: MemberContext, deps: ConfigurationDeps) {
     const { id, membership, replica, electionTicks } = context
@@ -92,13 +89,8 @@ export class Configuration {
 
   tick(): void {
     for (const link of this.#links.values()) link.tick()
-    // OmniPaxos ignores late heartbeat replies, so without a backoff, slow members never elect a leader.
-    const backoffTicks = backoffTimeouts * this.#context.electionTicks
-    const change = this.leader === undefined && this.reachesQuorum(() => true) ? 1 : -0.1
-    this.#leaderlessTicks = Math.min(Math.max(this.#leaderlessTicks + change, 0), maxBackoffs * backoffTicks)
-    if (++this.#skippedTicks <= this.#leaderlessTicks / backoffTicks) return
-    this.#skippedTicks = 0
-    this.#engine.tick()
+    const isElectionDue = this.leader === undefined && this.reachesQuorum(() => true)
+    if (this.#deps.backoff.tick(this.#deps.log.term, isElectionDue)) this.#engine.tick()
   }
 
   campaign(): void {

@@ -16,8 +16,8 @@ export interface LogPosition {
 
 export type Control =
   | { readonly kind: 'position'; readonly position: LogPosition }
-  /** Asks for the decided entries after the first `from`. The answer is a piece, or else a snapshot. */
-  | { readonly kind: 'fetch'; readonly from: number }
+  /** Asks for about `maxBytes` of the decided entries after the first `from`, or else for a snapshot. */
+  | { readonly kind: 'fetch'; readonly from: number; readonly maxBytes: number }
   | { readonly kind: 'piece'; readonly piece: Piece; readonly position: LogPosition }
   /** Answers a fetch while the snapshot is being written. */
   | { readonly kind: 'wait' }
@@ -47,7 +47,7 @@ function isValid(message: Control): boolean {
     case 'position':
       return isPosition(message.position)
     case 'fetch':
-      return areCounts(message.from)
+      return areCounts(message.from, message.maxBytes) && message.maxBytes > 0
     case 'piece':
       return isPosition(message.position) && isPiece(message.piece)
     case 'wait':

@@ -19,7 +19,10 @@ const sourceCosts = { follower: 0, leader: 1, snapshot: 3 }
 
 export interface LogCopierDeps extends MemberParts {
   readonly log: DecidedLog
-  readonly maxPieceBytes: number
+  /** The size of a piece, unless the member fails to gain on its source. */
+  readonly pieceBytes: number
+  /** Limit on the decided entries in one message, whether it is a piece or from the engine. */
+  readonly maxMessageBytes: number
 }
 
 interface Request {
@@ -43,6 +46,9 @@ export class LogCopier {
   readonly #timeouts = new Map<number, number>()
   #request: Request | undefined
   #patienceTicks: number
+  #pieceBytes: number
+  /** The number of entries by which the source was ahead after the last piece. */
+  #lag = Number.POSITIVE_INFINITY
   /** What has arrived for the next step. */
   #piece: { readonly piece: Piece; readonly sourceIndex: number } | undefined
   #snapshot: { readonly index: number; readonly origin: SnapshotOrigin } | undefined
@@ -51,6 +57,7 @@ export class LogCopier {
     this.#context = context
     this.#deps = deps
     this.#patienceTicks = context.electionTicks
+    this.#pieceBytes = deps.pieceBytes
   }
 
   /** The positions of the peers that this member can reach. */
@@ -64,11 +71,11 @@ export class LogCopier {
   }
 
   /** Answers a request. `position` is this member's own, which covers only durable decisions. */
-  serve(peer: number, from: number, position: LogPosition): void {
-    const { log, maxPieceBytes } = this.#deps
+  serve(peer: number, from: number, maxBytes: number, position: LogPosition): void {
+    const { log, maxMessageBytes } = this.#deps
     if (from < log.storage.log.firstIndex) void this.#sendSnapshot(peer)
     else if (from < position.decidedIndex) {
-      const piece = log.readPiece(from, position.decidedIndex, maxPieceBytes)
+      const piece = log.readPiece(from, position.decidedIndex, Math.min(maxBytes, maxMessageBytes))
       this.#send(peer, { kind: 'piece', piece, position })
     }
   }
@@ -121,7 +128,10 @@ export class LogCopier {
     this.#installSnapshot()
     const received = this.#piece
     this.#piece = undefined
-    if (received?.piece.from === log.decidedIndex) log.writePiece(received.piece)
+    if (received?.piece.from === log.decidedIndex) {
+      log.writePiece(received.piece)
+      this.#resizePieces(received.piece.entries.length, received.sourceIndex - log.decidedIndex)
+    }
     if (log.decidedIndex > before) this.#endRequest()
     const hasSource = this.#fetch()
     return !hasSource || received?.sourceIndex === log.decidedIndex
@@ -132,6 +142,8 @@ export class LogCopier {
     this.#request = undefined
     this.#piece = undefined
     this.#timeouts.clear()
+    this.#pieceBytes = this.#deps.pieceBytes
+    this.#lag = Number.POSITIVE_INFINITY
   }
 
   #installSnapshot(): void {
@@ -145,6 +157,20 @@ export class LogCopier {
       () => emit({ kind: 'snapshot-installed', index }),
       () => undefined,
     )
+  }
+
+  /**
+   * A piece takes a round trip, so over a long distance small ones may not keep up with the writes. If the link
+   * is narrow instead, larger ones would only hold up the other messages.
+   */
+  #resizePieces(copied: number, lag: number): void {
+    const { ticks, electionTicks } = this.#context
+    const { pieceBytes, maxMessageBytes } = this.#deps
+    const isSlow = ticks - (this.#request?.since ?? ticks) >= electionTicks
+    const isGaining = lag === 0 || this.#lag - lag >= copied / 2
+    this.#lag = lag
+    if (isSlow) this.#pieceBytes = Math.max(this.#pieceBytes / 2, pieceBytes)
+    else if (!isGaining) this.#pieceBytes = Math.min(2 * this.#pieceBytes, maxMessageBytes)
   }
 
   /** Adapts the patience to the link, because repeated requests would further slow down a slow one. */
@@ -177,7 +203,7 @@ export class LogCopier {
     if (source === undefined) return false
     const since = request?.since ?? ticks
     this.#request = { source, since, retryAt: ticks + this.#patienceTicks, isAnswered: false }
-    this.#send(source, { kind: 'fetch', from })
+    this.#send(source, { kind: 'fetch', from, maxBytes: this.#pieceBytes })
     return true
   }
 

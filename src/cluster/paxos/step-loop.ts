@@ -23,12 +23,11 @@ import { Configuration } from './configuration.ts'
 import { type Control, decodeControl, encodeControl, type LogPosition } from './control.ts'
 import { LogCopier, type LogCopierDeps } from './log-copier.ts'
 import { decodePacket, encodePacket, type PacketInit } from './packet.ts'
+import { RoundBackoff } from './round-backoff.ts'
 
 const maxInboxBytes = 64 * 1024 * 1024
 /** Approximate memory of a queued message apart from its body. */
 const messageOverheadBytes = 512
-/** The number of pieces by which a voter may lag and still be synchronized by the engine. */
-const maxSyncPieces = 8
 const epochsPerStart = 2 ** 28
 /** Election timeouts for which sessions are kept alive during one flush. */
 const maxKeepaliveTimeouts = 5
@@ -44,6 +43,7 @@ export class StepLoop implements Driver {
   readonly #deps: StepLoopDeps
   readonly #copier: LogCopier
   readonly #forwarding: Forwarding
+  readonly #backoff: RoundBackoff
   readonly #inbox: (ReceivedMessage & { readonly from: number })[] = []
   readonly #held: { readonly to: number; readonly packet: PacketInit }[] = []
   /** The last status packet that was sent to each peer. */
@@ -75,6 +75,7 @@ export class StepLoop implements Driver {
       deps.peers,
       (entry, change) => this.#configuration?.append(entry, change) ?? false,
     )
+    this.#backoff = new RoundBackoff(context.electionTicks, deps.log.term)
     this.#epoch = context.identity.run.starts * epochsPerStart
     this.#durable = this.#readPosition()
   }
@@ -241,11 +242,12 @@ export class StepLoop implements Driver {
   }
 
   #startEngine(): Configuration {
-    const { log, startEngine, maxPieceBytes } = this.#deps
+    const { log, startEngine, maxMessageBytes } = this.#deps
     return new Configuration(this.#context, {
       log,
       startEngine,
-      maxSyncBytes: maxSyncPieces * maxPieceBytes,
+      backoff: this.#backoff,
+      maxSyncBytes: maxMessageBytes,
       nextEpoch: () => ++this.#epoch,
       hold: (to, packet) => this.#held.push({ to, packet }),
       onBehind: (peer) => {
@@ -333,7 +335,7 @@ export class StepLoop implements Driver {
     const { leader, term } = this.#context.view
     if (message === undefined) return
     if ('position' in message) this.#copier.positions.set(from, message.position)
-    if (message.kind === 'fetch') this.#copier.serve(from, message.from, this.#position)
+    if (message.kind === 'fetch') this.#copier.serve(from, message.from, message.maxBytes, this.#position)
     if (message.kind === 'piece' && !this.#configuration)
       this.#copier.receivePiece(message.piece, message.position)
     if (message.kind === 'wait') this.#copier.receiveWait(from)

@@ -9,6 +9,8 @@ import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from 
 import { DecidedLog } from './decided-log.ts'
 import { StepLoop } from './step-loop.ts'
 
+const maxPiecesPerMessage = 8
+
 export class PaxosStore implements ProtocolStore {
   readonly protocol = 'paxos'
   readonly storage: PaxosStorage<Uint8Array>
@@ -54,9 +56,11 @@ export class PaxosStore implements ProtocolStore {
     log.begin()
   }
 
-  async loadDriver({ maxPieceBytes = 2 ** 20 }: DriverSettings): Promise<CreateDriver> {
+  async loadDriver({ pieceBytes = 2 ** 20 }: DriverSettings): Promise<CreateDriver> {
     const startEngine = await loadOmniPaxos()
-    return (context, parts) => new StepLoop(context, { ...parts, log: this.#log, startEngine, maxPieceBytes })
+    const maxMessageBytes = maxPiecesPerMessage * pieceBytes
+    return (context, parts) =>
+      new StepLoop(context, { ...parts, log: this.#log, startEngine, pieceBytes, maxMessageBytes })
   }
 
   close(): void {

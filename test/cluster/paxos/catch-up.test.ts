@@ -5,8 +5,8 @@ import type { Piece } from '../../../src/cluster/paxos/decided-log.ts'
 import { paxosTest as test } from '../../engines/engine-test.ts'
 import { fill, filterControl, startThree, storageOf } from './three-members.ts'
 
-const maxPieceBytes = 2048
-const withoutSnapshots = { maxPieceBytes, snapshotAfterBytes: 1e9 }
+const pieceBytes = 2048
+const withoutSnapshots = { pieceBytes, snapshotAfterBytes: 1e9 }
 
 /** Returns a cluster in which `other` is down, and lacks more than the engine may send at once. */
 async function withLaggingMember() {
@@ -36,7 +36,7 @@ test('a catch-up comes in bounded pieces, and keeps its progress across a restar
   expect(pieces.length).toBeGreaterThan(3)
   for (const { from } of pieces) expect(from).toBeGreaterThanOrEqual(reached)
   for (const { entries } of [...earlier, ...pieces])
-    expect(Buffer.concat(entries.slice(0, -1)).length).toBeLessThanOrEqual(maxPieceBytes)
+    expect(Buffer.concat(entries.slice(0, -1)).length).toBeLessThanOrEqual(pieceBytes)
   expect(other.count('snapshot-installed')).toBe(0)
 })
 
@@ -75,7 +75,7 @@ test('a learner joins from an old snapshot, and no member writes one for a chang
 })
 
 test("a member durably promises its source's ballot before it applies a copied decision", async () => {
-  const { cluster, leader, follower, other } = await startThree({ ...withoutSnapshots, maxPieceBytes: 1 })
+  const { cluster, leader, follower, other } = await startThree({ ...withoutSnapshots, pieceBytes: 1 })
   const count = await cluster.write(leader.id)
   await cluster.while(() => other.machine.count < count)
   // The power failure keeps the accepted entry, but loses the decided index.
@@ -97,4 +97,20 @@ test("a member durably promises its source's ballot before it applies a copied d
   other.disk.onCall = undefined
   other.disk.resume()
   await cluster.ready()
+})
+
+test('a distant member catches up although more than a piece is written during each round trip', async () => {
+  const { cluster, leader, other } = await withLaggingMember()
+  cluster.network.inject({ kind: 'delay', to: other.id, delaySteps: 8 })
+  await other.start()
+  const writes: Promise<unknown>[] = []
+  for (let ticks = 0; ticks < 100 && other.member.status.state !== 'ready'; ticks++) {
+    for (let step = 0; step < 5; step++) {
+      if (step % 2 === 1) writes.push(leader.member.propose({ key: 'a', value: 'b'.repeat(500) }))
+      await cluster.step(step === 4)
+    }
+  }
+  expect(other.count('fell-behind')).toBeGreaterThan(0)
+  expect(other.member.status.state).toBe('ready')
+  await cluster.until(Promise.all(writes))
 })

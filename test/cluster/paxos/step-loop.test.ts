@@ -113,7 +113,7 @@ test('ignores malformed packets and control messages from an admitted peer', asy
     { kind: 'position' },
     // If this were believed, the leader would leave its configuration.
     { kind: 'position', position: { ...position, configurationId: 2.5 } },
-    { kind: 'fetch', from: 1.5 },
+    { kind: 'fetch', from: 1.5, maxBytes: 1 },
     { kind: 'piece', position, piece: { from: 2, entries: ['text'] } },
     { kind: 'snapshot', origin: {} },
   ]

@@ -59,7 +59,12 @@ export class MemoryTransport implements Transport {
   setMembers(members: ReadonlyMap<number, string>, index: number): void {
     if (isMoveListed(this.self, this.#members, members)) this.#unsubscribe()
     this.#members = members
-    for (const [id, address] of members) if (id !== this.self.id) this.#addresses.set(id, address)
+    for (const [id, address] of members) {
+      if (id === this.self.id) continue
+      // As over TCP, the peer must dial again. If its membership is newer, its handshake corrects the address.
+      if (address !== this.#addresses.get(id)) this.#subscribers.delete(id)
+      this.#addresses.set(id, address)
+    }
     this.#membershipIndex = index
     this.#wires.wake()
   }

@@ -55,6 +55,15 @@ test('isolates, partitions and heals', async () => {
   expect(workingLinks()).toBe('1>2 1>3 2>1 2>3 3>1 3>2')
 })
 
+test('finds a peer again after an older membership has listed its former address', async () => {
+  const { sender, receiver, step, workingLinks } = await connect()
+  const members = new Map(ids.map((id) => [id, `host:${id}`]))
+  sender.setMembers(members, 8)
+  receiver.setMembers(new Map(members).set(1, 'former:1'), 3)
+  step()
+  expect(workingLinks()).toBe('1>2 1>3 2>1 2>3 3>1 3>2')
+})
+
 test.each([
   ['drop', ['1>2a 1>2c', '']],
   ['delay', ['1>2a 1>2c', '1>2b']],

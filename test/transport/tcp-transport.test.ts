@@ -146,6 +146,18 @@ test('follows a peer that moved in a newer membership', async () => {
   await expectToReach(moved, stale, 1)
 })
 
+test('finds a peer again after an older membership has listed its former address', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const behind = await startMember({ id: 1, members })
+  const moved = await startMember({ id: 2, members, index: 8 })
+  await expectToReach(moved, behind, 1)
+  await expectToReach(behind, moved, 2)
+  behind.transport.setMembers(new Map(members).set(2, await freeAddress()), 3)
+  await eventually(() => expect(moved.links).toContain('1 down'))
+  await expectToReach(moved, behind, 1)
+})
+
 test('tells a connected peer about its new address once the membership lists it', async () => {
   recordedWarnings()
   const members = await addresses(2)

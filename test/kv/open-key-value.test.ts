@@ -176,6 +176,8 @@ forEachProtocol((protocol, test) => {
     await other.delete('w/old')
     await other.put('w/new', 'v', { ttlMs: hourMs })
     await churn(other)
+    // A Paxos session that outlasted the partition would retransmit the entries, and no snapshot would be needed.
+    await vi.waitFor(() => expect(follower.member.status.leader).toBeUndefined(), 60_000)
     network.heal()
     expect(await takeEvents(events, 1)).toEqual(['33 reset w/new=v'])
     await follower.put('w/next', 'v')

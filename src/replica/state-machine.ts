@@ -3,7 +3,14 @@
  *
  * @see hashicorp/raft's `BatchingFSM` and dragonboat's `IOnDiskStateMachine`
  */
-import { checkObject, formatValue, InvalidArgumentError, isThenable, type LogId } from '../base/index.ts'
+import {
+  type CorruptionError,
+  checkObject,
+  formatValue,
+  InvalidArgumentError,
+  isThenable,
+  type LogId,
+} from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
 import { MachineFailedError } from './errors.ts'
 
@@ -34,12 +41,29 @@ export interface MachineSnapshot {
   readonly data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
   /** Whether to pause applying until `data` is consumed, so that it can read live state. Default: false. */
   readonly blocksApply?: boolean | undefined
+  /**
+   * Whether `data` can be iterated repeatedly and concurrently until `release`, with the same bytes each time.
+   * An on-disk machine's image is then sent to peers directly, and needs no disk space. It cannot be combined
+   * with `blocksApply`. Default: false.
+   */
+  readonly isRepeatable?: boolean | undefined
   /** Frees the image. Called exactly once, even if `data` was not consumed. */
   release?(): Awaitable<void>
 }
 
 /** The fields of a {@link Position} that an on-disk machine must store. All are 0 for an empty state. */
 export type StoredPosition = Pick<Position, 'index' | 'term' | 'time'>
+
+/** What a replica passes to {@link MachineDisk.open}. */
+export interface MachineOwner {
+  /** Identifies the node's log. A machine can record it to reject another node's log. */
+  readonly storeId: string
+  /**
+   * Reports corruption that the machine found outside the replica's calls, for example in a read. It has the
+   * same effect as throwing `error` from `applyBatch`.
+   */
+  readonly onCorrupt?: ((error: CorruptionError) => void) | undefined
+}
 
 /** Lifecycle of a machine that keeps its state on disk and resumes from it after a restart. */
 export interface MachineDisk {
@@ -50,13 +74,19 @@ export interface MachineDisk {
    * must then forget what it holds in memory. After a failed fsync, the page cache can hold data that is not on
    * the disk, so write the recovered data again or discard it: a second fsync is not enough.
    *
-   * @param owner `storeId` identifies the node's log. A machine can record it to reject another node's log.
+   * @throws {CorruptionError} If the state is corrupt. See {@link discard}.
    */
-  open(owner: { readonly storeId: string }): Awaitable<StoredPosition>
+  open(owner: MachineOwner): Awaitable<StoredPosition>
   /** Makes every applied batch durable. The replica may then purge the log entries of those batches. */
   sync(): Awaitable<void>
   /** Releases the machine's files. Called once for each `open` that succeeded. */
   close(): Awaitable<void>
+  /**
+   * Deletes the state, however corrupt, so that the next {@link open} finds an empty one. It must be atomic and
+   * durable. Called while the machine is closed, and only once a snapshot to replace the state is verified and
+   * durable. Without this method, a member cannot repair a corrupt or diverged state, and stops instead.
+   */
+  discard?(): Awaitable<void>
 }
 
 /** Optional properties shared by both forms of state machine. */
@@ -72,6 +102,12 @@ export interface MachineTraits<C> {
   readonly version?: number | undefined
   /** Oldest version that this code still implements, and the first version of a new cluster. Default: 1. */
   readonly minVersion?: number | undefined
+  /**
+   * Returns a checksum of the state at `at`, which members compare in order to detect divergence. It must depend
+   * only on the commands applied, so not on a restart, a restore or the release of the code. Called between two
+   * batches, about once a second while the state changes. Default: no comparison.
+   */
+  checksum?(at: Position): Awaitable<number | string>
 }
 
 /**
@@ -146,10 +182,12 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R>
         'expected integers with 1 <= minVersion <= version < 2^32',
     )
   if (codec !== undefined) checkMethods('machine.codec', codec, ['encode', 'decode'])
+  if (machine.checksum !== undefined) checkMethods('machine', machine, ['checksum'])
   if ('applyBatch' in machine || 'disk' in machine || 'nextDeadline' in machine) {
     const full = machine as StateMachine<C, R>
     checkMethods('machine', full, ['applyBatch', 'snapshot', 'restore'])
     if (full.disk !== undefined) checkMethods('machine.disk', full.disk, ['open', 'sync', 'close'])
+    if (full.disk?.discard !== undefined) checkMethods('machine.disk', full.disk, ['discard'])
     return full
   }
   checkMethods('machine', machine, ['apply', 'save', 'load'])
@@ -157,6 +195,7 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R>
     codec,
     version,
     minVersion,
+    ...(machine.checksum && { checksum: machine.checksum.bind(machine) }),
     applyBatch: (commands) => applyEach(machine, commands),
     snapshot(at) {
       const data = machine.save(at)

@@ -7,7 +7,7 @@
  * adopts the id of the cluster that lists it as a learner.
  */
 import { createHash } from 'node:crypto'
-import type { MemberContext } from './member-context.ts'
+import type { PeerContext } from './member-context.ts'
 import { formatMemberList } from './membership.ts'
 import { findRollback } from './peer-records.ts'
 import type { PeerReport } from './peer-report.ts'
@@ -15,11 +15,11 @@ import type { PeerReport } from './peer-report.ts'
 export class Bootstrap {
   /** The list of founders, if this member is one of them. */
   readonly founders: string | undefined
-  readonly #context: MemberContext
+  readonly #context: PeerContext
   readonly #onChanged: () => void
   readonly #reports = new Map<number, PeerReport>()
 
-  constructor(context: MemberContext, onChanged: () => void) {
+  constructor(context: PeerContext, onChanged: () => void) {
     const founding = context.identity.current.bootstrapMembership
     this.founders = founding && formatMemberList(founding.members)
     this.#context = context

@@ -1,4 +1,5 @@
 /** The resources and state that the parts of a running member share. */
+import type { LogId } from '../base/index.ts'
 import type { Role } from '../engines/index.ts'
 import type { Replica, ReplicaRuntime } from '../replica/index.ts'
 import type { Transport } from '../transport/index.ts'
@@ -7,6 +8,7 @@ import type { MemberEvent } from './events.ts'
 import type { StoredIdentity } from './identity.ts'
 import type { MemberLimits } from './member-tuning.ts'
 import type { ClusterMembership } from './membership.ts'
+import type { PeerHealth } from './peer-report.ts'
 import type { Waits } from './waits.ts'
 
 /** A member's view of the current term. */
@@ -16,26 +18,34 @@ export interface LeaderView {
   readonly role: Role
 }
 
-export interface MemberContext extends MemberLimits {
+/** What a member needs in order to exchange reports with its peers. A member that is being repaired has no more. */
+export interface PeerContext extends MemberLimits {
   readonly id: number
   readonly identity: StoredIdentity
   readonly store: ProtocolStore
   readonly transport: Transport
-  readonly driver: Driver
-  readonly replica: Replica<unknown, unknown>
   readonly runtime: ReplicaRuntime
-  readonly waits: Waits
   /** The applied membership, which is durable on this member. */
   membership: ClusterMembership
-  view: LeaderView
   /** Ticks since the start. Failure detection counts these, so that a paused process suspects nobody. */
   ticks: number
+  /** Returns the state of this member, for its reports. */
+  health(): PeerHealth
+  /** See {@link Driver.acknowledged}. */
+  acknowledged(): ReadonlyMap<number, LogId>
+  emit(event: MemberEvent): void
+  fail(error: unknown): void
+}
+
+export interface MemberContext extends PeerContext {
+  readonly driver: Driver
+  readonly replica: Replica<unknown, unknown>
+  readonly waits: Waits
+  view: LeaderView
   isStalled: boolean
   isClosing: boolean
   /** Updates {@link view}. After a change of leader or term, pending requests are sent again. */
   setView(view: LeaderView): void
-  emit(event: MemberEvent): void
   /** Runs `action` and schedules the driver, unless the member has stopped. An error stops the member. */
   input(action: () => void): void
-  fail(error: unknown): void
 }

@@ -1,6 +1,6 @@
 /** Decides from a report whether two members may work together. */
 
-import type { MemberContext } from './member-context.ts'
+import type { PeerContext } from './member-context.ts'
 import { isVoter } from './membership.ts'
 import { findRollback } from './peer-records.ts'
 import type { PeerRecord, PeerReport } from './peer-report.ts'
@@ -15,7 +15,7 @@ const replaceAdvice = 'Remove it, and add a member with a new id and an empty di
  * @throws {StaleStoreError} If it shows that this member's store was rolled back.
  */
 export function checkPeer(
-  { identity, membership }: MemberContext,
+  { identity, membership }: PeerContext,
   from: number,
   report: PeerReport,
   record: PeerRecord | undefined,

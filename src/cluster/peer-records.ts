@@ -2,7 +2,7 @@
 import { WriteFailedError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 import { peerRecordsKey } from './identity.ts'
-import type { MemberContext } from './member-context.ts'
+import type { PeerContext } from './member-context.ts'
 import type { MemberRun, PeerRecord, PeerReport } from './peer-report.ts'
 
 const codec = createCborCodec<Map<number, PeerRecord>>()
@@ -27,12 +27,12 @@ export function findRollback(run: MemberRun, record: PeerRecord | undefined): st
 }
 
 export class PeerRecords {
-  readonly #context: MemberContext
+  readonly #context: PeerContext
   readonly #records: Map<number, PeerRecord>
   #isDirty = false
   #writes = 0
 
-  constructor(context: MemberContext) {
+  constructor(context: PeerContext) {
     const stored = context.store.logStore.getMeta(peerRecordsKey)
     this.#context = context
     this.#records = stored ? codec.decode(stored) : new Map()
@@ -54,7 +54,7 @@ export class PeerRecords {
 
   /** Records what the peers have acknowledged to the driver, which is more recent than any report. */
   noteProgress(): void {
-    for (const [id, { term, index }] of this.#context.driver.acknowledged()) {
+    for (const [id, { term, index }] of this.#context.acknowledged()) {
       const known = this.#records.get(id)
       if (known) this.#records.set(id, { ...known, ackedTerm: term, ackedIndex: index })
     }

@@ -31,7 +31,14 @@ export interface PeerRecord {
   readonly ackedIndex: number
 }
 
-export interface PeerReport extends MemberRun {
+export interface PeerHealth {
+  readonly applied: number
+  readonly appliedTerm: number
+  /** False while the sender is stalled, closing or being repaired. */
+  readonly isAvailable: boolean
+}
+
+export interface PeerReport extends MemberRun, PeerHealth {
   readonly version: number
   readonly minVersion: number
   readonly protocol: Protocol
@@ -41,10 +48,6 @@ export interface PeerReport extends MemberRun {
   readonly founders: string | undefined
   readonly proposedId: string | undefined
   readonly membershipIndex: number
-  readonly applied: number
-  readonly appliedTerm: number
-  /** False while the sender is stalled or closing. */
-  readonly isAvailable: boolean
   /** A counter that the recipient returns as `pong`, which proves that the link works in both directions. */
   readonly ping: number
   /** The last `ping` received from the recipient, or 0 if the sender has not admitted its run. */

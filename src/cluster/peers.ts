@@ -5,7 +5,7 @@
  * passes the identity check. Until then, all its other messages are dropped.
  */
 import { Bootstrap } from './bootstrap.ts'
-import type { MemberContext } from './member-context.ts'
+import type { PeerContext } from './member-context.ts'
 import { hasQuorum } from './membership.ts'
 import { decodeMessage, encodeMessage, type MessageKind, type ReceivedMessage } from './message.ts'
 import { checkPeer } from './peer-check.ts'
@@ -25,7 +25,7 @@ interface Contact {
 export class Peers {
   readonly bootstrap: Bootstrap
   readonly records: PeerRecords
-  readonly #context: MemberContext
+  readonly #context: PeerContext
   readonly #contacts = new Map<number, Contact>()
   readonly #reachable = new Set<number>()
   readonly #rejections = new Map<number, { readonly reason: string; readonly at: number }>()
@@ -33,7 +33,7 @@ export class Peers {
   readonly #answered = new Set<number>()
   #ping = 0
 
-  constructor(context: MemberContext) {
+  constructor(context: PeerContext) {
     this.#context = context
     this.records = new PeerRecords(context)
     this.bootstrap = new Bootstrap(context, () => this.broadcastReport())
@@ -116,7 +116,7 @@ export class Peers {
   }
 
   sendReport(to: number, wantsReply: boolean): void {
-    const { identity, membership, replica, isStalled, isClosing, transport } = this.#context
+    const { identity, membership, health, transport } = this.#context
     const { protocol, clusterId, proposedId } = identity.current
     this.records.noteProgress()
     const report = encodePeerReport({
@@ -125,15 +125,13 @@ export class Peers {
       founders: clusterId === undefined ? this.bootstrap.founders : undefined,
       proposedId,
       membershipIndex: membership.index,
-      applied: replica.applied.index,
-      appliedTerm: replica.applied.term,
-      isAvailable: !isStalled && !isClosing,
       ping: ++this.#ping,
       pong: this.lastReport(to)?.ping ?? 0,
       wantsReply,
       standing: this.#standingOf(to),
       record: this.records.get(to),
       // Spread last, because V8 is very slow to add properties to an object that begins with a spread.
+      ...health(),
       ...reportVersions,
       ...identity.run,
     })

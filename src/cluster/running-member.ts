@@ -32,6 +32,7 @@ import {
   type MemberChange,
   membershipCodec,
 } from './membership.ts'
+import type { PeerHealth } from './peer-report.ts'
 import { Peers } from './peers.ts'
 import { Reads } from './reads.ts'
 import { Reconfiguration } from './reconfiguration.ts'
@@ -256,11 +257,19 @@ export class RunningMember<C, R> implements TransportReceiver {
       ticks: 0,
       isStalled: false,
       isClosing: false,
+      health: () => this.#health(),
+      acknowledged: () => this.#driver.acknowledged(),
       setView: (view) => this.#setView(view),
       emit: (event) => this.#emit(event),
       input: (action) => this.#input(action),
       fail: (error) => this.#fail(error),
     }
+  }
+
+  #health(): PeerHealth {
+    const { replica, isStalled, isClosing } = this.#context
+    const { index, term } = replica.applied
+    return { applied: index, appliedTerm: term, isAvailable: !isStalled && !isClosing }
   }
 
   #setView({ leader, term, role }: LeaderView): void {

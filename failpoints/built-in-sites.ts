@@ -147,7 +147,6 @@ export const builtInSites: readonly BuiltInSite[] = [
     canHold,
   }),
   site('state.lmdb.commit.flush', 'In that transaction, after the last page.', inDoubtKept, { canHold }),
-  site('state.lmdb.copy.after', 'After the last chunk of a native snapshot is read.', readFails),
   site('state.lmdb.build.rows', 'Before rows are written to a new generation.', rejected),
   site(
     'state.lmdb.publish.before_rename',

@@ -15,10 +15,10 @@ import {
   type KeyValueEntry,
   type KeyValueStore,
   LmdbStateMachine,
-  type LmdbStateMachineOptions,
   maxKeyBytes,
   maxTtlMs,
   type StateDigest,
+  type StateMachineOptions,
   toKeyValueEntry,
   type WatchEvent,
   type WatchOptions,
@@ -33,7 +33,7 @@ export type KeyValueData = string | Uint8Array
 /** Options of {@link openKeyValue}. */
 export interface KeyValueOptions
   extends Omit<MemberOptions<Command, ApplyResult>, 'machine'>,
-    Pick<LmdbStateMachineOptions, 'isTtlEnabled' | 'snapshotFormat'> {
+    Pick<StateMachineOptions, 'isTtlEnabled'> {
   /** `file` keeps the state in memory, and `lmdb` on disk. Members may differ. Default: `file`. */
   readonly backend?: 'file' | 'lmdb' | undefined
 }
@@ -120,7 +120,7 @@ export interface KeyValue extends AsyncDisposable {
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
   checkObject('options', options, '{ directory, id, members }')
-  const { backend = 'file', isTtlEnabled, snapshotFormat, ...memberOptions } = options
+  const { backend = 'file', isTtlEnabled, ...memberOptions } = options
   const { directory, cluster = 'cluster', id, observer, failpoints, allowUnlocked } = memberOptions
   checkDirectory(directory)
   if (backend !== 'file' && backend !== 'lmdb')
@@ -130,13 +130,10 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
     )
   if ('machine' in options)
     throw new InvalidArgumentError('machine', 'Unknown option "machine". To run your own, use openMember')
-  if (backend === 'file' && snapshotFormat !== undefined)
-    throw new InvalidArgumentError('snapshotFormat', 'Invalid snapshotFormat: it requires backend "lmdb"')
   const Store = backend === 'file' ? FileStateMachine : LmdbStateMachine
   const storeOptions = {
     name: `${cluster}-${id}`,
     isTtlEnabled,
-    snapshotFormat,
     observer,
     failpoints,
     allowUnlocked,

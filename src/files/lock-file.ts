@@ -27,6 +27,8 @@ export interface LockContent {
   readonly ignoredPins?: number | undefined
   /** When an owner that had made every file durable last wrote this record, in Unix milliseconds. */
   readonly flushedAtMs?: number | undefined
+  /** Set once the store was given up. Whatever remains of its files must be deleted before a new one is created. */
+  readonly isDiscarded?: true | undefined
   /** Present in a backup: its creation time in ISO 8601. */
   readonly backup?: string | undefined
 }

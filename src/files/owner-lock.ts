@@ -111,6 +111,12 @@ export class OwnerLock {
     this.#file.flushSync()
   }
 
+  /** Durably forgets the store, and records whether its files still have to be deleted. Needs no free space. */
+  recordDiscarded(isDiscarded: true | undefined): void {
+    this.#update({ store: undefined, durableEnd: undefined, isDiscarded })
+    this.#file.flushSync()
+  }
+
   /**
    * Records that the store is durable up to `durableEnd`. Safe to retry, because it rewrites the whole file.
    */

@@ -8,8 +8,8 @@
  * - Expiry: reads include expired rows, because a backend does not interpret the clock.
  * - Ownership: the caller may reuse buffers passed to `write` once it completes. Buffers passed to a builder
  *   are never modified. Returned buffers belong to the caller unless documented as borrowed.
- * - Concurrency: methods that may return a promise are called one at a time. Reads from a pin or an image
- *   may run concurrently with any other call.
+ * - Concurrency: methods that may return a promise are called one at a time. Reads from a pin may run
+ *   concurrently with any other call.
  */
 
 import type { DiscardedTail } from '../base/index.ts'
@@ -52,8 +52,8 @@ export interface StateReader {
   rows(range: RowRange, limit: RowLimit): Row[]
   /**
    * Visits rows in ascending key order, starting at `from`, until `visit` returns false. Rows are borrowed,
-   * because copying would dominate the cost of a full scan: their bytes are valid only until `visit` returns.
-   * `visit` must not modify the state.
+   * because copying would dominate the cost of a full scan: a value is valid only until `visit` returns, and
+   * a key until the state changes. `visit` must not modify the state.
    *
    * @returns The key for which `visit` returned false, or `undefined` if all rows were visited.
    * @throws {CorruptionError} If a stored row is corrupt.
@@ -65,6 +65,7 @@ export interface StateReader {
 
 /** A point-in-time view. Release it promptly, because it keeps deleted data from being reclaimed. */
 export interface PinnedState extends StateReader {
+  readonly counts: StoredCounts
   /** Releases the pin. Idempotent. */
   release(): void
 }
@@ -111,28 +112,6 @@ export interface StateBuilder {
   discard(): void | Promise<void>
 }
 
-/** A point-in-time encoding of the state. */
-export interface StateImage {
-  /** Iterable once, until `release`. Each chunk is valid until the next is requested. */
-  readonly chunks: AsyncIterable<Uint8Array>
-  /** Unpins the state. Idempotent. */
-  release(): void
-}
-
-/** A builder that holds all of its rows, and their position. */
-export interface LoadedState<B = StateBuilder> {
-  readonly builder: B
-  readonly applied: AppliedState
-}
-
-/** Snapshots that copy LMDB's data file. */
-export interface NativeImages<B = StateBuilder> {
-  /** Captures the durable state without blocking reads or writes. */
-  take(): StateImage
-  /** @throws {CorruptionError} If the image is corrupt or truncated. */
-  load(chunks: AsyncIterable<Uint8Array>): Promise<LoadedState<B>>
-}
-
 export interface RecoverOptions {
   /** Whether to create an empty state if none exists. */
   readonly create: boolean
@@ -152,7 +131,6 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
   readonly storeId: string
   /** Last applied position that would survive a power failure. */
   readonly durable: AppliedState
-  readonly native?: NativeImages | undefined
   /**
    * Locks the directory and opens the existing state, or creates an empty one. Must be called
    * once, before any other method.
@@ -185,7 +163,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
   build(): StateBuilder | Promise<StateBuilder>
   /** Returns the total size of the backend's files, for monitoring. */
   sizeBytes(): number
-  /** Waits for pins and image copies, then unlocks the directory. Not required for durability. Idempotent. */
+  /** Waits for pins, then unlocks the directory. Not required for durability. Idempotent. */
   close(): void | Promise<void>
   /** Unlocks the directory immediately without writing anything, as SIGKILL would. Idempotent. */
   simulateCrash(): void
@@ -215,8 +193,7 @@ export interface DiskBuilder extends StateBuilder {
 
 /** On-disk state that is written in large transactions. `BufferedBackend` adapts it to `StateBackend`. */
 export interface StateDisk
-  extends Omit<StateBackend, 'durable' | 'write' | 'collect' | 'sync' | 'checkpoint' | 'build' | 'native'> {
-  readonly native?: NativeImages<DiskBuilder> | undefined
+  extends Omit<StateBackend, 'durable' | 'write' | 'collect' | 'sync' | 'checkpoint' | 'build'> {
   build(): DiskBuilder
   /**
    * Writes the changes atomically. They are durable and readable by the time the promise resolves.

@@ -13,7 +13,7 @@ export { type AppliedState, initialAppliedState, type StatePosition } from './co
 export * from './errors.ts'
 export { FileStateMachine, type FileStateMachineOptions } from './files/file-state-machine.ts'
 export type { KeyValueStore } from './key-value-store.ts'
-export { LmdbStateMachine, type LmdbStateMachineOptions } from './lmdb/lmdb-state-machine.ts'
+export { LmdbStateMachine } from './lmdb/lmdb-state-machine.ts'
 export type { StateMachineOptions } from './stored/options.ts'
 export { type KeyValueEntry, toKeyValueEntry, type WatchEvent, type WatchOptions } from './stored/watchers.ts'
 export type * from './types.ts'

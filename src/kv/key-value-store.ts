@@ -10,16 +10,16 @@ import {
   type StateStats,
 } from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
-import type { MachineDisk, MachineSnapshot, StateMachine } from '../replica/index.ts'
-import type { BackendRecovery, StateBackend, StateImage, StateReader } from './backend.ts'
+import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../replica/index.ts'
+import type { BackendRecovery, StateBackend, StateReader } from './backend.ts'
 import { type BatchCommand, checkCommandList, checkPosition } from './core/check-batch.ts'
 import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './core/command.ts'
 import type { ApplyResult } from './core/plan-batch.ts'
 import type { AppliedState, StatePosition } from './core/values.ts'
+import { completeDiscard, discardState } from './discard-state.ts'
 import { StateIdentityMismatchError } from './errors.ts'
 import { buildEmptyState, buildState } from './snapshot/build-state.ts'
 import { encodeBlocks, encodeState } from './snapshot/encode-state.ts'
-import type { ImageFormat } from './snapshot/format.ts'
 import { Lifecycle } from './stored/lifecycle.ts'
 import { Mutex } from './stored/mutex.ts'
 import {
@@ -62,13 +62,14 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   readonly codec: Codec<Command>
   /**
    * Called by the replica. `open` throws `StateIdentityMismatchError` for a state that another log created.
-   * It also reopens a store that a replica has closed or failed to open.
+   * It also reopens a store that a replica has closed or failed to open. `discard` throws
+   * `LogLockedError` while the store is open.
    */
   readonly disk: MachineDisk = {
-    open: async ({ storeId }) => {
+    open: async (owner) => {
       if (this.#owner !== undefined && (this.state === 'closed' || this.state === 'created'))
         await this.#renew()
-      this.#owner = storeId
+      this.#owner = owner
       await this.start()
       // Check again, because the caller may have opened the store already.
       this.#checkOwner()
@@ -76,39 +77,40 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     },
     sync: () => this.#whenDurable('flush', () => undefined),
     close: () => this.close(),
+    discard: async () => {
+      await Promise.allSettled([this.#opening, this.#closing])
+      const { name, directory } = this.#backend
+      discardState({ name, directory, allowUnlocked: this.#settings.allowUnlocked })
+      // `open` starts over by itself only if a replica has called it before.
+      if (this.#owner === undefined) await this.#renew()
+    },
   }
   readonly #createBackend: () => StateBackend
   readonly #settings: StateMachineSettings
-  readonly #snapshotFormat: ImageFormat
   /** Aborted when the current backend starts to close. */
   #releaseHolds = new AbortController()
   readonly #mutex = new Mutex()
-  readonly #watchers = new Watchers()
+  readonly #watchers = new Watchers((error) => this.#reportReadError(error))
   /** Views and images, which closing releases. */
   readonly #pins = new Set<{ release(): void }>()
   #backend: StateBackend
   #lifecycle: Lifecycle
   #writer: StateWriter
-  /** Store ID of the replica that opened this store, if any. */
-  #owner: string | undefined
+  /** The replica that opened this store, if any. */
+  #owner: MachineOwner | undefined
   #opening: Promise<RecoveryInfo> | undefined
   #closing: Promise<void> | undefined
 
-  constructor(
-    createBackend: () => StateBackend,
-    options: StateMachineOptions = {},
-    snapshotFormat: ImageFormat = 'stream',
-  ) {
+  constructor(createBackend: () => StateBackend, options: StateMachineOptions = {}) {
     const backend = createBackend()
     this.name = backend.name
     this.#createBackend = createBackend
     this.#backend = backend
     this.#settings = resolveStateMachineOptions(options)
-    this.#snapshotFormat = snapshotFormat
     this.#lifecycle = new Lifecycle(this.name)
     this.#writer = new StateWriter(backend, this.#settings, this.#lifecycle, this.#watchers)
     this.codec = createCommandCodec(this.#settings.isTtlEnabled)
-    this.expiries = new StoredExpiries(() => this.#read('read the expiry index', (state) => state))
+    this.expiries = new StoredExpiries((query) => this.#read('read the expiry index', query))
   }
 
   get state(): StateMachineState {
@@ -159,6 +161,11 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   applied(): AppliedState {
     this.#lifecycle.assertOpen('read the applied index')
     return this.#backend.applied
+  }
+
+  /** Returns the rolling checksum of the effects of all commands, which members compare to detect divergence. */
+  checksum(): number {
+    return this.applied().rollingChecksum
   }
 
   /** Returns the last applied position that would survive a power failure. */
@@ -225,7 +232,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /**
    * Returns the value of `key`, or `undefined` if it is missing or expired.
    *
-   * @throws {CorruptionError} If the stored row is corrupt.
+   * @throws {CorruptionError} If the stored row is corrupt, or a row that could hide it.
    */
   get(key: Uint8Array): ReadValue | undefined {
     return this.#read('get', (state) => readValue(state, key))
@@ -244,7 +251,10 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /** Pins the current state for a series of consistent reads. */
   view(): StateView {
     const pin = this.#read('create a view', (state) => state.pin())
-    const view = new PinnedView(pin, this.#settings.maxViewAgeMs, () => this.#pins.delete(view))
+    const view = new PinnedView(pin, this.#settings.maxViewAgeMs, {
+      onRelease: () => this.#pins.delete(view),
+      onError: (error) => this.#reportReadError(error),
+    })
     this.#pins.add(view)
     return view
   }
@@ -273,8 +283,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   snapshot(): Promise<StateSnapshot> {
     return this.#whenDurable('create a snapshot', () => {
       this.#writer.hitFailpoint('state.snapshot.begin', 'create a snapshot')
-      const native = this.#snapshotFormat === 'native' ? this.#backend.native : undefined
-      return this.#track(native?.take() ?? this.#encodePinned(encodeState))
+      return this.#pinImage(encodeState)
     })
   }
 
@@ -339,7 +348,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const applied = this.applied()
     if (!deep) return { at: applied, rollingChecksum: applied.rollingChecksum }
     const { at, data, release } = await this.#whenDurable('compute a digest', () =>
-      this.#track(this.#encodePinned(encodeBlocks)),
+      this.#pinImage(encodeBlocks),
     )
     try {
       const hash = createHash('sha256')
@@ -381,7 +390,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const { applied } = this.#backend
     const durationMs = performance.now() - startedAt
     const { discardedTail } = recovery
-    const stats = (): StateStats => this.#stats()
+    const stats = (): StateStats => this.#reporting(() => this.#stats())
     notify(() => observer.onOpen?.({ log: this.name, store: 'state', durationMs, discardedTail, stats }))
     return { ...recovery, applied, durationMs }
   }
@@ -389,10 +398,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   async #recover(create: boolean): Promise<BackendRecovery> {
     try {
       this.#releaseHolds = new AbortController()
+      const { name, directory } = this.#backend
+      const wasDiscarded = completeDiscard({ name, directory, allowUnlocked: this.#settings.allowUnlocked })
       return await this.#backend.recover({
-        create,
-        storeId: this.#owner ?? '',
-        onFailure: (operation, error) => this.#writer.reportFailure(operation, error),
+        create: create || wasDiscarded,
+        storeId: this.#owner?.storeId ?? '',
+        onFailure: (operation, error) => this.#reportFailure(operation, error),
         closing: this.#releaseHolds.signal,
       })
     } catch (cause) {
@@ -405,11 +416,11 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   #checkOwner(): void {
     const { storeId, directory } = this.#backend
-    if (this.#owner === undefined || this.#owner === storeId) return
+    if (this.#owner === undefined || this.#owner.storeId === storeId) return
     const detail =
       storeId === ''
         ? 'was created without a replica. Use a new directory, and do not open the machine yourself'
-        : `belongs to another node (store ${storeId}, expected ${this.#owner}). Use this node's own state directory`
+        : `belongs to another node (store ${storeId}, expected ${this.#owner.storeId}). Use this node's own state directory`
     throw new StateIdentityMismatchError(this.name, `${directory.absolute} ${detail}`)
   }
 
@@ -431,21 +442,30 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       notify(() => this.#settings.observer.onClose?.({ log, store: 'state', hasFailed }))
   }
 
-  #encodePinned(encode: typeof encodeState): StateImage {
-    const pin = this.#backend.pin()
-    return { chunks: encode(pin), release: () => pin.release() }
-  }
-
-  #track(image: StateImage): StateSnapshot {
-    this.#pins.add(image)
+  #pinImage(encode: typeof encodeState): StateSnapshot {
+    const lifecycle = this.#lifecycle
+    const pin = this.#reporting(() => this.#backend.pin())
+    this.#pins.add(pin)
+    const iterate = (): AsyncIterator<Uint8Array> =>
+      this.#reportingErrors(whileOpen(lifecycle, 'read a snapshot', encode(this.name, pin)))
     const release = (): void => {
-      this.#pins.delete(image)
-      image.release()
+      this.#pins.delete(pin)
+      pin.release()
     }
     return {
       at: this.#backend.applied,
-      data: whileOpen(this.#lifecycle, 'read a snapshot', image.chunks),
+      data: { [Symbol.asyncIterator]: iterate },
+      isRepeatable: true,
       release,
+    }
+  }
+
+  async *#reportingErrors(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+    try {
+      yield* chunks
+    } catch (error) {
+      this.#reportReadError(error)
+      throw error
     }
   }
 
@@ -457,7 +477,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
         return await body()
       } catch (error) {
         // The backend reports flushes and checkpoints, because it also runs them in the background.
-        if (label !== undefined) this.#writer.reportFailure(label, error)
+        if (label !== undefined) this.#reportFailure(label, error)
         throw error
       }
     })
@@ -474,13 +494,28 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   #read<T>(operation: string, read: (state: StateBackend) => T): T {
     this.#lifecycle.assertServing(operation)
+    return this.#reporting(() => read(this.#backend))
+  }
+
+  #reporting<T>(read: () => T): T {
     try {
-      return read(this.#backend)
+      return read()
     } catch (error) {
-      if (!this.#writer.reportIfUnreadable(error) && error instanceof ReadFailedError)
-        this.#writer.reportFailure('read', error)
+      this.#reportReadError(error)
       throw error
     }
+  }
+
+  /** Ignores the errors that are the caller's fault. */
+  #reportReadError(error: unknown): void {
+    if (error instanceof CorruptionError || error instanceof ReadFailedError)
+      this.#reportFailure('read', error)
+  }
+
+  /** Notifies the observer, and in case of corruption the replica, which may otherwise never learn of it. */
+  #reportFailure(operation: string, error: unknown): void {
+    this.#writer.reportFailure(operation, error)
+    if (error instanceof CorruptionError) notify(() => this.#owner?.onCorrupt?.(error))
   }
 
   #stats(): StateStats {

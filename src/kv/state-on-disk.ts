@@ -4,11 +4,11 @@
  */
 
 import type { DiscardedTail } from '../base/index.ts'
-import { CorruptionError, type FormatVersionError } from '../base/index.ts'
+import { CorruptionError } from '../base/index.ts'
 import type { Path } from '../files/index.ts'
 import { findJournal, readConsistentView, segmentName } from '../journal/index.ts'
-import { LmdbView } from '../lmdb/index.ts'
-import type { RowLimit, StateBackend } from './backend.ts'
+import { LmdbView, toCorruptionError } from '../lmdb/index.ts'
+import type { StateBackend } from './backend.ts'
 import type { AppliedState, Row, StoredCounts } from './core/values.ts'
 import { keyAfter } from './core/values.ts'
 import { CheckpointFiles, checkpointName } from './files/checkpoint-files.ts'
@@ -26,7 +26,7 @@ export interface StateOnDisk {
   readonly storeId: string
   readonly discardedTail?: DiscardedTail | undefined
   /** Yields rows in key order. An unreadable row is yielded as its error. */
-  rows(): Iterable<Row | CorruptionError | FormatVersionError>
+  rows(): Iterable<Row | CorruptionError>
   /** Creates a backend of the same kind in `directory` to receive a copy of the state. */
   createIn(directory: Path): Pick<StateBackend, 'recover' | 'build' | 'close'>
   close(): void
@@ -35,7 +35,7 @@ export interface StateOnDisk {
 const log = 'state'
 
 /**
- * Opens the `FileStateMachine` state in `directory`. Pages stay in memory once they have been read.
+ * Loads the `FileStateMachine` state in `directory` into memory.
  *
  * @throws {CorruptionError} If a file is missing or corrupt.
  * @throws {FormatVersionError} If a file has an unsupported format version.
@@ -52,14 +52,9 @@ export async function openFileState(directory: Path): Promise<StateOnDisk> {
   })
   try {
     const { state, recoveryPoint } = await recoverState(createRecoveryContext(pins.directory), journal)
-    const close = (): void => {
-      state.release()
-      pins.release()
-    }
-    return { ...wrapFileState(state, recoveryPoint.storeId), discardedTail: journal.discardedTail, close }
-  } catch (error) {
+    return { ...wrapFileState(state, recoveryPoint.storeId), discardedTail: journal.discardedTail }
+  } finally {
     pins.release()
-    throw error
   }
 }
 
@@ -99,7 +94,7 @@ export function openLmdbState(directory: string): StateOnDisk {
     }
   } catch (error) {
     view.close()
-    throw error
+    throw toCorruptionError(log, error)
   }
 }
 
@@ -118,25 +113,12 @@ function wrapFileState(state: MemoryState, storeId: string): StateOnDisk {
   }
 }
 
-/** Yields rows in key order. At the first unreadable row, yields the error and stops. */
-function* readRows(state: MemoryState): Iterable<Row | CorruptionError> {
-  let from: Uint8Array | undefined
-  let limit: RowLimit = { rows: 1000, bytes: 4 * 1024 * 1024 }
-  for (;;) {
-    try {
-      const rows = state.rows({ from }, limit)
-      yield* rows
-      const last = rows.at(-1)
-      if (last === undefined) return
-      from = keyAfter(last.key)
-    } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error
-      if (limit.rows === 1) {
-        yield error
-        return
-      }
-      // Retry one row at a time to salvage the rows before the corrupt one.
-      limit = { ...limit, rows: 1 }
-    }
+function* readRows(state: MemoryState): Iterable<Row> {
+  for (let from: Uint8Array | undefined; ; ) {
+    const rows = state.rows({ from }, { rows: 1000, bytes: 4 * 1024 * 1024 })
+    yield* rows
+    const last = rows.at(-1)
+    if (last === undefined) return
+    from = keyAfter(last.key)
   }
 }

@@ -91,8 +91,12 @@ export interface ExpiryView {
 /** A point-in-time image of the store. Either backend can restore it. */
 export interface StateSnapshot extends MachineSnapshot {
   readonly at: AppliedState
-  /** Iterable once, until `release`. Each chunk is valid until the next is requested. */
+  /**
+   * Iterable repeatedly and concurrently until `release`, with the same bytes each time. Each chunk is valid
+   * until the next is requested. The iteration throws `CorruptionError` before its end if the state is corrupt.
+   */
   readonly data: AsyncIterable<Uint8Array>
+  readonly isRepeatable: true
   /** Frees the image. Idempotent. */
   release(): void
 }

@@ -51,6 +51,8 @@ function readMetaPages(file: Path): DataFile | undefined {
       'the data file is not an LMDB file or was overwritten',
     )
   const version = header.readUInt16LE(28)
+  if (version !== header.readUInt16LE(pageSize + 28))
+    throw new CorruptionError({ log: path }, 'the meta pages of the data file have different versions')
   if (version !== formatVersion)
     throw new FormatVersionError(path, version, formatVersion, 'the LMDB data file')
   const [a = 0, b = 0] = metas.map((meta) => Number(meta.readBigUInt64LE(152)))

@@ -12,6 +12,12 @@ export interface LmdbKeyRange {
   readonly to: Uint8Array
 }
 
+/** A copy of a key and its value. */
+export interface LmdbEntry {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
 interface DatabaseAccess {
   /** The read transaction for all reads. Default: read the latest data. */
   readonly asOf?: NativeTransaction
@@ -108,16 +114,21 @@ export class LmdbDatabase {
     }
   }
 
-  /** Yields copies of the keys in ascending order. Finish or close the iterator in the same tick. */
-  *keysAscending(range: LmdbKeyRange): Generator<Uint8Array, void, undefined> {
-    for (const key of this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions })) {
-      yield copyKey(key)
-    }
+  /**
+   * Searches for the place of `start`, and yields the entries from there to the end, or in reverse those before
+   * it. They are yielded as stored, without comparing keys, so that a damaged key cannot hide its entry.
+   */
+  entriesFrom(start: Uint8Array, reverse: boolean): Iterable<LmdbEntry> {
+    // Skip only the entry that the search finds. `exclusiveStart` would also skip one that it failed to find.
+    const offset = reverse && this.peek(start) !== undefined ? 1 : 0
+    // An explicit `end` keeps lmdb-js from skipping keys whose first byte is less than 5.
+    const bounds = { start, end: undefined, reverse, offset }
+    return closingOnError(this.#database.getRange({ ...bounds, ...this.#readOptions }))
   }
 
   /**
-   * Calls `visit` for each key of `range` in ascending order until it returns false. The key and value are
-   * valid only during the callback. The value is `undefined` if a scanned key cannot be looked up.
+   * Calls `visit` for each key of `range` in ascending order until it returns false. The value is valid
+   * only during the callback. It is `undefined` if a scanned key cannot be looked up.
    *
    * @returns A copy of the key at which `visit` returned false, or `undefined` at the end of the range.
    */
@@ -125,7 +136,8 @@ export class LmdbDatabase {
     range: LmdbKeyRange,
     visit: (key: Uint8Array, value: Uint8Array | undefined) => boolean,
   ): Uint8Array | undefined {
-    for (const key of this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions })) {
+    const keys = this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions })
+    for (const key of closingOnError(keys)) {
       if (!visit(key, this.peek(key))) return copyKey(key)
     }
     return undefined
@@ -140,6 +152,16 @@ export class LmdbDatabase {
 /** Returns the maximum file growth for writing `value`, or for a deletion if it is `undefined`. */
 export function bytesToWrite(value: Uint8Array | undefined): number {
   return bytesPerKey + (value?.length ?? 0)
+}
+
+/** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */
+function* closingOnError<T>(cursor: Iterable<T>): Generator<T, void, undefined> {
+  const iterator = cursor[Symbol.iterator]()
+  try {
+    for (let step = iterator.next(); step.done !== true; step = iterator.next()) yield step.value
+  } finally {
+    iterator.return?.()
+  }
 }
 
 function copyKey(key: Uint8Array): Uint8Array {

@@ -26,9 +26,7 @@ import {
   withOpenErrors,
 } from '../base/index.ts'
 import { bestEffort, OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
-import { readDataFile } from './data-file.ts'
 import { bytesToWrite, LmdbDatabase } from './database.ts'
-import { readImage } from './file-image.ts'
 import { checkMarker, writeMarker } from './marker.ts'
 import { maxDatabases, type NativeRoot, type NativeTransaction, openNamed, openRoot } from './native.ts'
 import { Preallocator } from './preallocator.ts'
@@ -78,7 +76,6 @@ export interface LmdbWrite {
 export interface LmdbPin {
   /** The databases, in the order in which their names were passed to `pin`. */
   readonly databases: readonly LmdbDatabase[]
-  readonly isReleased: boolean
   /** Ends the read transaction. Idempotent. */
   release(): void
 }
@@ -321,26 +318,7 @@ export class LmdbEnvironment {
       transaction.done()
       this.#unpin()
     }
-    return {
-      databases,
-      get isReleased() {
-        return isReleased
-      },
-      release,
-    }
-  }
-
-  /**
-   * Streams the data file as of `pin` without blocking writes. Each chunk is valid until the next is
-   * requested. The pin must have been taken in the current tick, and must be held until the stream ends.
-   */
-  image(pin: LmdbPin): AsyncGenerator<Uint8Array, void, undefined> {
-    this.assertUsable(this.directory, 'copy')
-    const file = readDataFile(new Path(this.#dataFile))
-    assert(file.transaction === this.#lastTransactionId, 'the pin must refer to the last commit')
-    return readImage(this.#dataFile, file, () => {
-      if (pin.isReleased) throw new LogClosedError(this.directory, 'copy')
-    })
+    return { databases, release }
   }
 
   /** @throws {LogClosedError} If the environment is closed. */

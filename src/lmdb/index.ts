@@ -3,7 +3,8 @@
  * conditions under which LMDB crashes the process.
  */
 
-export { LmdbDatabase, type LmdbKeyRange } from './database.ts'
+export { toCorruptionError } from './corruption.ts'
+export { LmdbDatabase, type LmdbEntry, type LmdbKeyRange } from './database.ts'
 export {
   LmdbEnvironment,
   type LmdbEnvironmentOptions,

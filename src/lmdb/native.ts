@@ -23,10 +23,18 @@ interface KeysOptions extends ReadOptions {
   readonly inclusiveEnd?: boolean
 }
 
+interface RangeOptions extends ReadOptions {
+  readonly start: Uint8Array
+  readonly end: undefined
+  readonly reverse: boolean
+  readonly offset: number
+}
+
 export interface NativeDatabase {
   /** Returns a buffer owned by LMDB, valid until the next call. */
   getBinaryFast(key: Uint8Array, options?: ReadOptions): Uint8Array | undefined
   getKeys(options?: KeysOptions): Iterable<Uint8Array>
+  getRange(options: RangeOptions): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>
   /** Returns false and writes nothing if `append` is set and the key does not sort last. */
   putSync(key: Uint8Array, value: Uint8Array, options?: { readonly append: boolean }): boolean
   removeSync(key: Uint8Array): boolean

@@ -139,8 +139,6 @@ async function installUntilKilled(
 ): Promise<void> {
   const peers = members.filter((member) => member !== victim)
   for (let attempt = 0; attempt < 20; attempt++) {
-    // An LMDB member inserts rows only if the sender is on files. Otherwise it adopts a native image.
-    if (site === 'state.lmdb.build.rows') await peers[0]?.until('lead')
     await victim.request('isolate', true)
     const { result: log } = await victim.request<LogStats>('log')
     if (log === undefined) return

@@ -195,11 +195,11 @@ const stateMachine: Bugs = {
     '[this.#rows.copy(), this.#expiryIndex.copy()]',
     '[this.#rows, this.#expiryIndex]',
   ],
-  'rows not accessed since startup are lost': ['kv/files/row-page.ts', 'this.append(bytes)', ''],
+  'the rows of a checkpoint are lost': ['kv/files/checkpoint-files.ts', 'state.putAll(rows)', 'undefined'],
   'a truncated snapshot is accepted': [
     'kv/snapshot/build-state.ts',
-    'readState(reader, builder)',
-    'readState(reader, builder).catch(() => at)',
+    'readState(backend.name, data, builder)',
+    'readState(backend.name, data, builder).catch(() => at)',
   ],
   'a restore drops the rolling checksum': [
     'kv/snapshot/build-state.ts',

@@ -317,7 +317,6 @@ const states = [
     {
       ...anyState,
       'state.lmdb.commit.before state.lmdb.commit.write state.lmdb.commit.flush': putAndFlush,
-      'state.lmdb.copy.after': { act: readSnapshot },
       'state.lmdb.build.rows state.lmdb.publish.before_rename state.lmdb.publish.after_rename state.lmdb.publish.after_sync':
         restore,
       'state.lmdb.remove_generation': reset,

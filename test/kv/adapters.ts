@@ -23,12 +23,6 @@ export const fileAdapter: StateMachineAdapter = {
   create: (directory, options) => new FileStateMachine(directory, { create: true, ...options }),
 }
 
-export const lmdbStreamAdapter: StateMachineAdapter = {
-  name: 'LmdbStateMachine (stream)',
-  create: (directory, options) =>
-    new LmdbStateMachine(directory, { create: true, snapshotFormat: 'stream', ...options }),
-}
-
 export const backends = [fileAdapter, lmdbAdapter]
 
 /** Starts a standalone store, which is closed when the test finishes. */

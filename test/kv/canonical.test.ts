@@ -1,7 +1,7 @@
 /** Tests the canonical stream, including invalid streams made of individually valid blocks. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { initialAppliedState, keyToString, type Row } from '../../src/kv/core/values.ts'
-import { ChunkReader, readSignature, readState } from '../../src/kv/snapshot/decode-state.ts'
+import { readState } from '../../src/kv/snapshot/decode-state.ts'
 import { encodeState } from '../../src/kv/snapshot/encode-state.ts'
 import { MemoryReader } from './memory-state-disk.ts'
 
@@ -19,7 +19,7 @@ function createState(names: readonly string[], valueBytes: number): MemoryReader
 /** Returns a header, three blocks of one row each, and a footer. */
 async function encodeChunks(): Promise<Uint8Array[]> {
   const chunks: Uint8Array[] = []
-  for await (const chunk of encodeState(createState(['a', 'b', 'c'], 700_000)))
+  for await (const chunk of encodeState('state', createState(['a', 'b', 'c'], 700_000)))
     chunks.push(Buffer.from(chunk))
   return chunks
 }
@@ -29,10 +29,8 @@ async function decode(input: Iterable<Uint8Array | undefined>): Promise<string[]
   const chunks = async function* () {
     for (const chunk of input) if (chunk !== undefined) yield chunk
   }
-  const reader = new ChunkReader(chunks())
   const found: string[] = []
-  await readSignature(reader, 'state')
-  await readState(reader, {
+  await readState('state', chunks(), {
     add: (rows) => void found.push(...rows.map(({ key, value }) => `${key} ${value.length}`)),
   })
   return found
@@ -73,7 +71,7 @@ test('distinguishes a newer format version from corruption', async () => {
 test('reuses one buffer for all row blocks', async () => {
   const state = createState(['a', 'b', 'c', 'd'], 700_000)
   const buffers = new Set<ArrayBufferLike>()
-  for await (const { buffer, length } of encodeState(state)) if (length > 1000) buffers.add(buffer)
+  for await (const { buffer, length } of encodeState('state', state)) if (length > 1000) buffers.add(buffer)
   expect(buffers.size).toBe(1)
 })
 
@@ -103,7 +101,7 @@ test('lets the event loop run while encoding one block of many small rows', asyn
     clearImmediate(pending)
   })
   const chunks: Uint8Array[] = []
-  for await (const chunk of encodeState(createState(names, 1))) chunks.push(Buffer.from(chunk))
+  for await (const chunk of encodeState('state', createState(names, 1))) chunks.push(Buffer.from(chunk))
   expect(turns).toBeGreaterThanOrEqual(names.length / 50)
   expect(await decode(chunks)).toHaveLength(names.length)
 })

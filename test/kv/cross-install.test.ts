@@ -1,18 +1,15 @@
-/** Tests snapshot transfer between all backends and formats. */
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+/** Tests snapshot transfer between all backends. */
+import { readdirSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import { applyModelEntries, put } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { FileStateMachine } from '../../src/kv/index.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { backends, fileAdapter, lmdbAdapter, lmdbStreamAdapter, startStore } from './adapters.ts'
+import { backends, fileAdapter, startStore } from './adapters.ts'
 import { applySteps, computeDigest, transfer } from './expectations.ts'
 import { LogGenerator } from './history.ts'
 
-describe.each([...backends, lmdbStreamAdapter])('from $name', (sender) => {
+describe.each(backends)('from $name', (sender) => {
   test.each(backends)('to $name: is durable and keeps the owner of the receiver', async (receiver) => {
     const log = new LogGenerator(new SeededRandom(61, 'across'), { index: 0, term: 0, clock: 0 })
     const source = await startStore(sender)
@@ -51,7 +48,29 @@ describe.each([...backends, lmdbStreamAdapter])('from $name', (sender) => {
     }
     await expect(target.restore(failsAtEnd(), at)).rejects.toThrow('unverified')
     expect(await computeDigest(target)).toEqual(before)
-    expect(readdirSync(directory).join()).not.toMatch(/import|checkpoint|gen-0+[2-9]/)
+    expect(readdirSync(directory).join()).not.toMatch(/checkpoint|gen-0+[2-9]/)
+  })
+
+  test('a snapshot yields the same bytes repeatedly and concurrently, while the state changes', async () => {
+    const source = await startStore(sender)
+    await applySteps(
+      source,
+      ['a', 'b', 'c'].map((key) => put(key, key.repeat(700_000))),
+    )
+    const { image } = await exportSnapshot(source)
+    const { data, isRepeatable } = await source.snapshot()
+    const changes = ['a', 'b'].map((key) => ({ kind: 'delete', key: Buffer.from(key) }) as const)
+    const read = async (): Promise<boolean> => {
+      const chunks: Buffer[] = []
+      for await (const chunk of data) {
+        await source.execute(changes).then(() => source.flush())
+        chunks.push(Buffer.from(chunk))
+      }
+      return Buffer.concat(chunks).equals(image)
+    }
+    expect([isRepeatable, await read(), ...(await Promise.all([read(), read()]))]).toEqual(
+      Array(4).fill(true),
+    )
   })
 
   test('closing interrupts a snapshot that was never released', async () => {
@@ -60,24 +79,4 @@ describe.each([...backends, lmdbStreamAdapter])('from $name', (sender) => {
     await source.close()
     await expect(target.restore(data, at)).rejects.toMatchObject({ code: 'HOLDFAST_LOG_CLOSED' })
   })
-})
-
-test('restores a native image of many rows to a simulated disk', async () => {
-  const source = await startStore(lmdbAdapter)
-  await applySteps(
-    source,
-    Array.from({ length: 2500 }, (_, number) => put(`k${number}`, 'v')),
-  )
-  await using target = new FileStateMachine('/state', { create: true, fileSystem: new SimulatedDisk() })
-  await target.start()
-  await transfer(source, target)
-  expect(await computeDigest(target)).toEqual(await computeDigest(source))
-})
-
-test('removes a native image that a crash left in a file store', async () => {
-  const directory = temporaryDirectory()
-  await (await startStore(fileAdapter, {}, directory)).close()
-  mkdirSync(join(directory, 'import', 'gen-00000001'), { recursive: true })
-  await startStore(fileAdapter, {}, directory)
-  expect(existsSync(join(directory, 'import'))).toBe(false)
 })

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import { applyModelEntries, bytes } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { encodeCommand } from '../../src/kv/index.ts'
-import { lmdbStreamAdapter, startStore } from './adapters.ts'
+import { lmdbAdapter, startStore } from './adapters.ts'
 
 const u8 = (value: number): Buffer => Buffer.from([value])
 const u16 = (value: number): Buffer => Buffer.from([value >> 8, value & 0xff])
@@ -48,7 +48,7 @@ const entries = [
 ] as const
 
 test('computes the rolling checksum and canonical stream as documented', async () => {
-  const machine = await startStore(lmdbStreamAdapter)
+  const machine = await startStore(lmdbAdapter)
   await applyModelEntries(machine, entries)
   const rollingChecksum = records.reduce((before, record) => crc32(record, before), 0)
   expect(machine.applied()).toEqual({ index: 3, term: 4, time: 50, revision: 3, rollingChecksum })

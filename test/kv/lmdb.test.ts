@@ -10,24 +10,22 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import { at, bytes, noop, put } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { encodeFrame } from '../../src/codec/index.ts'
-import { LmdbStateMachine, type LmdbStateMachineOptions } from '../../src/kv/index.ts'
+import { LmdbStateMachine, type StateMachineOptions } from '../../src/kv/index.ts'
 import { LmdbGeneration } from '../../src/kv/lmdb/generation.ts'
-import { encodeSignature } from '../../src/kv/snapshot/format.ts'
+import { formatVersion } from '../../src/kv/lmdb/records.ts'
 import { LmdbEnvironment } from '../../src/lmdb/index.ts'
-import { openFiles } from '../open-files.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { applySteps, computeDigest, transfer } from './expectations.ts'
+import { applySteps } from './expectations.ts'
 
-function create(directory: string, options?: LmdbStateMachineOptions): LmdbStateMachine {
+function create(directory: string, options?: StateMachineOptions): LmdbStateMachine {
   const machine = new LmdbStateMachine(directory, { create: true, ...options })
   onTestFinished(() => machine.close())
   return machine
 }
 
-async function start(directory: string, options?: LmdbStateMachineOptions): Promise<LmdbStateMachine> {
+async function start(directory: string, options?: StateMachineOptions): Promise<LmdbStateMachine> {
   const machine = create(directory, options)
   await machine.start()
   return machine
@@ -92,7 +90,8 @@ test('detects a record stored under the wrong key', async () => {
 
 test('detects an expiry index entry that does not match its row during garbage collection', async () => {
   const directory = await directoryWith('v')
-  tamper(directory, 'state.expiries', new Uint8Array([0, 0, 0, 0, 0, 0, 0, 1, 0x6b]), new Uint8Array())
+  const entry = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1, 0x6b)
+  tamper(directory, 'state.expiries', entry, encodeFrame(entry, new Uint8Array()))
   const machine = await start(directory, { collectPerApply: 0 })
   await applySteps(machine, [at(50, noop)])
   await expect(machine.collectExpired(10)).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
@@ -106,9 +105,12 @@ test.each(['applied', 'format'])('rejects a state whose "%s" record is missing',
 
 test('rejects a state with a newer format version', async () => {
   const directory = await directoryWith('v')
-  const newerFormat = new Uint8Array([0, 0, 0, 3])
+  const newerFormat = new Uint8Array([0, 0, 0, formatVersion + 1])
   tamper(directory, 'state.meta', bytes('format'), encodeFrame(bytes('format'), newerFormat))
-  await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 3 })
+  await expect(create(directory).open()).rejects.toMatchObject({
+    code: 'HOLDFAST_FORMAT_VERSION',
+    found: formatVersion + 1,
+  })
 })
 
 test('rejects a truncated data file without crashing the process', async () => {
@@ -170,39 +172,6 @@ test('deletes the old generation after its last view is released', async () => {
   expect(readdirSync(directory).filter((name) => name.startsWith('gen-'))).toEqual(['gen-00000002'])
 })
 
-test('rejects a truncated native image before LMDB maps it', async () => {
-  const source = await start(temporaryDirectory())
-  await applySteps(
-    source,
-    Array.from({ length: 50 }, (_, number) => put(`k${number}`, 'v'.repeat(2000))),
-  )
-  const { at, image } = await exportSnapshot(source)
-  const target = await start(temporaryDirectory())
-  await applySteps(target, [put('old', 'old')])
-  const before = await computeDigest(target)
-  await expect(target.restore([image.subarray(0, -8192)], at)).rejects.toMatchObject({
-    code: 'HOLDFAST_SNAPSHOT',
-    kind: 'corrupt',
-  })
-  expect(await computeDigest(target)).toEqual(before)
-  await transfer(source, target)
-  expect(await computeDigest(target)).toEqual(await computeDigest(source))
-})
-
-test('rejects a native image of an unrelated LMDB environment', async () => {
-  const directory = temporaryDirectory()
-  const unrelated = join(directory, 'foreign')
-  LmdbEnvironment.open(unrelated, { create: true }).close()
-  const image = readFileSync(join(unrelated, 'data.mdb')).subarray(0, 65_536)
-  const target = await start(join(directory, 'target'))
-  await applySteps(target, [noop])
-  await expect(target.restore([encodeSignature('native'), image], target.applied())).rejects.toMatchObject({
-    code: 'HOLDFAST_SNAPSHOT',
-    kind: 'corrupt',
-  })
-  expect(target.applied().index).toBe(1)
-})
-
 test.skipIf(!existsSync(bootIdFile))('preserves the state across a reboot', async () => {
   const directory = await directoryWith('v')
   // LMDB stores the first group of the boot ID in its meta pages, and may roll back if it differs.
@@ -214,36 +183,6 @@ test.skipIf(!existsSync(bootIdFile))('preserves the state across a reboot', asyn
   writeFileSync(dataFile(directory), file)
   expect((await start(directory)).applied().index).toBe(2)
 })
-
-test('captures a native image at the time of the request despite concurrent writes', async () => {
-  const source = await start(temporaryDirectory())
-  const rows = (round: number) =>
-    Array.from({ length: 300 }, (_, at) => put(`k${at}`, 'v'.repeat(2500 + round)))
-  await applySteps(source, rows(0))
-  const expected = await computeDigest(source)
-  const snapshot = await source.snapshot()
-  for (let round = 1; round < 20; round++) await applySteps(source, rows(round)).then(() => source.flush())
-  const target = await start(temporaryDirectory())
-  await target.restore(snapshot.data, snapshot.at)
-  expect(await computeDigest(target)).toEqual(expected)
-  // Regression check: batches like these crashed LMDB when applied to a freshly compacted copy.
-  for (let round = 1; round < 20; round++) await applySteps(target, rows(round))
-})
-
-test.runIf(existsSync('/proc/self/fd'))(
-  'closes and removes a native image with a newer format version',
-  async () => {
-    const source = await directoryWith('v')
-    tamper(source, 'state.meta', bytes('format'), encodeFrame(bytes('format'), Uint8Array.of(0, 0, 0, 3)))
-    const directory = temporaryDirectory()
-    const target = await start(directory)
-    const image = [encodeSignature('native'), readFileSync(dataFile(source))]
-    await expect(target.restore(image, target.applied())).rejects.toMatchObject({ found: 3, supported: 2 })
-    const staged = join(directory, 'gen-00000002')
-    expect(existsSync(staged)).toBe(false)
-    await expect.poll(() => openFiles().join(), { timeout: 20_000 }).not.toContain(staged)
-  },
-)
 
 test('releases the read transaction of a pin whose position is unreadable', async () => {
   const directory = await directoryWith('v')
@@ -257,4 +196,88 @@ test('releases the read transaction of a pin whose position is unreadable', asyn
   expect(() => opened.pin()).toThrow(/applied index is missing/)
   // Closing waits for every pin, so a leak would time out.
   await opened.close()
+})
+
+/** Changes the data file of a closed store. */
+function editDataFile(directory: string, edit: (file: Buffer) => void): void {
+  const file = readFileSync(dataFile(directory))
+  edit(file)
+  writeFileSync(dataFile(directory), file)
+}
+
+test.each<[string, (directory: string) => void]>([
+  ['a missing generation', (directory) => rmSync(generation(directory), { recursive: true })],
+  ['a missing data file', (directory) => rmSync(dataFile(directory))],
+  ['a damaged LMDB version', (directory) => editDataFile(directory, (file) => file.writeUInt8(3, 28))],
+  ['damaged pages', (directory) => editDataFile(directory, (file) => file.fill(0, 8192))],
+  [
+    'an overwritten record',
+    (directory) => tamper(directory, 'state.meta', bytes('format'), bytes('garbage')),
+  ],
+])('reports %s as corruption, and opens empty after a discard', async (_, damage) => {
+  const directory = await directoryWith('v')
+  damage(directory)
+  const machine = create(directory)
+  await expect(machine.open()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
+  await machine.disk.discard?.()
+  expect(await machine.disk.open({ storeId: 'one' })).toMatchObject({ index: 0 })
+})
+
+test.each<[string, (directory: string) => void]>([
+  ['lost', (directory) => tamper(directory, 'state.rows', bytes('k'), undefined)],
+  [
+    'resurrected',
+    (directory) => tamper(directory, 'state.rows', bytes('j'), encodeFrame(bytes('j'), new Uint8Array(30))),
+  ],
+])('fails a snapshot before its footer if a row was %s', async (_, damage) => {
+  const directory = await directoryWith('v')
+  damage(directory)
+  const { data } = await (await start(directory)).snapshot()
+  const chunks: Uint8Array[] = []
+  const read = async (): Promise<void> => {
+    for await (const chunk of data) chunks.push(chunk)
+  }
+  await expect(read()).rejects.toMatchObject({
+    code: 'HOLDFAST_CORRUPTION',
+    detail: expect.stringContaining('expected 2 rows'),
+  })
+  // The header and one block of rows.
+  expect(chunks).toHaveLength(2)
+})
+
+test('tells its owner of the corruption that any kind of read finds', async () => {
+  const directory = temporaryDirectory()
+  const statsReaders: (() => unknown)[] = []
+  const machine = create(directory, {
+    collectPerApply: 0,
+    observer: { onOpen: ({ stats }) => void statsReaders.push(stats) },
+  })
+  const reported: unknown[] = []
+  const owner = { storeId: 'one', onCorrupt: (error: unknown) => void reported.push(error) }
+  await machine.disk.open(owner)
+  await applySteps(machine, [put('k', 'v', 1), at(50, noop)])
+  await machine.close()
+  const key = bytes('k')
+  tamper(directory, 'state.rows', key, bytes('garbage'))
+  await machine.disk.open(owner)
+  const reads = [
+    () => machine.get(key),
+    () => machine.getMulti([key]),
+    () => machine.scan({ limit: 1 }),
+    () => machine.view().get(key),
+    () => machine.view().scan({ limit: 1 }),
+    () => machine.watch(key).next(),
+    () => machine.digest({ deep: true }),
+    () => machine.size(),
+    () => machine.expiries.expireAt(key),
+    () => machine.collectExpired(1),
+    () => statsReaders.at(-1)?.(),
+  ]
+  for (const read of reads) {
+    const error = await Promise.resolve()
+      .then(read)
+      .catch((caught: unknown) => caught)
+    expect(error, String(read)).toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
+    expect(reported.splice(0), String(read)).toEqual([error])
+  }
 })

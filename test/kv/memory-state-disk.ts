@@ -10,9 +10,9 @@ import type {
   RowLimit,
   RowRange,
   StateDisk,
-  StateReader,
 } from '../../src/kv/backend.ts'
 import { unpackRow } from '../../src/kv/core/packed-row.ts'
+import { RowCounter } from '../../src/kv/core/row-counter.ts'
 import {
   type AppliedState,
   compareExpiries,
@@ -33,7 +33,7 @@ export interface DiskContents {
   rows: Map<string, Row>
 }
 
-export class MemoryReader implements StateReader {
+export class MemoryReader implements PinnedState {
   readonly applied: AppliedState
   readonly #rows: ReadonlyMap<string, Row>
 
@@ -41,6 +41,14 @@ export class MemoryReader implements StateReader {
     this.applied = applied
     this.#rows = rows
   }
+
+  get counts(): StoredCounts {
+    const counter = new RowCounter(emptyCounts)
+    for (const row of this.#rows.values()) counter.add(row)
+    return counter.counts
+  }
+
+  release(): void {}
 
   row(key: Uint8Array): Row | undefined {
     const row = this.#rows.get(keyToString(key))
@@ -132,8 +140,7 @@ export class MemoryStateDisk implements StateDisk {
   }
 
   pin(): PinnedState {
-    const reader = new MemoryReader(this.applied, new Map(this.#stored.rows))
-    return Object.assign(reader, { release: () => undefined })
+    return new MemoryReader(this.applied, new Map(this.#stored.rows))
   }
 
   build(): DiskBuilder {

@@ -252,11 +252,6 @@ describe.each(['file', 'lmdb'] as const)('the state directory of the %s backend'
   })
 })
 
-test('explains that only LMDB has a choice of snapshot format', async () => {
-  const { open } = createCluster([1], { backend: 'file', snapshotFormat: 'stream' })
-  await expect(open()).rejects.toThrow('requires backend "lmdb"')
-})
-
 test('aborts a watch, get or scan that is waiting for a quorum', async () => {
   const kv = await createCluster([1, 2, 3], { timeoutMs: 2000 }).open()
   const controller = new AbortController()

@@ -8,9 +8,7 @@ import { CorruptionError, WriteFailedError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
 import type {
   BackendRecovery,
-  DiskBuilder,
   ExpiryRange,
-  NativeImages,
   PinnedState,
   RecoverOptions,
   RowLimit,
@@ -46,7 +44,6 @@ const orphanedFlushes = new Map<string, Promise<unknown>>()
 export class BufferedBackend implements StateBackend {
   readonly name: string
   readonly directory: Path
-  readonly native: NativeImages | undefined
   readonly #disk: StateDisk
   #changes = new ChangeBuffer()
   #state: LayeredState | undefined
@@ -63,14 +60,6 @@ export class BufferedBackend implements StateBackend {
     this.name = disk.name
     this.directory = disk.directory
     this.#disk = disk
-    const { native } = disk
-    this.native = native && {
-      take: () => native.take(),
-      load: async (chunks) => {
-        const { builder, applied } = await native.load(chunks)
-        return { builder: this.#wrapBuilder(builder), applied }
-      },
-    }
   }
 
   get applied(): AppliedState {
@@ -141,11 +130,21 @@ export class BufferedBackend implements StateBackend {
     const pin = this.#disk.pin()
     if (this.#isFlushed) return pin
     const state = new LayeredState(this.applied, pin, this.#changes.copy())
-    return Object.assign(state, { release: () => pin.release() })
+    return Object.assign(state, { counts: this.#counts, release: () => pin.release() })
   }
 
   build(): StateBuilder {
-    return this.#wrapBuilder(this.#disk.build())
+    const builder = this.#disk.build()
+    return {
+      add: (rows) => builder.add(rows),
+      finish: (applied) => builder.finish(applied),
+      publish: async () => {
+        await this.#inFlight
+        builder.publish()
+        this.#resetToDisk()
+      },
+      discard: () => builder.discard(),
+    }
   }
 
   sizeBytes(): number {
@@ -171,19 +170,6 @@ export class BufferedBackend implements StateBackend {
   get #layered(): LayeredState {
     if (this.#state === undefined) throw new Error('The buffered backend is not open: call recover() first')
     return this.#state
-  }
-
-  #wrapBuilder(builder: DiskBuilder): StateBuilder {
-    return {
-      add: (rows) => builder.add(rows),
-      finish: (applied) => builder.finish(applied),
-      publish: async () => {
-        await this.#inFlight
-        builder.publish()
-        this.#resetToDisk()
-      },
-      discard: () => builder.discard(),
-    }
   }
 
   /** Discards buffered changes and adopts the on-disk state. */

@@ -1,24 +1,35 @@
-/** Manages checkpoint files. Each holds a complete state, and takes effect once the journal references it. */
+/**
+ * Manages checkpoint files. Each holds a complete state as a canonical stream, and takes effect once the
+ * journal references it.
+ *
+ * The stream omits expired rows. Replay never needs them: time does not go backward, and only a touch reads
+ * a row, which must be unexpired.
+ */
 
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { holdAtSite } from '../../base/index.ts'
-import { crc32, GrowingBuffer } from '../../codec/index.ts'
+import { CorruptionError, FormatVersionError, holdAtSite, SnapshotError } from '../../base/index.ts'
+import { crc32 } from '../../codec/index.ts'
 import {
   assertSpace,
   bestEffort,
   flushDirectory,
   GrowingFile,
+  hasCode,
   numberedName,
+  type OpenFile,
+  openPinned,
   type Path,
   parseNumberedNames,
+  readFully,
   removeFile,
 } from '../../files/index.ts'
-import { encodePages, IndexReader } from './checkpoint-format.ts'
-import { CheckpointReader } from './checkpoint-reader.ts'
+import { type AppliedState, encodeApplied } from '../core/values.ts'
+import { readState } from '../snapshot/decode-state.ts'
+import { encodeState } from '../snapshot/encode-state.ts'
 import { MemoryState } from './memory-state.ts'
 import type { Checkpoint } from './recovery-point.ts'
 
-const initialIndexBytes = 4096
+const maxReadBytes = 1024 * 1024
 
 export class CheckpointFiles {
   readonly #directory: Path
@@ -54,27 +65,23 @@ export class CheckpointFiles {
    *
    * @throws The abort reason of `signal`, or a file system error.
    */
-  async write({ trees, applied, counts }: MemoryState, signal: AbortSignal): Promise<Checkpoint> {
-    assertSpace(this.#directory, counts.bytes)
+  async write(state: MemoryState, signal: AbortSignal): Promise<Checkpoint> {
+    assertSpace(this.#directory, state.counts.bytes)
     const number = ++this.#lastNumber
     const file = new GrowingFile(this.#filePath(number))
-    const append = async (chunks: readonly Uint8Array[]): Promise<void> => {
-      const hold = holdAtSite(this.#failpoints, 'state.files.checkpoint.write', this.#closing)
-      if (hold !== undefined) await hold.then(() => signal.throwIfAborted())
-      await file.append(chunks)
-      signal.throwIfAborted()
-    }
     try {
-      const index = new GrowingBuffer(initialIndexBytes)
-      for await (const pages of encodePages(trees, index)) await append(pages)
-      const extent = { offset: file.bytes, bytes: index.length, checksum: crc32(index.bytes, 0) }
-      await append([index.bytes])
+      for await (const chunk of encodeState(this.#log, state)) {
+        signal.throwIfAborted()
+        const hold = holdAtSite(this.#failpoints, 'state.files.checkpoint.write', this.#closing)
+        if (hold !== undefined) await hold.then(() => signal.throwIfAborted())
+        await file.append([chunk])
+      }
       await file.seal()
       await flushDirectory(this.#directory)
       signal.throwIfAborted()
       const hold = holdAtSite(this.#failpoints, 'state.files.checkpoint.written', this.#closing)
       if (hold !== undefined) await hold.then(() => signal.throwIfAborted())
-      return { number, index: extent, applied, counts }
+      return { number, bytes: file.bytes, appliedChecksum: checksumOf(state.applied) }
     } catch (error) {
       // After an abort the directory may have a new owner, so leave the cleanup to its recovery.
       if (!signal.aborted) this.remove({ number })
@@ -85,28 +92,32 @@ export class CheckpointFiles {
   }
 
   /**
-   * Opens a checkpoint and reads its index. Pages are loaded and verified on first access, so later reads of
-   * the returned state can also throw `CorruptionError`.
+   * Loads and verifies a checkpoint. File system errors propagate unchanged.
    *
-   * @param prefetch Whether to read the pages into the OS page cache in the background.
-   * @throws {CorruptionError} If the file is missing or its index is corrupt.
+   * @throws {CorruptionError} If the file is missing, corrupt or another checkpoint.
    */
-  async read(checkpoint: Checkpoint, prefetch: boolean): Promise<MemoryState> {
-    const { number, index, applied, counts } = checkpoint
-    const file = new CheckpointReader(this.#filePath(number), {
-      log: this.#log,
-      file: checkpointName(number),
-    })
+  async read({ number, bytes, appliedChecksum }: Checkpoint): Promise<MemoryState> {
+    const location = { log: this.#log, file: checkpointName(number) }
+    const state = new MemoryState()
+    let file: OpenFile | undefined
     try {
-      const reader = new IndexReader(await file.read(index))
-      const rows = await reader.tree(counts.keys, (page) => file.readSync(page))
-      const expiryIndex = await reader.tree(counts.expiringKeys, (page) => file.readSync(page))
-      if (prefetch) file.readAhead(index.offset).catch(() => undefined)
-      return new MemoryState({ trees: [rows, expiryIndex], applied: Object.freeze(applied), file })
-    } catch (error) {
-      file.release()
-      throw error
+      file = openPinned(this.#filePath(number))
+      const chunks = readChunks(file, Math.min(bytes, maxReadBytes))
+      state.setApplied(await readState(this.#log, chunks, { add: (rows) => state.putAll(rows) }))
+    } catch (cause) {
+      if (hasCode(cause, 'ENOENT'))
+        throw new CorruptionError(location, `${location.file} is missing`, { cause })
+      // The recovery point has the current format version, so the file cannot have another.
+      if (cause instanceof SnapshotError || cause instanceof FormatVersionError)
+        throw new CorruptionError(location, `${location.file} is truncated or has a checksum mismatch`, {
+          cause,
+        })
+      throw cause
+    } finally {
+      await file?.close()
     }
+    if (checksumOf(state.applied) === appliedChecksum) return state
+    throw new CorruptionError(location, `${location.file} is not the checkpoint that the journal references`)
   }
 
   /** Removes a checkpoint file. Ignores errors, because the next open removes leftover files. */
@@ -121,4 +132,18 @@ export class CheckpointFiles {
 
 export function checkpointName(number: number): string {
   return numberedName('checkpoint', number)
+}
+
+function checksumOf(applied: AppliedState): number {
+  return crc32(encodeApplied(applied), 0)
+}
+
+/** Yields the content of `file`. Each chunk is valid until the next is requested. */
+async function* readChunks(file: OpenFile, chunkBytes: number): AsyncIterable<Uint8Array> {
+  const buffer = Buffer.allocUnsafeSlow(chunkBytes)
+  for (let offset = 0; ; offset += buffer.length) {
+    const chunk = await readFully(file, buffer, offset)
+    yield chunk
+    if (chunk.length < buffer.length) return
+  }
 }

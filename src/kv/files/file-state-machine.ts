@@ -13,8 +13,7 @@ export interface FileStateMachineOptions
  * A key-value state machine that keeps its state in memory and persists it with a journal and periodic
  * checkpoints. `flush` makes the applied batches durable. The state must fit in memory.
  *
- * Startup time depends on the amount of data applied since the last checkpoint, because the checkpoint itself
- * is loaded lazily.
+ * Opening loads the last checkpoint and replays the journal, so it takes time proportional to the state.
  */
 export class FileStateMachine extends KeyValueStore {
   /**

@@ -38,18 +38,12 @@ import type {
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
 import { StateIdentityMismatchError } from '../errors.ts'
 import { currentFileName } from '../lmdb/current-file.ts'
-import { removeImportedImage } from '../lmdb/lmdb-images.ts'
 import { encodeBatchRecord } from './batch-record.ts'
 import { CheckpointFiles } from './checkpoint-files.ts'
 import { FileStateBuilder } from './file-state-builder.ts'
 import { MemoryState } from './memory-state.ts'
 import { recoverState } from './recover-state.ts'
-import {
-  type Checkpoint,
-  checkpointFileBytes,
-  encodeRecoveryPoint,
-  fileStateVersion,
-} from './recovery-point.ts'
+import { type Checkpoint, encodeRecoveryPoint, fileStateVersion } from './recovery-point.ts'
 import { StateJournal } from './state-journal.ts'
 
 export interface FilesBackendOptions extends Omit<StoreOptions, 'create'> {
@@ -130,7 +124,6 @@ export class FilesBackend implements StateBackend {
           encodeRecoveryPoint({ version: fileStateVersion, storeId, from: { sequence: 1, offset: 0 } }),
       })
       try {
-        removeImportedImage(directory)
         return { isNew, ...(await this.#recover(lock, closing)) }
       } catch (error) {
         if (this.#isOpen) this.simulateCrash()
@@ -203,7 +196,6 @@ export class FilesBackend implements StateBackend {
       activate: async (state, checkpoint) => {
         await this.#waitForCheckpoint()
         await this.#activate(checkpoint, this.#journal.end)
-        this.#state.releaseFile()
         this.#state = state
         this.#durable = state.applied
       },
@@ -242,12 +234,7 @@ export class FilesBackend implements StateBackend {
     const context = { directory, log, checkpoints: this.#checkpoints }
     const recovered = await recoverState(context, findJournal(directory, { log, kind: 'state machine' }))
     const { segmentBytes } = this.#options
-    try {
-      this.#journal = new StateJournal(recovered, { ...context, lock, segmentBytes, failpoints, closing })
-    } catch (error) {
-      recovered.state.release()
-      throw error
-    }
+    this.#journal = new StateJournal(recovered, { ...context, lock, segmentBytes, failpoints, closing })
     this.#isOpen = true
     this.#state = recovered.state
     this.#durable = recovered.state.applied
@@ -260,8 +247,7 @@ export class FilesBackend implements StateBackend {
   }
 
   get #checkpointBytes(): number {
-    const { checkpoint } = this.#journal.recoveryPoint
-    return checkpoint === undefined ? 0 : checkpointFileBytes(checkpoint)
+    return this.#journal.recoveryPoint.checkpoint?.bytes ?? 0
   }
 
   async #flush(operation: string): Promise<void> {
@@ -316,18 +302,9 @@ export class FilesBackend implements StateBackend {
     this.#lastCheckpointSegment = from.sequence
     try {
       const checkpoint = await this.#writeCurrentState()
-      // Writing the checkpoint loaded every page, so the previous file is no longer needed for reads.
-      this.#state.releaseFile()
       await this.#activate(checkpoint, from)
       const durationMs = performance.now() - startedAt
-      notify(() =>
-        observer?.onOperation?.({
-          log,
-          kind: 'checkpoint',
-          durationMs,
-          bytes: checkpointFileBytes(checkpoint),
-        }),
-      )
+      notify(() => observer?.onOperation?.({ log, kind: 'checkpoint', durationMs, bytes: checkpoint.bytes }))
     } catch (error) {
       if (!this.#closing.signal.aborted) this.#onFailure?.('checkpoint', error)
       throw error
@@ -359,7 +336,6 @@ export class FilesBackend implements StateBackend {
 
   #stop(): void {
     this.#isOpen = false
-    this.#state.releaseFile()
     this.#cancelFlushTimer?.()
     this.#closing.abort(new LogClosedError(this.name, 'write a checkpoint'))
   }

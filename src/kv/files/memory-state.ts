@@ -12,23 +12,18 @@ import {
   type Row,
   type StoredCounts,
 } from '../core/values.ts'
-import type { CheckpointReader } from './checkpoint-reader.ts'
 import { RowTree } from './row-tree.ts'
 
 interface MemoryStateInit {
   /** The rows by key, and the expiry index, which holds empty rows ordered by expiry time and then key. */
   readonly trees: readonly [RowTree, RowTree]
   readonly applied: AppliedState
-  /** The checkpoint file that backs the pages not yet loaded. */
-  readonly file?: Pick<CheckpointReader, 'retain' | 'release'> | undefined
 }
 
-/** A state that must be released after use, because it may hold a checkpoint file open. */
 export class MemoryState implements PinnedState {
   readonly #rows: RowTree
   readonly #expiryIndex: RowTree
   #applied: AppliedState
-  #file: MemoryStateInit['file']
 
   /** Creates an empty state by default. */
   constructor(
@@ -36,11 +31,6 @@ export class MemoryState implements PinnedState {
   ) {
     ;[this.#rows, this.#expiryIndex] = init.trees
     this.#applied = init.applied
-    this.#file = init.file
-  }
-
-  get trees(): MemoryStateInit['trees'] {
-    return [this.#rows, this.#expiryIndex]
   }
 
   get applied(): AppliedState {
@@ -97,21 +87,13 @@ export class MemoryState implements PinnedState {
 
   /** Returns a point-in-time view that later writes do not affect. */
   pin(): MemoryState {
-    this.#file?.retain()
-    const trees: MemoryStateInit['trees'] = [this.#rows.copy(), this.#expiryIndex.copy()]
-    return new MemoryState({ trees, applied: this.#applied, file: this.#file })
+    return new MemoryState({ trees: [this.#rows.copy(), this.#expiryIndex.copy()], applied: this.#applied })
   }
 
-  /** Releases the pages and the checkpoint file. The state cannot be read afterwards. Idempotent. */
+  /** Releases the pages. The state cannot be read afterwards. Idempotent. */
   release(): void {
-    for (const map of this.trees) map.release()
-    this.releaseFile()
-  }
-
-  /** Releases the checkpoint file. Call it once all pages are loaded or no more reads follow. Idempotent. */
-  releaseFile(): void {
-    this.#file?.release()
-    this.#file = undefined
+    this.#rows.release()
+    this.#expiryIndex.release()
   }
 
   /** Inserts or replaces a row, copying its bytes. `text` is its key as a Latin-1 string. */

@@ -26,7 +26,7 @@ export async function recoverCorruptState({
   if (recoveryPoint === undefined)
     throw new CorruptionError({ log }, 'the journal has no readable recovery point')
   const { checkpoint, from } = recoveryPoint
-  const state = checkpoint === undefined ? new MemoryState() : await checkpoints.read(checkpoint, true)
+  const state = checkpoint === undefined ? new MemoryState() : await checkpoints.read(checkpoint)
   for (const { sequence, commits } of salvageJournal(directory, identity)) {
     for (const { offset, body } of commits.flatMap(({ records }) => records)) {
       const isNeeded = sequence > from.sequence || (sequence === from.sequence && offset >= from.offset)

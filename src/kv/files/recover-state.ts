@@ -35,16 +35,9 @@ export async function recoverState(
   const identity = { log, kind: 'state machine' } as const
   const recoveryPoint = latestRecoveryPoint(log, journal)
   const { checkpoint, from } = recoveryPoint
-  // Prefetch if the replay spans several segments, because it is then likely to touch most pages.
-  const prefetch = journal.sequence > from.sequence
-  const state = checkpoint === undefined ? new MemoryState() : await checkpoints.read(checkpoint, prefetch)
+  const state = checkpoint === undefined ? new MemoryState() : await checkpoints.read(checkpoint)
   const { index } = state.applied
-  try {
-    await replayCommits(log, commitsSince(directory, identity, journal, from), state)
-  } catch (error) {
-    state.release()
-    throw error
-  }
+  await replayCommits(log, commitsSince(directory, identity, journal, from), state)
   return { journal, recoveryPoint, state, replayedEntries: state.applied.index - index }
 }
 

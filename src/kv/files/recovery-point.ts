@@ -4,25 +4,18 @@
  */
 import { FormatVersionError } from '../../base/index.ts'
 import type { JournalPosition } from '../../journal/index.ts'
-import type { AppliedState, StoredCounts } from '../core/values.ts'
-import type { FileExtent } from './checkpoint-reader.ts'
 
 /** Format version of recovery points, batch records and checkpoint files. */
-export const fileStateVersion = 4
+export const fileStateVersion = 5
 
 /** Describes a checkpoint file. */
 export interface Checkpoint {
   /** Sequence number in the file name, starting at 1. */
   readonly number: number
-  /** Location of the page index, which is at the end of the file. */
-  readonly index: FileExtent
-  /** The last applied entry that the checkpoint includes. */
-  readonly applied: AppliedState
-  readonly counts: StoredCounts
-}
-
-export function checkpointFileBytes({ index }: Checkpoint): number {
-  return index.offset + index.bytes
+  /** Size of the file. */
+  readonly bytes: number
+  /** CRC-32 of its applied state, which distinguishes the file from any other valid checkpoint. */
+  readonly appliedChecksum: number
 }
 
 export interface RecoveryPoint {

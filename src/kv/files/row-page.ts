@@ -12,8 +12,6 @@ export const pageBytes: number = 32 * 1024
 const offsetBytes = 2
 /** Space that a row occupies in addition to its key and value. */
 export const overheadBytes: number = rowHeaderBytes + offsetBytes
-const emptyBuffer = new Uint8Array()
-const emptyTable = new Uint16Array()
 
 /** Returns the space that `row` occupies in a page, including its offset table entry. */
 export function rowFootprint(row: Row): number {
@@ -23,23 +21,16 @@ export function rowFootprint(row: Row): number {
 export class RowPage {
   /** Number of branches that reference this page. A shared page must not be modified. */
   refCount = 1
-  #buffer = emptyBuffer
+  readonly #buffer: Uint8Array
   /** A u16 view of the buffer, for the offset table. */
-  #table = emptyTable
+  readonly #table: Uint16Array
   #count = 0
   /** Offset of the end of the last row. */
   #end = 0
-  #read: (() => Uint8Array) | undefined
 
   constructor(size: number) {
-    if (size > 0) this.#allocate(size)
-  }
-
-  /** Creates a page that allocates no buffer until {@link load} fetches its encoded rows with `read`. */
-  static lazy(read: () => Uint8Array): RowPage {
-    const page = new RowPage(0)
-    page.#read = read
-    return page
+    this.#table = new Uint16Array(Math.ceil(size / offsetBytes))
+    this.#buffer = new Uint8Array(this.#table.buffer)
   }
 
   get count(): number {
@@ -55,19 +46,9 @@ export class RowPage {
     return this.#end + this.#count * offsetBytes
   }
 
-  /** Whether the page is loaded and has the regular size. Only regular pages are modified or pooled. */
+  /** Whether the page has the regular size. Only regular pages are modified or pooled. */
   get isRegular(): boolean {
     return this.#buffer.length === pageBytes
-  }
-
-  /** Loads the page if necessary. If the read throws, the next call retries it. */
-  load(): this {
-    if (this.#read === undefined) return this
-    const bytes = this.#read()
-    this.#read = undefined
-    this.#allocate(Math.max(pageBytes, bytes.length + offsetBytes))
-    this.append(bytes)
-    return this
   }
 
   /** Returns the position of the first key that is >= `text`, and whether it is an exact match. */
@@ -166,10 +147,5 @@ export class RowPage {
 
   #setOffset(position: number, offset: number): void {
     this.#table[this.#table.length - 1 - position] = offset
-  }
-
-  #allocate(size: number): void {
-    this.#table = new Uint16Array(Math.ceil(size / offsetBytes))
-    this.#buffer = new Uint8Array(this.#table.buffer)
   }
 }

@@ -34,27 +34,12 @@ export interface TreeRange {
   readonly reverse?: boolean | undefined
 }
 
-interface TreeCounts {
-  readonly rows: number
-  /** Total size of all keys and values. */
-  readonly bytes: number
-}
-
 export class RowTree {
   #pool = new PagePool()
   /** The root, or `undefined` after {@link release}. */
   #top: Branch | undefined = createBranch([], [])
   #size = 0
   #bytes = 0
-
-  /** Builds a tree from sorted pages. `keys` holds the first key of each page. */
-  static fromPages(keys: string[], pages: RowPage[], { rows, bytes }: TreeCounts): RowTree {
-    const tree = new RowTree()
-    tree.#setRoot(createBranch(keys, pages))
-    tree.#size = rows
-    tree.#bytes = bytes
-    return tree
-  }
 
   get size(): number {
     return this.#size
@@ -70,7 +55,7 @@ export class RowTree {
     let node: Node | undefined = this.#root
     while (node !== undefined && !(node instanceof RowPage)) node = node.children[findChild(node, text)]
     if (node === undefined) return undefined
-    const { position, isFound } = node.load().find(text)
+    const { position, isFound } = node.find(text)
     return isFound ? node.row(position, key) : undefined
   }
 
@@ -100,7 +85,7 @@ export class RowTree {
     }
   }
 
-  /** Loads and yields the pages that may overlap `range`, in order. The tree must not change meanwhile. */
+  /** Yields the pages that may overlap `range`, in order. The tree must not change meanwhile. */
   pages(range: TreeRange = {}): Iterable<RowPage> {
     return subtreePages(this.#root, range)
   }
@@ -137,7 +122,7 @@ export class RowTree {
     const at = findChild(branch, text)
     const child = branch.children[at] ?? new RowPage(0)
     if (child instanceof RowPage) {
-      const pages = this.#setInPage(child.load(), text, row)
+      const pages = this.#setInPage(child, text, row)
       if (pages === undefined) return
       replaceChild(branch, at, pages)
       for (let left = at + pages.length - 1; left >= at - 1; left--) this.#merge(branch, left)
@@ -241,12 +226,10 @@ function findChild({ keys }: Branch, text: string): number {
 function* subtreePages(branch: Branch, range: TreeRange): Generator<RowPage, void, undefined> {
   const { from, to, reverse } = range
   const low = from === undefined ? 0 : findChild(branch, from)
-  let high = to === undefined ? branch.keys.length : findChild(branch, to) + 1
-  // Avoid loading a child that starts exactly at the exclusive bound.
-  if (high > 1 && branch.keys[high - 1] === to) high -= 1
+  const high = to === undefined ? branch.keys.length : findChild(branch, to) + 1
   const children = branch.children.slice(low, high)
   for (const child of reverse ? children.reverse() : children) {
-    if (child instanceof RowPage) yield child.load()
+    if (child instanceof RowPage) yield child
     else yield* subtreePages(child, range)
   }
 }

@@ -1,17 +1,20 @@
 /**
- * The CURRENT file, which names the active generation. Its single line holds the name (`gen-00000007`), a
- * space, and the CRC-32 of the name in hexadecimal.
+ * The generation directories, and the CURRENT file, which names the active one. Its single line holds the name
+ * (`gen-00000007`), a space, and the CRC-32 of the name in hexadecimal.
  */
 
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CorruptionError } from '../../base/index.ts'
 import { crc32 } from '../../codec/index.ts'
-import { flushDirectorySync, flushFileSync, Path } from '../../files/index.ts'
+import { flushDirectorySync, flushFileSync, lockFileName, Path, removeTree } from '../../files/index.ts'
 
 export const currentFileName = 'CURRENT'
 const newFileName = 'CURRENT.new'
+/** Exists while the first generation is created, to distinguish that from a lost CURRENT file. */
+export const creatingFileName = 'creating'
 const generationPattern = /^gen-(\d{8})$/
+const environmentNames = ['data.mdb', 'lock.mdb', 'holdfast.staging', lockFileName]
 
 export function generationName(number: number): string {
   return `gen-${String(number).padStart(8, '0')}`
@@ -23,6 +26,32 @@ export function listGenerations(directory: string): number[] {
     const found = generationPattern.exec(name)?.[1]
     return found === undefined ? [] : [Number(found)]
   })
+}
+
+/** Deletes the files of a closed generation, and its directory unless somebody else has put files there. */
+export function removeGeneration(generation: Path): void {
+  for (const { name, kind } of generation.entries()) {
+    if (!environmentNames.includes(name)) continue
+    if (kind === 'directory') removeTree(generation.join(name))
+    else generation.join(name).unlink()
+  }
+  if (!generation.exists()) return
+  if (generation.names().length === 0) generation.rmdir()
+  else flushDirectorySync(generation)
+}
+
+/** Returns whether {@link removeGeneration} has left the directory in place for somebody else's files. */
+export function isRemovedGeneration(generation: Path): boolean {
+  const names = generation.names()
+  return names.length > 0 && !names.some((name) => environmentNames.includes(name))
+}
+
+/** Deletes CURRENT and every generation. The caller flushes the directory. */
+export function removeAllGenerations(directory: Path): void {
+  for (const { name, kind } of directory.entries()) {
+    if ([currentFileName, newFileName, creatingFileName].includes(name)) directory.join(name).unlink()
+    else if (generationPattern.test(name) && kind === 'directory') removeGeneration(directory.join(name))
+  }
 }
 
 /**

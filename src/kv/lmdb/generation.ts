@@ -3,9 +3,10 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { hitFailpoint, holdAtSite, TimeSlice } from '../../base/index.ts'
+import { CorruptionError, hitFailpoint, holdAtSite, LogNotFoundError, TimeSlice } from '../../base/index.ts'
 import { encodeFrame } from '../../codec/index.ts'
-import { type LmdbDatabase, LmdbEnvironment, type LmdbPin, type LmdbWrite } from '../../lmdb/index.ts'
+import { Path } from '../../files/index.ts'
+import { type LmdbDatabase, LmdbEnvironment, type LmdbWrite, toCorruptionError } from '../../lmdb/index.ts'
 import type { FlushBatch, PinnedState } from '../backend.ts'
 import { encodeExpiryKey } from '../core/expiry-key.ts'
 import { packedRowToBytes, packRow } from '../core/packed-row.ts'
@@ -18,7 +19,7 @@ import {
   type StoredCounts,
   stringToKey,
 } from '../core/values.ts'
-import { generationName } from './current-file.ts'
+import { generationName, removeGeneration } from './current-file.ts'
 import { LmdbPinnedState } from './lmdb-pinned-state.ts'
 import { encodeAppliedRecord, encodeFormat, noValue, stateDatabaseNames, stateMetaKeys } from './records.ts'
 import { LmdbTables } from './tables.ts'
@@ -43,11 +44,17 @@ export class LmdbGeneration {
   /**
    * Opens an existing generation.
    *
-   * @throws {CorruptionError} If the data file or its metadata is corrupt.
+   * @throws {CorruptionError} If the generation is missing, or its data file or metadata is corrupt.
    * @throws {FormatVersionError} If the format version is unsupported.
    */
   static open(context: GenerationContext, number: number): LmdbGeneration {
-    return LmdbGeneration.#openEnvironment(context, number, { create: false })
+    try {
+      return LmdbGeneration.#openEnvironment(context, number, { create: false })
+    } catch (cause) {
+      if (!(cause instanceof LogNotFoundError)) throw toCorruptionError(context.name, cause)
+      const file = generationName(number)
+      throw new CorruptionError({ log: context.name, file }, `the data of ${file} is missing`, { cause })
+    }
   }
 
   /** Creates an empty, inactive generation. It is durable on return. */
@@ -104,9 +111,13 @@ export class LmdbGeneration {
     const transaction = { log: this.#context.name, operation: 'apply' }
     const { failpoints } = this.#context
     hitFailpoint(failpoints, 'state.lmdb.commit.before', transaction)
-    await this.environment.transactAsync(transaction, writes, (step) =>
-      holdAtSite(failpoints, `state.lmdb.commit.${step}`, closing),
-    )
+    try {
+      await this.environment.transactAsync(transaction, writes, (step) =>
+        holdAtSite(failpoints, `state.lmdb.commit.${step}`, closing),
+      )
+    } catch (error) {
+      throw toCorruptionError(this.#context.name, error)
+    }
     this.#applied = applied
     this.#counts = counts
   }
@@ -121,8 +132,10 @@ export class LmdbGeneration {
           encodeFrame(row.key, packedRowToBytes(packRow(row))),
         )
         assert(isAppended, 'rows must be appended in ascending key order')
-        if (row.expireAt !== undefined)
-          this.tables.expiryIndex.put(encodeExpiryKey({ expireAt: row.expireAt, key: row.key }), noValue)
+        if (row.expireAt !== undefined) {
+          const key = encodeExpiryKey({ expireAt: row.expireAt, key: row.key })
+          this.tables.expiryIndex.put(key, encodeFrame(key, noValue))
+        }
         counts.add(row)
       }
       this.#putApplied(this.#applied, counts)
@@ -140,16 +153,6 @@ export class LmdbGeneration {
   }
 
   pin(): PinnedState {
-    return this.#createPin().state
-  }
-
-  /** Returns a point-in-time image of the data file. Its chunks can be read until `state` is released. */
-  takeImage(): { readonly state: LmdbPinnedState; readonly chunks: AsyncIterable<Uint8Array> } {
-    const { state, pin } = this.#createPin()
-    return { state, chunks: this.environment.image(pin) }
-  }
-
-  #createPin(): { readonly state: LmdbPinnedState; readonly pin: LmdbPin } {
     const pin = this.environment.pin(stateDatabaseNames)
     try {
       const state = new LmdbPinnedState(
@@ -161,7 +164,7 @@ export class LmdbGeneration {
         },
       )
       this.#pins.add(state)
-      return { state, pin }
+      return state
     } catch (error) {
       pin.release()
       throw error
@@ -180,9 +183,12 @@ export class LmdbGeneration {
     this.environment.close()
   }
 
-  /** Removes the generation's directory. The generation must be closed. */
-  remove(): Promise<void> {
-    return rm(join(this.#context.directory, generationName(this.number)), { recursive: true, force: true })
+  /** Removes the generation's files. The generation must be closed. */
+  async remove(): Promise<void> {
+    const directory = new Path(this.environment.directory)
+    // Unlinking a large file would block the event loop.
+    await rm(directory.join('data.mdb').absolute, { force: true })
+    removeGeneration(directory)
   }
 
   #transact(operation: string, work: () => void): void {
@@ -203,7 +209,7 @@ export class LmdbGeneration {
             value: undefined,
           })
         if (expireAt !== undefined)
-          writes.push({ database: expiryIndex, key: encodeExpiryKey({ expireAt, key }), value: noValue })
+          writes.push(framedWrite(expiryIndex, encodeExpiryKey({ expireAt, key }), noValue))
       }
       writes.push(
         row === undefined

@@ -1,18 +1,21 @@
 import { LogClosedError } from '../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
-import type { AppliedState, ExpiryEntry, Row } from '../core/values.ts'
+import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
 import type { LmdbTables } from './tables.ts'
 
 /** A point-in-time view of a generation, backed by a read transaction. */
 export class LmdbPinnedState implements PinnedState {
   readonly applied: AppliedState
+  readonly counts: StoredCounts
   readonly #name: string
   readonly #tables: LmdbTables
   readonly #onRelease: () => void
   #isReleased = false
 
   constructor(name: string, tables: LmdbTables, onRelease: () => void) {
-    this.applied = tables.applied().applied
+    const { applied, counts } = tables.applied()
+    this.applied = applied
+    this.counts = counts
     this.#name = name
     this.#tables = tables
     this.#onRelease = onRelease

@@ -4,8 +4,7 @@
  * new generation is built and made durable, and then CURRENT is replaced atomically.
  */
 
-import { existsSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync } from 'node:fs'
 import { CorruptionError, checkDirectory, LogNotFoundError, withOpenErrors } from '../../base/index.ts'
 import {
   flushDirectorySync,
@@ -19,20 +18,21 @@ import type { BackendRecovery, FlushBatch, PinnedState, RecoverOptions, StateDis
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
 import { StateIdentityMismatchError } from '../errors.ts'
 import {
+  creatingFileName,
   currentFileName,
   discardPreparedCurrent,
   generationName,
+  isRemovedGeneration,
   listGenerations,
   readCurrent,
+  removeGeneration,
 } from './current-file.ts'
 import { type GenerationContext, LmdbGeneration } from './generation.ts'
 import { LmdbBuilder } from './lmdb-builder.ts'
-import { LmdbImages } from './lmdb-images.ts'
 
 export class LmdbStateDisk implements StateDisk {
   readonly name: string
   readonly directory: Path
-  readonly native: LmdbImages
   readonly #context: GenerationContext
   #storeId = ''
   #generation: LmdbGeneration | undefined
@@ -47,11 +47,6 @@ export class LmdbStateDisk implements StateDisk {
     this.name = context.name
     this.directory = new Path(context.directory)
     this.#context = { ...context, directory: this.directory.absolute }
-    this.native = new LmdbImages(this.#context, {
-      current: () => this.#current(),
-      builder: (generation) => this.#createBuilder(generation),
-      nextNumber: () => ++this.#lastNumber,
-    })
   }
 
   get storeId(): string {
@@ -114,7 +109,9 @@ export class LmdbStateDisk implements StateDisk {
   }
 
   build(): LmdbBuilder {
-    return this.#createBuilder(LmdbGeneration.create(this.#context, ++this.#lastNumber, this.#storeId))
+    const storeId = this.#storeId
+    const generation = LmdbGeneration.create(this.#context, ++this.#lastNumber, storeId)
+    return new LmdbBuilder({ ...this.#context, storeId }, generation, () => this.#activate(generation))
   }
 
   sizeBytes(): number {
@@ -144,12 +141,14 @@ export class LmdbStateDisk implements StateDisk {
 
   #recover(storeId: string): BackendRecovery {
     const current = readCurrent(this.name, this.directory.absolute)
-    const numbers = listGenerations(this.directory.absolute)
-    const creating = this.directory.join('creating')
-    // The marker file distinguishes an interrupted first start from a lost CURRENT file.
+    const taken = listGenerations(this.directory.absolute)
+    const numbers = taken.filter(
+      (number) => !isRemovedGeneration(this.directory.join(generationName(number))),
+    )
+    const creating = this.directory.join(creatingFileName)
     if (current === undefined && !creating.exists() && numbers.length > 0)
       throw new CorruptionError({ log: this.name }, 'the CURRENT file is missing, but a generation exists')
-    this.#lastNumber = Math.max(0, ...numbers)
+    this.#lastNumber = Math.max(0, ...taken)
     if (current !== undefined) this.#generation = LmdbGeneration.open(this.#context, current)
     this.#storeId = this.#generation?.tables.storeId() ?? storeId
     const removed = this.#removeOrphans(numbers.filter((number) => number !== current))
@@ -169,14 +168,8 @@ export class LmdbStateDisk implements StateDisk {
   #removeOrphans(numbers: readonly number[]): string[] {
     discardPreparedCurrent(this.directory.absolute)
     const names = numbers.map(generationName)
-    for (const name of names) rmSync(join(this.directory.absolute, name), { recursive: true, force: true })
+    for (const name of names) removeGeneration(this.directory.join(name))
     return names
-  }
-
-  #createBuilder(generation: LmdbGeneration): LmdbBuilder {
-    return new LmdbBuilder({ ...this.#context, storeId: this.#storeId }, generation, () =>
-      this.#activate(generation),
-    )
   }
 
   /** Activates `generation`. The previous one is removed once its last pin is released. */

@@ -3,7 +3,7 @@
  *
  * - `state.rows` maps each key to a row (see `packed-row.ts`) in a checksummed frame.
  * - `state.expiries` is the expiry index. Keys are a u64 expiry time followed by the row key. Values are
- *   empty.
+ *   frames without a payload, whose checksum covers the key.
  * - `state.meta` holds two framed records: `applied` (position and totals) and `format` (u32 version, store
  *   ID).
  */
@@ -18,7 +18,7 @@ export const stateMetaKeys: Readonly<Record<'applied' | 'format', Uint8Array>> =
   format: Buffer.from('format'),
 }
 
-export const formatVersion = 2
+export const formatVersion = 3
 export const noValue: Uint8Array = new Uint8Array()
 
 export function encodeAppliedRecord(applied: AppliedState, counts: StoredCounts): Uint8Array {

@@ -10,30 +10,28 @@ import {
   blockHeaderBytes,
   blockKinds,
   checksumBytes,
-  type ImageFormat,
   imageMagic,
   imageVersion,
   maxPayloadBytes,
 } from './format.ts'
 
-/** Reads the magic and the version with which every image starts. */
-export async function readSignature(reader: ChunkReader, log: string): Promise<ImageFormat> {
-  const magic = Buffer.from(await reader.read(imageMagic.stream.length)).toString('latin1')
-  if (magic !== imageMagic.stream && magic !== imageMagic.native) throw corrupt('an invalid magic number')
-  const [version = 0] = await reader.read(1)
-  if (version !== imageVersion) throw new FormatVersionError(log, version, imageVersion, 'a snapshot')
-  return magic === imageMagic.stream ? 'stream' : 'native'
-}
-
 /**
- * Decodes the stream after its signature, passing one block of borrowed rows at a time to `builder`.
+ * Decodes a stream, passing one block of borrowed rows at a time to `builder`. After an error, the caller must
+ * discard all added rows. `log` is the store's name in errors.
  *
- * @throws {SnapshotError} `corrupt` or `incomplete`. The caller must discard all added rows.
+ * @throws {SnapshotError} `corrupt` or `incomplete`.
+ * @throws {FormatVersionError} If the stream has another format version.
  */
 export async function readState(
-  reader: ChunkReader,
+  log: string,
+  chunks: AsyncIterable<Uint8Array>,
   builder: Pick<StateBuilder, 'add'>,
 ): Promise<AppliedState> {
+  const reader = new ChunkReader(chunks)
+  const magic = Buffer.from(await reader.read(imageMagic.length)).toString('latin1')
+  if (magic !== imageMagic) throw corrupt('an invalid magic number')
+  const [version = 0] = await reader.read(1)
+  if (version !== imageVersion) throw new FormatVersionError(log, version, imageVersion, 'a snapshot')
   const header = await reader.read(appliedBytes + checksumBytes)
   if (readU32(header, appliedBytes) !== crc32(header.subarray(0, appliedBytes), 0))
     throw corrupt('a corrupt header')
@@ -107,7 +105,7 @@ class BlockParser {
 }
 
 /** Reads exact byte counts from a stream of arbitrarily sized chunks. */
-export class ChunkReader {
+class ChunkReader {
   readonly #chunks: AsyncIterator<Uint8Array>
   /** Unread section of the current chunk. */
   #rest: Uint8Array = new Uint8Array()
@@ -129,14 +127,6 @@ export class ChunkReader {
       filled += slice.length
     }
     return this.#buffer.subarray(0, count)
-  }
-
-  /** Yields all unread bytes. */
-  async *remaining(): AsyncIterable<Uint8Array> {
-    while (!(await this.isAtEnd())) {
-      yield this.#rest
-      this.#rest = new Uint8Array()
-    }
   }
 
   async isAtEnd(): Promise<boolean> {

@@ -1,17 +1,25 @@
 /** Encodes a state as a canonical stream. See `format.ts` for the layout. */
 
-import { TimeSlice } from '../../base/index.ts'
+import { CorruptionError, TimeSlice } from '../../base/index.ts'
 import { crc32, GrowingBuffer, writeU32 } from '../../codec/index.ts'
-import type { StateReader } from '../backend.ts'
+import type { PinnedState, StateReader } from '../backend.ts'
 import { rowBytes, writeRow } from '../core/row-codec.ts'
 import { encodeCounts, RowCounter } from '../core/row-counter.ts'
-import { emptyCounts, encodeApplied, isVisible, keyAfter, type Row } from '../core/values.ts'
+import {
+  emptyCounts,
+  encodeApplied,
+  isVisible,
+  keyAfter,
+  type Row,
+  type StoredCounts,
+} from '../core/values.ts'
 import {
   type BlockKind,
   blockHeaderBytes,
   blockKinds,
   checksumBytes,
-  encodeSignature,
+  imageMagic,
+  imageVersion,
   maxRowsPayloadBytes,
 } from './format.ts'
 
@@ -29,21 +37,30 @@ let spareBuffer: GrowingBuffer | undefined
  * Yields the canonical stream in chunks of up to about 1 MiB, or one larger row. Each chunk is valid until
  * the next is requested.
  *
- * @param state Must not change during encoding. Normally a pinned state.
+ * @param log The store's name in errors.
+ * @param state Must not change during encoding.
+ * @throws {CorruptionError} Before the footer, if a row is corrupt, out of order, lost or in excess.
  */
-export async function* encodeState(state: StateReader): AsyncGenerator<Uint8Array, void, undefined> {
+export async function* encodeState(
+  log: string,
+  state: PinnedState,
+): AsyncGenerator<Uint8Array, void, undefined> {
   const applied = encodeApplied(state.applied)
-  yield Buffer.concat([encodeSignature('stream'), applied, u32(crc32(applied, 0))])
-  yield* encodeBlocks(state)
+  yield Buffer.concat([Buffer.from(imageMagic), Uint8Array.of(imageVersion), applied, u32(crc32(applied, 0))])
+  yield* encodeBlocks(log, state)
 }
 
 /**
  * Yields the stream after its header. Lets the event loop run every few milliseconds, even within a block.
  */
-export async function* encodeBlocks(state: StateReader): AsyncGenerator<Uint8Array, void, undefined> {
+export async function* encodeBlocks(
+  log: string,
+  state: PinnedState,
+): AsyncGenerator<Uint8Array, void, undefined> {
   const buffer = spareBuffer ?? new GrowingBuffer(initialBlockBytes)
   spareBuffer = undefined
   const encoder = new BlockEncoder(buffer)
+  const verifier = new RowVerifier(log)
   const slice = new TimeSlice()
   let from: Uint8Array | undefined
   do {
@@ -52,11 +69,14 @@ export async function* encodeBlocks(state: StateReader): AsyncGenerator<Uint8Arr
     from = forEachRow(state, from, (row) => {
       if (++visited % rowsPerRead === 0 && slice.isOver) return false
       isFull = isVisible(row, state.applied.time) && !encoder.add(row)
+      // A row that does not fit is visited again.
+      if (!isFull) verifier.add(row)
       return !isFull
     })
     if (from === undefined || isFull) yield* encoder.endRows()
     if (slice.isOver) await slice.next()
   } while (from !== undefined)
+  verifier.checkTotals(state.counts)
   yield encoder.footer()
   spareBuffer = buffer
 }
@@ -74,6 +94,32 @@ function forEachRow(
     const last = rows.at(-1)
     if (last === undefined) return undefined
     next = keyAfter(last.key)
+  }
+}
+
+/** Checks what the checksum of a row cannot show: that the rows are in order, and that all are there. */
+class RowVerifier {
+  readonly #log: string
+  readonly #totals = new RowCounter(emptyCounts)
+  #lastKey: Uint8Array | undefined
+
+  constructor(log: string) {
+    this.#log = log
+  }
+
+  add(row: Row): void {
+    if (this.#lastKey !== undefined && Buffer.compare(this.#lastKey, row.key) >= 0)
+      throw new CorruptionError({ log: this.#log }, 'the rows are out of order')
+    this.#lastKey = row.key
+    this.#totals.add(row)
+  }
+
+  checkTotals(expected: StoredCounts): void {
+    const [found, stored] = [this.#totals, expected].map(
+      ({ keys, expiringKeys, bytes }) => `${keys} rows (${expiringKeys} with a TTL) of ${bytes} bytes`,
+    )
+    if (found !== stored)
+      throw new CorruptionError({ log: this.#log }, `the state has ${found}, expected ${stored}`)
   }
 }
 

@@ -9,17 +9,9 @@
  * 1. Rows, in strictly ascending key order. A block ends before the row that would take it over 1 MiB.
  * 2. The footer: the totals (see `encodeCounts`), and a u32 checksum over the checksums of all preceding
  *    blocks. A stream without a footer is incomplete.
- *
- * A native image is its own magic and the version, followed by an LMDB data file.
  */
-export const imageMagic = { stream: 'HFSTATE', native: 'HFLMDBI' } as const
+export const imageMagic = 'HFSTATE'
 export const imageVersion = 2
-
-export type ImageFormat = keyof typeof imageMagic
-
-export function encodeSignature(format: ImageFormat): Uint8Array {
-  return Buffer.concat([Buffer.from(imageMagic[format]), Uint8Array.of(imageVersion)])
-}
 
 export const blockKinds = ['rows', 'footer'] as const
 export type BlockKind = (typeof blockKinds)[number]

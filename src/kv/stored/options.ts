@@ -53,6 +53,7 @@ export const stateMachineOptionNames = [
 /** Validated options with defaults applied. */
 export interface StateMachineSettings {
   readonly create: boolean | undefined
+  readonly allowUnlocked: boolean
   readonly isTtlEnabled: boolean
   readonly collectPerApply: number
   readonly maxViewAgeMs: number
@@ -63,11 +64,11 @@ export interface StateMachineSettings {
 /** @throws {InvalidArgumentError} If an option is out of range. */
 export function resolveStateMachineOptions(options: StateMachineOptions): StateMachineSettings {
   const { create, isTtlEnabled = true, collectPerApply = 64, maxViewAgeMs = 10_000 } = options
-  const { observer = silentObserver } = options
+  const { allowUnlocked = false, observer = silentObserver } = options
   checkBoolean('isTtlEnabled', isTtlEnabled)
   checkIndex('collectPerApply', collectPerApply)
   checkIndex('maxViewAgeMs', maxViewAgeMs)
   checkPositive('maxViewAgeMs', maxViewAgeMs)
   const failpoints = resolveFailpoints(options.failpoints)
-  return { create, isTtlEnabled, collectPerApply, maxViewAgeMs, failpoints, observer }
+  return { create, allowUnlocked, isTtlEnabled, collectPerApply, maxViewAgeMs, failpoints, observer }
 }

@@ -5,27 +5,33 @@ import type { AppliedState } from '../core/values.ts'
 import type { ReadValue, ScanOptions, ScanResult, StateView } from '../types.ts'
 import { readValue, scanState } from './reads.ts'
 
+interface ViewHooks {
+  readonly onRelease: () => void
+  /** Receives the error of each failed read. */
+  readonly onError: (error: unknown) => void
+}
+
 export class PinnedView implements StateView {
   readonly at: AppliedState
   readonly #pin: PinnedState
   readonly #timer: NodeJS.Timeout
-  readonly #onRelease: () => void
+  readonly #hooks: ViewHooks
   #isReleased = false
 
-  constructor(pin: PinnedState, maxAgeMs: number, onRelease: () => void) {
+  constructor(pin: PinnedState, maxAgeMs: number, hooks: ViewHooks) {
     this.at = pin.applied
     this.#pin = pin
-    this.#onRelease = onRelease
+    this.#hooks = hooks
     this.#timer = setTimeout(() => this.release(), maxAgeMs)
     this.#timer.unref()
   }
 
   get(key: Uint8Array): ReadValue | undefined {
-    return readValue(this.#pinned('get'), key)
+    return this.#read('get', (state) => readValue(state, key))
   }
 
   scan(options: ScanOptions): ScanResult {
-    return scanState(this.#pinned('scan'), options)
+    return this.#read('scan', (state) => scanState(state, options))
   }
 
   release(): void {
@@ -33,16 +39,23 @@ export class PinnedView implements StateView {
     this.#isReleased = true
     clearTimeout(this.#timer)
     this.#pin.release()
-    this.#onRelease()
+    this.#hooks.onRelease()
   }
 
   [Symbol.dispose](): void {
     this.release()
   }
 
-  #pinned(operation: string): PinnedState {
-    if (!this.#isReleased) return this.#pin
-    const message = `Cannot ${operation}: the view at index ${this.at.index} was released or has expired. Create a new view`
-    throw new SnapshotError({ snapshot: undefined, kind: 'closed' }, message)
+  #read<T>(operation: string, read: (state: PinnedState) => T): T {
+    if (this.#isReleased) {
+      const message = `Cannot ${operation}: the view at index ${this.at.index} was released or has expired. Create a new view`
+      throw new SnapshotError({ snapshot: undefined, kind: 'closed' }, message)
+    }
+    try {
+      return read(this.#pin)
+    } catch (error) {
+      this.#hooks.onError(error)
+      throw error
+    }
   }
 }

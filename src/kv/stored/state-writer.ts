@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import {
   CorruptionError,
-  FormatVersionError,
   hitFailpoint,
   markReported,
   reasonOf,
@@ -54,8 +53,9 @@ export class StateWriter {
       await this.#write(plan)
       return plan.results
     } catch (error) {
-      if (this.reportIfUnreadable(error)) this.#fail(error)
-      else this.reportFailure('apply', error)
+      const isCorrupt = error instanceof CorruptionError
+      this.reportFailure(isCorrupt ? 'read' : 'apply', error)
+      if (isCorrupt) this.#fail(error)
       throw error
     }
   }
@@ -92,13 +92,6 @@ export class StateWriter {
 
   hitFailpoint(site: string, operation: string): void {
     hitFailpoint(this.#settings.failpoints, site, { log: this.#backend.name, operation })
-  }
-
-  /** Returns whether `error` means that stored data is unreadable, and if so notifies the observer. */
-  reportIfUnreadable(error: unknown): boolean {
-    if (!(error instanceof CorruptionError || error instanceof FormatVersionError)) return false
-    this.reportFailure('read', error)
-    return true
   }
 
   /** Notifies the observer. A backend that is in doubt fails every later write, which is no new failure. */

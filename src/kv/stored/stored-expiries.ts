@@ -11,39 +11,43 @@ interface CountedState extends StateReader {
 
 const noLimit = Number.MAX_SAFE_INTEGER
 
-export class StoredExpiries implements ExpiryView {
-  readonly #state: () => CountedState
+/** Runs a query on the current state, or throws if the store is not serving. */
+type ReadState = <T>(query: (state: CountedState) => T) => T
 
-  /** @param state Returns the current state, or throws if the store is not serving. Called per query. */
-  constructor(state: () => CountedState) {
-    this.#state = state
+export class StoredExpiries implements ExpiryView {
+  readonly #read: ReadState
+
+  constructor(read: ReadState) {
+    this.#read = read
   }
 
   get size(): number {
-    return visibleSize(this.#state()).expiringKeys
+    return this.#read(visibleSize).expiringKeys
   }
 
   expireAt(key: Uint8Array): number | undefined {
     checkKey('key', key)
-    const state = this.#state()
-    const row = storedRow(state, key)
-    return row !== undefined && isVisible(row, state.applied.time) ? row.expireAt : undefined
+    return this.#read((state) => {
+      const row = storedRow(state, key)
+      return row !== undefined && isVisible(row, state.applied.time) ? row.expireAt : undefined
+    })
   }
 
   isExpired(key: Uint8Array): boolean {
     checkKey('key', key)
-    const state = this.#state()
-    const row = storedRow(state, key)
-    return row !== undefined && !isVisible(row, state.applied.time)
+    return this.#read((state) => {
+      const row = storedRow(state, key)
+      return row !== undefined && !isVisible(row, state.applied.time)
+    })
   }
 
   mayHaveExpired(): boolean {
-    return findExpired(this.#state(), 1).length > 0
+    return this.#read((state) => findExpired(state, 1)).length > 0
   }
 
   expired(limit: number): Uint8Array[] {
     checkLimit(limit)
-    return findExpired(this.#state(), limit).map(({ key }) => key)
+    return this.#read((state) => findExpired(state, limit)).map(({ key }) => key)
   }
 }
 

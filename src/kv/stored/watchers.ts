@@ -36,6 +36,12 @@ export function toKeyValueEntry(key: Uint8Array, read: ReadValue): KeyValueEntry
 
 export class Watchers {
   readonly #watchers = new Set<Watcher>()
+  readonly #onReadError: (error: unknown) => void
+
+  /** @param onReadError Receives the error of each failed read of the state. */
+  constructor(onReadError: (error: unknown) => void) {
+    this.#onReadError = onReadError
+  }
 
   /** Whether any watcher needs the changes of the next batch. */
   get isActive(): boolean {
@@ -72,13 +78,22 @@ export class Watchers {
       for (let current = state(); current !== undefined; current = state()) {
         signal?.throwIfAborted()
         this.#watchers.add(watcher)
-        const event = watcher.take(current)
+        const event = this.#take(watcher, current)
         if (event === undefined) await watcher.changed()
         else yield event
       }
     } finally {
       signal?.removeEventListener('abort', detach)
       detach()
+    }
+  }
+
+  #take(watcher: Watcher, state: StateReader): WatchEvent | undefined {
+    try {
+      return watcher.take(state)
+    } catch (error) {
+      this.#onReadError(error)
+      throw error
     }
   }
 

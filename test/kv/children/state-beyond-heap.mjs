@@ -1,5 +1,5 @@
 // Fills an LMDB store beyond the heap limit and transfers it to a second store. Prints whether the digests
-// match, the number of keys received, and the peak size of the heap and buffers during the transfers.
+// match, the number of keys received, and the peak size of the heap and buffers during the transfer.
 import { join } from 'node:path'
 import { LmdbStateMachine } from '../../../dist/src/kv/index.js'
 
@@ -8,13 +8,13 @@ const [keys, valueBytes] = numbers.map(Number)
 const batch = 1000
 const value = Buffer.alloc(valueBytes, 'v')
 
-const start = async (name, snapshotFormat) => {
-  const machine = new LmdbStateMachine(join(directory, name), { create: true, snapshotFormat })
+const start = async (name) => {
+  const machine = new LmdbStateMachine(join(directory, name), { create: true })
   await machine.start()
   return machine
 }
 
-let source = await start('source')
+const source = await start('source')
 for (let from = 1; from <= keys; from += batch) {
   const commands = Array.from({ length: Math.min(batch, keys + 1 - from) }, (_, at) => ({
     kind: 'put',
@@ -25,7 +25,6 @@ for (let from = 1; from <= keys; from += batch) {
 }
 const { sha256 } = await source.digest({ deep: true })
 let target = await start('target')
-let isSame = true
 let peakBytes = 0
 
 async function* measured(chunks) {
@@ -36,15 +35,10 @@ async function* measured(chunks) {
   }
 }
 
-for (const format of ['stream', 'native']) {
-  await source.close()
-  source = await start('source', format)
-  await target.reset()
-  const { data, at, release } = await source.snapshot()
-  await target.restore(measured(data), at).finally(release)
-  await target.close()
-  target = await start('target')
-  isSame &&= (await target.digest({ deep: true })).sha256 === sha256
-}
+const { data, at, release } = await source.snapshot()
+await target.restore(measured(data), at).finally(release)
+await target.close()
+target = await start('target')
+const isSame = (await target.digest({ deep: true })).sha256 === sha256
 process.stdout.write(JSON.stringify({ isSame, keys: target.size().keys, peakBytes }))
 await Promise.all([source.close(), target.close()])

@@ -1,7 +1,7 @@
-import { closeSync, copyFileSync, existsSync, openSync, rmSync, writeSync } from 'node:fs'
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { describe, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import type { StoreObserver } from '../../../src/base/index.ts'
 import {
   CorruptionError,
@@ -12,14 +12,10 @@ import {
   reasonOf,
   WriteFailedError,
 } from '../../../src/base/index.ts'
-import { Path } from '../../../src/files/index.ts'
-import type { StateReader } from '../../../src/kv/backend.ts'
-import { CheckpointReader } from '../../../src/kv/files/checkpoint-reader.ts'
+import type { PinnedState } from '../../../src/kv/backend.ts'
 import type { FilesBackend } from '../../../src/kv/files/files-backend.ts'
 import { decodeRecoveryPoint, fileStateVersion } from '../../../src/kv/files/recovery-point.ts'
 import { encodeState } from '../../../src/kv/snapshot/encode-state.ts'
-import { openFiles } from '../../open-files.ts'
-import { thrownBy } from '../../thrown-by.ts'
 import {
   applyCommands,
   bytes,
@@ -181,75 +177,38 @@ test('publish() replaces the state without affecting existing pins', async () =>
   expect(storedIn(reopened, 'a')).toBeUndefined()
 })
 
-/** Opens a state of several pages, none of which is loaded yet. */
-async function openUnloaded(directory: string): Promise<FilesBackend> {
-  const { backend } = await openBackend(directory)
-  const names = Array.from({ length: 200 }, (_, at) => `key ${at + 100}`)
-  await applyCommands(
-    backend,
-    names.map((name) => put(name, name.repeat(100), 500)),
-  )
+test('reports every damaged or missing byte of a checkpoint as corruption', async () => {
+  const directory = fastDirectory()
+  const { backend } = await openBackend(directory, { segmentBytes: 4096 })
+  await applyCommands(backend, [put('a', '1', 500)])
   await backend.checkpoint()
   await backend.close()
-  return (await openBackend(directory)).backend
-}
-
-test('fails only the reads that touch a corrupt checkpoint page', async () => {
-  const directory = fastDirectory()
-  const backend = await openUnloaded(directory)
   const [file = ''] = checkpointsIn(directory)
-  const descriptor = openSync(join(directory, file), 'r+')
-  writeSync(descriptor, 'corrupt', 1000)
-  closeSync(descriptor)
-  expect(storedIn(backend, 'key 299')).toBe('key 299'.repeat(100))
-  for (let time = 0; time < 2; time++) {
-    expect(thrownBy(() => storedIn(backend, 'key 100'))).toMatchObject({
-      code: 'HOLDFAST_CORRUPTION',
-      file,
-      offset: 0,
-    })
+  const intact = readFileSync(join(directory, file))
+  for (const [offset, byte] of intact.entries()) {
+    for (const damaged of [intact.with(offset, byte ^ 1), intact.subarray(0, offset)]) {
+      writeFileSync(join(directory, file), damaged)
+      await expect(openBackend(directory)).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION', file })
+    }
   }
-  await expect(backend.checkpoint()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION', file })
-  expect(storedIn(backend, 'key 299')).toBe('key 299'.repeat(100))
 })
 
-test('reports a checkpoint read error as corruption', () => {
-  // Reading from a directory always fails.
-  const reader = new CheckpointReader(new Path(fastDirectory()), { log: 'state', file: 'checkpoint-1' })
-  expect(thrownBy(() => reader.readSync({ offset: 7, bytes: 1, checksum: 0 }))).toMatchObject({
-    code: 'HOLDFAST_CORRUPTION',
-    offset: 7,
-    cause: { code: 'EISDIR' },
-  })
-  reader.release()
-})
-
-describe.runIf(existsSync('/proc/self/fd'))('closes the file of a replaced checkpoint', () => {
-  const closed = (directory: string) =>
-    eventually(() => expect(openFiles().join()).not.toContain(join(directory, 'checkpoint-')))
-
-  test('after the next checkpoint is written', async () => {
-    const directory = fastDirectory()
-    const backend = await openUnloaded(directory)
-    await backend.checkpoint()
-    await closed(directory)
-    expect(storedIn(backend, 'key 299')).toBe('key 299'.repeat(100))
-  })
-
-  test('after the last pin of the replaced state is released', async () => {
-    const directory = fastDirectory()
-    const backend = await openUnloaded(directory)
-    const pin = backend.pin()
-    const builder = backend.build()
-    await builder.finish(later)
-    await builder.publish()
-    await eventually(() => expect(checkpointsIn(directory)).toHaveLength(1))
-    expect(backend.counts().keys).toBe(0)
-    expect(pin.expiries({ from: 0, to: 1000 }, 1000)).toHaveLength(200)
-    expect(pin.row(bytes('key 299'))?.value).toHaveLength(700)
-    pin.release()
-    await closed(directory)
-  })
+test('replays changes to the keys that had expired at a checkpoint', async () => {
+  const directory = fastDirectory()
+  const { backend } = await openBackend(directory)
+  await applyCommands(backend, [put('a', '', 1), put('b', '', 1), put('c', '', 1), put('live', '', 3)])
+  await backend.checkpoint()
+  await applyCommands(backend, [
+    { kind: 'touch', key: bytes('live'), ttlMs: 9000 },
+    { kind: 'touch', key: bytes('a'), ttlMs: 9000 },
+    { kind: 'delete', key: bytes('b') },
+    put('c', 'again'),
+  ])
+  const before = serializeState(backend)
+  await backend.close()
+  const { backend: reopened } = await openBackend(directory)
+  expect(serializeState(reopened)).toBe(before)
+  expect(reopened.counts()).toEqual({ keys: 2, expiringKeys: 1, bytes: 10 })
 })
 
 test('removes the checkpoint of a discarded builder', async () => {
@@ -343,18 +302,18 @@ test('preserves the value of a touched row that an earlier entry of the batch mo
 test('keeps a snapshot chunk valid while another snapshot is encoded', async () => {
   const { backend } = await openBackend(fastDirectory())
   await applyCommands(backend, [put('a', 'old')])
-  const encode = async (state: StateReader, between?: () => Promise<unknown>): Promise<Buffer> => {
+  const encode = async (state: PinnedState, between?: () => Promise<unknown>): Promise<Buffer> => {
     const chunks: Buffer[] = []
-    for await (const chunk of encodeState(state)) {
+    for await (const chunk of encodeState('state', state)) {
       await between?.()
       chunks.push(Buffer.from(chunk))
     }
     return Buffer.concat(chunks)
   }
-  const before = await encode(backend)
+  const before = await encode(backend.pin())
   const pin = backend.pin()
   await applyCommands(backend, [put('a', 'new')])
-  expect(await encode(pin, () => encode(backend))).toEqual(before)
+  expect(await encode(pin, () => encode(backend.pin()))).toEqual(before)
 })
 
 test('rejects a recovery point with another format version', () => {

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { CorruptionError, FormatVersionError } from '../../../src/base/index.ts'
+import { CorruptionError } from '../../../src/base/index.ts'
 import { Path } from '../../../src/files/index.ts'
 import { findJournal } from '../../../src/journal/index.ts'
 import { CheckpointFiles } from '../../../src/kv/files/checkpoint-files.ts'
@@ -43,8 +43,8 @@ test('detects a flipped bit in any file, except in the last write', async () => 
         const { state } = await recover()
         expect(states.slice(-2)).toContain(serializeState(state))
       } catch (error) {
-        if (error instanceof CorruptionError) expect(error.file).toBe(name)
-        else if (!(error instanceof FormatVersionError)) throw error
+        if (!(error instanceof CorruptionError)) throw error
+        expect(error.file).toBe(name)
       } finally {
         writeFileSync(path, before)
       }

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../../src/codec/index.ts'
-import { keyToString, type Row, stringToKey } from '../../../src/kv/core/values.ts'
-import { overheadBytes, pageBytes, RowPage } from '../../../src/kv/files/row-page.ts'
+import { type Row, stringToKey } from '../../../src/kv/core/values.ts'
+import { overheadBytes, pageBytes } from '../../../src/kv/files/row-page.ts'
 import { RowTree, type TreeRange } from '../../../src/kv/files/row-tree.ts'
 import { propertyParameters } from '../../property-parameters.ts'
 
@@ -62,19 +62,6 @@ function expectSame({ tree, model }: Modelled, requested: TreeRange): void {
   )
 }
 
-/** Rebuilds `tree` with lazy pages. The position of each page is appended to `read` when it is loaded. */
-function lazyCopy(tree: RowTree, read: number[] = []): RowTree {
-  const pages = [...tree.pages()]
-  const lazyPage = (page: RowPage, at: number) =>
-    RowPage.lazy(() => {
-      expect(read).not.toContain(at)
-      read.push(at)
-      return page.bytes
-    })
-  const keys = pages.map((page) => keyToString(page.row(0).key))
-  return RowTree.fromPages(keys, pages.map(lazyPage), { rows: tree.size, bytes: tree.bytes })
-}
-
 function ascending(count: number): string[] {
   return Array.from({ length: count }, (_, at) => String(at).padStart(6, '0'))
 }
@@ -94,7 +81,6 @@ test('a tree and its copies match a sorted Map', () => {
       (stored, steps, range) => {
         let live: Modelled = { tree: new RowTree(), model: new Map() }
         for (const [text, bytes] of stored) set(live, text, createRow(text, bytes))
-        live = { ...live, tree: lazyCopy(live.tree) }
         const copies: Modelled[] = []
         for (const [index, item] of steps.entries()) {
           if (item.kind === 'set') set(live, item.key, createRow(item.key, item.valueBytes, index))
@@ -114,14 +100,6 @@ test('a tree and its copies match a sorted Map', () => {
     ),
     propertyParameters(30),
   )
-})
-
-test('a walk loads no page outside its range or after the visitor stops', () => {
-  const read: number[] = []
-  const tree = lazyCopy(fill(ascending(100), 1), read)
-  tree.walk({ from: '000048', to: '000050' }, () => true)
-  for (const reverse of [false, true]) tree.walk({ reverse }, () => false)
-  expect(read).toEqual([48, 49, 0, 99])
 })
 
 test('a three-level tree finds every key, and is empty after all are removed', () => {

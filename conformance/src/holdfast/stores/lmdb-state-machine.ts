@@ -8,7 +8,7 @@ export const open: CreateStateMachine = (directory, options) =>
   new LmdbStateMachine(directory, { create: true, ...options })
 
 const adapter: Adapter = {
-  ...stateMachineAdapter('lmdb-state-machine', open, { hasNative: true }),
+  ...stateMachineAdapter('lmdb-state-machine', open),
   volatileFiles: ['lock.mdb'],
   detectsCorruption: false,
 }

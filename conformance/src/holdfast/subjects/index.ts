@@ -7,7 +7,6 @@ import { logSubject, type OpenLog } from './log.ts'
 import { paxosSubject } from './paxos.ts'
 import { raftSubject } from './raft.ts'
 import { stateMachineSubject } from './state-machine.ts'
-import type { StateMachineTraits } from './state-machine-calls.ts'
 import type { CreateStateMachine } from './state-machine-driver.ts'
 
 /**
@@ -31,17 +30,12 @@ export function logAdapter(name: string, open: OpenLog): Adapter {
  *
  * @param name The store's name in reports.
  * @param create Constructs the state machine in a directory, without starting it.
- * @param traits Optional features to test. Default: none.
  */
-export function stateMachineAdapter(
-  name: string,
-  create: CreateStateMachine,
-  traits?: StateMachineTraits,
-): Adapter {
+export function stateMachineAdapter(name: string, create: CreateStateMachine): Adapter {
   return {
     name,
     syncsOnOpen: true,
     detectsCorruption: true,
-    subjects: { 'state-machine': stateMachineSubject(create, traits) },
+    subjects: { 'state-machine': stateMachineSubject(create) },
   }
 }

@@ -22,12 +22,11 @@ export type MachineCall =
   | { readonly kind: 'rebuild'; readonly log: readonly ModelEntry[] }
   /**
    * Installs a snapshot from a replica that has applied `log`. With `isInterrupted`, a truncated copy is
-   * offered first. With `native`, the sender has the same backend instead of the file backend.
+   * offered first.
    */
   | {
       readonly kind: 'install'
       readonly log: readonly ModelEntry[]
-      readonly native?: boolean
       readonly isInterrupted?: boolean
     }
 
@@ -77,17 +76,7 @@ function drawInvalidBatch({ index, term }: ModelView, draw: Draw): ModelEntry[] 
   ])
 }
 
-export interface StateMachineTraits {
-  /** Whether the state machine supports `native` snapshots. Default: `false`. */
-  readonly hasNative?: boolean
-}
-
-export function nextCall(
-  { log, view }: MachineState,
-  draw: Draw,
-  stepId: number,
-  traits: StateMachineTraits,
-): MachineCall {
+export function nextCall({ log, view }: MachineState, draw: Draw, stepId: number): MachineCall {
   if (view.index === 0 && draw.below(80) === 79) return { kind: 'fill', count: 1_100 }
   const kind = draw.weighted({
     apply: 20,
@@ -102,7 +91,6 @@ export function nextCall(
     install: 2,
     reset: 1,
   })
-  const native = () => (traits.hasNative === true && draw.below(2) === 1 ? { native: true } : {})
   switch (kind) {
     case 'apply':
     case 'duplicate': {
@@ -117,7 +105,7 @@ export function nextCall(
       return { kind, log }
     case 'install': {
       const senderLog = [...log, ...nextEntries(view, draw, stepId)]
-      return { kind, log: senderLog, ...native(), ...(draw.below(3) === 2 && { isInterrupted: true }) }
+      return { kind, log: senderLog, ...(draw.below(3) === 2 && { isInterrupted: true }) }
     }
     default:
       return { kind }

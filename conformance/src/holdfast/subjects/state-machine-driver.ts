@@ -120,9 +120,9 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
     this.#lastView = undefined
   }
 
-  async #install({ log, native, isInterrupted }: Extract<MachineCall, { kind: 'install' }>): Promise<string> {
+  async #install({ log, isInterrupted }: Extract<MachineCall, { kind: 'install' }>): Promise<string> {
     const machine = this.#machine
-    const { at, image } = await withPeer(native ? this.#create : createFilePeer, async (peer) => {
+    const { at, image } = await withPeer(createFilePeer, async (peer) => {
       await applyModelEntries(peer, log)
       return await exportSnapshot(peer)
     })

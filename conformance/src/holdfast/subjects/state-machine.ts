@@ -3,13 +3,7 @@
  * boundaries and maintenance operations.
  */
 import type { Model, Subject, Transition } from '../../core/subject.ts'
-import {
-  entriesToFill,
-  type MachineCall,
-  type MachineState,
-  nextCall,
-  type StateMachineTraits,
-} from './state-machine-calls.ts'
+import { entriesToFill, type MachineCall, type MachineState, nextCall } from './state-machine-calls.ts'
 import { type CreateStateMachine, openStateMachine } from './state-machine-driver.ts'
 import {
   applyEntry,
@@ -83,22 +77,19 @@ function apply(state: MachineState, call: MachineCall): Transition<MachineState>
   }
 }
 
-function stateMachineModel(traits: StateMachineTraits = {}): Model<MachineState, MachineCall> {
+function stateMachineModel(): Model<MachineState, MachineCall> {
   return {
     initial,
-    next: (state, draw, stepId) => nextCall(state, draw, stepId, traits),
+    next: nextCall,
     apply,
     observe: ({ view }) => observeModelView(view),
     canRecoverTo: ({ view }, current, durable) => view.index >= durable && current.view.index >= durable,
   }
 }
 
-export function stateMachineSubject(
-  create: CreateStateMachine,
-  traits?: StateMachineTraits,
-): Subject<MachineState, MachineCall> {
+export function stateMachineSubject(create: CreateStateMachine): Subject<MachineState, MachineCall> {
   return {
-    ...stateMachineModel(traits),
+    ...stateMachineModel(),
     open: (directory, failpoints, environment) =>
       openStateMachine(create, directory, failpoints, environment),
   }

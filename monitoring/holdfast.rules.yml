@@ -145,6 +145,16 @@ groups:
           description: This is extrapolated from the free space over the last 4 hours.
           runbook_url: docs/operate.md#holdfastspacepredictedfull
 
+      - alert: HoldfastQuotaAlmostFull
+        expr: holdfast_state_used_bytes / (holdfast_state_quota_bytes > 0) > 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The key-value store {{ $labels.log }} on {{ $labels.instance }} is close to its quota
+          description: It uses {{ $value | humanizePercentage }} of it. Writes that would exceed it are refused.
+          runbook_url: docs/operate.md#holdfastquotaalmostfull
+
       - alert: HoldfastNoLeader
         expr: |
           holdfast_member_leader == 0

@@ -19,6 +19,27 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
+  - name: fires for a store above 80% of its quota, but not for one without a quota
+    interval: 1m
+    input_series:
+      - series: 'holdfast_state_used_bytes{job="node", instance="a:1", log="limited"}'
+        values: 800 800 801 801 100
+      - series: 'holdfast_state_quota_bytes{job="node", instance="a:1", log="limited"}'
+        values: 1000x4
+      - series: 'holdfast_state_used_bytes{job="node", instance="a:1", log="unlimited"}'
+        values: 5000x4
+      - series: 'holdfast_state_quota_bytes{job="node", instance="a:1", log="unlimited"}'
+        values: 0x4
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+      - expr: count by (alertname, log) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="HoldfastQuotaAlmostFull", log="limited"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
   - name: fires once and without a gap for a member that keeps reopening a full disk
     interval: 15s
     input_series:

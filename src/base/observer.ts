@@ -65,6 +65,10 @@ export interface StateStats {
   readonly expiringKeys: number
   /** The number of expired keys that have not been removed yet. */
   readonly expiredKeys: number
+  /** The total size of the visible keys and their values. */
+  readonly usedBytes: number
+  /** The limit on `usedBytes`, or 0 if there is none. */
+  readonly quotaBytes: number
   /** The total size of the state machine's files. */
   readonly sizeBytes: number
   readonly hasFailed: boolean

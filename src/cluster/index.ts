@@ -10,7 +10,14 @@ export {
   MemberRemovedError,
   MemberTimeoutError,
 } from '../base/index.ts'
-export type { ApplyResult, KeyValueEntry, StateDigest, WatchEvent, WatchOptions } from '../kv/index.ts'
+export {
+  type ApplyResult,
+  type KeyValueEntry,
+  QuotaExceededError,
+  type StateDigest,
+  type WatchEvent,
+  type WatchOptions,
+} from '../kv/index.ts'
 export type { LeaderTask, LifecycleEvent, MemberFailure } from '../replica/index.ts'
 export {
   type CommittedCommand,

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import {
   checkDirectory,
+  checkIndex,
   checkObject,
   checkOptions,
   formatValue,
@@ -17,6 +18,7 @@ import {
   LmdbStateMachine,
   maxKeyBytes,
   maxTtlMs,
+  QuotaExceededError,
   type StateDigest,
   type StateMachineOptions,
   toKeyValueEntry,
@@ -57,6 +59,8 @@ export interface KeyValueScanOptions extends CallOptions {
   readonly lt?: KeyValueData | undefined
   /** Maximum number of entries. Default: 1,000. */
   readonly limit?: number | undefined
+  /** Limit on the size of a page's keys and values, which only its first entry may exceed. Default: 4 MiB. */
+  readonly maxBytes?: number | undefined
   /** Whether to scan in descending key order. Default: false. */
   readonly reverse?: boolean | undefined
 }
@@ -81,9 +85,17 @@ export interface KeyValue extends AsyncDisposable {
   readonly member: Member<Command, ApplyResult>
   /** Local reads, which need no quorum and may be stale. They throw while the member is `failed`. */
   readonly store: Pick<KeyValueStore, 'applied' | 'get' | 'getMulti' | 'scan' | 'view' | 'size' | 'digest'>
-  /** Sets a key, replacing any previous value and TTL. */
+  /**
+   * Sets a key, replacing any previous value and TTL.
+   *
+   * @throws {QuotaExceededError} If the store would grow beyond its quota.
+   */
   put(key: KeyValueData, value: KeyValueData, options?: PutOptions): Promise<ApplyResult>
-  /** Sets a key if it has the value `expected`, where `null` means absent. `ok` reports whether it did. */
+  /**
+   * Sets a key if it has the value `expected`, where `null` means absent. `ok` reports whether it did.
+   *
+   * @throws {QuotaExceededError} If the key has that value, but the store would grow beyond its quota.
+   */
   compareAndSwap(
     key: KeyValueData,
     expected: KeyValueData | null,
@@ -94,6 +106,11 @@ export interface KeyValue extends AsyncDisposable {
   delete(key: KeyValueData, options?: ConditionOptions): Promise<ApplyResult>
   /** Makes a key expire `ttlMs` from now. `ok` is false if it is missing or lacks the expected value. */
   touch(key: KeyValueData, ttlMs: number, options?: ConditionOptions): Promise<ApplyResult>
+  /**
+   * Limits the total size of the live keys and values on every member, or removes the limit if `bytes` is 0.
+   * Reads, deletes and writes that do not grow the store work at any size. A new store has no quota.
+   */
+  setQuota(bytes: number, options?: ProposeOptions): Promise<ApplyResult>
   /** Resolves with `undefined` if the key is missing or has expired. */
   get(key: KeyValueData, options?: CallOptions): Promise<KeyValueEntry | undefined>
   /** Reads one page of entries in byte order. */
@@ -181,6 +198,11 @@ class ReplicatedKeyValue implements KeyValue {
     return await this.#propose({ kind: 'touch', ttlMs, ...conditionFields(key, options) }, options)
   }
 
+  async setQuota(bytes: number, options?: ProposeOptions) {
+    checkIndex('bytes', bytes)
+    return await this.member.propose({ kind: 'quota', quotaBytes: bytes }, options)
+  }
+
   async get(key: KeyValueData, options?: CallOptions) {
     const bytes = toBytes('key', key)
     const found = await this.member.read(() => this.store.get(bytes), options)
@@ -188,14 +210,14 @@ class ReplicatedKeyValue implements KeyValue {
   }
 
   async scan(options: KeyValueScanOptions = {}) {
-    checkOptions(options, ['prefix', 'gte', 'lt', 'limit', 'reverse', 'signal', 'timeoutMs'])
-    const { prefix = '', gte = '', lt, limit = 1000, reverse = false, signal, timeoutMs } = options
+    checkOptions(options, ['prefix', 'gte', 'lt', 'limit', 'maxBytes', 'reverse', 'signal', 'timeoutMs'])
+    const { prefix = '', gte = '', lt, limit = 1000, maxBytes, reverse = false, signal, timeoutMs } = options
     const range = {
       prefix: toBytes('prefix', prefix),
       gte: toBytes('gte', gte),
       ...(lt !== undefined && { lt: toBytes('lt', lt) }),
     }
-    const scan = () => this.store.scan({ ...range, limit, reverse })
+    const scan = () => this.store.scan({ ...range, limit, maxBytes, reverse })
     const { items, at, next } = await this.member.read(scan, { signal, timeoutMs })
     return { entries: items.map((item) => toKeyValueEntry(...item)), revision: at.revision, next }
   }
@@ -225,11 +247,16 @@ class ReplicatedKeyValue implements KeyValue {
     return this.close()
   }
 
-  #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {
+  async #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {
     const violation = findLimitViolation(command)
-    if (violation === undefined) return this.member.propose(command, { idempotencyKey, signal })
-    const [argument, expected] = limits[violation]
-    throw new InvalidArgumentError(argument, `Invalid ${argument}: expected ${expected}`)
+    if (violation !== undefined) {
+      const [argument, expected] = limits[violation]
+      throw new InvalidArgumentError(argument, `Invalid ${argument}: expected ${expected}`)
+    }
+    const result = await this.member.propose(command, { idempotencyKey, signal })
+    // Throw, because callers do not check the result of a put, and would take a refused swap for a conflict.
+    if (result.code === 'QUOTA_EXCEEDED') throw new QuotaExceededError()
+    return result
   }
 }
 

@@ -520,13 +520,15 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   #stats(): StateStats {
     const { applied, durable } = this.#backend
-    const { keys, expiringKeys } = visibleSize(this.#backend)
+    const { keys, expiringKeys, bytes, quotaBytes } = visibleSize(this.#backend)
     return {
       appliedIndex: applied.index,
       durableIndex: durable.index,
       keys,
       expiringKeys,
       expiredKeys: this.#backend.counts().keys - keys,
+      usedBytes: bytes,
+      quotaBytes,
       sizeBytes: this.#backend.sizeBytes(),
       hasFailed: this.#writer.hasFailed,
     }

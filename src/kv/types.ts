@@ -33,6 +33,8 @@ export interface ScanOptions {
   readonly prefix?: Uint8Array
   /** Maximum number of items, at least 1. */
   readonly limit: number
+  /** Limit on the size of a page's keys and values, which only its first item may exceed. Default: 4 MiB. */
+  readonly maxBytes?: number | undefined
   /** Whether to scan in descending key order. Default: false. */
   readonly reverse?: boolean
 }
@@ -72,6 +74,8 @@ export interface StateSize {
   readonly expiringKeys: number
   /** Total size of keys and values. */
   readonly bytes: number
+  /** Limit on `bytes`, or 0 if there is none. */
+  readonly quotaBytes: number
 }
 
 /** Read access to the expiry index. Times are milliseconds on the replicated clock, not the local one. */

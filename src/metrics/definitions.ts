@@ -142,6 +142,18 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     read: ({ keys }) => keys,
   }),
   stateGauge({
+    name: 'state_used_bytes',
+    aggregator: 'max',
+    help: 'Size of the keys and values in bytes, excluding expired keys.',
+    read: ({ usedBytes }) => usedBytes,
+  }),
+  stateGauge({
+    name: 'state_quota_bytes',
+    aggregator: 'max',
+    help: 'Limit on the size of the keys and values in bytes, or 0 if there is none.',
+    read: ({ quotaBytes }) => quotaBytes,
+  }),
+  stateGauge({
     name: 'state_size_bytes',
     aggregator: 'max',
     help: 'Size of the state machine files in bytes, excluding snapshots.',

@@ -64,7 +64,7 @@ test('distinguishes a newer format version from corruption', async () => {
   await expect(decode([header, ...rest])).rejects.toMatchObject({
     code: 'HOLDFAST_FORMAT_VERSION',
     found: 9,
-    supported: 2,
+    supported: 3,
   })
 })
 

@@ -28,7 +28,11 @@ function isAccepted(command: Command): boolean {
   }
 }
 
-const command = candidate.filter(isAccepted)
+const quota = fc.record({
+  kind: fc.constant('quota' as const),
+  quotaBytes: fc.constantFrom(0, 1, 4, 1030, 3000, -1, 0.5, Number.MAX_SAFE_INTEGER),
+})
+const command = fc.oneof({ arbitrary: candidate.filter(isAccepted), weight: 8 }, quota.filter(isAccepted))
 const mutated = fc.tuple(command, fc.nat(20), fc.nat(255)).map(([valid, offset, byte]) => {
   const bytes = encodeCommand(valid)
   bytes[offset % bytes.length] = byte

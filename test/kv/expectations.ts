@@ -32,6 +32,7 @@ export function assertState(machine: KeyValueStore, view: ModelView): void {
         (sum, { key, value }) => sum + Buffer.byteLength(key) + Buffer.byteLength(value),
         0,
       ),
+      quotaBytes: view.quotaBytes,
       nextExpiry: expiries.length === 0 ? undefined : Math.min(...expiries),
     },
     'the sizes must match the model',

@@ -14,6 +14,7 @@ const weights = {
   noop: 6,
   conditional: 6,
   invalid: 2,
+  quota: 3,
 } as const
 /** Keys shared by all generated logs. */
 const logKeys = ['a', 'b', 'c', 'd', 'e', 'f', 'ключ', 'long-key-long-key-long-key'] as const
@@ -67,6 +68,8 @@ export class LogGenerator {
       }
       case 'touch':
         return { kind, key, ttlMs: this.#random.integer(1, 200) }
+      case 'quota':
+        return { kind, quotaBytes: this.#random.pick([0, 0, 8, 40, 5_000]) }
       case 'noop':
         return { kind }
       case 'conditional': {

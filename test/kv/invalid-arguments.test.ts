@@ -58,6 +58,7 @@ test.each<[string, (machine: KeyValueStore) => unknown]>([
   ['expect', (machine) => machine.execute([{ kind: 'delete', key, expect: value } as Command])],
   ['lte', (machine) => machine.scan({ limit: 1, lte: key } as never)],
   ['gt', (machine) => machine.view().scan({ limit: 1, gt: key } as never)],
+  ['maxBytes', (machine) => machine.scan({ limit: 1, maxBytes: 0 })],
   ['reverse', (machine) => machine.scan({ limit: 1, reverse: 'no' } as never)],
   ['full', (machine) => machine.digest({ full: true } as never)],
   ['deep', (machine) => machine.digest({ deep: 1 } as never)],

@@ -9,6 +9,7 @@ import {
   type KeyValueOptions,
   MemberFailedError,
   openKeyValue,
+  QuotaExceededError,
 } from '../../src/cluster/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
@@ -104,6 +105,35 @@ test('lets only the holder renew or release a lock, and fences it after the TTL'
   expect(await kv.delete('lock', { expected: 'a' })).toMatchObject({ code: 'CAS_MISMATCH' })
   expect(await kv.delete('lock', { expected: 'b' })).toMatchObject({ changed: true })
 })
+
+for (const backend of ['file', 'lmdb'] as const)
+  test(`${backend}: refuses only the writes that grow the store beyond its quota`, async () => {
+    const { open, state } = createCluster([1], { backend })
+    const first = await open()
+    await Promise.all([
+      first.put('a', '1234'),
+      first.put('b', '1234'),
+      first.put('c', '1234', { ttlMs: hourMs }),
+    ])
+    await first.setQuota(9)
+    await first.member.snapshot()
+    await first.close()
+    rmSync(state, { recursive: true })
+
+    const kv = await open()
+    expect(kv.store.size()).toMatchObject({ bytes: 15, quotaBytes: 9 })
+    await expect(kv.put('a', '12345')).rejects.toThrow(QuotaExceededError)
+    await expect(kv.compareAndSwap('d', null, '')).rejects.toThrow(QuotaExceededError)
+    await kv.put('a', 'same')
+    await kv.delete('b')
+    expect((await kv.scan({ maxBytes: 9 })).entries.map(({ value }) => `${value}`)).toEqual(['same'])
+    advanceWallClock(2 * hourMs)
+    await kv.put('d', '123')
+    await expect(kv.put('e', '')).rejects.toThrow(QuotaExceededError)
+    await expect(kv.setQuota(-1)).rejects.toThrow(InvalidArgumentError)
+    await kv.setQuota(0)
+    await kv.put('e', '')
+  })
 
 test('rejects invalid requests without proposing them', async () => {
   const kv = await createCluster([1]).open()

@@ -111,7 +111,7 @@ test.each(backends)('the events of $name reproduce its contents at any buffer si
         await applyModelEntries(machine, log.entries(random.integer(1, 6)))
         if (random.chance(0.5)) await setImmediate()
       }
-      await applySteps(machine, [put('end', '')])
+      await applySteps(machine, [{ kind: 'quota', quotaBytes: 0 }, put('end', '')])
     }
     const [contents] = await Promise.all([
       mirror(machine.watch(bytes(''), { maxBufferBytes }), random),
@@ -123,4 +123,12 @@ test.each(backends)('the events of $name reproduce its contents at any buffer si
     )
   })
   await fc.assert(property, propertyParameters(10))
+})
+
+test('a reset has every entry, even if they exceed a page of a scan', async () => {
+  const machine = await startStore(fileAdapter)
+  const value = Buffer.alloc(3 * 2 ** 20)
+  await machine.execute(['a', 'b'].map((key) => ({ kind: 'put', key: Buffer.from(key), value })))
+  const { value: event } = await machine.watch(new Uint8Array()).next()
+  expect(event?.kind === 'reset' && event.entries.map(({ key }) => `${key}`)).toEqual(['a', 'b'])
 })

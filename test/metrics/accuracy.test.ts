@@ -148,6 +148,8 @@ test.each([
     'replica_applied_index{log="log"}': 5,
     // Entry 3 is a membership change.
     'state_keys{log="log"}': 4,
+    'state_used_bytes{log="log"}': node.machine.size().bytes,
+    'state_quota_bytes{log="log"}': 0,
     'applied_commands_total{log="log"}': 4,
     'snapshots_total{log="log"}': 1,
   })

@@ -13,6 +13,8 @@ export interface ApplyState {
   readonly time: number
   /** Returns the stored row for `key`, even if it has expired. */
   row(key: Uint8Array): Row | undefined
+  /** Returns whether the visible keys and values stay within the quota if they grow by `bytes`. */
+  hasRoomFor(bytes: number): boolean
 }
 
 export interface Decision {
@@ -25,6 +27,7 @@ export interface Decision {
 export function decide(state: ApplyState, command: Command, revision: number): Decision {
   if (command.kind === 'noop') return noChange('OK')
   if (command.kind === 'malformed') return noChange('MALFORMED')
+  if (command.kind === 'quota') return { code: 'OK', effect: command }
   const violation = findLimitViolation(command)
   if (violation !== undefined) return noChange(violation)
   const { key } = command
@@ -33,6 +36,8 @@ export function decide(state: ApplyState, command: Command, revision: number): D
   if (!isExpected(expected, previous)) return noChange('CAS_MISMATCH')
   if (command.kind === 'delete') return { code: 'OK', effect: previous ? { kind: 'delete', key } : noEffect }
   if (command.kind === 'touch') return touch(previous, expiry(state, command.ttlMs))
+  const growth = command.value.length + (previous ? -previous.value.length : key.length)
+  if (growth > 0 && !state.hasRoomFor(growth)) return noChange('QUOTA_EXCEEDED')
   const expireAt = ttlMs === undefined ? undefined : expiry(state, ttlMs)
   const createRevision = previous?.createRevision ?? revision
   const row = { key, value: command.value, createRevision, modRevision: revision, expireAt }

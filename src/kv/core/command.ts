@@ -33,6 +33,11 @@ export type Command =
       readonly ttlMs: number
       readonly expected?: Uint8Array | undefined
     }
+  /**
+   * Limits the total size of the live keys and values, or removes the limit if `quotaBytes` is 0. A write that
+   * would grow the state beyond it has the result `QUOTA_EXCEEDED`.
+   */
+  | { readonly kind: 'quota'; readonly quotaBytes: number }
   /** Stands for committed bytes that are not a command. It has no effect and cannot be encoded. */
   | { readonly kind: 'malformed' }
 
@@ -43,13 +48,14 @@ export interface CommandFields {
   expected?: Uint8Array | null | undefined
   value?: Uint8Array | undefined
   ttlMs?: number | undefined
+  quotaBytes?: number | undefined
 }
 
 const commandVersion = 1
 const headerBytes = 3
-const kinds: readonly Command['kind'][] = ['noop', 'put', 'delete', 'cas', 'touch']
+const kinds: readonly Command['kind'][] = ['noop', 'put', 'delete', 'cas', 'touch', 'quota']
 /** Fields in encoding order. Bit N of the flags byte is set if field N is present. */
-const fieldNames = ['ttlMs', 'key', 'expected', 'value'] as const
+const fieldNames = ['ttlMs', 'key', 'expected', 'value', 'quotaBytes'] as const
 const propertyNames = ['kind', ...fieldNames]
 
 type FieldName = (typeof fieldNames)[number]
@@ -61,8 +67,13 @@ const shapes = new Map<unknown, Shape>([
   ['delete', { key: 'required', expected: 'optional' }],
   ['cas', { key: 'required', expected: 'nullable', value: 'required', ttlMs: 'optional' }],
   ['touch', { key: 'required', expected: 'optional', ttlMs: 'required' }],
+  ['quota', { quotaBytes: 'required' }],
   ['malformed', {}],
 ])
+
+function isNumberField(name: FieldName): name is 'ttlMs' | 'quotaBytes' {
+  return name === 'ttlMs' || name === 'quotaBytes'
+}
 
 /**
  * Validates the shape of a command, but not its size or TTL limits.
@@ -76,14 +87,17 @@ export function checkCommand(command: CommandFields): asserts command is Command
   for (const name of fieldNames) checkField(command, name, shape[name])
   const unknown = findUnknownField(command, propertyNames)
   if (unknown !== undefined) throw invalid(`${command.kind} does not accept ${unknown}`)
+  const { quotaBytes = 0 } = command
+  if (!Number.isSafeInteger(quotaBytes) || quotaBytes < 0)
+    throw invalid(`quotaBytes must be a non-negative safe integer, got ${quotaBytes}`)
 }
 
 /** Validates a command like {@link checkCommand}, and returns a copy that shares no bytes with it. */
 export function copyCommand(command: Command): Command {
   checkCommand(command)
-  const { kind, key, expected, value, ttlMs }: CommandFields = command
+  const { kind, key, expected, value, ttlMs, quotaBytes }: CommandFields = command
   const copy = (bytes: CommandFields['expected']) => bytes && Buffer.from(bytes)
-  return { kind, key: copy(key), expected: copy(expected), value: copy(value), ttlMs } as Command
+  return { kind, key: copy(key), expected: copy(expected), value: copy(value), ttlMs, quotaBytes } as Command
 }
 
 function checkField(command: CommandFields, name: FieldName, rule: Shape[FieldName]): void {
@@ -91,8 +105,10 @@ function checkField(command: CommandFields, name: FieldName, rule: Shape[FieldNa
   if (field === undefined && (rule === undefined || rule === 'optional')) return
   if (field === null && rule === 'nullable') return
   if (rule === undefined) throw invalid(`${command.kind} does not accept ${name}`)
-  if (name === 'ttlMs' ? typeof field === 'number' : field instanceof Uint8Array) return
-  throw invalid(`${name} must be a ${name === 'ttlMs' ? 'number' : 'Uint8Array'}, got ${formatValue(field)}`)
+  if (isNumberField(name) ? typeof field === 'number' : field instanceof Uint8Array) return
+  throw invalid(
+    `${name} must be a ${isNumberField(name) ? 'number' : 'Uint8Array'}, got ${formatValue(field)}`,
+  )
 }
 
 /**
@@ -146,9 +162,9 @@ export function decodeCommand(bytes: Uint8Array): Command {
   for (const [bit, name] of fieldNames.entries()) {
     if ((flags & (1 << bit)) === 0) continue
     const from = offset
-    offset += name === 'ttlMs' ? 8 : 4
+    offset += isNumberField(name) ? 8 : 4
     if (offset > bytes.length) break
-    if (name === 'ttlMs') command.ttlMs = readU64(bytes, from)
+    if (isNumberField(name)) command[name] = readU64(bytes, from)
     else {
       offset += readU32(bytes, from)
       command[name] = bytes.subarray(from + 4, offset)

@@ -3,7 +3,7 @@
  * writes these records to its journal, and the rolling checksum is computed over them.
  *
  * Layout: u8 result code, u8 kind, and a body. A put has a row, as in `row-codec.ts`. A delete or touch has
- * u64 expireAt (0 for a delete), u16 key length and the key.
+ * u64 expireAt (0 for a delete), u16 key length and the key. A quota has its u64 size.
  */
 import { readU16, readU64, writeU16, writeU64 } from '../../codec/index.ts'
 import { type ResultCode, resultCodes } from './result-codes.ts'
@@ -17,17 +17,20 @@ export type Effect =
   | { readonly kind: 'delete'; readonly key: Uint8Array }
   /** Updates only the row's expiry time. */
   | { readonly kind: 'touch'; readonly key: Uint8Array; readonly expireAt: number }
+  | { readonly kind: 'quota'; readonly quotaBytes: number }
 
 export const noEffect: Effect = { kind: 'none' }
 
-const effectKinds = ['none', 'put', 'delete', 'touch'] as const
+const effectKinds = ['none', 'put', 'delete', 'touch', 'quota'] as const
 const offsets = { code: 0, kind: 1, body: 2, keyBytes: 10, key: 12 } as const
+const quotaRecordBytes = offsets.body + 8
 
 export function encodeEffect(code: ResultCode, effect: Effect): Uint8Array {
   const bytes = Buffer.allocUnsafe(effectBytes(effect))
   bytes[offsets.code] = resultCodes.indexOf(code)
   bytes[offsets.kind] = effectKinds.indexOf(effect.kind)
   if (effect.kind === 'put') writeRow(bytes, offsets.body, effect.row)
+  else if (effect.kind === 'quota') writeU64(bytes, offsets.body, effect.quotaBytes)
   else if (effect.kind !== 'none') {
     writeU64(bytes, offsets.body, effect.kind === 'touch' ? effect.expireAt : 0)
     writeU16(bytes, offsets.keyBytes, effect.key.length)
@@ -46,6 +49,10 @@ export function decodeEffect(bytes: Uint8Array, from: number): Effect | undefine
     const decoded = decodeRow(bytes, from + offsets.body)
     return decoded && { kind, row: decoded.row }
   }
+  if (kind === 'quota') {
+    if (from + quotaRecordBytes > bytes.length) return undefined
+    return { kind, quotaBytes: readU64(bytes, from + offsets.body) }
+  }
   if (kind === undefined || from + offsets.key > bytes.length) return undefined
   const to = from + offsets.key + readU16(bytes, from + offsets.keyBytes)
   if (to > bytes.length) return undefined
@@ -56,5 +63,6 @@ export function decodeEffect(bytes: Uint8Array, from: number): Effect | undefine
 /** Returns the size of the effect's record. */
 export function effectBytes(effect: Effect): number {
   if (effect.kind === 'none') return offsets.body
+  if (effect.kind === 'quota') return quotaRecordBytes
   return effect.kind === 'put' ? offsets.body + rowBytes(effect.row) : offsets.key + effect.key.length
 }

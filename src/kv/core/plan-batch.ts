@@ -9,6 +9,7 @@ import { type ApplyState, type Decision, decide } from './apply.ts'
 import type { BatchCommand } from './check-batch.ts'
 import { type Effect, encodeEffect } from './effects.ts'
 import type { ResultCode } from './result-codes.ts'
+import { Usage } from './usage.ts'
 import {
   type AppliedState,
   compareExpiries,
@@ -17,6 +18,7 @@ import {
   type Row,
   type RowSummary,
   type StatePosition,
+  type StoredCounts,
   summarizeRow,
 } from './values.ts'
 
@@ -32,6 +34,7 @@ export interface PlanReader {
   borrowRow(key: Uint8Array, keyString: string): Row | undefined
   /** Returns up to `limit` expiry index entries with `from <= expireAt < to`, in index order. */
   expiries(range: { readonly from: number; readonly to: number }, limit: number): ExpiryEntry[]
+  counts(): StoredCounts
 }
 
 /** The result of applying one command. */
@@ -86,6 +89,8 @@ export function planBatch(
 class Planner implements ApplyState {
   readonly #reader: PlanReader
   readonly #rows = new Map<string, RowChange>()
+  readonly #usage: Usage
+  #quotaBytes: number
   #changes: KeyChange[] | undefined
   #expiredKeys = 0
   #lastRead: { readonly keyString: string; readonly row: Row | undefined } | undefined
@@ -100,6 +105,8 @@ class Planner implements ApplyState {
   constructor(reader: PlanReader, listsChanges: boolean) {
     this.#reader = reader
     this.#time = reader.applied.time
+    this.#quotaBytes = reader.applied.quotaBytes
+    this.#usage = new Usage(this, reader.counts().bytes)
     this.#changes = listsChanges ? [] : undefined
   }
 
@@ -111,6 +118,14 @@ class Planner implements ApplyState {
     const keyString = this.#keyToString(key)
     const changed = this.#rows.get(keyString)
     return changed === undefined ? this.#stored(keyString, key) : changed.after
+  }
+
+  expiriesBeforeBatch(range: { readonly from: number; readonly to: number }, limit: number): ExpiryEntry[] {
+    return this.#reader.expiries(range, limit)
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.#quotaBytes === 0 || this.#usage.isAtMost(this.#quotaBytes - bytes)
   }
 
   plan(commands: readonly BatchCommand[], through: StatePosition): BatchPlan {
@@ -127,7 +142,8 @@ class Planner implements ApplyState {
     })
     const { index, term, time, revision } = through
     this.#advanceTime(time, revision)
-    const after = Object.freeze({ index, term, time: this.#time, revision, rollingChecksum })
+    const quotaBytes = this.#quotaBytes
+    const after = Object.freeze({ index, term, time: this.#time, revision, rollingChecksum, quotaBytes })
     return { after, encoded, rows: this.#rows, results, changes: this.#changes }
   }
 
@@ -143,7 +159,7 @@ class Planner implements ApplyState {
       // Copy a stored value, because writing the batch may move its bytes.
       const value = this.#rows.has(this.#keyToString(effect.key)) ? row.value : Buffer.from(row.value)
       this.#change(effect.key, { ...row, value, expireAt: effect.expireAt })
-    }
+    } else if (effect.kind === 'quota') this.#quotaBytes = effect.quotaBytes
   }
 
   #change(key: Uint8Array, after: Row | undefined): void {
@@ -151,6 +167,7 @@ class Planner implements ApplyState {
     const existing = this.#rows.get(keyString)
     const stored = existing ? undefined : this.#stored(keyString, key)
     const before = stored ? summarizeRow(stored) : existing?.before
+    this.#usage.replace(keyString, stored ?? existing?.after, after)
     this.#rows.set(keyString, { key, before, after })
     if (after?.expireAt !== undefined)
       this.#nextChangedExpiry = Math.min(this.#nextChangedExpiry, after.expireAt)
@@ -215,6 +232,6 @@ class Planner implements ApplyState {
 
 function toResult({ code, effect, expireAt }: Decision, revision: number): ApplyResult {
   const ok = code === 'OK'
-  const changed = effect.kind !== 'none'
+  const changed = effect.kind !== 'none' && effect.kind !== 'quota'
   return expireAt === undefined ? { ok, code, changed, revision } : { ok, code, changed, revision, expireAt }
 }

@@ -11,6 +11,7 @@ export const resultCodes = [
   'VALUE_TOO_LARGE',
   'TTL_INVALID',
   'MALFORMED',
+  'QUOTA_EXCEEDED',
 ] as const
 Object.freeze(resultCodes)
 

@@ -9,6 +9,8 @@ export type StatePosition = Omit<Position, 'version'>
 export interface AppliedState extends StatePosition {
   /** Unsigned CRC-32 over the effects of all commands. Equal on all replicas at the same revision. */
   readonly rollingChecksum: number
+  /** Limit on the total size of the live keys and values, or 0 if there is none. */
+  readonly quotaBytes: number
 }
 
 /** The applied state of a new store. */
@@ -18,16 +20,18 @@ export const initialAppliedState: AppliedState = Object.freeze({
   time: 0,
   revision: 0,
   rollingChecksum: 0,
+  quotaBytes: 0,
 })
 
 export const positionFields = ['index', 'term', 'time', 'revision'] as const
-export const appliedBytes = 36
+export const appliedBytes = 44
 
-/** Encodes u64 index, u64 term, u64 time, u64 revision and u32 rolling checksum. */
+/** Encodes u64 index, u64 term, u64 time, u64 revision, u32 rolling checksum and u64 quota. */
 export function encodeApplied(applied: AppliedState): Uint8Array {
   const bytes = new Uint8Array(appliedBytes)
   for (const [slot, field] of positionFields.entries()) writeU64(bytes, 8 * slot, applied[field])
   writeU32(bytes, 32, applied.rollingChecksum)
+  writeU64(bytes, 36, applied.quotaBytes)
   return bytes
 }
 
@@ -38,6 +42,7 @@ export function decodeApplied(bytes: Uint8Array): AppliedState {
     time: readU64(bytes, 16),
     revision: readU64(bytes, 24),
     rollingChecksum: readU32(bytes, 32),
+    quotaBytes: readU64(bytes, 36),
   })
 }
 

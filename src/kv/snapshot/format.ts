@@ -11,7 +11,7 @@
  *    blocks. A stream without a footer is incomplete.
  */
 export const imageMagic = 'HFSTATE'
-export const imageVersion = 2
+export const imageVersion = 3
 
 export const blockKinds = ['rows', 'footer'] as const
 export type BlockKind = (typeof blockKinds)[number]

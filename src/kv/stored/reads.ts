@@ -5,6 +5,7 @@ import { maxKeyBytes } from '../core/limits.ts'
 import { isVisible, keyAfter, type Row } from '../core/values.ts'
 import type { GetMultiResult, ReadValue, ScanOptions, ScanResult } from '../types.ts'
 
+const defaultPageBytes = 4 * 1024 * 1024
 const rowsPerRead = 1024
 const bytesPerRead = 1024 * 1024
 
@@ -15,9 +16,12 @@ export function checkKey(argument: string, key: unknown): asserts key is Uint8Ar
 }
 
 /** @throws {InvalidArgumentError} If `limit` is not a positive safe integer. */
-export function checkLimit(limit: unknown): asserts limit is number {
+export function checkLimit(limit: unknown, argument = 'limit'): asserts limit is number {
   if (Number.isSafeInteger(limit) && (limit as number) >= 1) return
-  throw new InvalidArgumentError('limit', `Invalid limit ${formatValue(limit)}: expected a positive integer`)
+  throw new InvalidArgumentError(
+    argument,
+    `Invalid ${argument} ${formatValue(limit)}: expected a positive integer`,
+  )
 }
 
 export function readValue(state: StateReader, key: Uint8Array): ReadValue | undefined {
@@ -42,14 +46,17 @@ export function readMany(state: StateReader, keys: readonly Uint8Array[]): GetMu
 }
 
 export function scanState(state: StateReader, options: ScanOptions): ScanResult {
-  checkOptions(options, ['limit', 'gte', 'lt', 'prefix', 'reverse'])
+  checkOptions(options, ['limit', 'maxBytes', 'gte', 'lt', 'prefix', 'reverse'])
   checkLimit(options.limit)
-  const { limit, reverse = false } = options
+  const { limit, maxBytes = defaultPageBytes, reverse = false } = options
+  checkLimit(maxBytes, 'maxBytes')
   checkBoolean('reverse', reverse)
   const items: [Uint8Array, ReadValue][] = []
+  let bytes = 0
   let next: Uint8Array | undefined
   for (const row of visibleRows(state, { ...toRowRange(options), reverse }, limit + 1)) {
-    if (items.length === limit) {
+    bytes += row.key.length + row.value.length
+    if (items.length === limit || (bytes > maxBytes && items.length > 0)) {
       const last = items.at(-1)?.[0] ?? row.key
       next = reverse ? last : row.key
       break

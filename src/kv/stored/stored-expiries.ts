@@ -68,5 +68,6 @@ export function visibleSize(state: CountedState): StateSize {
     keys: keys - expired.length,
     expiringKeys: expiringKeys - expired.length,
     bytes: bytes - expiredBytes,
+    quotaBytes: state.applied.quotaBytes,
   }
 }

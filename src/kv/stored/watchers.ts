@@ -133,7 +133,8 @@ class Watcher {
 
   take(state: StateReader): WatchEvent | undefined {
     if (this.#resetIndex === undefined) {
-      const { items, at } = scanState(state, { prefix: this.#prefix, limit: Number.MAX_SAFE_INTEGER })
+      const all = Number.MAX_SAFE_INTEGER
+      const { items, at } = scanState(state, { prefix: this.#prefix, limit: all, maxBytes: all })
       this.#resetIndex = at.index
       return { kind: 'reset', revision: at.revision, entries: items.map((item) => toKeyValueEntry(...item)) }
     }

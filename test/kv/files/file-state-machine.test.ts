@@ -75,11 +75,18 @@ test('reset() survives a restart', async () => {
   const file = await started(new FileStateMachine(directory, { create: true }))
   await apply(file, commands)
   await file.reset()
-  expect(file.applied()).toEqual({ index: 0, term: 0, time: 0, revision: 0, rollingChecksum: 0 })
+  expect(file.applied()).toEqual({
+    index: 0,
+    term: 0,
+    time: 0,
+    revision: 0,
+    rollingChecksum: 0,
+    quotaBytes: 0,
+  })
   await apply(file, [put('z', '1')])
   await file.close()
   const reopened = await started(new FileStateMachine(directory, { create: true }))
-  expect(reopened.size()).toEqual({ keys: 1, expiringKeys: 0, bytes: 2 })
+  expect(reopened.size()).toEqual({ keys: 1, expiringKeys: 0, bytes: 2, quotaBytes: 0 })
 })
 
 test('writes checkpoints while a caller applies batches in a tight loop', async () => {

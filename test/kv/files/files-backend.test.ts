@@ -27,7 +27,7 @@ import {
   serializeState,
 } from './fixtures.ts'
 
-const later = { index: 50, term: 3, time: 7, revision: 40, rollingChecksum: 1 }
+const later = { index: 50, term: 3, time: 7, revision: 40, rollingChecksum: 1, quotaBytes: 9000 }
 
 function storedIn(backend: FilesBackend, key: string): string | undefined {
   const row = backend.row(bytes(key))

@@ -91,6 +91,7 @@ async function replace(backend: FilesBackend): Promise<void> {
     time: 1,
     revision: index,
     rollingChecksum: 7,
+    quotaBytes: 0,
   })
   await builder.publish()
 }

@@ -34,7 +34,8 @@ export type MachineCall =
 export const keys = ['a', 'b', 'ab', 'ba'] as const
 
 function nextCommand(draw: Draw, stepId: number): ModelCommand {
-  const kind = draw.weighted({ put: 6, cas: 4, delete: 3, touch: 2, noop: 1 })
+  const kind = draw.weighted({ put: 6, cas: 4, delete: 3, touch: 2, noop: 1, quota: 1 })
+  if (kind === 'quota') return { kind, quotaBytes: draw.pick([0, 0, 20, 40, 2000]) }
   const key = draw.below(30) === 29 ? '' : draw.pick(keys)
   const ttl = draw.below(3) === 2 ? { ttlMs: draw.below(60) } : {}
   const value = valueName(draw, stepId)

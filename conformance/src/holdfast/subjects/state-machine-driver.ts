@@ -8,7 +8,7 @@ import { FileStateMachine, type KeyValueStore, type StatePosition, type StateVie
 import { withScratchDirectory } from '../../core/scratch.ts'
 import type { Environment, ObservedState, StoreDriver } from '../../core/subject.ts'
 import { entriesToFill, type MachineCall } from './state-machine-calls.ts'
-import { applyModelEntries, readModelView, text } from './state-machine-entries.ts'
+import { applyModelEntries, readModelView, text, wholeState } from './state-machine-entries.ts'
 import { formatModelResult, type ModelEntry, observeModelView } from './state-machine-model.ts'
 import { queryMachine } from './state-machine-queries.ts'
 
@@ -233,6 +233,6 @@ async function sampleStates(machine: KeyValueStore, committing: Promise<unknown>
 }
 
 function serializeView(view: StateView): string {
-  const { items } = view.scan({ limit: Number.MAX_SAFE_INTEGER })
+  const { items } = view.scan(wholeState)
   return JSON.stringify([view.at, items.map(([key, { value, ...rest }]) => [text(key), text(value), rest])])
 }

@@ -1,7 +1,7 @@
 /** Builds model entries, and converts between the model's strings and the state machine's bytes. */
 import type { ApplyResult, BatchCommand, Command, KeyValueStore } from 'holdfast/kv'
 import { identifyValue, overwrite, valueToBytes } from '../../core/values.ts'
-import type { ModelCommand, ModelEntry, ModelView } from './state-machine-model.ts'
+import { isValueName, type ModelCommand, type ModelEntry, type ModelView } from './state-machine-model.ts'
 
 /** A command with an optional timestamp. */
 export type CommandStep = ModelCommand | { readonly time: number; readonly command: ModelCommand }
@@ -39,13 +39,13 @@ export function entriesFrom(from: number, steps: readonly CommandStep[], term = 
 
 /** Encodes a string as UTF-8, or expands it if it is a value name (see `values.ts`). */
 export function bytes(text: string): Uint8Array {
-  return /^v\d+\.\d+:\d+$/.test(text) ? valueToBytes(text) : new Uint8Array(Buffer.from(text))
+  return isValueName(text) ? valueToBytes(text) : new Uint8Array(Buffer.from(text))
 }
 
 /** Reverses {@link bytes}, then overwrites the buffer to expose aliasing bugs. */
 export function text(value: Uint8Array): string {
   const name = identifyValue(value)
-  const text = /^v\d+\.\d+:\d+$/.test(name) ? name : Buffer.from(value).toString()
+  const text = isValueName(name) ? name : Buffer.from(value).toString()
   overwrite(value)
   return text
 }
@@ -76,14 +76,18 @@ function realCommand({ kind, ...fields }: ModelCommand): Command {
   return { kind, ...Object.fromEntries(encoded) }
 }
 
+/** Scan options that return everything in one page. */
+export const wholeState = { limit: Number.MAX_SAFE_INTEGER, maxBytes: Number.MAX_SAFE_INTEGER }
+
 /** Reads the entire visible state of a running state machine. */
 export function readModelView(machine: KeyValueStore): ModelView {
-  const { index, term, time: clock } = machine.applied()
-  const { items } = machine.scan({ limit: Number.MAX_SAFE_INTEGER })
+  const { index, term, time: clock, quotaBytes } = machine.applied()
+  const { items } = machine.scan(wholeState)
   return {
     index,
     term,
     clock,
+    quotaBytes,
     rows: items.map(([key, { value, createRevision, modRevision, expireAt }]) => ({
       key: text(key),
       value: text(value),

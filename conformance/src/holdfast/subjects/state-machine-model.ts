@@ -1,6 +1,7 @@
 /** A naive reference model of the key-value state machine: a sorted array of rows with string values. */
 
 import type { ObservedState } from '../../core/subject.ts'
+import { valueToBytes } from '../../core/values.ts'
 
 export type ModelCommand =
   | { readonly kind: 'noop' }
@@ -19,6 +20,7 @@ export type ModelCommand =
       readonly ttlMs?: number | undefined
     }
   | { readonly kind: 'touch'; readonly key: string; readonly ttlMs: number; readonly expected?: string }
+  | { readonly kind: 'quota'; readonly quotaBytes: number }
 
 /** An entry with one command, so that its index is also its revision. */
 export interface ModelEntry {
@@ -47,11 +49,12 @@ export interface ModelView {
   readonly index: number
   readonly term: number
   readonly clock: number
+  readonly quotaBytes: number
   /** Rows sorted by key. */
   readonly rows: readonly ModelRow[]
 }
 
-export const emptyModelView: ModelView = { index: 0, term: 0, clock: 0, rows: [] }
+export const emptyModelView: ModelView = { index: 0, term: 0, clock: 0, quotaBytes: 0, rows: [] }
 
 const maxKeyBytes = 1024
 const maxValueBytes = 8_388_608
@@ -84,6 +87,8 @@ function execute(view: ModelView, command: ModelCommand): Executed {
   const { index, clock } = view
   const unchanged = (code: string): Executed => ({ view, result: noChange(code) })
   if (command.kind === 'noop') return unchanged('OK')
+  if (command.kind === 'quota')
+    return { view: { ...view, quotaBytes: command.quotaBytes }, result: noChange('OK') }
   const { key } = command
   const ttlMs = 'ttlMs' in command ? command.ttlMs : undefined
   if (key === '') return unchanged('KEY_EMPTY')
@@ -108,9 +113,21 @@ function execute(view: ModelView, command: ModelCommand): Executed {
   }
   const { createRevision = index } = existing ?? {}
   const row = { key, value: command.value, createRevision, modRevision: index, expireAt }
-  return { view: put(view, row), result: { code: 'OK', changed: true, expireAt } }
+  const after = put(view, row)
+  if (view.quotaBytes > 0 && sizeOf(after) > Math.max(view.quotaBytes, sizeOf(view)))
+    return unchanged('QUOTA_EXCEEDED')
+  return { view: after, result: { code: 'OK', changed: true, expireAt } }
 }
 
+/** Returns the total size of the keys and values. */
+export function sizeOf({ rows }: ModelView): number {
+  return rows.reduce((sum, { key, value }) => sum + Buffer.byteLength(key) + valueBytes(value), 0)
+}
+
+/** A value name stands for the bytes that it expands to. */
+const valueBytes = (value: string): number =>
+  isValueName(value) ? valueToBytes(value).length : Buffer.byteLength(value)
+export const isValueName = (text: string): boolean => /^v\d+\.\d+:\d+$/.test(text)
 const noChange = (code: string): ModelResult => ({ code, changed: false })
 const without = ({ rows }: ModelView, key: string): ModelRow[] => rows.filter((row) => row.key !== key)
 
@@ -120,11 +137,12 @@ function put(view: ModelView, row: ModelRow): ModelView {
   return { ...view, rows: rows.toSpliced(at < 0 ? rows.length : at, 0, row) }
 }
 
-export function observeModelView({ index, term, clock, rows }: ModelView): ObservedState {
+export function observeModelView({ index, term, clock, quotaBytes, rows }: ModelView): ObservedState {
   return {
     index,
     term,
     clock,
+    quotaBytes,
     ...Object.fromEntries(rows.map((row) => [`row ${row.key}`, JSON.stringify(row)])),
   }
 }

@@ -2,7 +2,7 @@
 import type { KeyValueStore, ReadValue, ScanOptions } from 'holdfast/kv'
 import { keys } from './state-machine-calls.ts'
 import { bytes, text } from './state-machine-entries.ts'
-import type { ModelRow, ModelView } from './state-machine-model.ts'
+import { type ModelRow, type ModelView, sizeOf } from './state-machine-model.ts'
 
 const queriedKeys = [...keys, 'absent', ''].reverse()
 const noLimit = Number.MAX_SAFE_INTEGER
@@ -14,14 +14,16 @@ const scans: readonly (readonly [options: ScanOptions, has: (key: string) => boo
   [{ limit: 2 }, () => true],
   [{ limit: 2, reverse: true }, () => true],
   [{ limit: 1, gte: bytes('ab'), lt: bytes('b') }, (key) => key >= 'ab' && key < 'b'],
+  [{ limit: 500, maxBytes: 2000 }, () => true],
+  [{ limit: 9, maxBytes: 20, reverse: true, lt: bytes('c') }, (key) => key < 'c'],
   [{ limit: 9, prefix: bytes('b') }, (key) => key.startsWith('b')],
 ]
 
 type QueryResults = Readonly<Record<string, unknown>>
 
-export function queryModel({ index, rows }: ModelView): QueryResults {
+export function queryModel(view: ModelView): QueryResults {
+  const { index, rows, quotaBytes } = view
   const expiring = rows.filter(({ expireAt }) => expireAt !== undefined)
-  const sizes = rows.map(({ key, value }) => bytes(key).length + bytes(value).length)
   const findRow = (key: string) => rows.find((row) => row.key === key)
   return {
     get: queriedKeys.map((key) => rowToTuple(findRow(key))),
@@ -30,7 +32,7 @@ export function queryModel({ index, rows }: ModelView): QueryResults {
       const found = rows.map(({ key }) => key).filter(has)
       return reverse ? found.reverse() : found
     }),
-    size: [rows.length, expiring.length, sizes.reduce((sum, size) => sum + size, 0)],
+    size: [rows.length, expiring.length, sizeOf(view), quotaBytes],
     expiries: [expiring.length, Math.min(...expiring.map(({ expireAt = 0 }) => expireAt))],
     expireAt: queriedKeys.map((key) => findRow(key)?.expireAt),
     'expired and visible': [],
@@ -40,13 +42,13 @@ export function queryModel({ index, rows }: ModelView): QueryResults {
 export function queryMachine(machine: KeyValueStore): QueryResults {
   const { expiries } = machine
   const { values, at } = machine.getMulti(queriedKeys.map(bytes))
-  const { keys: count, expiringKeys: expiring, bytes: size } = machine.size()
+  const { keys: count, expiringKeys: expiring, bytes: size, quotaBytes } = machine.size()
   const expired = expiries.expired(noLimit).map(text)
   return {
     get: queriedKeys.map((key) => readToTuple(machine.get(bytes(key)))),
     getMulti: [at.index, ...values.map(readToTuple)],
     scans: scans.map(([options]) => scanAllPages(machine, options)),
-    size: [count, expiring, size],
+    size: [count, expiring, size, quotaBytes],
     expiries: [expiries.size, machine.nextDeadline() ?? Number.POSITIVE_INFINITY],
     expireAt: queriedKeys.map((key) => expiries.expireAt(bytes(key))),
     // The store may collect expired keys at any time, but its methods must agree with each other.
@@ -67,6 +69,8 @@ function scanAllPages(machine: KeyValueStore, options: ScanOptions): string[] {
     // Pass a Buffer, because its `slice` does not copy.
     const prefix = options.prefix && { prefix: Buffer.from(options.prefix) }
     const found = machine.scan({ ...options, ...prefix, ...from })
+    const size = found.items.reduce((sum, [key, { value }]) => sum + key.length + value.length, 0)
+    if (found.items.length > 1 && size > (options.maxBytes ?? size)) return [`a page of ${size} bytes`]
     seen.push(...found.items.slice(0, options.limit).map(([key]) => text(key)))
     next = found.next
     if (next === undefined) return seen

@@ -3,7 +3,6 @@
  * conditions under which LMDB crashes the process.
  */
 
-export { toCorruptionError } from './corruption.ts'
 export { LmdbDatabase, type LmdbEntry, type LmdbKeyRange } from './database.ts'
 export {
   LmdbEnvironment,

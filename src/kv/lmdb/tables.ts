@@ -14,7 +14,7 @@
 
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
 import { decodeFrameInPlace, formatFrameError, readU32 } from '../../codec/index.ts'
-import { type LmdbDatabase, type LmdbEntry, type LmdbKeyRange, toCorruptionError } from '../../lmdb/index.ts'
+import type { LmdbDatabase, LmdbEntry, LmdbKeyRange } from '../../lmdb/index.ts'
 import type { ExpiryRange, RowLimit, RowRange } from '../backend.ts'
 import { decodeExpiryKey, encodeExpiryKey } from '../core/expiry-key.ts'
 import { maxKeyBytes } from '../core/limits.ts'
@@ -22,6 +22,7 @@ import { minPackedBytes, viewPackedRow } from '../core/packed-row.ts'
 import { countsBytes, decodeCounts } from '../core/row-counter.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
 import { appliedBytes, copyRow, decodeApplied, keyAfter } from '../core/values.ts'
+import { toCorruptionError } from './lmdb-errors.ts'
 import { formatVersion, noValue, stateMetaKeys } from './records.ts'
 
 /** Bounds of a range that contains every valid key. */

@@ -1,5 +1,5 @@
 /** Recognizes the errors with which LMDB reports damage to its own page structure. */
-import { CorruptionError, messageOf, WriteFailedError } from '../base/index.ts'
+import { CorruptionError, messageOf, WriteFailedError } from '../../base/index.ts'
 
 /** Error codes from lmdb.h. */
 const corruptionCodes: readonly unknown[] = [

@@ -49,6 +49,9 @@ export type OperatorAction =
       readonly isEmpty: boolean
       readonly durationSteps: number
     }
+  | { readonly kind: 'drill volume'; readonly id: number; readonly durationSteps: number }
+  /** The start scripts then list the right address of member `known` only, or else of every member. */
+  | { readonly kind: 'new addresses'; readonly ids: readonly number[]; readonly known: number | undefined }
 
 export type FaultAction =
   | ({ readonly kind: 'propose' } & ClientRequest)
@@ -135,6 +138,10 @@ export function formatEvent(event: FaultEvent): string {
       return `${who} is asked to transfer leadership to ${event.id ?? 'any member'}`
     case 'wrong volume':
       return `if all is well, member ${event.ids.join(' and ')} gets an ${event.isEmpty ? 'empty' : 'outdated'} volume for ${event.durationSteps} steps`
+    case 'drill volume':
+      return `if all is well, copies of all volumes run in a drill, and member ${event.id} then gets its copy for ${event.durationSteps} steps`
+    case 'new addresses':
+      return `member ${event.ids.join(' and ')} restarts at a new address, and \`members\` is corrected for ${event.known ? `member ${event.known}` : 'all'}`
     case 'move':
     case 'remove':
       return `${who} is asked to ${event.kind} member ${event.id}`

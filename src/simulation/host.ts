@@ -25,7 +25,7 @@ export class Host {
   readonly world: World
   readonly dice: Dice
   /** The `members` and `address` options in the start script. */
-  readonly members: ReadonlyMap<number, string>
+  members: ReadonlyMap<number, string>
   address: string
   volume: Volume
   /** A copy of the volume from before the latest start. */

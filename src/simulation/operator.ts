@@ -11,6 +11,7 @@ import type { OperatorAction } from './fault-schedule.ts'
 import { History } from './history.ts'
 import { Host } from './host.ts'
 import type { SimulatedMember } from './member-process.ts'
+import { MemoryNetwork } from './memory-network.ts'
 import { Volume } from './volume.ts'
 import { emptyReport, findLeader, isSteady, type World } from './world.ts'
 
@@ -18,6 +19,7 @@ type Action<K> = Extract<OperatorAction, { kind: K }>
 
 /** The number of steps that each member needs to persist its peer records. */
 const settlingSteps = 12
+const maxDrillSteps = 200
 const refusals = [InvalidArgumentError, MemberTimeoutError, OutcomeUnknownError, QuorumLossError]
 
 export class Operator {
@@ -25,6 +27,11 @@ export class Operator {
   /** Hosts that are set up to found a second cluster. Each has its own history. */
   readonly #strays: Host[] = []
   readonly #moved = new Set<number>()
+  /** A recovery drill: copies of all members, on a network of their own. */
+  #drill: World | undefined
+  #hasDrilled = false
+  /** Whether members have changed their addresses, and nobody has told the cluster yet. */
+  #hasUnlistedAddresses = false
   #hasChangedMembers = false
   #hasTidiedUp = false
   #isSwappingVolumes = false
@@ -55,6 +62,8 @@ export class Operator {
       if ((stray.process?.monitor.leader ?? stray.id) !== stray.id)
         history.fail(`member ${stray.id} follows the leader of a cluster with other founders`)
     }
+    for (const host of this.#drill?.hosts.values() ?? []) host.step()
+    this.#drill?.network.step()
     for (const { id, volume, process } of hosts.values())
       if (volume.isWrong && process?.monitor.leader !== undefined)
         history.fail(`member ${id} takes part in consensus with an emptied or rolled-back store`)
@@ -62,12 +71,15 @@ export class Operator {
 
   stopStrays(): void {
     for (const stray of this.#strays.splice(0)) stray.retire()
+    for (const host of this.#drill?.hosts.values() ?? []) host.retire()
   }
 
   async perform(via: Host, action: OperatorAction): Promise<unknown> {
     if (action.kind === 'transfer') return this.#ask(via, (member) => member.transferLeadership(action.id))
     // A member that joins later has no record by which it could recognize a wrong volume.
-    if (this.#isSwappingVolumes) return
+    if (this.#isSwappingVolumes || this.#hasUnlistedAddresses) return
+    if (action.kind === 'new addresses') return this.#hasChangedMembers || this.#renumber(action)
+    if (action.kind === 'drill volume') return this.#hasChangedMembers || this.#mountDrillVolume(action)
     if (action.kind === 'wrong volume') return this.#hasChangedMembers || this.#swapVolumes(action)
     this.#hasChangedMembers = true
     this.#hasTidiedUp = false
@@ -84,6 +96,9 @@ export class Operator {
     this.stopStrays()
     while (this.#hasChangedMembers) {
       await this.#world.timeline.sleep(4)
+      // Every member must find every other one without an update.
+      if (this.#hasUnlistedAddresses && !isSteady(this.#world)) continue
+      this.#hasUnlistedAddresses = false
       const leader = findLeader(this.#world)
       const isCurrent = leader && (await this.#ask(leader, (member) => member.read(() => undefined)))
       const status = leader?.status
@@ -122,9 +137,11 @@ export class Operator {
     if (mistake) world.report.operatorMistakes += 1
     if (mistake === 'wrong member list') {
       const founders = new Map(via.dice.pick([members, undefined])).set(id, address)
-      const apart = { ...world, history: new History(), decided: new Map(), report: emptyReport() }
-      this.#strays.push(new Host(apart, id, address, founders))
-    } else world.hosts.set(id, new Host(world, id, address, members))
+      this.#strays.push(new Host(apartFrom(world), id, address, founders))
+    } else {
+      // A member that dials the cluster would be found in spite of the mistake.
+      world.hosts.set(id, new Host(world, id, address, mistake ? new Map() : members))
+    }
     await this.#change(via, {
       kind: 'add',
       id,
@@ -152,6 +169,22 @@ export class Operator {
     return isDone
   }
 
+  /** Restarts members at new addresses, as after the renumbering of a subnet, and updates none of them. */
+  #renumber({ ids, known }: Action<'new addresses'>): void {
+    const hosts = [...this.#world.hosts.values()]
+    // The list of founders cannot change during bootstrap.
+    if (hosts.some(({ status }) => status?.clusterId === undefined)) return
+    this.#hasChangedMembers = true
+    this.#hasUnlistedAddresses = true
+    this.#hasTidiedUp = false
+    for (const host of hosts) if (ids.includes(host.id)) host.moveTo(`renumbered-host-${host.id}:7000`)
+    const listed = hosts.filter(({ id }) => id === known)
+    for (const host of hosts) {
+      const others = (listed.length > 0 ? listed : hosts).filter((other) => other !== host)
+      host.members = new Map([...host.members, ...others.map(({ id, address }) => [id, address] as const)])
+    }
+  }
+
   async #remove(via: Host, host: Host): Promise<void> {
     host.isLeaving = true
     if (!(await this.#change(via, { kind: 'remove', id: host.id }))) return
@@ -165,25 +198,81 @@ export class Operator {
    * its volume.
    */
   async #swapVolumes({ ids, isEmpty, durationSteps }: Action<'wrong volume'>): Promise<void> {
-    const { hosts, timeline, report } = this.#world
+    const { hosts } = this.#world
     const victims = [...hosts.values()].filter(({ id }) => ids.includes(id))
     if (victims.length === 0 || victims.length === hosts.size) return
+    if (!(await this.#beginSwap())) return
+    await Promise.all(
+      victims.map((host) =>
+        this.#mountWrong(host, isEmpty ? Volume.empty(host.dice) : host.backup, durationSteps),
+      ),
+    )
+    await this.#endSwap()
+  }
+
+  /** Mounts a volume that has seen runs of the other members which they know nothing of. */
+  async #mountDrillVolume({ id, durationSteps }: Action<'drill volume'>): Promise<void> {
+    const { hosts } = this.#world
+    const victim = hosts.get(id)
+    if (victim === undefined || hosts.size === 1 || this.#hasDrilled || !(await this.#beginSwap())) return
+    // One drill per run, because it needs a second set of engines.
+    this.#hasDrilled = true
+    const volume = (await this.#runDrill())?.get(id)
+    if (volume) await this.#mountWrong(victim, volume, durationSteps)
+    await this.#endSwap()
+  }
+
+  /** Runs copies of all members until they have met. Returns their volumes, unless that takes too long. */
+  async #runDrill(): Promise<Map<number, Volume> | undefined> {
+    const world = this.#world
+    const drill: World = {
+      ...apartFrom(world),
+      network: new MemoryNetwork({ manual: true }),
+      engines: new Map(),
+      hosts: new Map(),
+    }
+    for (const [index, position] of world.history.positions) drill.history.positions.set(index, position)
+    for (const { id, address, members, volume } of world.hosts.values()) {
+      const host = new Host(drill, id, address, members)
+      host.mount(volume.copy())
+      drill.hosts.set(id, host)
+    }
+    const hosts = [...drill.hosts.values()]
+    this.#drill = drill
+    let steadySteps = 0
+    for (let step = 0; step < maxDrillSteps && steadySteps <= settlingSteps; step++) {
+      await world.timeline.sleep(1)
+      steadySteps = drill.hosts.size > 0 && isSteady(drill) ? steadySteps + 1 : 0
+    }
+    for (const host of hosts) host.retire()
+    this.#drill = undefined
+    return steadySteps > settlingSteps ? new Map(hosts.map(({ id, volume }) => [id, volume])) : undefined
+  }
+
+  /** Returns whether the members have all met, and have had time to persist their records of each other. */
+  async #beginSwap(): Promise<boolean> {
+    const { hosts, timeline, report } = this.#world
     for (let step = 0; step <= settlingSteps; step++) {
       await timeline.sleep(1)
-      if (!isSteady(this.#world) || this.hasIntervened) return
-      if ([...hosts.values()].some(({ process }) => process?.hasSeenDiskError)) return
+      if (!isSteady(this.#world) || this.hasIntervened) return false
+      if ([...hosts.values()].some(({ process }) => process?.hasSeenDiskError)) return false
     }
     this.#isSwappingVolumes = true
     report.operatorMistakes += 1
-    const swaps = victims.map(async (host) => {
-      const original = host.volume
-      const wrong = isEmpty ? Volume.empty(host.dice) : host.backup
-      wrong.isWrong = true
-      host.mount(wrong)
-      await timeline.sleep(durationSteps)
-      host.mount(original)
-    })
-    await Promise.all(swaps)
+    return true
+  }
+
+  async #mountWrong(host: Host, wrong: Volume, durationSteps: number): Promise<void> {
+    const original = host.volume
+    wrong.isWrong = true
+    host.mount(wrong)
+    await this.#world.timeline.sleep(durationSteps)
+    host.mount(original)
+  }
+
+  /** A member that a wrong volume has suspended must meet the right one before a minority may break. */
+  async #endSwap(): Promise<void> {
+    while (this.#hasDrilled && !isSteady(this.#world)) await this.#world.timeline.sleep(1)
     this.#isSwappingVolumes = false
   }
 
@@ -201,6 +290,11 @@ export class Operator {
     if (isUnavailable(outcome.error) || refusals.some((type) => outcome.error instanceof type)) return false
     throw outcome.error
   }
+}
+
+/** Returns a world for another cluster, whose history is not checked. */
+function apartFrom(world: World): World {
+  return { ...world, history: new History(), decided: new Map(), report: emptyReport() }
 }
 
 function addressOf(id: number): string {

@@ -50,6 +50,8 @@ export type SimulatedFault =
   | 'wrong address'
   | 'wrong member list'
   | 'wrong volume'
+  | 'drill volume'
+  | 'new addresses'
   | 'wrong removal'
   | 'transfer'
 
@@ -94,6 +96,8 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
     ({ add, target, other, dice }) => add(target, { kind: 'transfer', id: dice.pick([other, undefined]) }),
   ],
   'wrong volume': [3, wrongVolume],
+  'drill volume': [1, drillVolume],
+  'new addresses': [1, newAddresses],
   // Never scheduled here: it runs after the fault phase, while a minority stays broken.
   'wrong removal': [0, () => undefined],
   'wrong address': [1, wrongAddress],
@@ -255,6 +259,15 @@ function wrongVolume({ add, member, other, dice }: Stage): void {
   const isEmpty = dice.chance(0.5)
   const ids = isEmpty && dice.chance(0.5) ? [member, other] : [member]
   add(member, { kind: 'wrong volume', ids, isEmpty, durationSteps: dice.integer(20, 120) })
+}
+
+function drillVolume({ add, member, dice }: Stage): void {
+  add(member, { kind: 'drill volume', id: member, durationSteps: dice.integer(20, 120) })
+}
+
+function newAddresses({ add, ids, member, dice }: Stage): void {
+  const moving = ids.filter((id) => id === member || dice.chance(0.6))
+  add(member, { kind: 'new addresses', ids: moving, known: dice.pick([dice.pick(ids), undefined]) })
 }
 
 function wrongAddress(stage: Stage): void {

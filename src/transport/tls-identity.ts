@@ -21,7 +21,10 @@ export interface TlsIdentity {
 export function checkPeerCertificate(socket: Socket, address: string): string | undefined {
   if (!(socket instanceof TLSSocket)) return undefined
   if (!socket.authorized) return `not trusted by the cluster's CA (${socket.authorizationError})`
-  return checkServerIdentity(parseAddress(address).host, socket.getPeerCertificate())?.message
+  const certificate = socket.getPeerCertificate()
+  // Node reports a resumed TLS 1.3 session as authorized even if the client never sent a certificate.
+  if (certificate.raw === undefined) return "not trusted by the cluster's CA (the peer sent no certificate)"
+  return checkServerIdentity(parseAddress(address).host, certificate)?.message
 }
 
 /** @throws {InvalidArgumentError} If a part is missing or malformed, or the key does not match. */

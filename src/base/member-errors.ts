@@ -62,7 +62,8 @@ export class MemberRemovedError extends HoldfastError {
 
   constructor(id: number) {
     super(
-      `Member ${id} was removed from the cluster. To use this host again, delete its store and add it with a new id`,
+      `Member ${id} was removed from the cluster. To use this host again, delete its store and add it with a new id. ` +
+        'If the cluster still lists this member, see `holdfast reinstate`',
     )
   }
 }

@@ -81,12 +81,13 @@ function formatState({
   ]
 }
 
-function formatMembers({ members, leader, learners, unreachable, progress }: AdminStatus): string[] {
+function formatMembers({ members, moved, leader, learners, unreachable, progress }: AdminStatus): string[] {
   return Object.entries(members).map(([key, address]) => {
     const id = Number(key)
     const role = learners.includes(id) ? 'learner' : 'voter'
     const notes = [
       id === leader && 'leader',
+      key in moved && `found at ${moved[key]}`,
       unreachable.includes(id) && 'unreachable',
       key in progress && `log index ${progress[key]}`,
     ]

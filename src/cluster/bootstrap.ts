@@ -7,30 +7,40 @@
  * adopts the id of the cluster that lists it as a learner.
  */
 import { createHash } from 'node:crypto'
+import type { Accusations } from './accusations.ts'
+import type { AddressBook } from './address-book.ts'
 import type { PeerContext } from './member-context.ts'
 import { formatMemberList } from './membership.ts'
 import { findRollback } from './peer-records.ts'
 import type { PeerReport } from './peer-report.ts'
 
+interface BootstrapDeps {
+  readonly addresses: AddressBook
+  readonly accusations: Accusations
+  readonly onChanged: () => void
+}
+
 export class Bootstrap {
   /** The list of founders, if this member is one of them. */
   readonly founders: string | undefined
   readonly #context: PeerContext
-  readonly #onChanged: () => void
+  readonly #deps: BootstrapDeps
   readonly #reports = new Map<number, PeerReport>()
+  /** The cluster of the last peer that answered at an address in the `members` option. */
+  #configuredClusterId: string | undefined
 
-  constructor(context: PeerContext, onChanged: () => void) {
+  constructor(context: PeerContext, deps: BootstrapDeps) {
     const founding = context.identity.current.bootstrapMembership
     this.founders = founding && formatMemberList(founding.members)
     this.#context = context
-    this.#onChanged = onChanged
+    this.#deps = deps
   }
 
   /**
    * Returns the reason for rejecting the sender, if any.
    *
-   * @throws {StaleStoreError} If the sender's cluster knows this id with another store.
-   * @throws {MemberRemovedError} If it has removed this id.
+   * @throws {StaleStoreError} If enough members of this member's cluster know its id with another store.
+   * @throws {MemberRemovedError} If they have removed this id.
    */
   receive(from: number, report: PeerReport): string | undefined {
     if (report.clusterId !== undefined) return this.#meetCluster(from, report, report.clusterId)
@@ -60,29 +70,44 @@ export class Bootstrap {
     if (others.every((report) => report?.proposedId === proposedId)) this.#join(proposedId)
     else if (identity.current.proposedId === undefined) {
       identity.update({ proposedId })
-      this.#onChanged()
+      this.#deps.onChanged()
     }
   }
 
-  #meetCluster(from: number, { standing, record }: PeerReport, clusterId: string): string | undefined {
-    const { identity } = this.#context
-    if (clusterId !== identity.current.proposedId) {
-      if (standing === 'removed') throw identity.retire({ kind: 'removed' })
-      const evidence =
-        standing === 'voter' ? 'its peers know a different store' : findRollback(identity.run, record)
-      if (evidence) throw identity.retire({ kind: 'stale', witness: from, evidence })
+  #meetCluster(from: number, report: PeerReport, clusterId: string): string | undefined {
+    if (clusterId !== this.#context.identity.current.proposedId) {
+      const accusation = this.#hear(from, report, clusterId)
+      if (accusation !== undefined) return accusation
       if (this.founders !== undefined)
         return 'its cluster already exists, but this member is set up to found one. To join, delete this store, omit this member from `members` and set `address`'
-      if (standing !== 'learner') return undefined
+      if (report.standing !== 'learner' || this.#deps.accusations.isAccused) return undefined
     }
     this.#join(clusterId)
     return undefined
   }
 
+  /**
+   * Without a cluster id, this member can check a witness only by its address: a cluster is a stranger unless
+   * one of its members answers where `members` says. A sole founder lists nobody, so it must believe anyone.
+   */
+  #hear(from: number, { standing, record }: PeerReport, clusterId: string): string | undefined {
+    const { identity, membership } = this.#context
+    const { addresses, accusations } = this.#deps
+    const isSoleFounder = this.founders !== undefined && membership.members.size === 1
+    if (addresses.isAsConfigured(from)) this.#configuredClusterId = clusterId
+    // A peer that still dials a sole founder knows it, even if it cannot confirm its removal yet.
+    const isKnown = standing === 'voter' || (isSoleFounder && standing === 'unknown')
+    const evidence = isKnown ? 'its peers know a different store' : findRollback(identity.run, record)
+    if (isSoleFounder || clusterId === this.#configuredClusterId)
+      return accusations.weigh(from, standing === 'removed', evidence)
+    if (evidence === undefined && standing !== 'removed') return undefined
+    return `its cluster ${clusterId} has used this member's id, but has no member at the addresses in \`members\`. If that is this member's cluster, delete this store and join with a new id`
+  }
+
   #join(clusterId: string): void {
     this.#context.identity.update({ clusterId })
     this.#context.emit({ kind: 'cluster-joined', clusterId })
-    this.#onChanged()
+    this.#deps.onChanged()
   }
 }
 

@@ -3,7 +3,7 @@ import { HoldfastError } from '../base/index.ts'
 
 /**
  * The store was emptied or restored from an older copy, so it lacks votes or entries that the cluster relies
- * on. The store is marked and never opens again.
+ * on. The store is marked, and does not open again unless `holdfast reinstate` removes the mark.
  */
 export class StaleStoreError extends HoldfastError {
   readonly code = 'HOLDFAST_STALE_STORE'
@@ -12,7 +12,8 @@ export class StaleStoreError extends HoldfastError {
   constructor(id: number, detail: string) {
     super(
       `The store of member ${id} is stale: ${detail}. Mount its current volume, ` +
-        'or remove the member and add one with a new id and an empty directory',
+        'or remove the member and add one with a new id and an empty directory. ' +
+        'If this volume is the current one, see `holdfast reinstate`',
     )
   }
 }

@@ -12,19 +12,25 @@ import type { ProtocolStore } from './driver.ts'
 import { StaleStoreError } from './errors.ts'
 import type { Protocol } from './member-tuning.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
-import type { MemberRun } from './peer-report.ts'
+import type { MemberRun, PeerRecord } from './peer-report.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
-const formatVersion = 5
+const formatVersion = 6
 /** Number of recent run ids to keep. Older runs can be checked only by their start count. */
 const maxRunIds = 32
 
-/** The reason why a store must never run again. */
-type Retirement =
+/** The reason why a store must not run again, unless an operator reinstates it. */
+export type Retirement =
   | { readonly kind: 'removed' }
   | { readonly kind: 'stale'; readonly witness: number; readonly evidence: string }
 
-export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds'> {
+/** A run of a peer whose evidence against this store has suspended the member. */
+export interface Accuser extends Pick<PeerRecord, 'storageId' | 'starts' | 'runId'> {
+  readonly id: number
+  readonly evidence: string
+}
+
+export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds' | 'startIndexes'> {
   /** Format version of the store's cluster records. Absent in version 1. */
   readonly formatVersion?: number
   readonly protocol: Protocol
@@ -37,6 +43,7 @@ export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds'> {
   /** The only cluster id to which this founder may agree. */
   readonly proposedId?: string
   readonly retirement?: Retirement
+  readonly accusers?: readonly Accuser[]
   /** Whether the store was restored from a backup and is waiting to bootstrap a new cluster. */
   readonly isRestored?: boolean
   /**
@@ -59,10 +66,13 @@ export class StoredIdentity {
 
   /** Durably records a new run, before any peer can learn of it. */
   constructor(store: ProtocolStore, stored: MemberIdentity, runId: number) {
-    const history = { starts: stored.starts + 1, runIds: [runId, ...stored.runIds].slice(0, maxRunIds) }
-    const startIndex = store.replicaLog.lastIndex
+    const history = {
+      starts: stored.starts + 1,
+      runIds: [runId, ...stored.runIds].slice(0, maxRunIds),
+      startIndexes: [store.replicaLog.lastIndex, ...stored.startIndexes].slice(0, maxRunIds),
+    }
     this.runId = runId
-    this.run = { ...history, storageId: stored.storageId, startTerm: store.term, startIndex }
+    this.run = { ...history, storageId: stored.storageId, startTerm: store.term }
     this.#log = store.logStore
     this.#current = stored
     this.update(history)
@@ -83,7 +93,7 @@ export class StoredIdentity {
   }
 
   /**
-   * Marks the store as unusable, and returns the error to throw. The mark is durable, because the peer that
+   * Marks the store as unusable, and returns the error to throw. The mark is durable, because the peers that
    * detected the problem may be down at the next start.
    */
   retire(retirement: Retirement): Error {
@@ -95,6 +105,28 @@ export class StoredIdentity {
 function retirementError(id: number, retirement: Retirement): Error {
   if (retirement.kind === 'removed') return new MemberRemovedError(id)
   return new StaleStoreError(id, `according to member ${retirement.witness}, ${retirement.evidence}`)
+}
+
+/** @throws {FormatVersionError} If the cluster records have another format version. */
+export function readIdentity(log: LogStore): MemberIdentity | undefined {
+  const bytes = log.getMeta(identityKey)
+  const stored = bytes && identityCodec.decode(bytes)
+  if (stored !== undefined && stored.formatVersion !== formatVersion)
+    throw new FormatVersionError(log.name, stored.formatVersion ?? 1, formatVersion, 'the cluster metadata')
+  return stored
+}
+
+/** Describes each mark that retires or suspends the member. */
+export function listMarks({ retirement, accusers = [] }: MemberIdentity): string[] {
+  const marks = accusers.map(({ id, evidence }) => `suspended: according to member ${id}, ${evidence}`)
+  if (retirement?.kind === 'removed') marks.push('removed from the cluster')
+  if (retirement?.kind === 'stale')
+    marks.push(`stale: according to member ${retirement.witness}, ${retirement.evidence}`)
+  return marks
+}
+
+export function withoutMarks({ retirement, accusers, ...identity }: MemberIdentity): MemberIdentity {
+  return identity
 }
 
 interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
@@ -111,19 +143,11 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
  * @throws {InvalidArgumentError} If a restored store is opened with the old cluster name, or if this member
  *   is not its only initial member.
  * @throws {MemberRemovedError} If the member has learned of its removal.
- * @throws {StaleStoreError} If a peer has found the store to be stale.
+ * @throws {StaleStoreError} If its peers have found the store to be stale.
  */
 export async function claimStore(options: ClaimOptions): Promise<StoredIdentity> {
   const { store, random } = options
-  const bytes = store.logStore.getMeta(identityKey)
-  const stored = bytes && identityCodec.decode(bytes)
-  if (stored !== undefined && stored.formatVersion !== formatVersion)
-    throw new FormatVersionError(
-      store.logStore.name,
-      stored.formatVersion ?? 1,
-      formatVersion,
-      'the cluster metadata',
-    )
+  const stored = readIdentity(store.logStore)
   if (stored?.isRestored) await prepareRestored(options, stored)
   const isNew = stored === undefined ? store.replicaLog.lastIndex === 0 : stored.isRestored
   return new StoredIdentity(
@@ -143,6 +167,7 @@ function createIdentity({ store, cluster, id, members, random }: ClaimOptions): 
     storageId: random(),
     starts: 0,
     runIds: [],
+    startIndexes: [],
   }
   return members.has(id) ? { ...identity, bootstrapMembership: founding } : identity
 }

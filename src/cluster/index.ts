@@ -36,6 +36,7 @@ export {
 } from '../replica/index.ts'
 export type {
   IncomingSnapshot,
+  PeerAddress,
   TlsIdentity,
   Transport,
   TransportMember,

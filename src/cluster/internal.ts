@@ -2,7 +2,7 @@
 
 export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.ts'
 export type { ProtocolStore } from './driver.ts'
-export { identityCodec, identityKey } from './identity.ts'
+export { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from './identity.ts'
 export { resolveProtocol } from './member-tuning.ts'
 export { reduceMembership } from './membership.ts'
 export { openStore } from './open-store.ts'

@@ -21,6 +21,9 @@ export interface LeaderView {
 /** What a member needs in order to exchange reports with its peers. A member that is being repaired has no more. */
 export interface PeerContext extends MemberLimits {
   readonly id: number
+  /** The address that this member advertises, and its `members` option. */
+  readonly address: string | undefined
+  readonly configuredMembers: ReadonlyMap<number, string>
   readonly identity: StoredIdentity
   readonly store: ProtocolStore
   readonly transport: Transport

@@ -35,13 +35,15 @@ export interface MemberStatus {
   readonly applied: number
   /** Whether the log's disk or the state machine has stopped making progress. */
   readonly isStalled: boolean
-  /** Addresses by member id, including the learners. */
+  /** The addresses in the membership by member id, including the learners. */
   readonly members: ReadonlyMap<number, string>
+  /** The actual addresses of the members that were found elsewhere. Record them with `members.update`. */
+  readonly moved: ReadonlyMap<number, string>
   /** Ids of the members that do not vote yet. */
   readonly learners: readonly number[]
   /** Ids of the members with which this member has no working link. */
   readonly unreachable: readonly number[]
-  /** Rejection reasons, keyed by peer id, for the peers that currently fail the identity check. */
+  /** Rejection reasons, keyed by peer id, for the peers that fail the identity check or dispute this store. */
   readonly rejected: ReadonlyMap<number, string>
   /**
    * Highest replicated log index by member id: the match index under Raft, and the decided index under Paxos.
@@ -81,6 +83,7 @@ export class StatusReporter {
       applied: replica.applied.index,
       isStalled,
       members: new Map(membership.members),
+      moved: this.#peers.addresses.moved,
       learners: [...membership.learners],
       unreachable: [...membership.members.keys()].filter(
         (peer) => peer !== id && !this.#peers.isReachable(peer),

@@ -36,8 +36,8 @@ export interface MemberOptions<C, R> extends MemberTuning {
   readonly id: number
   /**
    * The founders, as `host:port` addresses by id. The cluster starts once all of them have met with identical
-   * lists. From then on, the membership stored in the log takes precedence. A member that joins later is not
-   * listed here and sets {@link address} instead.
+   * lists. From then on, the log defines the membership, and these addresses are hints for peers that have
+   * moved. A member that joins later is not listed here and sets {@link address} instead.
    */
   readonly members: Readonly<Record<number, string>>
   readonly machine: Machine<C, R>
@@ -115,7 +115,7 @@ export interface Member<C, R> {
      */
     add(id: number, address: string, options?: CallOptions): Promise<void>
     /**
-     * Changes a member's address. Restart that member with the new `address`, before or after this call.
+     * Records a member's address. Restart that member with the new `address`, before or after this call.
      *
      * @throws {InvalidArgumentError} If `id` is not a member, or the address is invalid or taken.
      */
@@ -143,7 +143,7 @@ export interface Member<C, R> {
  *   check that the disk is mounted. If the data is lost, remove the member and add one with a new id.
  * @throws {IdentityMismatchError} If the store belongs to another member, cluster or protocol.
  * @throws {MemberRemovedError} If the member has learned of its removal.
- * @throws {StaleStoreError} If a peer has found that the store was emptied or rolled back.
+ * @throws {StaleStoreError} If its peers have found that the store was emptied or rolled back.
  * @throws {FeatureDisabledError} If the WebAssembly build of the protocol's engine is missing.
  */
 export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Member<C, R>> {

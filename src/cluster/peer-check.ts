@@ -1,18 +1,17 @@
-/** Decides from a report whether two members may work together. */
+/** Decides from a report whether its sender is the member that it claims to be. */
 
 import type { PeerContext } from './member-context.ts'
 import { isVoter } from './membership.ts'
 import { findRollback } from './peer-records.ts'
 import type { PeerRecord, PeerReport } from './peer-report.ts'
 
-const replaceAdvice = 'Remove it, and add a member with a new id and an empty directory'
+const replaceAdvice =
+  'Mount its current volume, or remove it and add a member with a new id and an empty directory'
 
 /**
  * Returns the reason for rejecting the sender, if any. This member must already have a cluster id.
  *
  * @param record This member's record of the sender.
- * @throws {MemberRemovedError} If the report shows that this member was removed.
- * @throws {StaleStoreError} If it shows that this member's store was rolled back.
  */
 export function checkPeer(
   { identity, membership }: PeerContext,
@@ -28,11 +27,10 @@ export function checkPeer(
       return 'it is set up to found a new cluster. Delete its store, omit it from its `members` and set its `address`'
   } else if (peerClusterId !== clusterId) {
     return `it belongs to cluster ${peerClusterId}, but this is cluster ${clusterId}. Check its address and its store`
-  } else {
-    if (report.standing === 'removed') throw identity.retire({ kind: 'removed' })
-    const evidence = findRollback(identity.run, report.record)
-    if (evidence) throw identity.retire({ kind: 'stale', witness: from, evidence })
   }
   const evidence = findRollback(report, record)
-  return evidence && `its store is stale: ${evidence}. ${replaceAdvice}`
+  if (evidence === undefined) return undefined
+  return findRollback(identity.run, report.record)
+    ? `its store and this one have different histories: ${evidence}. One of the two runs on a copy, such as that of a recovery drill. Mount the current volume there`
+    : `its store is stale: ${evidence}. ${replaceAdvice}`
 }

@@ -8,21 +8,33 @@ import type { MemberRun, PeerRecord, PeerReport } from './peer-report.ts'
 const codec = createCborCodec<Map<number, PeerRecord>>()
 const saveIntervalTicks = 100
 
+/** Describes any evidence that `run` is not the `earlier` run, or a later one on the same volume. */
+export function findFork(
+  run: MemberRun,
+  earlier: Pick<PeerRecord, 'storageId' | 'starts' | 'runId'>,
+): string | undefined {
+  if (run.storageId !== earlier.storageId) return 'its peers know a different store'
+  const age = run.starts - earlier.starts
+  // Compare ids as well as counts, because an old copy reaches any count if it is restarted often enough.
+  const isFork = age < 0 || (age < run.runIds.length && run.runIds[age] !== earlier.runId)
+  return isFork ? `it is a copy taken before the member's run ${earlier.starts}` : undefined
+}
+
 /** Compares `run` with the earlier state in `record`, and describes any evidence of a rollback. */
 export function findRollback(run: MemberRun, record: PeerRecord | undefined): string | undefined {
   if (record === undefined) return undefined
-  if (run.storageId !== record.storageId) return 'its peers know a different store'
-  const age = run.starts - record.starts
-  // Compare ids as well as counts, because an old copy reaches any count if it is restarted often enough.
-  if (age < 0 || (age < run.runIds.length && run.runIds[age] !== record.runId))
-    return `it is a copy taken before the member's run ${record.starts}`
-  if (age === 0) return undefined
+  const fork = findFork(run, record)
+  if (fork !== undefined || run.starts === record.starts) return fork
   if (run.startTerm < record.ackedTerm)
     return `it reached term ${record.ackedTerm}, but is now at ${run.startTerm}`
   // Only the leader of a later term may truncate acknowledged entries, and never applied ones.
   const index = Math.max(record.applied, run.startTerm === record.ackedTerm ? record.ackedIndex : 0)
-  return run.startIndex < index
-    ? `its log reached index ${index}, but now ends at ${run.startIndex}`
+  const [startIndex = 0] = run.startIndexes
+  if (startIndex < index) return `its log reached index ${index}, but now ends at ${startIndex}`
+  // A copy that has run elsewhere may since have grown past that index, with other entries.
+  const lowest = Math.min(...run.startIndexes.slice(0, run.starts - record.starts))
+  return lowest < record.applied
+    ? `its log reached index ${record.applied}, but a later run began at ${lowest}`
     : undefined
 }
 

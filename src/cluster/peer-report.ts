@@ -6,7 +6,7 @@
 import type { Protocol } from './member-tuning.ts'
 
 /** The newest and oldest versions of the member protocol that this release supports. */
-export const reportVersions = { version: 1, minVersion: 1 } as const
+export const reportVersions = { version: 2, minVersion: 2 } as const
 
 /** One run of a member, from a start to the next stop. */
 export interface MemberRun {
@@ -15,9 +15,10 @@ export interface MemberRun {
   readonly starts: number
   /** Random ids of the most recent runs, beginning with this one. */
   readonly runIds: readonly number[]
-  /** The stored term and last log index at the start. */
+  /** The last log index at the start of each of those runs. */
+  readonly startIndexes: readonly number[]
+  /** The stored term at the start. */
   readonly startTerm: number
-  readonly startIndex: number
 }
 
 /** The latest state of a peer that this member has observed. */
@@ -48,6 +49,8 @@ export interface PeerReport extends MemberRun, PeerHealth {
   readonly founders: string | undefined
   readonly proposedId: string | undefined
   readonly membershipIndex: number
+  /** The addresses at which the sender reaches its admitted peers, by id. */
+  readonly addresses: Readonly<Record<number, string>>
   /** A counter that the recipient returns as `pong`, which proves that the link works in both directions. */
   readonly ping: number
   /** The last `ping` received from the recipient, or 0 if the sender has not admitted its run. */
@@ -66,7 +69,6 @@ const reportCounts = [
   'storageId',
   'starts',
   'startTerm',
-  'startIndex',
   'membershipIndex',
   'applied',
   'appliedTerm',
@@ -88,10 +90,12 @@ export function decodePeerReport(bytes: Buffer): PeerReport | undefined {
       ...(parsed.record === undefined ? [] : recordCounts.map((name) => parsed.record[name])),
       ...parsed.runIds,
       parsed.runIds[0],
+      ...parsed.startIndexes,
     ]
     const isValid =
       counts.every((count) => Number.isSafeInteger(count) && count >= 0) &&
-      typeof parsed.protocol === 'string' &&
+      parsed.startIndexes.length === parsed.runIds.length &&
+      [parsed.protocol, ...Object.values(parsed.addresses)].every((text) => typeof text === 'string') &&
       [parsed.clusterId, parsed.founders, parsed.proposedId].every((text = '') => typeof text === 'string')
     const { version, minVersion } = reportVersions
     return isValid && parsed.minVersion <= version && parsed.version >= minVersion ? parsed : undefined

@@ -4,6 +4,8 @@
  * Every message starts with its kind and the sender's run id. A run is admitted once one of its reports
  * passes the identity check. Until then, all its other messages are dropped.
  */
+import { Accusations } from './accusations.ts'
+import { AddressBook } from './address-book.ts'
 import { Bootstrap } from './bootstrap.ts'
 import type { PeerContext } from './member-context.ts'
 import { hasQuorum } from './membership.ts'
@@ -23,9 +25,11 @@ interface Contact {
 }
 
 export class Peers {
+  readonly addresses: AddressBook
   readonly bootstrap: Bootstrap
   readonly records: PeerRecords
   readonly #context: PeerContext
+  readonly #accusations: Accusations
   readonly #contacts = new Map<number, Contact>()
   readonly #reachable = new Set<number>()
   readonly #rejections = new Map<number, { readonly reason: string; readonly at: number }>()
@@ -36,12 +40,20 @@ export class Peers {
   constructor(context: PeerContext) {
     this.#context = context
     this.records = new PeerRecords(context)
-    this.bootstrap = new Bootstrap(context, () => this.broadcastReport())
+    this.addresses = new AddressBook(context)
+    this.#accusations = new Accusations(context)
+    this.bootstrap = new Bootstrap(context, {
+      addresses: this.addresses,
+      accusations: this.#accusations,
+      onChanged: () => this.broadcastReport(),
+    })
   }
 
   /** The reasons for which peers are currently rejected, by id. */
   get rejections(): Map<number, string> {
-    return new Map([...this.#rejections].map(([id, { reason }]) => [id, reason]))
+    const reasons = this.#accusations.reasons
+    for (const [id, { reason }] of this.#rejections) reasons.set(id, reason)
+    return reasons
   }
 
   /** Whether the membership is durable on a quorum of its voters, so that no former member is needed. */
@@ -82,7 +94,7 @@ export class Peers {
     return encodeMessage({ kind, runId: this.#context.identity.runId, body })
   }
 
-  /** Returns the parts of a message if its sender is admitted. Throws like {@link checkPeer}. */
+  /** Returns the parts of a message if its sender is admitted. Throws like {@link Accusations.hear}. */
   receive(from: number, bytes: Uint8Array): ReceivedMessage | undefined {
     const message = decodeMessage(bytes)
     if (message === undefined) return undefined
@@ -95,17 +107,19 @@ export class Peers {
   }
 
   disconnected(id: number): void {
-    if (this.#reachable.delete(id)) this.#context.emit({ kind: 'connection', peer: id, isConnected: false })
+    this.addresses.disconnected(id)
+    this.#markUnreachable(id)
   }
 
   tick(): void {
     const { ticks, electionTicks } = this.#context
     const expiredAt = ticks - 2 * electionTicks
     this.#answered.clear()
-    for (const [id, { pongAt }] of this.#contacts) if (pongAt < expiredAt) this.disconnected(id)
+    for (const [id, { pongAt }] of this.#contacts) if (pongAt < expiredAt) this.#markUnreachable(id)
     for (const [id, { at }] of this.#rejections) if (at < expiredAt) this.#rejections.delete(id)
     if (ticks % Math.min(maxReportIntervalTicks, electionTicks >> 1) === 0) this.broadcastReport()
     this.records.tick()
+    this.addresses.tick()
   }
 
   broadcastReport(wantsReply = false): void {
@@ -125,6 +139,7 @@ export class Peers {
       founders: clusterId === undefined ? this.bootstrap.founders : undefined,
       proposedId,
       membershipIndex: membership.index,
+      addresses: Object.fromEntries(this.addresses.proven),
       ping: ++this.#ping,
       pong: this.lastReport(to)?.ping ?? 0,
       wantsReply,
@@ -149,16 +164,28 @@ export class Peers {
     for (const id of this.#contacts.keys()) {
       if (this.#standingOf(id) !== 'removed') continue
       this.sendReport(id, false)
-      this.disconnected(id)
-      this.#contacts.delete(id)
+      this.#forget(id)
     }
   }
 
+  #forget(id: number): void {
+    this.disconnected(id)
+    this.#contacts.delete(id)
+  }
+
+  #markUnreachable(id: number): void {
+    if (this.#reachable.delete(id)) this.#context.emit({ kind: 'connection', peer: id, isConnected: false })
+  }
+
   #onReport(from: number, report: PeerReport | undefined): void {
+    this.addresses.heard(from)
     const reason = this.#check(from, report)
+    const { isSuspended } = this.#accusations
+    if (isSuspended) for (const id of this.#contacts.keys()) this.#forget(id)
     const { clusterId } = this.#context.identity.current
     if (reason !== undefined) this.#reject(from, reason)
     else if (
+      !isSuspended &&
       clusterId !== undefined &&
       report?.clusterId === clusterId &&
       this.#standingOf(from) !== 'removed'
@@ -175,7 +202,9 @@ export class Peers {
     const reason = identity.current.clusterId === undefined ? this.bootstrap.receive(from, report) : undefined
     if (identity.current.clusterId === undefined) return reason
     this.records.noteProgress()
-    return checkPeer(this.#context, from, report, this.records.get(from))
+    const objection = checkPeer(this.#context, from, report, this.records.get(from))
+    if (objection !== undefined || report.clusterId === undefined) return objection
+    return this.#accusations.hear(from, report)
   }
 
   #reject(peer: number, reason: string): void {
@@ -195,6 +224,7 @@ export class Peers {
     this.#contacts.set(peer, contact)
     this.#rejections.delete(peer)
     this.records.update(peer, report)
+    this.addresses.admitted(peer, report.addresses)
     if (report.record?.runId === identity.runId && report.pong > contact.pong) {
       contact.pong = report.pong
       contact.pongAt = ticks

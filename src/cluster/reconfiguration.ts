@@ -99,8 +99,10 @@ export class Reconfiguration {
   ): Promise<void> {
     const context = this.#context
     const hasAnswered = this.#deps.peers.probe()
-    // Do not count a member that is moving: if its new address is wrong, the others must be able to fix it.
-    const unproven = change.kind === 'update' && !hasSoleVoter(next) ? change.id : undefined
+    // Do not count a member that has yet to move: if its new address is wrong, the others must fix it.
+    const isMoving =
+      change.kind === 'update' && this.#deps.peers.addresses.moved.get(change.id) !== change.address
+    const unproven = isMoving && !hasSoleVoter(next) ? change.id : undefined
     const counts = (id: number): boolean =>
       id !== unproven && (id === context.id ? !context.isStalled : hasAnswered(id))
     const timeoutMs = 2 * context.electionTimeoutMs

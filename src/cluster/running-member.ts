@@ -50,7 +50,7 @@ export interface MemberDeps extends MemberTuning, Pick<RunHooks, 'onStopped'> {
   readonly runtime: ReplicaRuntime
 }
 
-type Recovered = Pick<MemberContext, 'identity' | 'replica' | 'membership'>
+type Recovered = Pick<MemberContext, 'identity' | 'replica' | 'membership' | 'address' | 'configuredMembers'>
 
 export class RunningMember<C, R> implements TransportReceiver {
   /** Resolves once the store, the machine and the transport are closed. Never rejects. */
@@ -106,7 +106,7 @@ export class RunningMember<C, R> implements TransportReceiver {
 
   /** Begins work once the transport has started. */
   start(): void {
-    const { transport, membership, store, identity } = this.#context
+    const { store, identity } = this.#context
     notify(() =>
       this.#deps.observer?.onOpen?.({
         log: store.logStore.name,
@@ -114,7 +114,7 @@ export class RunningMember<C, R> implements TransportReceiver {
         stats: () => this.#reporter.stats,
       }),
     )
-    transport.setMembers(membership.members, membership.index)
+    this.#peers.addresses.update()
     this.#input(() => {
       // A sole founder has nobody to ask whether its cluster is new. If the store was created unattended, it
       // listens for an election timeout first, because members that it added earlier would be dialing it.
@@ -196,6 +196,10 @@ export class RunningMember<C, R> implements TransportReceiver {
       if (message?.kind === 'transfer') this.#handover.requested(message.body)
       else if (message) this.#driver.receive(from, message)
     })
+  }
+
+  greeted(id: number, address: string): void {
+    this.#guard(() => this.#peers.addresses.greeted(id, address))
   }
 
   connected(id: number): void {
@@ -283,12 +287,12 @@ export class RunningMember<C, R> implements TransportReceiver {
   }
 
   #setMembership(next: ClusterMembership): void {
-    const { membership: previous, transport } = this.#context
+    const { membership: previous } = this.#context
     const { index, members, learners } = next
     assert(index >= previous.index, 'memberships are applied in order')
     if (index === previous.index) return
     this.#context.membership = next
-    transport.setMembers(members, index)
+    this.#peers.addresses.update()
     this.#emit({ kind: 'membership', index, members: Object.fromEntries(members), learners: [...learners] })
     this.#peers.broadcastReport()
     this.#driver.membershipChanged(previous)

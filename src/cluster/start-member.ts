@@ -93,9 +93,10 @@ async function startOnReplica<C, R>(
     ? membershipCodec.decode(stored)
     : { index: 0, members, learners: [], removed: [] }
   const createDriver = await store.loadDriver(settings, replica)
-  const member = new RunningMember<C, R>(settings, { identity, replica, membership }, createDriver)
   // A founder that has applied its own removal must stay reachable, because its vote may still be needed.
   const address = settings.address ?? membership.members.get(id) ?? members.get(id)
+  const recovered = { identity, replica, membership, address, configuredMembers: members }
+  const member = new RunningMember<C, R>(settings, recovered, createDriver)
   await transport.start({ cluster, id, address, listen }, member)
   member.start()
   return member

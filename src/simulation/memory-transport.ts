@@ -2,15 +2,9 @@
  * One member's end of a {@link MemoryNetwork}.
  *
  * It connects by the same rules as the TCP transport, so that configuration mistakes have the same effects: a
- * member receives messages only from the peers that it has dialed, at the addresses in its membership. A
- * peer outside the membership is a guest, which is dialed while it stays connected.
+ * member receives messages only from the peers that it has dialed, and sends only to those that dial it.
  */
-import {
-  isMoveListed,
-  type Transport,
-  type TransportMember,
-  type TransportReceiver,
-} from '../transport/index.ts'
+import type { PeerAddress, Transport, TransportMember, TransportReceiver } from '../transport/index.ts'
 
 /** The network operations that a transport uses. */
 export interface Wires {
@@ -31,12 +25,9 @@ export class MemoryTransport implements Transport {
   readonly #wires: Wires
   /** The peers that have dialed this member, by id. */
   readonly #subscribers = new Map<number, MemoryTransport>()
-  #members: ReadonlyMap<number, string> = new Map()
-  /** The addresses to dial: those of the members and the guests. */
-  readonly #addresses = new Map<number, string>()
+  #addresses: ReadonlyMap<number, PeerAddress> = new Map()
   /** The functions that fail the incoming snapshot transfers. */
   readonly #transfers = new Set<(error: Error) => void>()
-  #membershipIndex = 0
   #isClosed = false
   /** Both fields are assigned by {@link start}, which must be called first. */
   self!: TransportMember
@@ -50,22 +41,19 @@ export class MemoryTransport implements Transport {
     this.self = self
     this.#receiver = receiver
     this.#isClosed = false
-    this.#members = new Map()
-    this.#membershipIndex = 0
-    this.#addresses.clear()
+    this.#addresses = new Map()
     this.#wires.attach(this)
   }
 
-  setMembers(members: ReadonlyMap<number, string>, index: number): void {
-    if (isMoveListed(this.self, this.#members, members)) this.#unsubscribe()
-    this.#members = members
-    for (const [id, address] of members) {
-      if (id === this.self.id) continue
-      // As over TCP, the peer must dial again. If its membership is newer, its handshake corrects the address.
-      if (address !== this.#addresses.get(id)) this.#subscribers.delete(id)
-      this.#addresses.set(id, address)
+  setPeers(peers: ReadonlyMap<number, PeerAddress>): void {
+    // As over TCP, a change of address ends the connections in both directions.
+    for (const [id, { address }] of this.#addresses) {
+      if (peers.get(id)?.address === address) continue
+      this.#subscribers.delete(id)
+      const peer = this.#listenerOf(id)
+      if (peer && peer.#subscribers.get(this.self.id) === this) peer.#subscribers.delete(this.self.id)
     }
-    this.#membershipIndex = index
+    this.#addresses = peers
     this.#wires.wake()
   }
 
@@ -74,8 +62,9 @@ export class MemoryTransport implements Transport {
     if (peer === undefined || !this.#feeds(peer)) return
     const bytes = Buffer.from(message)
     this.#wires.carry(this.self.id, to, () => {
+      if (peer.#isClosed || peer.#addresses.get(this.self.id)?.address !== this.self.address) return
       // Copy again, because the receiver owns each copy of a duplicated message.
-      if (!peer.#isClosed) peer.#receiver.message(this.self.id, Buffer.from(bytes))
+      peer.#receiver.message(this.self.id, Buffer.from(bytes))
     })
   }
 
@@ -119,8 +108,6 @@ export class MemoryTransport implements Transport {
       this.#subscribers.delete(id)
       if (!peer.#isClosed) peer.#receiver.disconnected?.(this.self.id, new Error('the link is down'))
     }
-    for (const id of this.#addresses.keys())
-      if (!this.#members.has(id) && !this.#subscribers.has(id)) this.#addresses.delete(id)
   }
 
   /** Dials the peers that are not connected. */
@@ -133,21 +120,11 @@ export class MemoryTransport implements Transport {
       peer.#subscribers.set(this.self.id, this)
       peer.#receiver.connected?.(this.self.id)
       this.#receiver.connected?.(id)
-      // The peer may only now have learned this member's address.
-      this.#wires.wake()
-    }
-  }
-
-  /** Closes the connections that this member has opened, so that {@link reconnect} dials again. */
-  #unsubscribe(): void {
-    for (const id of this.#addresses.keys()) {
-      const peer = this.#listenerOf(id)
-      if (peer && peer.#subscribers.get(this.self.id) === this) peer.#subscribers.delete(this.self.id)
     }
   }
 
   #listenerOf(id: number): MemoryTransport | undefined {
-    const address = this.#addresses.get(id)
+    const address = this.#addresses.get(id)?.address
     const listener = address === undefined ? undefined : this.#wires.listenerAt(address)
     return listener?.self.id === id ? listener : undefined
   }
@@ -172,11 +149,8 @@ export class MemoryTransport implements Transport {
 
   #admit(dialer: MemoryTransport): boolean {
     const { cluster, id, address } = dialer.self
-    const isClaimPreferred = !this.#addresses.has(id) || dialer.#membershipIndex > this.#membershipIndex
-    const known = isClaimPreferred ? (dialer.#members.get(id) ?? address) : this.#addresses.get(id)
-    if (cluster !== this.self.cluster || known === undefined || (this.#listenerOf(id) ?? dialer) !== dialer)
-      return false
-    this.#addresses.set(id, known)
-    return true
+    if (cluster !== this.self.cluster || address === undefined) return false
+    this.#receiver.greeted(id, address)
+    return this.#addresses.has(id) && (this.#listenerOf(id) ?? dialer) === dialer
   }
 }

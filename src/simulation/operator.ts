@@ -120,12 +120,10 @@ export class Operator {
     for (const host of hosts.values()) {
       const { status } = host
       if (members.has(host.id) || status === undefined) continue
-      // A removed member must stop by itself, provided that it can still find the cluster.
-      const isInTouch =
-        status.applied > 0 &&
-        (status.members.get(host.id) ?? host.address) === host.address &&
-        [...status.members].some(([id, address]) => members.get(id) === address)
-      if (!isInTouch) host.retire()
+      // A removed member must stop by itself, provided that it can still find most of the voters that it knows.
+      const others = [...status.members].filter(([id]) => id !== host.id && !status.learners.includes(id))
+      const witnesses = others.filter(([id, address]) => members.get(id) === address)
+      if (status.applied === 0 || witnesses.length <= others.length / 2) host.retire()
     }
     return learners.length === 0 && hosts.size === members.size
   }

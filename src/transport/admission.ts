@@ -4,32 +4,17 @@ import type { Socket } from 'node:net'
 import { formatValue } from '../base/index.ts'
 import { checkAdvertisedAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
+import type { Peer } from './peer.ts'
 import { checkPeerCertificate } from './tls-identity.ts'
 import type { TransportMember } from './transport.ts'
 
-/** Local state against which a handshake is checked. */
-export interface AdmissionContext {
-  readonly self: TransportMember
-  /** Log index of the latest membership known locally. */
-  readonly membershipIndex: number
-  /**
-   * The connecting peer's address in that membership, and the id of the process listening there, if known.
-   */
-  readonly address: string | undefined
-  readonly processId: string | undefined
-}
-
 /**
- * Validates the handshake received on `socket` and returns the peer's address.
+ * Validates the handshake received on `socket`, and returns the address that the peer advertises.
  *
  * @throws {Error} If the peer is rejected. The message is also sent to the peer.
  */
-export function admit(
-  hello: Hello,
-  socket: Socket,
-  { self, membershipIndex, address, processId }: AdmissionContext,
-): string {
-  const { cluster, from, to, snapshotBytes } = hello
+export function checkGreeting(hello: Hello, socket: Socket, self: TransportMember): string {
+  const { cluster, from, to, address } = hello
   if (cluster !== self.cluster)
     throw new Error(
       `cluster name mismatch: expected ${formatValue(self.cluster)}, got ${formatValue(cluster)}`,
@@ -37,21 +22,28 @@ export function admit(
   if (to !== self.id)
     throw new Error(`a connection for member ${to} reached member ${self.id}. Check the member addresses`)
   if (from === self.id) throw new Error(`both ends are member ${from}. Check for a duplicate member id`)
-  // A peer with a newer membership may have joined or moved while this member was offline.
-  const isClaimPreferred =
-    address === undefined || (processId === undefined && hello.membershipIndex > membershipIndex)
-  const peerAddress = isClaimPreferred ? hello.address : address
-  if (peerAddress === undefined) throw new Error(`member ${from} is unknown and has no address`)
-  checkAdvertisedAddress(peerAddress)
-  const reason = checkPeerCertificate(socket, peerAddress)
-  if (reason !== undefined)
-    throw new Error(`invalid certificate for member ${from} at ${peerAddress}: ${reason}`)
-  // The peer must be the process that listens at its address. Until that process is known, the peer may
-  // receive messages but may not send snapshots.
-  const isWrongProcess = processId === undefined ? snapshotBytes !== undefined : processId !== hello.processId
-  if (isWrongProcess)
+  if (address === undefined) throw new Error(`member ${from} has no address`)
+  checkAdvertisedAddress(address)
+  checkCertificate(from, socket, address)
+  return address
+}
+
+/**
+ * Checks that the connection comes from the process that this member dials as `peer`.
+ *
+ * @throws {Error} If the peer is rejected. The message is also sent to the peer.
+ */
+export function checkProcess(hello: Hello, socket: Socket, { address, processId }: Peer): void {
+  // The process id is no secret, so the certificate must also match the address that is dialed.
+  checkCertificate(hello.from, socket, address)
+  // Until the process at that address is known, the peer may receive messages but may not send snapshots.
+  if (processId === undefined ? hello.snapshotBytes !== undefined : processId !== hello.processId)
     throw new Error(
-      `another process is listening at ${peerAddress}, the address of member ${from}. Check for a duplicate member id`,
+      `another process is listening at ${address}, the address of member ${hello.from}. Check for a duplicate member id`,
     )
-  return peerAddress
+}
+
+function checkCertificate(id: number, socket: Socket, address: string): void {
+  const reason = checkPeerCertificate(socket, address)
+  if (reason !== undefined) throw new Error(`invalid certificate for member ${id} at ${address}: ${reason}`)
 }

@@ -5,8 +5,8 @@ import { nextFrame, toFrame } from './frames.ts'
  * The newest and oldest wire protocol versions that this release speaks. Peers use the highest common one and
  * ignore unknown fields. For rolling upgrades, the ranges of consecutive releases must overlap.
  */
-const protocol = 3
-const minProtocol = 3
+const protocol = 4
+const minProtocol = 4
 
 /** Maximum payload size on an unauthenticated connection. */
 export const maxHandshakeBytes = 4096
@@ -20,8 +20,6 @@ export interface Hello {
   readonly address: string | undefined
   /** Random id of the sending process. Distinguishes restarts, and processes that share a member id. */
   readonly processId: string
-  /** Log index of the latest membership known to the sender. */
-  readonly membershipIndex: number
   /**
    * Size of the snapshot that the sender offers, whose message follows in the next frame. If `undefined`, the
    * sender subscribes to the recipient's messages instead.
@@ -44,19 +42,16 @@ export function encodeHandshake(message: Hello | HandshakeReply): Uint8Array {
 
 /** Reads a hello. Throws if it is missing, malformed or from an unsupported protocol version. */
 export async function readHello(frames: AsyncIterator<Uint8Array>): Promise<Hello> {
-  const { cluster, from, to, address, processId, membershipIndex, snapshotBytes } = parseHandshake(
-    await nextFrame(frames),
-  )
+  const { cluster, from, to, address, processId, snapshotBytes } = parseHandshake(await nextFrame(frames))
   if (
     typeof cluster === 'string' &&
     isCount(from) &&
     isCount(to) &&
     (address === undefined || typeof address === 'string') &&
     typeof processId === 'string' &&
-    isCount(membershipIndex) &&
     (snapshotBytes === undefined || isCount(snapshotBytes))
   )
-    return { cluster, from, to, address, processId, membershipIndex, snapshotBytes }
+    return { cluster, from, to, address, processId, snapshotBytes }
   throw new Error('invalid handshake: missing or malformed fields')
 }
 

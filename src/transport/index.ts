@@ -3,4 +3,4 @@
 export type { IncomingSnapshot } from '../snapshots/index.ts'
 export { type TcpTransport, type TcpTransportOptions, tcpTransport } from './tcp-transport.ts'
 export type { TlsIdentity } from './tls-identity.ts'
-export { isMoveListed, type Transport, type TransportMember, type TransportReceiver } from './transport.ts'
+export type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'

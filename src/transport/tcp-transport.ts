@@ -1,9 +1,9 @@
 /**
  * TCP transport with optional mutual TLS.
  *
- * A member receives messages only on connections that it opened itself, to the addresses in the membership. A
- * process misconfigured with another member's id therefore cannot send messages or vote. Snapshots use
- * separate connections. A peer outside the membership is a guest, which is dialed while it stays connected.
+ * A member receives messages only on connections that it opened itself, to the addresses that it has chosen. A
+ * process that is misconfigured with another member's id therefore cannot disturb a working connection.
+ * Snapshots use separate connections.
  *
  * All input is validated and limited in size. An inbound connection is closed unless it sends a valid
  * handshake of at most 4 KiB within five seconds.
@@ -12,7 +12,7 @@ import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkOptions, InvalidArgumentError, messageOf } from '../base/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
-import { admit } from './admission.ts'
+import { checkGreeting, checkProcess } from './admission.ts'
 import { dial, subscribeToPeer } from './dial.ts'
 import { maxMessageBytes, readFrames, toFrame } from './frames.ts'
 import { encodeHandshake, type Hello, maxHandshakeBytes, parseReply, readHello } from './handshake.ts'
@@ -20,7 +20,7 @@ import { Listener } from './listener.ts'
 import { Peer } from './peer.ts'
 import { type IncomingConnection, receiveData, sendData } from './snapshot-transfer.ts'
 import { checkTlsIdentity, type TlsIdentity } from './tls-identity.ts'
-import { isMoveListed, type Transport, type TransportMember, type TransportReceiver } from './transport.ts'
+import type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'
 import { Warnings } from './warnings.ts'
 
 /** Options of {@link tcpTransport}. */
@@ -39,8 +39,6 @@ export interface TcpTransport extends Transport {
   setTls(tls: TlsIdentity): void
 }
 
-const maxGuests = 16
-
 /** Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`. */
 export function tcpTransport(options: TcpTransportOptions = {}): TcpTransport {
   checkOptions(options, ['tls'])
@@ -53,8 +51,7 @@ class SocketTransport implements TcpTransport {
   readonly #processId = randomUUID()
   readonly #peers = new Map<number, Peer>()
   readonly #warnings = new Warnings()
-  #members: ReadonlyMap<number, string> = new Map()
-  #membershipIndex = 0
+  #addresses: ReadonlyMap<number, PeerAddress> = new Map()
   /** Set from {@link start} until {@link close}. */
   #listener: Listener | undefined
   /** Both fields are assigned by {@link start}, which must be called first. */
@@ -68,8 +65,6 @@ class SocketTransport implements TcpTransport {
   async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
     this.#self = self
     this.#receiver = receiver
-    this.#members = new Map()
-    this.#membershipIndex = 0
     this.#listener = new Listener(
       this.#tls,
       (socket) => void this.#serve(socket),
@@ -105,16 +100,11 @@ class SocketTransport implements TcpTransport {
     this.#tls = tls
   }
 
-  setMembers(members: ReadonlyMap<number, string>, index: number): void {
+  setPeers(peers: ReadonlyMap<number, PeerAddress>): void {
     if (this.#listener === undefined) return
-    const hasMoved = isMoveListed(this.#self, this.#members, members)
-    this.#members = members
-    this.#membershipIndex = index
-    for (const [id, peer] of this.#peers)
-      if (hasMoved || (members.has(id) ? members.get(id) !== peer.address : !peer.outbox.isConnected))
-        this.#remove(id, peer)
-    for (const [id, address] of members)
-      if (id !== this.#self.id && !this.#peers.has(id)) this.#add(id, address)
+    this.#addresses = peers
+    for (const [id, peer] of this.#peers) if (peers.get(id)?.address !== peer.address) this.#remove(id, peer)
+    for (const [id, { address }] of peers) if (!this.#peers.has(id)) this.#add(id, address)
   }
 
   send(to: number, message: Uint8Array): void {
@@ -152,20 +142,17 @@ class SocketTransport implements TcpTransport {
     await listener?.close()
   }
 
-  #add(id: number, address: string): Peer {
-    this.#peers.get(id)?.close()
-    const peer: Peer = new Peer({
+  #add(id: number, address: string): void {
+    const peer = new Peer({
       address,
       listen: (signal, onReply) => this.#subscribe(id, address, signal, onReply),
       report: (error, isPersistent) => {
         this.#receiver.disconnected?.(id, error)
-        if (!this.#members.has(id) && !peer.outbox.isConnected) this.#remove(id, peer)
-        else if (isPersistent)
+        if (isPersistent && this.#addresses.get(id)?.isMember)
           this.#warnings.warn(`No connection to member ${id} at ${address}: ${messageOf(error)}. Retrying`)
       },
     })
     this.#peers.set(id, peer)
-    return peer
   }
 
   #remove(id: number, peer: Peer): void {
@@ -196,15 +183,7 @@ class SocketTransport implements TcpTransport {
 
   #hello(to: number, snapshotBytes: number | undefined): Uint8Array {
     const { cluster, id: from, address } = this.#self
-    return encodeHandshake({
-      cluster,
-      from,
-      to,
-      address: this.#members.get(from) ?? address,
-      processId: this.#processId,
-      membershipIndex: this.#membershipIndex,
-      snapshotBytes,
-    })
+    return encodeHandshake({ cluster, from, to, address, processId: this.#processId, snapshotBytes })
   }
 
   #reply(received: number, rejection?: string): Uint8Array {
@@ -238,18 +217,16 @@ class SocketTransport implements TcpTransport {
   }
 
   #admit(hello: Hello, socket: Socket): Peer {
+    const address = checkGreeting(hello, socket, this.#self)
+    const listener = this.#listener
+    if (listener === undefined) throw new Error('the member is shutting down')
+    this.#receiver.greeted(hello.from, address)
     const peer = this.#peers.get(hello.from)
-    const listed = this.#members.get(hello.from)
-    // The listed address overrides a claimed one, because the claim may have come from another cluster.
-    const address = listed !== undefined && hello.address === listed ? listed : peer?.address
-    const processId = address === peer?.address ? peer?.processId : undefined
-    const context = { self: this.#self, membershipIndex: this.#membershipIndex, address, processId }
-    const admitted = admit(hello, socket, context)
-    if (this.#listener === undefined) throw new Error('the member is shutting down')
-    if (peer === undefined && this.#peers.size >= this.#members.size + maxGuests)
-      throw new Error('too many peers outside the membership are connected')
-    this.#listener.admit(socket)
-    return peer?.address === admitted ? peer : this.#add(hello.from, admitted)
+    if (peer === undefined)
+      throw new Error('the member is shutting down, or has too many peers outside its membership')
+    checkProcess(hello, socket, peer)
+    listener.admit(socket)
+    return peer
   }
 
   #attachOutbox(id: number, peer: Peer, socket: Socket): void {

@@ -4,8 +4,8 @@ import type { IncomingSnapshot } from '../snapshots/index.ts'
 /**
  * Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages.
  *
- * A transport does not decide who is a member. It also exchanges messages with an unlisted peer that makes
- * contact, because that peer may have joined recently, or may need to be told that it was removed.
+ * A transport decides neither who is a member nor where it is. It dials the addresses that it is given, and
+ * reports every process that dials it to {@link TransportReceiver.greeted}.
  */
 export interface Transport {
   /**
@@ -14,13 +14,10 @@ export interface Transport {
    */
   start(self: TransportMember, receiver: TransportReceiver): Promise<void>
   /**
-   * Replaces the set of peers.
-   *
-   * @param members Addresses by member id. May include this member.
-   * @param index Log index of this membership, or 0 if it comes from the initial configuration. A peer with a
-   *   higher index has a newer membership, so the address that it advertises overrides the one in `members`.
+   * Replaces the set of peers, which never includes this member. Messages from a peer must come only from the
+   * process at its address. The connections of a peer whose address is unchanged must stay open.
    */
-  setMembers(members: ReadonlyMap<number, string>, index: number): void
+  setPeers(peers: ReadonlyMap<number, PeerAddress>): void
   /** Throws `InvalidArgumentError` if no peer could connect to `address`. Default: any string is valid. */
   checkAddress?(address: string): void
   /** Queues or drops a message. Never blocks or throws. */
@@ -42,6 +39,13 @@ export interface Transport {
   close(): Promise<void>
 }
 
+/** Where to dial a peer. */
+export interface PeerAddress {
+  readonly address: string
+  /** False for a peer outside the membership, whose absence is no reason for a warning. */
+  readonly isMember: boolean
+}
+
 /** The identity and addresses of the member that owns a transport. */
 export interface TransportMember {
   /** Cluster name. Connections from other clusters are rejected. */
@@ -55,6 +59,11 @@ export interface TransportMember {
 
 /** Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. */
 export interface TransportReceiver {
+  /**
+   * Called when a process that claims to be member `id` at `address` dials this member, before the transport
+   * accepts or rejects it. The member may call {@link Transport.setPeers} at once, in order to try that address.
+   */
+  greeted(id: number, address: string): void
   /** Called when a link to or from peer `id` is established. Earlier messages may have been lost. */
   connected?(id: number): void
   /** Called when the link from peer `id` breaks, and after each failed attempt to restore it. */
@@ -63,17 +72,4 @@ export interface TransportReceiver {
   message(from: number, message: Uint8Array): void
   /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>
-}
-
-/**
- * Returns whether `next` is the first membership to list `self` at the address to which it has moved. The
- * transport must then repeat its handshakes, because a peer that has missed the change still dials the old
- * address, and may have no other member from which to learn the new one.
- */
-export function isMoveListed(
-  { id, address }: TransportMember,
-  previous: ReadonlyMap<number, string>,
-  next: ReadonlyMap<number, string>,
-): boolean {
-  return (previous.get(id) ?? address) !== address && next.get(id) === address
 }

@@ -54,7 +54,7 @@ forEachProtocol((protocol, test) => {
     for (const id of [1, 2]) expect(await cluster.write(id)).toBe(2)
   })
 
-  test('two emptied founders form no second cluster, and stop when they meet the third', async () => {
+  test('two emptied founders form no second cluster, and the third does not accept them', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     await cluster.ready()
     cluster.network.isolate(1)
@@ -63,7 +63,11 @@ forEachProtocol((protocol, test) => {
     await expect(cluster.write(2)).rejects.toThrow(NotCommittedError)
     cluster.network.heal()
     await cluster.ticks(10)
-    for (const id of [2, 3]) expect(cluster.node(id).failure).toBeInstanceOf(StaleStoreError)
+    for (const id of [2, 3]) {
+      expect(cluster.member(id).status.clusterId).toBeUndefined()
+      expect(cluster.member(id).status.rejected.get(1)).toContain("this member's store is stale")
+      expect(cluster.member(1).status.rejected.get(id)).toContain('its store is stale')
+    }
   })
 
   test('an emptied sole founder listens for the members that it added', async () => {
@@ -85,10 +89,10 @@ forEachProtocol((protocol, test) => {
     for (const node of [leader, witness]) node.crash()
     await copied.restart(copy)
     await copied.restart()
-    await witness.start()
+    for (const node of [leader, witness]) await node.start()
     await cluster.ticks(10)
     expect(String(copied.failure)).toContain("a copy taken before the member's run 2")
-    witness.crash()
+    for (const node of [leader, witness]) node.crash()
     expect(await caught(copied.restart())).toBeInstanceOf(StaleStoreError)
   })
 
@@ -102,7 +106,7 @@ forEachProtocol((protocol, test) => {
     if (protocol === 'paxos') await cluster.ticks(2)
     await copied.restart(copy)
     await cluster.ticks(10)
-    expect(String(copied.failure)).toContain(
+    expect(copied.member.status.rejected.get(leader.id)).toContain(
       `its log reached index ${lastIndex + 1}, but now ends at ${lastIndex}`,
     )
   })

@@ -289,6 +289,7 @@ forEachProtocol((protocol, test) => {
       storageId: 1,
       starts: 1,
       runIds: [1],
+      startIndexes: [0],
     })
     node.store.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
     node.crash()

@@ -162,8 +162,9 @@ forEachProtocol((protocol, test) => {
     create(2)
     await start(2)
     expect(await caught(all[0]?.member.read(() => 1, { timeoutMs: 1000 }))).toBeInstanceOf(NoQuorumError)
-    await eventually(() => expect(warnings.join()).toContain('The store of member 2 is stale'))
+    await eventually(() => expect(warnings.join()).toContain('Rejected member 2: its store is stale'))
     await start(3)
+    await eventually(() => expect(warnings.join()).toContain('The store of member 2 is stale'))
     expect(await all[0]?.member.propose({ key: 'b', value: 'b' })).toBe(2)
   })
 

@@ -9,7 +9,8 @@ import { caught, TestCluster } from './test-cluster.ts'
 forEachProtocol((protocol, test) => {
   test('a member at a mistyped address stays a learner until the address is corrected', async () => {
     const cluster = await TestCluster.start(protocol, 1)
-    await cluster.add(2)
+    // If it dialed the cluster, it would be found in spite of the mistake.
+    await cluster.add(2, { members: new Map() })
     await expect(cluster.change(1, { kind: 'add', id: 2, address: 'typo' })).rejects.toThrow(
       MemberTimeoutError,
     )

@@ -84,16 +84,18 @@ function recordWire() {
     cluster: 'c',
     address: 'a:1',
     processId: 'p',
-    ...numbered('from to membershipIndex snapshotBytes'),
+    ...numbered('from to snapshotBytes'),
   }
   add('hello', hello, encodeHandshake)
   add('reply', { processId: 'p', received: 7 }, encodeHandshake)
   const report = {
-    ...numbered('storageId starts startTerm startIndex membershipIndex applied appliedTerm ping pong'),
+    ...numbered('storageId starts startTerm membershipIndex applied appliedTerm ping pong'),
     ...{
       ...reportVersions,
       protocol: 'paxos',
       runIds: [9],
+      startIndexes: [10],
+      addresses: { 2: 'b:1' },
       clusterId: 'c',
       isAvailable: true,
       wantsReply: false,

@@ -4,6 +4,7 @@ import { MemoryNetwork } from '../../src/simulation/index.ts'
 import type { Transport } from '../../src/transport/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { peersOf } from '../transport/transports.ts'
 
 const ids = [1, 2, 3]
 
@@ -15,6 +16,7 @@ async function connect(manual = true) {
     await transport.start(
       { cluster: 'test', id, address: `host:${id}` },
       {
+        greeted: () => undefined,
         message: (from, message) => received.push(`${from}>${id}${message}`),
         snapshot: async () => ({
           offset: 1,
@@ -26,7 +28,7 @@ async function connect(manual = true) {
         }),
       },
     )
-    transport.setMembers(new Map(ids.map((member) => [member, `host:${member}`])), 1)
+    transport.setPeers(peersOf(id, new Map(ids.map((member) => [member, `host:${member}`]))))
     return transport
   }
   const transports = await Promise.all([start(1), start(2), start(3)])
@@ -52,15 +54,6 @@ test('isolates, partitions and heals', async () => {
   undo()
   expect(workingLinks()).toBe('1>2 1>3 2>1 3>1')
   network.heal()
-  expect(workingLinks()).toBe('1>2 1>3 2>1 2>3 3>1 3>2')
-})
-
-test('finds a peer again after an older membership has listed its former address', async () => {
-  const { sender, receiver, step, workingLinks } = await connect()
-  const members = new Map(ids.map((id) => [id, `host:${id}`]))
-  sender.setMembers(members, 8)
-  receiver.setMembers(new Map(members).set(1, 'former:1'), 3)
-  step()
   expect(workingLinks()).toBe('1>2 1>3 2>1 2>3 3>1 3>2')
 })
 

@@ -199,7 +199,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 2, faults: ['membership'], seed: 10 },
   },
   'a removed member is never told': {
-    edits: [['cluster/peer-check.ts', "report.standing === 'removed'", 'false']],
+    edits: [['cluster/accusations.ts', "report.standing === 'removed'", 'false']],
     violation: /change did not complete/,
     search: { members: 3, faults: ['membership'], seed: 2 },
   },
@@ -208,10 +208,18 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /change did not complete|did not recover/,
     search: { members: 2, faults: ['membership'], seed: 30 },
   },
-  'a moved member does not announce its new address': {
-    edits: [['transport/transport.ts', 'next.get(id) === address', 'false']],
-    violation: /healthy quorum/,
-    search: { members: 3, faults: ['membership'], seed: 20 },
+  'members that have moved do not find each other': {
+    edits: [['cluster/address-book.ts', 'const address = addresses[peer]', 'const address = undefined']],
+    violation: /did not complete/,
+    search: { members: 3, faults: ['new addresses'] },
+  },
+  'one volume from a drill retires the healthy members': {
+    edits: [
+      ['cluster/peer-check.ts', 'if (evidence === undefined) return', 'if (true) return'],
+      ['cluster/accusations.ts', 'witnesses.length > voters.length / 2', 'true'],
+    ],
+    violation: /stopped: .*is stale/,
+    search: { members: 3, faults: ['drill volume'], seed: 4 },
   },
   'the log is purged while a follower is silent after its snapshot': {
     edits: [['cluster/catch-up.ts', ' || this.#sentIndexes.has(id)', '']],
@@ -224,13 +232,13 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { protocol: 'paxos', machine: 'disk', members: 3, faults: ['slow install'], seed: 24 },
   },
   'a rolled-back member is accepted': {
-    edits: [['cluster/peer-records.ts', 'const age =', 'return undefined; const age =']],
+    edits: [['cluster/peer-records.ts', 'const fork =', 'return undefined; const fork =']],
     violation: /rolled-back store|stopped/,
     search: { members: 3, faults: ['wrong volume'], seed: 7 },
   },
   'two emptied members found a second cluster': {
     edits: [
-      ['cluster/bootstrap.ts', 'if (evidence) throw', 'if (false) throw'],
+      ['cluster/accusations.ts', 'witnesses.length > voters.length / 2', 'false'],
       [
         'cluster/bootstrap.ts',
         'if (others.includes(undefined)) return',

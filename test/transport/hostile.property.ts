@@ -61,13 +61,12 @@ test('a truncated or corrupt stream yields only the frames before the fault', ()
   ))
 
 const handshake = {
-  protocol: 3,
+  protocol: 4,
   cluster: 'test',
   from: 2,
   to: 1,
   address: '127.0.0.1:1',
   processId: 'x',
-  membershipIndex: 0,
   received: 0,
 }
 

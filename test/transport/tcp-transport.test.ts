@@ -1,14 +1,19 @@
 import dns from 'node:dns/promises'
+import { once } from 'node:events'
 import { connect } from 'node:net'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type TlsIdentity, tcpTransport } from '../../src/cluster/index.ts'
-import { parseReply } from '../../src/transport/handshake.ts'
+import { parseAddress } from '../../src/transport/address.ts'
+import { readFrames } from '../../src/transport/frames.ts'
+import { encodeHandshake, maxHandshakeBytes, parseReply, readReply } from '../../src/transport/handshake.ts'
 import { Authority } from './certificates.ts'
 import { isOpensslMissing } from './openssl.ts'
 import {
   eventually,
   expectToReach,
   freeAddress,
+  peersOf,
   recordedWarnings,
   startMember,
   type TestMemberOptions,
@@ -128,57 +133,53 @@ test('rejects a second process with the same member id and stays connected to th
   expect(second.received).toEqual([])
 })
 
-test('keeps a removed member reachable, so that it learns of its removal', async () => {
-  recordedWarnings()
-  const members = await addresses(2)
-  const member1 = await startMember({ id: 1, members })
-  member1.transport.setMembers(new Map([...members].slice(0, 1)), 7)
-  const member2 = await startMember({ id: 2, members })
-  await expectToReach(member2, member1, 1)
-  await expectToReach(member1, member2, 2)
-})
-
-test('follows a peer that moved in a newer membership', async () => {
-  recordedWarnings()
-  const members = await addresses(2)
-  const stale = await startMember({ id: 1, members, index: 3 })
-  const moved = await startMember({ id: 2, members: new Map(members).set(2, await freeAddress()), index: 8 })
-  await expectToReach(moved, stale, 1)
-})
-
-test('finds a peer again after an older membership has listed its former address', async () => {
-  recordedWarnings()
-  const members = await addresses(2)
-  const behind = await startMember({ id: 1, members })
-  const moved = await startMember({ id: 2, members, index: 8 })
-  await expectToReach(moved, behind, 1)
-  await expectToReach(behind, moved, 2)
-  behind.transport.setMembers(new Map(members).set(2, await freeAddress()), 3)
-  await eventually(() => expect(moved.links).toContain('1 down'))
-  await expectToReach(moved, behind, 1)
-})
-
-test('tells a connected peer about its new address once the membership lists it', async () => {
+test('reports where a peer claims to be, and dials it there only when told to', async () => {
   recordedWarnings()
   const members = await addresses(2)
   const address = await freeAddress()
-  const stale = await startMember({ id: 1, members, index: 3 })
-  const moved = await startMember({ id: 2, members, address, index: 3 })
-  await expectToReach(stale, moved, 2)
-  moved.transport.setMembers(new Map(members).set(2, address), 8)
-  await expectToReach(moved, stale, 1)
+  const member1 = await startMember({ id: 1, members })
+  const moved = await startMember({ id: 2, members, address })
+  await expectToReach(member1, moved, 2)
+  expect(member1.greetings[0]).toBe(`2 at ${address}`)
+  moved.transport.send(1, Buffer.from('too early'))
+  member1.transport.setPeers(peersOf(1, new Map([[2, address]])))
+  await expectToReach(moved, member1, 1)
+  expect(member1.received).not.toContain('2: too early')
 })
 
-test('returns to the listed address after a member of another cluster has claimed the id', async () => {
+/** Sends a hello from member 2 over TLS. Returns the reply, and a ticket with which to resume the session. */
+async function greet(to: string, address: string, options: ConnectionOptions) {
+  const socket = connectTls({ ...parseAddress(to), ...options })
+  onTestFinished(() => void socket.destroy())
+  const ticket = new Promise<Buffer>((resolve) => socket.once('session', resolve))
+  const hello = { cluster: 'test', from: 2, to: 1, address, processId: 'p', snapshotBytes: undefined }
+  await once(socket, 'secureConnect')
+  const isResumed = socket.isSessionReused()
+  socket.write(encodeHandshake(hello))
+  const frames = readFrames(socket, { maxPayloadBytes: maxHandshakeBytes })
+  return { reply: await readReply(frames).then(() => 'accepted', String), isResumed, ticket }
+}
+
+tlsTest('a resumed session without a certificate fails the CA check', async () => {
   recordedWarnings()
-  const all = await addresses(3)
-  const members = new Map([...all].slice(0, 2))
-  const member1 = await startMember({ id: 1, members, index: 3 })
-  const foreign = await startMember({ id: 2, members: new Map(members).set(2, `${all.get(3)}`), index: 8 })
-  await expectToReach(foreign, member1, 1)
-  const member2 = await startMember({ id: 2, members, index: 3 })
-  await expectToReach(member2, member1, 1)
-  await expectToReach(member1, member2, 2)
+  const members = await addresses(2)
+  const [address1 = '', address2 = ''] = members.values()
+  const tls = new Authority().identity('127.0.0.1')
+  const member1 = await startMember({ id: 1, members, tls })
+  const first = await greet(address1, address2, { ca: tls.ca })
+  const second = await greet(address1, address2, { ca: tls.ca, session: await first.ticket })
+  expect(second.isResumed).toBe(true)
+  for (const { reply } of [first, second]) expect(reply).toContain("not trusted by the cluster's CA")
+  expect(member1.greetings).toEqual([])
+})
+
+tlsTest('a certificate for the claimed host does not pass for the host that is dialed', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const authority = new Authority()
+  await startMember({ id: 1, members, tls: authority.identity('127.0.0.1') })
+  const { reply } = await greet(members.get(1) ?? '', '127.0.0.9:1', authority.identity('127.0.0.9'))
+  expect(reply).toContain(`invalid certificate for member 2 at ${members.get(2)}`)
 })
 
 test('binds the listen address once its name resolves', async () => {
@@ -214,27 +215,14 @@ test('accepts a newer peer only if the protocol ranges overlap', () => {
     parseReply(
       Buffer.from(JSON.stringify({ minProtocol, protocol: 9, processId: 'a', received: 0, extra: 1 })),
     )
-  expect(reply(3).processId).toBe('a')
-  expect(() => reply(4)).toThrow('no common protocol version: expected 3 to 3, got 4 to 9')
+  expect(reply(4).processId).toBe('a')
+  expect(() => reply(5)).toThrow('no common protocol version: expected 4 to 4, got 5 to 9')
 })
 
 test.each(['10.0.0.1', '10.0.1:7001', '10.0.0.256:1', '0.0.0.0:1', '[::]:1', 'a:0', 'a:65536', 'a,b:1'])(
   'rejects the address %s',
   (address) => expect(() => tcpTransport().checkAddress?.(address)).toThrow('Invalid member address'),
 )
-
-test('accepts an unknown peer that has a newer membership', async () => {
-  recordedWarnings()
-  const members = await addresses(3)
-  const old = new Map([...members].slice(0, 2))
-  const stale = await startMember({ id: 1, members: old, index: 3 })
-  const leader = await startMember({ id: 3, members, index: 8 })
-  await expectToReach(leader, stale, 1)
-  await expectToReach(stale, leader, 3)
-  // While catching up, the member applies older memberships that do not include the leader.
-  stale.transport.setMembers(old, 5)
-  await expectToReach(stale, leader, 3)
-})
 
 test('accepts members during a flood of idle connections', async () => {
   recordedWarnings()

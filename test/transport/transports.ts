@@ -2,6 +2,7 @@
 import { createServer } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
 import {
+  type PeerAddress,
   type TcpTransport,
   type TcpTransportOptions,
   type Transport,
@@ -22,6 +23,8 @@ export interface TestMember {
   readonly transport: TcpTransport
   /** Connection events, formatted as `id up` or `id down`. */
   readonly links: string[]
+  /** The processes that have dialed this member, formatted as `id at address`. */
+  readonly greetings: string[]
   /** Received messages, formatted as `from: text`. */
   readonly received: string[]
 }
@@ -29,8 +32,6 @@ export interface TestMember {
 export interface TestMemberOptions extends TcpTransportOptions {
   readonly id: number
   readonly members: ReadonlyMap<number, string>
-  /** Log index of the membership. Default: 0. */
-  readonly index?: number
   readonly cluster?: string
   /** Listen address. Default: this member's address in `members`. */
   readonly address?: string
@@ -42,7 +43,6 @@ export async function startMember(options: TestMemberOptions): Promise<TestMembe
   const {
     id,
     members,
-    index = 0,
     cluster = 'test',
     address = members.get(id),
     snapshot = rejectSnapshot,
@@ -56,9 +56,20 @@ export async function startMember(options: TestMemberOptions): Promise<TestMembe
   const links: string[] = []
   const connected = (peer: number) => links.push(`${peer} up`)
   const disconnected = (peer: number) => links.push(`${peer} down`)
-  await transport.start({ id, address, cluster, listen }, { message, snapshot, connected, disconnected })
-  transport.setMembers(members, index)
-  return { transport, received, links }
+  const greetings: string[] = []
+  const greeted = (peer: number, claimed: string) => greetings.push(`${peer} at ${claimed}`)
+  await transport.start(
+    { id, address, cluster, listen },
+    { greeted, message, snapshot, connected, disconnected },
+  )
+  transport.setPeers(peersOf(id, members))
+  return { transport, received, links, greetings }
+}
+
+/** Returns the peers that member `id` dials. */
+export function peersOf(id: number, members: ReadonlyMap<number, string>): Map<number, PeerAddress> {
+  const others = [...members].filter(([peer]) => peer !== id)
+  return new Map(others.map(([peer, address]) => [peer, { address, isMember: true }]))
 }
 
 async function rejectSnapshot(): Promise<never> {

@@ -23,6 +23,8 @@ Copy
 
 Repair
   salvage DIR TO       copy the readable data of a corrupt store, and list the losses; then restore TO
+  reinstate DIR        show why a stopped member is marked as stale, suspended or removed
+                         --store-is-current: remove the marks; this can lose data if they are right
 
 Manage a running cluster member
   status DIR           show the member's state; exits with 0 only if it is ready
@@ -57,6 +59,7 @@ const options = {
   to: { type: 'string' },
   timeout: { type: 'string' },
   'new-cluster': { type: 'boolean' },
+  'store-is-current': { type: 'boolean' },
   'external-state': { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
   version: { type: 'boolean' },
@@ -106,6 +109,12 @@ const commands: Readonly<Record<string, Command>> = {
     allowedOptions: ['external-state'],
     run: async ([from = '', to = ''], flags) =>
       (await import('./backup.ts')).salvage(from, to, flags['external-state']),
+  },
+  reinstate: {
+    arity: [1, 1],
+    allowedOptions: ['store-is-current'],
+    run: async ([directory = ''], flags) =>
+      (await import('./reinstate.ts')).reinstate(directory, flags['store-is-current'] ?? false),
   },
   status: {
     arity: [1, 1],

@@ -1,0 +1,50 @@
+/** `holdfast reinstate`, on a member that a stranger has retired. */
+import { join } from 'node:path'
+import { expect, onTestFinished, vi } from 'vitest'
+import { openMember, StaleStoreError } from '../../src/cluster/index.ts'
+import { MemoryNetwork } from '../../src/simulation/index.ts'
+import { Puts } from '../cluster/test-cluster.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { recordedWarnings } from '../transport/transports.ts'
+import { run } from './command.ts'
+
+forEachProtocol((protocol, test) => {
+  test('removes a mark only from a stopped member, and only when confirmed', async () => {
+    recordedWarnings()
+    const [root, network] = [temporaryDirectory(), new MemoryNetwork()]
+    const open = async (name: string, id: number, members: Record<number, string>) => {
+      const member = await openMember({
+        protocol,
+        directory: join(root, name),
+        id,
+        members,
+        machine: new Puts(),
+        transport: network.transport(),
+        create: 'if-cluster-is-new',
+        timeoutMs: 60_000,
+      })
+      onTestFinished(() => member.close())
+      return member
+    }
+    const reinstate = async (...flags: readonly string[]): Promise<string> => {
+      const { code, stdout, stderr } = await run(['reinstate', join(root, 'new'), ...flags])
+      return `${code} ${stdout}${stderr}`
+    }
+    const founders = { 1: 'a:1', 2: 'b:1' }
+    const [former, stranger] = [await open('1', 1, founders), await open('2', 2, founders)]
+    await stranger.read(() => undefined)
+    await former.close()
+    const retired = await open('new', 1, { 1: 'a:1' })
+    await vi.waitUntil(() => retired.status.state === 'stopped', { timeout: 60_000 })
+    await Promise.all([retired.close(), stranger.close()])
+
+    expect(await reinstate()).toMatch(/^2 .*stale: according to member 2.*--store-is-current/s)
+    await expect(open('new', 1, { 1: 'a:1' })).rejects.toThrow(StaleStoreError)
+    expect(await reinstate('--store-is-current')).toMatch(/^0 Removed these marks/)
+    expect(await reinstate()).toMatch(/^0 .*has no mark/)
+    const reinstated = await open('new', 1, { 1: 'a:1' })
+    expect(await reinstated.propose({ key: 'a', value: 'a' })).toBe(1)
+    expect(await reinstate('--store-is-current')).toMatch(/^3 /)
+  })
+})

@@ -2,13 +2,23 @@
 import { Path } from '../files/index.ts'
 import { type CopyReport, createBackup, restoreBackup, salvageStores } from './copy-stores.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
+import { parseTimeoutMs } from './members.ts'
 import { withProgress } from './progress.ts'
 import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
-export async function backup(from: string, to: string, hasExternalState?: boolean): Promise<ExitCode> {
+interface BackupFlags {
+  readonly 'external-state'?: boolean | undefined
+  readonly 'allow-stale'?: boolean | undefined
+  /** Time limit in seconds. */
+  readonly timeout?: string | undefined
+}
+
+export async function backup(from: string, to: string, flags: BackupFlags): Promise<ExitCode> {
+  const { 'external-state': hasExternalState, 'allow-stale': allowsStale, timeout } = flags
+  const timeoutMs = timeout === undefined ? undefined : parseTimeoutMs(timeout)
   const report = await withProgress((progress) =>
-    createBackup(new Path(from), new Path(to), { progress, hasExternalState }),
+    createBackup(new Path(from), new Path(to), { progress, hasExternalState, allowsStale, timeoutMs }),
   )
   await writeLines([
     `${to} is a verified backup of ${from}.`,

@@ -11,6 +11,7 @@ import {
   markBackup,
   type Path,
 } from '../files/index.ts'
+import { type Confirmations, confirmPositions, findStaleness } from './backup-currency.ts'
 import { checkStores, describeCachedReads } from './check-stores.ts'
 import { type BackupInfo, verifyBackupManifest, writeManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
@@ -40,6 +41,13 @@ interface CopyOptions {
   readonly hasExternalState?: boolean | undefined
 }
 
+interface BackupOptions extends CopyOptions {
+  /** Accepts a cluster member without asking it to confirm its position with a quorum. */
+  readonly allowsStale?: boolean | undefined
+  /** How long a member may take to confirm its position. */
+  readonly timeoutMs?: number | undefined
+}
+
 export interface CopyReport {
   /** Descriptions of the data that the copy lacks. */
   readonly lost: readonly string[]
@@ -53,17 +61,23 @@ export interface CopyReport {
 
 /**
  * Creates a backup. Resolves only if it is durable, restores to a node that can start, and contains
- * everything committed before the call.
+ * everything committed before the call. For a cluster member, that includes what its peers have committed.
  */
 export async function createBackup(
   source: Path,
   target: Path,
-  { progress = noProgress, hasExternalState = false }: CopyOptions = {},
+  {
+    progress = noProgress,
+    hasExternalState = false,
+    allowsStale = false,
+    timeoutMs = 10_000,
+  }: BackupOptions = {},
 ): Promise<CopyReport> {
   if (source.join(manifestName).exists())
     throw new CliUsageError(
       `${source} is already a backup: copy its files with any tool, then verify the copy`,
     )
+  const confirmations = allowsStale ? undefined : await confirmPositions(source, timeoutMs)
   const direct = new DirectReads()
   return await withCapture(direct.of(source), {}, async (capture) => {
     throwFirst(capture.stores.flatMap(({ store }) => store.openErrors))
@@ -74,6 +88,7 @@ export async function createBackup(
       )
     assertStartable(capture, hasExternalState)
     capture.nodes.forEach(assertExternalStateIsStill)
+    const staleWarnings = capture.nodes.flatMap((node) => checkCurrency(node, confirmations))
     const copyWarnings = await withStaging(source, target, async (staging) => {
       throwFirst([...(await copyAll(capture, staging, progress)).values()].flat())
       const warnings = await verifyCopy(capture, staging, hasExternalState, progress)
@@ -86,7 +101,11 @@ export async function createBackup(
       return warnings
     })
     const directories = capture.stores.map(({ location }) => location.directory)
-    const warnings = [...describeCachedReads(direct, directories, source.absolute), ...copyWarnings]
+    const warnings = [
+      ...staleWarnings,
+      ...describeCachedReads(direct, directories, source.absolute),
+      ...copyWarnings,
+    ]
     return { lost: [], warnings, ...describeUncopied(capture) }
   })
 }
@@ -220,6 +239,17 @@ function assertExternalStateIsStill(node: NodeStores): void {
   if (!node.log.engine.replica || !needsExternalState(node) || !findOwner(node.location.directory)) return
   throw new InconclusiveError(
     `The node in ${node.location.directory} is running, so a separate copy of its database may not match this backup. Stop the node, or take a snapshot with member.snapshot() first`,
+  )
+}
+
+/** Rejects a member that may be stale. Without `confirmations`, returns a warning instead. */
+function checkCurrency(node: NodeStores, confirmations: Confirmations | undefined): string[] {
+  const reason = findStaleness(node, confirmations ?? new Map())
+  if (reason === undefined) return []
+  const problem = `The member in ${node.location.directory} may lack committed writes: ${reason}`
+  if (confirmations === undefined) return [problem]
+  throw new InconclusiveError(
+    `${problem}. Back up a running member that reaches a quorum, under its user account. If there is none, pass --allow-stale`,
   )
 }
 

@@ -18,6 +18,8 @@ Inspect a log, Raft or Paxos storage, snapshots, a state machine, or an entire n
 Copy
   backup DIR TO        create a verified backup of a running or stopped node
                          --external-state: the application manages its own state (also verify, salvage)
+                         --allow-stale: accept a cluster member whose position no quorum has confirmed
+                         --timeout SECONDS: how long to wait for that quorum (default: 10)
   restore BACKUP TO    create the first node of a new cluster from a backup
                          --new-cluster: confirm that the old cluster is permanently stopped
 
@@ -41,7 +43,7 @@ Options
   --decode MODULE      decode payloads with MODULE (inspect, dump): export default (data, item) => ...
 
 inspect, verify, dump, backup and salvage never write to DIR. Any user with read access can run them,
-even while the node is running.
+even while the node is running. Only a member's own user can have it confirm a backup with a quorum.
 
 Exit codes
   0   success
@@ -60,6 +62,7 @@ const options = {
   timeout: { type: 'string' },
   'new-cluster': { type: 'boolean' },
   'store-is-current': { type: 'boolean' },
+  'allow-stale': { type: 'boolean' },
   'external-state': { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
   version: { type: 'boolean' },
@@ -94,9 +97,8 @@ const commands: Readonly<Record<string, Command>> = {
   },
   backup: {
     arity: [2, 2],
-    allowedOptions: ['external-state'],
-    run: async ([from = '', to = ''], flags) =>
-      (await import('./backup.ts')).backup(from, to, flags['external-state']),
+    allowedOptions: ['external-state', 'allow-stale', 'timeout'],
+    run: async ([from = '', to = ''], flags) => (await import('./backup.ts')).backup(from, to, flags),
   },
   restore: {
     arity: [2, 2],

@@ -40,7 +40,7 @@ function parseRequest([kind = 'list', id, address]: readonly string[], timeoutMs
   )
 }
 
-function parseTimeoutMs(text: string): number {
+export function parseTimeoutMs(text: string): number {
   const seconds = Number(text)
   if (seconds > 0 && seconds <= maxTimeoutSeconds) return Math.ceil(seconds * 1000)
   throw new CliUsageError(

@@ -4,7 +4,7 @@ export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.t
 export type { ProtocolStore } from './driver.ts'
 export { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from './identity.ts'
 export { resolveProtocol } from './member-tuning.ts'
-export { reduceMembership } from './membership.ts'
+export { hasSoleVoter, isVoter, membershipCodec, reduceMembership } from './membership.ts'
 export { openStore } from './open-store.ts'
 export { PaxosStore } from './paxos/store.ts'
 export { RunningMember } from './running-member.ts'

@@ -62,7 +62,10 @@ async function restoredKeys({ options }: KeyValueProcess): Promise<string[]> {
   const { protocol, backend } = options
   const home = temporaryDirectory()
   const [backup, directory] = [join(home, 'backup'), join(home, 'restored')]
-  expect(await run(['backup', options.directory, backup])).toMatchObject({ code: 0, stderr: '' })
+  expect(await run(['backup', options.directory, backup, '--allow-stale'])).toMatchObject({
+    code: 0,
+    stderr: '',
+  })
   expect(await run(['restore', backup, directory, '--new-cluster'])).toMatchObject({ code: 0, stderr: '' })
   const members = { 11: await freeAddress() }
   const kv = await openKeyValue({ protocol, backend, directory, id: 11, members, cluster: 'new', timeoutMs })

@@ -2,6 +2,7 @@
  * The boundary between a member and its consensus protocol. The member owns identity, peers, membership calls,
  * status, limits and shutdown. A protocol supplies a store, and a loop that drives its engine.
  */
+
 import type { LogId } from '../base/index.ts'
 import type { ConsensusEngine, EtcdRaftOptions } from '../engines/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
@@ -15,6 +16,7 @@ import type { ClusterMembership } from './membership.ts'
 import type { ReceivedMessage } from './message.ts'
 import type { Peers } from './peers.ts'
 import type { Reads } from './reads.ts'
+import type { RestoreFloors } from './restore-floors.ts'
 
 export interface StoreSettings extends StoreOptions, Pick<MemberTuning, 'observer' | 'failpoints'> {
   readonly name: string
@@ -30,8 +32,11 @@ export interface ProtocolStore {
   readonly term: number
   /** Durably commits the empty first entry of a new cluster. The log must be empty. */
   found(): void
-  /** Prepares a restored backup to begin a new cluster with everything that it holds. Idempotent. */
-  adoptBackup(): Promise<void>
+  /**
+   * Prepares a restored backup to begin a new cluster with everything that it holds. Durably advances the term
+   * and appends `firstEntry`. May be repeated after a crash.
+   */
+  adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void>
   /**
    * Loads the engine, and returns a function that assembles its driver.
    *

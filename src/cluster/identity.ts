@@ -8,11 +8,13 @@ import {
 } from '../base/index.ts'
 import { type Codec, createCborCodec } from '../codec/index.ts'
 import type { LogStore } from '../log/index.ts'
+import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../replica/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { StaleStoreError } from './errors.ts'
 import type { Protocol } from './member-tuning.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
 import type { MemberRun, PeerRecord } from './peer-report.ts'
+import { restoreFloors } from './restore-floors.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
 const formatVersion = 6
@@ -131,6 +133,8 @@ export function withoutMarks({ retirement, accusers, ...identity }: MemberIdenti
 
 interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
   readonly store: ProtocolStore
+  readonly machine: Pick<MachineTraits<unknown>, 'minVersion'>
+  readonly runtime: Pick<ReplicaRuntime, 'wallTime'>
   readonly random: () => number
   readonly members: ReadonlyMap<number, string>
 }
@@ -193,7 +197,7 @@ function verifyIdentity(
 }
 
 async function prepareRestored(
-  { store, cluster, id, members }: ClaimOptions,
+  { store, cluster, id, members, machine, runtime }: ClaimOptions,
   stored: MemberIdentity,
 ): Promise<void> {
   if (stored.cluster === cluster)
@@ -203,7 +207,8 @@ async function prepareRestored(
       'members',
       `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
     )
-  await store.adoptBackup()
+  const floors = restoreFloors(runtime.wallTime())
+  await store.adoptBackup(floors, encodeRevisionJump(floors.revision, machine.minVersion))
   // The new cluster may reuse the old member ids.
   store.logStore.commit([{ kind: 'deleteMeta', key: peerRecordsKey }], 'set_metadata')
 }

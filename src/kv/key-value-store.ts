@@ -178,8 +178,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * Applies any number of committed commands atomically, and advances to `through`. Concurrent calls run in
    * call order. The changes become durable in the background or at the next {@link flush}.
    *
-   * @param commands Revisions must be consecutive. Indexes may have gaps, and may repeat within the batch.
-   *   Neither argument is copied, so leave them unchanged until the promise settles.
+   * @param commands Revisions must be consecutive, apart from jumps of `minRevisionJump` or more. Indexes may
+   *   have gaps, and may repeat within the batch. Neither argument is copied, so leave them unchanged until the
+   *   promise settles.
    * @throws {InvalidArgumentError} If an argument has the wrong type. Nothing is applied.
    * @throws {BatchRejectedError} If the batch does not continue from {@link applied}. Nothing is applied.
    * @throws {CorruptionError} If a stored row is corrupt. Nothing is applied and the store fails.

@@ -168,7 +168,7 @@ export class ApplyLoop {
   async #apply({ effects, through }: PreparedBatch): Promise<void> {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const startedAt = runtime.now()
-    const expected = through.revision - this.#applied.revision
+    const expected = effects.reduce((sum, { revisions }) => sum + revisions.filter(Boolean).length, 0)
     assert(through.index <= this.#committedIndex, 'only committed entries are applied')
     let results: readonly unknown[]
     try {

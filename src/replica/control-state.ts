@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { FormatVersionError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
-import { decodeEnvelope, type Envelope } from './envelope.ts'
+import { decodeEnvelope, type Envelope, minRevisionJump } from './envelope.ts'
 import { KeyWindow } from './idempotency.ts'
 import type { ReplicaEntry } from './replica-log.ts'
 import { classifyEntry, type EntryStatus, recordEntry, type SessionTable } from './sessions.ts'
@@ -107,7 +107,7 @@ export class ControlState {
     return this.#logBytes
   }
 
-  /** Advances past the next entry. Returns `undefined` for an engine's own empty entry. */
+  /** Advances past the next entry. Returns `undefined` for an engine's own empty entry, or a revision jump. */
   advance({ index, term, data }: ReplicaEntry): EntryEffect | undefined {
     assert.equal(index, this.#position.index + 1, 'entries must be applied in order')
     let { time, revision, version } = this.#position
@@ -121,6 +121,11 @@ export class ControlState {
     time = Math.max(time, envelope.time)
     // Until the first command there is no history to preserve, so the cluster can start at `minVersion`.
     version = Math.max(version, envelope.agreedVersion, revision === 0 ? envelope.minVersion : 0)
+    if (envelope.minRevision !== undefined) {
+      revision = Math.max(revision + minRevisionJump, envelope.minRevision)
+      this.#position = { index, term, time, revision, version }
+      return undefined
+    }
     const revisions: number[] = []
     let membership: ReplicaMembership | undefined
     if (status === 'new') {

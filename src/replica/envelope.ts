@@ -1,9 +1,10 @@
 /**
  * The format of a replica's log entries: a fixed header followed by any number of proposals. Each proposal is
- * a u32 length, whose high bit announces a key digest, then that digest, then the payload.
+ * a u32 length, whose high bit announces a key digest, then that digest, then the payload. A revision
+ * jump has one u64 in place of a payload.
  */
 import { createHash } from 'node:crypto'
-import { CorruptionError, FormatVersionError } from '../base/index.ts'
+import { CorruptionError, checkIndex, FormatVersionError } from '../base/index.ts'
 import { readU32, readU64, writeU32, writeU64 } from '../codec/index.ts'
 
 const formatVersion = 1
@@ -21,6 +22,8 @@ const offsets = {
   proposals: 62,
 } as const
 const keyFlag = 2 ** 31
+/** The value in place of `isConfig` that marks a revision jump. */
+const jumpKind = 2
 
 export const keyDigestBytes = 16
 
@@ -56,6 +59,8 @@ export interface Envelope extends EnvelopeId, LeaderStamp {
   /** The session's low-water mark: the proposer has settled all lower sequence numbers. */
   readonly ackedBelow: number
   readonly proposals: readonly EncodedProposal[]
+  /** Present only in a revision jump, which has no proposals and belongs to no session. */
+  readonly minRevision?: number
 }
 
 /** Hashes an idempotency key to a fixed-size latin1 string, which bounds the deduplication table. */
@@ -81,6 +86,35 @@ export function encodeEnvelope(envelope: Omit<Envelope, keyof LeaderStamp>): Uin
     bytes.set(payload, offset)
     offset += payload.length
   }
+  return bytes
+}
+
+/** The least amount by which the entry from {@link encodeRevisionJump} advances the revision. */
+export const minRevisionJump = 1e9
+
+/**
+ * Encodes an entry that advances the revision to `minRevision`, and by at least {@link minRevisionJump}. Append
+ * it to a log that was restored from a backup, so that no fencing token is issued twice.
+ *
+ * @param minVersion The machine's `minVersion`, which takes effect if the log has no command yet.
+ * @throws {InvalidArgumentError} If `minRevision` is not a non-negative safe integer.
+ */
+export function encodeRevisionJump(minRevision: number, minVersion = 1): Uint8Array {
+  checkIndex('minRevision', minRevision)
+  const payload = new Uint8Array(8)
+  writeU64(payload, 0, minRevision)
+  const bytes = encodeEnvelope({
+    member: 0,
+    session: 0,
+    sequence: 0,
+    ackedBelow: 0,
+    baseIndex: 0,
+    isConfig: false,
+    minVersion,
+    maxVersion: minVersion,
+    proposals: [{ payload, key: undefined }],
+  })
+  bytes[offsets.isConfig] = jumpKind
   return bytes
 }
 
@@ -114,7 +148,9 @@ export function decodeEnvelope(bytes: Uint8Array, log: string, index?: number): 
     proposals.push({ key, payload: bytes.subarray(start, offset) })
   }
   const isConfig = bytes[offsets.isConfig] === 1
-  if (isConfig ? proposals.length !== 1 : bytes[offsets.isConfig] !== 0) throw malformed()
+  const jump = bytes[offsets.isConfig] === jumpKind ? proposals.pop()?.payload : undefined
+  if (jump && (jump.length !== 8 || proposals.length > 0)) throw malformed()
+  if (isConfig ? proposals.length !== 1 : !jump && bytes[offsets.isConfig] !== 0) throw malformed()
   return {
     isConfig,
     time: readU64(bytes, offsets.time),
@@ -127,5 +163,6 @@ export function decodeEnvelope(bytes: Uint8Array, log: string, index?: number): 
     ackedBelow: readU64(bytes, offsets.ackedBelow),
     baseIndex: readU64(bytes, offsets.baseIndex),
     proposals,
+    ...(jump && { minRevision: readU64(jump, 0) }),
   }
 }

@@ -11,6 +11,7 @@ export {
   SnapshotStore,
 } from '../snapshots/index.ts'
 export type { MembershipReducer, ReplicaMembership } from './control-state.ts'
+export { encodeRevisionJump, minRevisionJump } from './envelope.ts'
 export {
   MachineFailedError,
   MachineVersionError,

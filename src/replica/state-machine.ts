@@ -23,7 +23,7 @@ export interface Position extends LogId {
   readonly time: number
   /**
    * Number of commands applied up to and including this point. Use it as a fencing token: it is unique and
-   * increasing, whereas all commands of one log entry share an `index`.
+   * increasing, whereas all commands of one log entry share an `index`. A restore from backup makes it jump.
    */
   readonly revision: number
   /** Machine version in force. See {@link MachineTraits.version}. */

@@ -58,11 +58,12 @@ export function summarizeControl({ position, clusterId, sessions }: ControlRecor
  */
 export function decodeReplicaEntry(data: Uint8Array, log: string, index: number): Item {
   if (data.length === 0) return { kind: 'noop' }
-  const { isConfig, time, agreedVersion, member, session, sequence, proposals } = decodeEnvelope(
+  const { isConfig, time, agreedVersion, member, session, sequence, proposals, minRevision } = decodeEnvelope(
     data,
     log,
     index,
   )
+  if (minRevision !== undefined) return { kind: 'revision jump', minRevision }
   const header = { time, upgradeTo: agreedVersion || undefined, member, batch: `${session}-${sequence}` }
   if (isConfig) return { kind: 'config', ...header, data: proposals[0]?.payload }
   if (proposals.length === 0) return { kind: 'barrier', ...header }

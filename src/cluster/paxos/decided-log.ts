@@ -89,12 +89,16 @@ export class DecidedLog {
     return Math.min(this.storage.getDecidedIdx(), this.storage.log.nextIndex)
   }
 
-  /** Begins a cluster: decides the whole log and an empty entry, which then precede a new configuration. */
-  begin(): void {
+  /** Begins a cluster: decides the whole log and `entry`, which then precede a new configuration. */
+  begin(entry: Uint8Array, { configId, n }: Pick<Ballot, 'configId' | 'n'>): void {
     const { nextIndex } = this.storage.log
     // A salvaged log may have been cut before the start of its last configurations.
     this.#starts = this.#starts.filter(({ index }) => index <= nextIndex)
-    this.#endConfiguration(nextIndex + 1, [{ kind: 'appendEntry', entry: new Uint8Array() }])
+    const start = { configurationId: configId, index: nextIndex + 1, previousBallot: this.promise }
+    this.#enter(start, { ...firstBallot(configId), n }, [
+      { kind: 'appendEntry', entry },
+      { kind: 'setDecidedIdx', index: start.index },
+    ])
   }
 
   /** If the stop sign is decided, replaces it with the entry that it carries and enters the next configuration. */

@@ -210,8 +210,9 @@ export class LogCopier {
   async #sendSnapshot(peer: number): Promise<void> {
     const { catchUp, log } = this.#deps
     if (this.#recipients.has(peer)) return
-    // Any snapshot will do, because the peer learns of later changes from the entries that follow it.
-    const snapshot = catchUp.snapshotToSend(0)
+    // Any snapshot of this cluster will do, because the peer learns of later changes from the entries that follow
+    // it. It could not follow the configuration id across a restore, which skips some.
+    const snapshot = catchUp.snapshotToSend(this.#context.identity.current.bootstrapMembership?.index ?? 0)
     if (snapshot === undefined) {
       if (catchUp.isWritingSnapshot && !this.#context.isStalled) this.#send(peer, { kind: 'wait' })
       return

@@ -6,6 +6,7 @@ import type { LogStore } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosLog, type ReplicaLog, type SnapshotStore } from '../../replica/index.ts'
 import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
+import type { RestoreFloors } from '../restore-floors.ts'
 import { DecidedLog } from './decided-log.ts'
 import { StepLoop } from './step-loop.ts'
 
@@ -39,11 +40,11 @@ export class PaxosStore implements ProtocolStore {
   }
 
   found(): void {
-    this.#log.begin()
+    this.#log.begin(new Uint8Array(), { configId: this.#log.promise.configId + 1, n: 0 })
   }
 
   /** An accepted entry may have been acknowledged, although this store has not recorded its decision. */
-  async adoptBackup(): Promise<void> {
+  async adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void> {
     const log = this.#log
     const [newest] = this.snapshots.list()
     // The snapshot may be a peer's that was not installed yet. The accepted entries below it may then differ
@@ -53,7 +54,7 @@ export class PaxosStore implements ProtocolStore {
       if (newest.index <= log.decidedIndex) log.trim(newest.index)
       else log.skipTo(newest.index, { startIndex: log.startIndex, ballot: log.promise })
     }
-    log.begin()
+    log.begin(firstEntry, floors.paxosBallot(log.promise.configId))
   }
 
   async loadDriver({ pieceBytes = 2 ** 20 }: DriverSettings): Promise<CreateDriver> {

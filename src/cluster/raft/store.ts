@@ -7,6 +7,7 @@ import { type Replica, type ReplicaLog, raftLog, type SnapshotStore } from '../.
 import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
 import { resolveMemberLimits } from '../member-tuning.ts'
 import { membershipCodec, votersOf } from '../membership.ts'
+import type { RestoreFloors } from '../restore-floors.ts'
 import { LogWriter } from './log-writer.ts'
 import { ReadyLoop } from './ready-loop.ts'
 
@@ -40,11 +41,16 @@ export class RaftStore implements ProtocolStore {
    * Completes an install that was in progress during the backup, since no leader will repeat it. The first
    * leader commits the rest of the log.
    */
-  async adoptBackup(): Promise<void> {
+  async adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void> {
     const { log, snapshots } = this.storage
     const { info } = await snapshots.latestUsable()
     if (info !== undefined && info.index > log.purgeBoundary.index && log.match(info).kind !== 'same')
       log.installSnapshot(info)
+    const term = floors.raftTerm(this.term)
+    this.storage.saveSync({
+      hardState: { ...this.storage.hardState.load(), currentTerm: term, votedFor: undefined },
+      entries: [{ index: log.lastIndex + 1, term, kind: 'command', data: firstEntry }],
+    })
   }
 
   async loadDriver(settings: DriverSettings, replica: Replica<unknown, unknown>): Promise<CreateDriver> {

@@ -3,6 +3,7 @@
  * here: the command is already committed, so it produces a result code instead.
  */
 import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { minRevisionJump } from '../../replica/index.ts'
 import { BatchRejectedError } from '../errors.ts'
 import { type Command, checkCommand } from './command.ts'
 import { positionFields, type StatePosition } from './values.ts'
@@ -51,6 +52,7 @@ function checkFollows(
   if (index < previous.index) throw new BatchRejectedError(index, `expected index ${previous.index} or later`)
   if (term < previous.term)
     throw new BatchRejectedError(index, `it has term ${term}, expected ${previous.term} or later`)
-  if (revision !== expected)
+  // A restore from backup skips revisions. A smaller gap means that commands are missing.
+  if (revision !== expected && revision < expected + minRevisionJump)
     throw new BatchRejectedError(index, `it has revision ${revision}, expected ${expected}`)
 }

@@ -1,0 +1,159 @@
+/** Backs up and restores members on real files and an in-memory network. Only the wall clock is faked. */
+import { cpSync, existsSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, vi } from 'vitest'
+import { createBackup, restoreBackup } from '../../src/cli/copy-stores.ts'
+import { type KeyValue, openKeyValue, openMember, type Protocol } from '../../src/cluster/index.ts'
+import { Path } from '../../src/files/index.ts'
+import { MemoryNetwork } from '../../src/simulation/index.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+
+const hourMs = 3_600_000
+const timeoutMs = 100_000
+
+/** Members with odd IDs use LMDB. */
+function createSite(protocol: Protocol) {
+  const [home, network] = [temporaryDirectory(), new MemoryNetwork()]
+  const path = (name: string | number) => new Path(join(home, `${name}`))
+  const optionsOf = (id: number, founders: readonly number[]) => ({
+    protocol,
+    id,
+    directory: path(id).absolute,
+    cluster: `founded-by-${founders[0]}`,
+    members: Object.fromEntries(founders.map((founder) => [founder, `member-${founder}:1`])),
+    address: `member-${id}:1`,
+    transport: network.transport(),
+    create: 'if-cluster-is-new' as const,
+    timeoutMs,
+  })
+  async function open(id: number, founders = [id]): Promise<KeyValue> {
+    const kv = await openKeyValue({ ...optionsOf(id, founders), backend: id % 2 === 1 ? 'lmdb' : 'file' })
+    onTestFinished(() => kv.close())
+    return kv
+  }
+  async function add(founder: KeyValue, id: number): Promise<KeyValue> {
+    const { member } = founder
+    const [joined] = await Promise.all([
+      open(id, [member.status.id]),
+      member.members.add(id, `member-${id}:1`),
+    ])
+    return joined
+  }
+  const backUp = (id: number, to: string, options: Parameters<typeof createBackup>[2] = { timeoutMs }) =>
+    createBackup(path(id), path(to), options)
+  const restore = (from: string, id: number) => restoreBackup(path(from), path(id))
+  return { path, optionsOf, open, add, backUp, restore }
+}
+
+/** Returns a function that sets the offset of the wall clock. */
+function fakeWallClock(): (offsetMs: number) => void {
+  const { now } = Date
+  const clock = vi.spyOn(Date, 'now')
+  onTestFinished(() => clock.mockRestore())
+  return (offsetMs) => void clock.mockImplementation(() => now() + offsetMs)
+}
+
+async function takeTokens(kv: KeyValue): Promise<{ revision: number; term: number }> {
+  const { revision } = await kv.put('lock', 'held')
+  return { revision, term: kv.member.status.term }
+}
+
+function expectIncreasing(tokens: readonly { revision: number; term: number }[]): void {
+  for (const name of ['revision', 'term'] as const) {
+    const values = tokens.map((token) => token[name])
+    expect(values, name).toEqual([...new Set(values)].filter(Number.isSafeInteger).sort((a, b) => a - b))
+  }
+}
+
+forEachProtocol((protocol, test) => {
+  test('backs up a member only if it is its own quorum, or a quorum has confirmed its position', async () => {
+    const { path, open, add, backUp, restore } = createSite(protocol)
+    const first = await open(1)
+    const second = await add(first, 2)
+    cpSync(path(2).absolute, path(4).absolute, { recursive: true, filter: (name) => !name.endsWith('.sock') })
+    await first.put('key', 'committed')
+    await backUp(2, 'current')
+    await restore('current', 12)
+    expect(`${(await (await open(12)).get('key'))?.value}`).toBe('committed')
+
+    // The member that answers has more than the store next to its socket.
+    symlinkSync(path(2).join('admin.sock').absolute, path(4).join('admin.sock').absolute)
+    await expect(backUp(4, 'stale')).rejects.toThrow(/has confirmed index \d+ .* but the store ends/)
+
+    await second.close()
+    await expect(backUp(1, 'stale', { timeoutMs: 100 })).rejects.toThrow(
+      /may lack committed .* --allow-stale/,
+    )
+    await expect(backUp(2, 'stale')).rejects.toThrow(/it is stopped.* --allow-stale/)
+    expect(existsSync(path('stale').absolute)).toBe(false)
+    const { warnings } = await backUp(2, 'stale', { allowsStale: true })
+    expect(warnings[0]).toContain('may lack committed writes')
+
+    await open(2, [1])
+    await first.member.members.remove(2)
+    await first.close()
+    expect((await backUp(1, 'sole')).warnings.join()).not.toContain('may lack')
+  })
+
+  test('issues higher terms and revisions after every restore, and keeps the old ones', async () => {
+    const { path, open, add, backUp, restore } = createSite(protocol)
+    const setClock = fakeWallClock()
+    let kv = await open(1)
+    await kv.put('old', 'a')
+    await kv.setQuota(1000)
+    await kv.member.snapshot()
+    await kv.put('old', 'b')
+    await backUp(1, 'first')
+    const tokens = [await takeTokens(kv)]
+    for (const id of [11, 21]) {
+      await kv.close()
+      await restore('first', id)
+      kv = await open(id)
+      tokens.push(await takeTokens(kv))
+    }
+    const joined = await add(kv, 22)
+    const { revision } = await joined.put('new', 'c')
+    expect(revision).toBe(Number(tokens.at(-1)?.revision) + 1)
+    expect((await joined.digest()).sha256).toBe((await kv.digest()).sha256)
+    await backUp(21, 'second')
+    // The backup lacks this write, whose token replaces the earlier one of the same cluster.
+    tokens.splice(-1, 1, await takeTokens(kv))
+    await Promise.all([kv.close(), joined.close()])
+
+    await restore('second', 31)
+    setClock(200 * 366 * 24 * hourMs)
+    await expect(open(31)).rejects.toThrow('the system clock')
+    setClock(-24 * hourMs)
+    // Without its state, the member replays the old entries and both jumps.
+    rmSync(path(31).join('state').absolute, { recursive: true })
+    kv = await open(31)
+    tokens.push(await takeTokens(kv))
+    expectIncreasing(tokens)
+    expect(await kv.get('old')).toMatchObject({ createRevision: 1, modRevision: 3 })
+    expect(await kv.get('new')).toMatchObject({ modRevision: revision })
+    expect(kv.store.size().quotaBytes).toBe(1000)
+  })
+
+  test('jumps once for an in-memory machine whose backup has no command', async () => {
+    const { optionsOf, backUp, restore } = createSite(protocol)
+    const run = async (id: number, use: (propose: () => Promise<number>) => Promise<unknown>) => {
+      await using member = await openMember<null, number>({
+        ...optionsOf(id, [id]),
+        machine: {
+          version: 2,
+          minVersion: 2,
+          apply: (_, { revision }) => revision,
+          save: () => [],
+          load() {},
+        },
+      })
+      return await use(() => member.propose(null))
+    }
+    await run(1, () => backUp(1, 'empty'))
+    await restore('empty', 11)
+    const revision = Number(await run(11, (propose) => propose()))
+    expect(revision).toBeGreaterThan(1e9)
+    expect(await run(11, (propose) => propose())).toBe(revision + 1)
+  })
+})

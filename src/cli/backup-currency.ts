@@ -11,6 +11,7 @@ import {
   identityCodec,
   identityKey,
   isVoter,
+  listMarks,
   membershipCodec,
   reduceMembership,
 } from '../cluster/internal.ts'
@@ -58,6 +59,8 @@ export function findStaleness(node: NodeStores, confirmations: Confirmations): s
   const identity = readMeta(view, identityKey, identityCodec.decode)
   // A restored store belongs to no cluster until it is opened.
   if (identity === undefined || identity.isRestored) return undefined
+  const [mark] = listMarks(identity)
+  if (mark !== undefined) return `its store is marked as ${mark}`
   const answer = confirmations.get(node.location.relativePath)
   if (answer?.kind !== 'confirmed')
     return isSoleVoter(node, identity) ? undefined : (answer?.reason ?? 'it was not asked for a quorum')

@@ -87,6 +87,7 @@ function hasMethod(name: string): (value: unknown) => boolean {
 const storeOptionTypes: Readonly<Record<string, readonly [string, (value: unknown) => boolean]>> = {
   name: ['a non-empty string', (value) => typeof value === 'string' && value !== ''],
   create: ['a boolean', (value) => typeof value === 'boolean'],
+  allowMissingSegments: ['a boolean', (value) => typeof value === 'boolean'],
   allowUnlocked: ['a boolean', (value) => typeof value === 'boolean'],
   observer: ['a StoreObserver', (value) => typeof value === 'object' && value !== null],
   fileSystem: ['a FileSystem, such as nodeFileSystem or a SimulatedDisk', hasMethod('openSync')],

@@ -53,6 +53,8 @@ interface JournalOptions {
   readonly lock: OwnerLock
   /** The segments that hold live records. Other sealed segments are deleted. */
   readonly needed: ReadonlySet<number>
+  /** Whether a needed segment may be missing. Reading it then throws `CorruptionError`. Default: false. */
+  readonly allowMissingSegments?: boolean | undefined
   readonly segmentBytes: number | undefined
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentCheckpoint: () => Uint8Array
@@ -116,6 +118,8 @@ export class Journal {
   readonly #durableEnd: DurableEndRecorder
   /** The live segments before the tail. */
   readonly #sealed = new Map<number, SealedSegment>()
+  /** The sealed segments that had no file when the journal was opened. */
+  readonly #missing: readonly number[]
   /** The segments with open files, in order, ending with the tail. */
   readonly #open: OpenSegment[]
   #tail: OpenSegment
@@ -149,8 +153,10 @@ export class Journal {
     const { segment: image, sequence, end, older, journalId } = found
     for (const [number, sealed] of found.segmentCheckpoint.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
-    for (const number of needed)
-      if (number !== sequence && !older.includes(number)) throw segmentCorruption(log, number, 'is missing')
+    this.#missing = [...needed].filter((number) => number !== sequence && !older.includes(number))
+    const [missing] = this.#missing
+    if (missing !== undefined && !options.allowMissingSegments)
+      throw segmentCorruption(log, missing, 'is missing')
     stabilizeTail(directory, found)
     this.#options = options
     this.#clock = directory.fileSystem.clock
@@ -337,7 +343,8 @@ export class Journal {
 
   /** Disposes of a sealed segment once the current commit is durable. Ignores the tail. */
   free(sequence: number): void {
-    if (this.#sealed.delete(sequence)) this.whenDurable(() => this.#obsolete.push(sequence))
+    if (this.#sealed.delete(sequence) && !this.#missing.includes(sequence))
+      this.whenDurable(() => this.#obsolete.push(sequence))
   }
 
   /** Age of the oldest pending {@link flush}, or 0. */
@@ -367,6 +374,7 @@ export class Journal {
    * Returns at least `[from, to)` of a segment, unless its file is truncated. Valid until the next rotation.
    */
   read(sequence: number, from: number, to: number): SegmentBytes {
+    if (this.#missing.includes(sequence)) throw segmentCorruption(this.#options.log, sequence, 'is missing')
     const open = this.#open.find((segment) => segment.sequence === sequence)
     return (
       open?.image ??

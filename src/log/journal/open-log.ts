@@ -25,6 +25,11 @@ import { ValueFiles } from './value-files.ts'
 export interface OpenLogOptions extends StoredLogOptions, StoreOptions {
   /** The log's name in errors and metrics. It is not stored. Default: `log`. */
   readonly name?: string | undefined
+  /**
+   * Whether to open the log although a segment before the last is missing, in order to trim past it. Only its
+   * entries are lost, and reading them throws `CorruptionError`. Default: false.
+   */
+  readonly allowMissingSegments?: boolean | undefined
 }
 
 export const openLogOptionNames: readonly (keyof OpenLogOptions)[] = [
@@ -32,6 +37,7 @@ export const openLogOptionNames: readonly (keyof OpenLogOptions)[] = [
   'create',
   'segmentBytes',
   'allowUnlocked',
+  'allowMissingSegments',
   'fileSystem',
   'failpoints',
   'observer',
@@ -99,6 +105,7 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       kind: 'log',
       lock,
       needed: content.entries.sequences,
+      allowMissingSegments: options.allowMissingSegments,
       segmentBytes,
       segmentCheckpoint: () => content.encodeCheckpoint(),
       failpoints,

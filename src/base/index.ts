@@ -1,5 +1,6 @@
 /** Errors, argument validation, observer events and failpoint tables, shared by every layer. */
 export * from './arguments.ts'
+export * from './backoff.ts'
 export * from './errors.ts'
 export * from './failpoints/engine-sites.ts'
 export * from './failpoints/paxos-sites.ts'

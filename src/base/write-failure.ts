@@ -111,17 +111,22 @@ const diskErrorCodes: readonly unknown[] = ['EIO', 'ENOSPC', 'EDQUOT', 'EFBIG', 
 /** A limit, because a chain of causes can have a cycle. */
 const maxCauses = 16
 
+/** Returns `error` and its causes, outermost first. */
+export function causesOf(error: unknown): Error[] {
+  const chain: Error[] = []
+  for (let link = error; isNativeError(link) && chain.length < maxCauses; link = link.cause) chain.push(link)
+  return chain
+}
+
 /**
  * Returns the failed read or write that caused `error`, if there is one. Reopening the store cures such an
  * error once the disk works. Corruption is not such a failure.
  */
 export function findStorageFailure(error: unknown): Error | undefined {
-  let current = error
-  for (let depth = 0; depth < maxCauses && isNativeError(current); depth++) {
+  for (const current of causesOf(error)) {
     if (current instanceof CorruptionError) return undefined
     if (current instanceof WriteFailedError || current instanceof ReadFailedError) return current
     if ('code' in current && diskErrorCodes.includes(current.code)) return current
-    current = current.cause
   }
   return undefined
 }

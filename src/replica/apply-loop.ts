@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { notify, reportFailure, SnapshotError } from '../base/index.ts'
 import type { SnapshotInfo } from '../snapshots/index.ts'
-import { callMachine, isRecoverable } from './compactor.ts'
+import { Checksums, type StateChecksum } from './checksums.ts'
+import { callMachine } from './compactor.ts'
 import type { ControlState, EntryEffect } from './control-state.ts'
+import { isRecoverable } from './errors.ts'
 import { checkBatchResults } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { assertVersionSupported, matchingSnapshots, restoreSnapshot } from './recovery.ts'
@@ -32,11 +34,14 @@ interface Job {
 interface PreparedBatch {
   readonly effects: readonly EntryEffect[]
   readonly through: Position
+  /** Whether to sample the checksum after it. */
+  readonly isSampled: boolean
 }
 
 export class ApplyLoop {
   readonly #settings: ReplicaSettings
   readonly #deps: ApplyLoopDeps
+  readonly #checksums: Checksums
   readonly #tasks: Job[] = []
   #reads: (Job & { readonly index: number })[] = []
   #control: ControlState
@@ -53,6 +58,7 @@ export class ApplyLoop {
   constructor(settings: ReplicaSettings, deps: ApplyLoopDeps, control: ControlState) {
     this.#settings = settings
     this.#deps = deps
+    this.#checksums = new Checksums(settings)
     this.#control = control
     this.#applied = control.position
     this.#committedIndex = control.position.index
@@ -71,6 +77,10 @@ export class ApplyLoop {
     return this.#committedIndex
   }
 
+  get checksums(): readonly StateChecksum[] {
+    return this.#checksums.recent
+  }
+
   /** The recoverable error that currently prevents progress, if any. */
   get stallError(): unknown {
     return this.#stall?.error
@@ -87,6 +97,14 @@ export class ApplyLoop {
   }
 
   tick(): void {
+    if (
+      this.#running === undefined &&
+      this.#prepared === undefined &&
+      this.#checksums.isDueAtRest(this.#applied)
+    )
+      this.exclusive(({ position }) => this.#checksums.sample(position)).catch(
+        (error) => this.#stopError ?? this.#deps.onFailed(error),
+      )
     if (this.#stall === undefined || this.#settings.runtime.now() < this.#stall.retryAt) return
     this.#stall = undefined
     this.#wake()
@@ -161,11 +179,19 @@ export class ApplyLoop {
     const entries = this.#settings.log.entries(this.#applied.index + 1, lastIndex + 1, maxBatchBytes)
     assert(entries.length > 0, 'the log must contain every committed entry after its purge boundary')
     assert(this.#control.position.index === this.#applied.index, 'one batch is prepared at a time')
-    const effects = entries.flatMap((entry) => this.#control.advance(entry) ?? [])
-    return { effects, through: this.#control.position }
+    const effects: EntryEffect[] = []
+    let isSampled = false
+    for (const entry of entries) {
+      const before = this.#control.position
+      const effect = this.#control.advance(entry)
+      if (effect) effects.push(effect)
+      isSampled = this.#checksums.isDueAfter(before, this.#control.position)
+      if (isSampled) break
+    }
+    return { effects, through: this.#control.position, isSampled }
   }
 
-  async #apply({ effects, through }: PreparedBatch): Promise<void> {
+  async #apply({ effects, through, isSampled }: PreparedBatch): Promise<void> {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const startedAt = runtime.now()
     const expected = effects.reduce((sum, { revisions }) => sum + revisions.filter(Boolean).length, 0)
@@ -203,6 +229,7 @@ export class ApplyLoop {
     )
     if (!this.#stopError) this.#deps.onBatch(effects, results)
     this.#resumeReads()
+    if (isSampled && !this.#stopError) await this.#checksums.sample(through)
   }
 
   #decode(effects: readonly EntryEffect[]): CommittedCommand<unknown>[] {
@@ -234,6 +261,7 @@ export class ApplyLoop {
       assert(index > this.#applied.index, 'a restore never moves the machine backward')
       hitFailpoint('replica.install.committed')
       this.#isMutating = true
+      this.#checksums.clear()
       this.#control = await restoreSnapshot(this.#settings, snapshot)
       hitFailpoint('replica.install.after')
       this.#applied = this.#control.position

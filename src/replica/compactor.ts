@@ -1,38 +1,60 @@
 /** Writes checkpoints and snapshots, and deletes the log entries and snapshots that they make obsolete. */
 import assert from 'node:assert/strict'
 import {
-  HoldfastError,
+  Backoff,
   InvalidArgumentError,
   notify,
   PurgeRefusedError,
   reportFailure,
   SnapshotError,
-  WriteFailedError,
 } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
-import { parseSnapshotId, type SnapshotInfo, writeChunk } from '../snapshots/index.ts'
+import {
+  type OutgoingSnapshot,
+  offerSnapshot,
+  parseSnapshotId,
+  type SnapshotInfo,
+  type SnapshotMeta,
+  type SnapshotWriter,
+  writeChunk,
+} from '../snapshots/index.ts'
 import { type ControlState, decodeControlRecord, replicaCheckpointKey } from './control-state.ts'
-import { ReplicaClosedError, toMachineFailure } from './errors.ts'
-import { checkSnapshotData } from './machine-output.ts'
+import { isRecoverable, MachineSnapshotError, ReplicaClosedError, toMachineFailure } from './errors.ts'
+import { readImage, releaseImage, takeImage } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
+import { PinnedSnapshot } from './pinned-snapshot.ts'
 import { matchingSnapshots } from './recovery.ts'
 import { type Awaitable, type MachineSnapshot, withMinVersion } from './state-machine.ts'
 
 /** The log metadata key of the index and cumulative log size at the last compaction. */
 export const replicaCompactionKey = 'replica.compaction'
 const retainedSnapshots = 2
+/** A snapshot that fails may first have filled the disk, so do not try it too often. */
+const maxRetryMs = 60_000
+/** The largest share by which a replica shortens its compaction interval. */
+const maxStagger = 0.25
+/** Time after which an unread image is released, because it keeps the machine from reclaiming space. */
+const maxPinnedIdleMs = 30_000
 
 export interface CompactorDeps {
   readonly appliedIndex: () => number
   /** Runs `task` between two batches. */
   readonly exclusive: <T>(task: (control: ControlState) => Promise<T>) => Promise<T>
   readonly limitPurge: (index: number, logBytes: number) => number
+  /** Receives an error after which the replica can continue. */
+  readonly onCompactionFailed: (error: unknown) => void
   readonly onFailed: (error: unknown) => void
 }
 
 export class Compactor {
   readonly #settings: ReplicaSettings
   readonly #deps: CompactorDeps
+  /** The share of the compaction interval that this replica uses. */
+  readonly #intervalShare: number
+  readonly #backoff = new Backoff(maxRetryMs)
+  /** The images that are offered to peers, oldest first. */
+  readonly #pins = new Set<PinnedSnapshot>()
+  #hasCompactionFailed = false
   #checkpointIndex = 0
   #checkpointAttemptIndex = 0
   #lastCompaction = { index: 0, logBytes: 0 }
@@ -47,6 +69,9 @@ export class Compactor {
     const { log, name, machine } = settings
     this.#settings = settings
     this.#deps = deps
+    // All replicas see the same log, so equal intervals would make them pause together. The multiples of the
+    // golden ratio are evenly spread for any run of ids.
+    this.#intervalShare = 1 - maxStagger * ((settings.id * 0.618) % 1)
     this.#snapshotBytes = this.newestSnapshot()?.bytes ?? 0
     const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
     if (checkpoint) this.#checkpointIndex = decodeControlRecord(checkpoint, name).position.index
@@ -65,9 +90,21 @@ export class Compactor {
     return this.#checkpointIndex
   }
 
-  /** Resolves when no snapshot is reading from the machine. */
-  get machineReleased(): Promise<unknown> {
-    return this.#writing
+  /** Ends the transfers from the machine's images, and resolves when no snapshot is reading from it. */
+  async releaseMachine(): Promise<void> {
+    await Promise.all([...this.#pins].map((pin) => this.#unpin(pin)))
+    await this.#writing
+  }
+
+  /** Returns the newest intact snapshot from which the log continues, whether it is pinned or stored. */
+  newestOutgoing(): OutgoingSnapshot | undefined {
+    const { log, snapshots } = this.#settings
+    const pinned = [...this.#pins].findLast(
+      ({ outgoing }) => outgoing && log.contains(outgoing.info),
+    )?.outgoing
+    const stored = this.newestSnapshot()
+    if (pinned && pinned.info.index >= (stored?.index ?? 0)) return pinned
+    return stored && offerSnapshot(stored, () => snapshots.open(stored.id))
   }
 
   newestSnapshot(): SnapshotInfo | undefined {
@@ -77,17 +114,36 @@ export class Compactor {
   /** Starts a compaction or checkpoint in the background if one is due. */
   runIfDue({ logBytes, position }: ControlState): void {
     if (this.#queued > 0) return
-    const { machine, snapshotAfterBytes, checkpointAfterEntries } = this.#settings
+    const { machine, runtime, snapshotAfterBytes, checkpointAfterEntries } = this.#settings
     const checkpointedAt = Math.max(this.#checkpointIndex, this.#checkpointAttemptIndex)
-    if (logBytes - this.#lastCompaction.logBytes >= Math.max(snapshotAfterBytes, this.#snapshotBytes))
+    const intervalBytes = this.#intervalShare * Math.max(snapshotAfterBytes, this.#snapshotBytes)
+    const isRetryDue = this.#hasCompactionFailed && this.#backoff.isDue(runtime.now())
+    if (isRetryDue || logBytes - this.#lastCompaction.logBytes >= intervalBytes)
       void this.#enqueue(() => this.#compact(logBytes))
     else if (machine.disk && position.index - checkpointedAt >= checkpointAfterEntries)
       void this.#enqueue(() => this.#deps.exclusive((control) => this.checkpoint(control)))
   }
 
+  /** Retries a failed compaction, and releases the images that no peer reads. */
+  tick(control: ControlState): void {
+    if (this.#hasCompactionFailed) this.runIfDue(control)
+    for (const pin of this.#pins) if (pin.idleMs >= maxPinnedIdleMs) void this.#unpin(pin)
+  }
+
+  /** Makes the applied state available to {@link newestOutgoing}, if possible without writing it. */
+  prepareSnapshot(): Promise<void> {
+    const { machine } = this.#settings
+    return this.#enqueue(async () => {
+      await this.#capture<unknown>((meta, image) =>
+        machine.disk && image?.isRepeatable ? this.#pin(meta, image) : this.#store(meta, image),
+      )
+      await this.#removeObsoleteSnapshots()
+    }, 'snapshot')
+  }
+
   takeSnapshot(): Promise<SnapshotInfo> {
     return this.#enqueue(async () => {
-      const info = await this.#snapshot()
+      const info = await this.#capture((meta, image) => this.#store(meta, image))
       await this.#removeObsoleteSnapshots()
       return info
     }, 'snapshot')
@@ -137,7 +193,7 @@ export class Compactor {
   /** Aborts any snapshot in progress, and resolves when background work has ended. */
   stop(): Promise<unknown> {
     this.#isStopped = true
-    return this.#queue
+    return Promise.all([this.releaseMachine(), this.#queue])
   }
 
   #intactSnapshots(): SnapshotInfo[] {
@@ -150,27 +206,39 @@ export class Compactor {
       ? 'replica_checkpoint'
       : 'snapshot',
   ): Promise<T> {
-    const { observer, name } = this.#settings
     this.#queued += 1
     const result = this.#queue.then(task).finally(() => {
       this.#queued -= 1
     })
-    this.#queue = result.catch((error) => {
-      if (this.#isStopped) return
-      reportFailure(observer, { log: name, store: 'replica', operation, error })
-      if (!isRecoverable(error) && !(error instanceof SnapshotError)) this.#deps.onFailed(error)
-    })
+    this.#queue = result.catch((error) => this.#report(operation, error))
     return result
+  }
+
+  #report(operation: 'replica_checkpoint' | 'snapshot', error: unknown): void {
+    const { observer, name } = this.#settings
+    if (this.#isStopped) return
+    reportFailure(observer, { log: name, store: 'replica', operation, error })
+    const isHarmless =
+      isRecoverable(error) || error instanceof SnapshotError || error instanceof MachineSnapshotError
+    if (isHarmless) this.#deps.onCompactionFailed(error)
+    else this.#deps.onFailed(error)
   }
 
   /** Purges only up to the previous compaction, so that slightly lagging followers need no snapshot. */
   async #compact(logBytes: number): Promise<void> {
-    const { machine, log } = this.#settings
+    const { machine, log, runtime } = this.#settings
     const previous = this.#lastCompaction.index
     // Advance the schedule first, so that a failure is not retried after every batch.
     this.#lastCompaction = { index: previous, logBytes }
-    if (machine.disk) await this.#deps.exclusive((control) => this.checkpoint(control))
-    else await this.#snapshot()
+    try {
+      if (machine.disk) await this.#deps.exclusive((control) => this.checkpoint(control))
+      else await this.#capture((meta, image) => this.#store(meta, image))
+      this.#hasCompactionFailed = false
+    } catch (error) {
+      this.#hasCompactionFailed = true
+      this.#backoff.fail(runtime.now())
+      throw error
+    }
     const index = this.coveredIndex
     this.#lastCompaction = { index, logBytes }
     log.metadata.defer(
@@ -182,49 +250,79 @@ export class Compactor {
     await this.#removeObsoleteSnapshots()
   }
 
-  async #snapshot(): Promise<SnapshotInfo> {
+  /** Takes an image between two batches, and passes it to `use`, which must release it. */
+  async #capture<T>(use: (meta: SnapshotMeta, image: MachineSnapshot) => Promise<T>): Promise<T> {
     const { machine, hitFailpoint } = this.#settings
     hitFailpoint('replica.snapshot.before')
-    const { written } = await this.#deps.exclusive(async (control) => {
+    const { used } = await this.#deps.exclusive(async (control) => {
       const position = withMinVersion(control.position, machine)
+      const { index, term, version } = position
       await this.checkpoint(control)
-      const image = await callMachine(position.index, () => machine.snapshot(position))
-      const written = this.#write(control, image, position.version).finally(() =>
-        callMachine(position.index, () => image?.release?.()),
-      )
-      this.#writing = written.catch(() => undefined)
+      const meta = { index, term, membership: control.membership?.bytes, control: control.encode(version) }
+      const image = await takeImage(machine, position)
+      const used = use(meta, image)
+      this.#writing = used.catch(() => undefined)
       if (image?.blocksApply) await this.#writing
-      return { written }
+      return { used }
     })
-    const info = await written
-    this.#snapshotBytes = info.bytes
+    const result = await used
     hitFailpoint('replica.snapshot.after')
-    return info
+    return result
   }
 
-  async #write(control: ControlState, image: MachineSnapshot, dataVersion: number): Promise<SnapshotInfo> {
+  async #store(meta: SnapshotMeta, image: MachineSnapshot): Promise<SnapshotInfo> {
     const { snapshots, log, name } = this.#settings
-    const { index, term } = control.position
-    const writer = snapshots.create({
-      index,
-      term,
-      membership: control.membership?.bytes,
-      control: control.encode(dataVersion),
-    })
+    let writer: SnapshotWriter | undefined
     try {
-      for await (const chunk of checkSnapshotData(image)) {
+      writer = snapshots.create(meta)
+      for await (const chunk of readImage(image, meta.index)) {
         if (this.#isStopped) throw new ReplicaClosedError(name)
-        if (!(chunk instanceof Uint8Array))
-          throw new TypeError('snapshot data must consist of Uint8Array chunks')
         await writeChunk(writer, chunk)
       }
       // A Paxos log recognizes the snapshot only if the decided index has reached it.
-      await log.flush(index)
-      return await writer.finish()
+      await log.flush(meta.index)
+      const info = await writer.finish()
+      this.#snapshotBytes = info.bytes
+      return info
     } catch (error) {
-      await writer.abort()
-      throw error instanceof HoldfastError ? error : toMachineFailure(index, error)
+      await writer?.abort()
+      throw error
+    } finally {
+      await releaseImage(image, meta.index)
     }
+  }
+
+  async #pin(meta: SnapshotMeta, image: MachineSnapshot): Promise<void> {
+    const { log, name, runtime, observer } = this.#settings
+    const startedAt = runtime.now()
+    const pin: PinnedSnapshot = new PinnedSnapshot(meta, image, {
+      now: () => runtime.now(),
+      onError: (error) => {
+        void this.#unpin(pin)
+        this.#report('snapshot', error)
+      },
+    })
+    this.#pins.add(pin)
+    try {
+      if (this.#isStopped) throw new ReplicaClosedError(name)
+      await log.flush(meta.index)
+      const { bytes } = await pin.measure()
+      notify(() =>
+        observer.onOperation?.({ log: name, kind: 'snapshot', bytes, durationMs: runtime.now() - startedAt }),
+      )
+    } catch (error) {
+      // A restore or a shutdown has ended the reading, which is no failure.
+      if (pin.isReleased) return
+      await this.#unpin(pin)
+      throw error
+    }
+  }
+
+  /** Never rejects. */
+  async #unpin(pin: PinnedSnapshot): Promise<void> {
+    const isFirst = !pin.isReleased
+    await pin.release().catch((error) => isFirst && this.#report('snapshot', error))
+    this.#pins.delete(pin)
   }
 
   async #removeObsoleteSnapshots(): Promise<void> {
@@ -256,11 +354,6 @@ export class Compactor {
 export function decodeCompaction(bytes: Uint8Array): { index: number; logBytes: number } {
   const fields = new FieldReader(bytes)
   return { index: fields.number(), logBytes: fields.number() }
-}
-
-/** Returns whether a write failed without any effect, so that it can be retried. */
-export function isRecoverable(error: unknown): boolean {
-  return error instanceof WriteFailedError && !error.inDoubt
 }
 
 /** Calls the machine, and converts all but recoverable errors to `MachineFailedError`. */

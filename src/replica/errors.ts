@@ -1,5 +1,14 @@
 /** Errors of proposals, reads and state machines. */
-import { type FailureReason, HoldfastError, messageOf, reasonOf } from '../base/index.ts'
+import {
+  CorruptionError,
+  causesOf,
+  type FailureReason,
+  findStorageFailure,
+  HoldfastError,
+  messageOf,
+  reasonOf,
+  WriteFailedError,
+} from '../base/index.ts'
 
 /** This attempt was not committed and never will be. It is safe to retry. */
 export class NotCommittedError extends HoldfastError {
@@ -75,6 +84,23 @@ export class MachineFailedError extends HoldfastError {
   }
 }
 
+/** The state machine threw while it was saved. Its state is unaffected, so the replica keeps running. */
+export class MachineSnapshotError extends HoldfastError {
+  readonly code = 'HOLDFAST_MACHINE_SNAPSHOT'
+  readonly reason = 'other'
+  /** Index of the snapshot. */
+  readonly index: number
+
+  constructor(index: number, cause: unknown) {
+    super(
+      `Cannot take a snapshot, because the state machine threw at index ${index}: ${messageOf(cause)}. ` +
+        'The log grows until a snapshot succeeds. Fix the code, or the data that it cannot save',
+      { cause },
+    )
+    this.index = index
+  }
+}
+
 /** The machine's code does not implement the version in force. Nothing was applied under that version. */
 export class MachineVersionError extends HoldfastError {
   readonly code = 'HOLDFAST_MACHINE_VERSION'
@@ -107,4 +133,14 @@ export class ReplicaClosedError extends HoldfastError {
 /** Attributes `error` to the state machine, unless that was done already. */
 export function toMachineFailure(index: number, error: unknown): MachineFailedError {
   return error instanceof MachineFailedError ? error : new MachineFailedError(index, error)
+}
+
+/** Returns the cause of a machine's error that rules out further use of its state, even if the call only read it. */
+export function findFatalCause(error: unknown): Error | undefined {
+  return findStorageFailure(error) ?? causesOf(error).find((cause) => cause instanceof CorruptionError)
+}
+
+/** Returns whether a write failed without any effect, so that it can be retried. */
+export function isRecoverable(error: unknown): boolean {
+  return error instanceof WriteFailedError && !error.inDoubt
 }

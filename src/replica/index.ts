@@ -10,10 +10,12 @@ export {
   type SnapshotInfo,
   SnapshotStore,
 } from '../snapshots/index.ts'
+export type { StateChecksum } from './checksums.ts'
 export type { MembershipReducer, ReplicaMembership } from './control-state.ts'
 export { encodeRevisionJump, minRevisionJump } from './envelope.ts'
 export {
   MachineFailedError,
+  MachineSnapshotError,
   MachineVersionError,
   NoQuorumError,
   NotCommittedError,
@@ -34,7 +36,7 @@ export {
   resolveReplicaTuning,
   systemRuntime,
 } from './options.ts'
+export { discardCheckpoint, storedMembership } from './recovery.ts'
 export { maxCommandBytes, type ProposeOptions, Replica } from './replica.ts'
 export { paxosLog, type ReplicaEntry, type ReplicaLog, raftLog } from './replica-log.ts'
 export * from './state-machine.ts'
-export { type LifecycleEvent, type MemberFailure, type RunHooks, Supervisor } from './supervisor.ts'

@@ -1,6 +1,5 @@
 /** Runs the functions passed to `whileLeading`. */
-import { checkFunction } from '../base/index.ts'
-import { Backoff } from './backoff.ts'
+import { Backoff, checkFunction } from '../base/index.ts'
 
 /**
  * Work for one period of leadership. `signal` aborts when it ends, and `term` is its fencing token. A task

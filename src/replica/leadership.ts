@@ -13,6 +13,7 @@ export type AppendEntry = (entry: Uint8Array, change: Uint8Array | undefined) =>
 
 export class Leadership {
   readonly #settings: ReplicaSettings
+  readonly #wallTime: () => number
   /** The end of the log at the election. The control state is stale until it has been applied. */
   readonly #inheritedIndex: number
   /** Entries appended in this term and not yet applied. */
@@ -22,8 +23,9 @@ export class Leadership {
    */
   #offsetMs: number
 
-  constructor(settings: ReplicaSettings, control: ControlState) {
+  constructor(settings: ReplicaSettings, control: ControlState, wallTime: () => number) {
     this.#settings = settings
+    this.#wallTime = wallTime
     this.#inheritedIndex = settings.log.lastIndex
     this.#offsetMs = lastLoggedTime(settings, control) - settings.runtime.now()
   }
@@ -31,7 +33,7 @@ export class Leadership {
   /** Returns the current replicated time. */
   time(control: ControlState): number {
     const { clock, runtime } = this.#settings
-    const floor = Math.max(control.position.time, clock === 'wall' ? runtime.wallTime() : 0)
+    const floor = Math.max(control.position.time, clock === 'wall' ? this.#wallTime() : 0)
     const now = runtime.now()
     this.#offsetMs = Math.max(this.#offsetMs, floor - now)
     // Round down, because a stamp from the future would raise the offset as soon as it is applied.

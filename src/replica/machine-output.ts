@@ -1,7 +1,7 @@
 /** Validates the values that a state machine returns. */
 import { formatValue, isThenable } from '../base/index.ts'
-import { toMachineFailure } from './errors.ts'
-import type { MachineSnapshot, StateMachine } from './state-machine.ts'
+import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
+import type { MachineSnapshot, Position, StateMachine } from './state-machine.ts'
 
 /** Returns the output of `applyBatch`, or throws `TypeError` unless it holds `count` finished results. */
 export function checkBatchResults(results: readonly unknown[], count: number): readonly unknown[] {
@@ -12,14 +12,59 @@ export function checkBatchResults(results: readonly unknown[], count: number): r
   return results
 }
 
-/** Returns the data of the output of `snapshot`, or throws `TypeError` unless it is iterable. */
-export function checkSnapshotData(image: MachineSnapshot): MachineSnapshot['data'] {
-  const data = Object(image?.data)
-  if (Symbol.iterator in data || Symbol.asyncIterator in data) return data
-  throw new TypeError(
-    'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
-      `but the data is ${formatValue(image?.data)}`,
-  )
+/** Calls the machine's `snapshot`. Fails like {@link readImage}. */
+export async function takeImage(
+  machine: StateMachine<unknown, unknown>,
+  at: Position,
+): Promise<MachineSnapshot> {
+  try {
+    return await machine.snapshot(at)
+  } catch (error) {
+    throw toSnapshotFailure(at.index, error)
+  }
+}
+
+/**
+ * Yields the data of the output of `snapshot`.
+ *
+ * @throws {MachineSnapshotError} If the machine throws or yields something other than bytes.
+ * @throws {MachineFailedError} If it finds its state to be corrupt, or its disk fails.
+ */
+export async function* readImage(
+  image: MachineSnapshot,
+  index: number,
+): AsyncGenerator<Uint8Array, undefined> {
+  try {
+    const data = Object(image?.data)
+    if (!(Symbol.iterator in data || Symbol.asyncIterator in data))
+      throw new TypeError(
+        'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
+          `but the data is ${formatValue(image?.data)}`,
+      )
+    if (image.isRepeatable && image.blocksApply)
+      throw new TypeError('a snapshot cannot have both isRepeatable and blocksApply')
+    for await (const chunk of data) {
+      if (!(chunk instanceof Uint8Array))
+        throw new TypeError('snapshot data must consist of Uint8Array chunks')
+      yield chunk
+    }
+  } catch (error) {
+    throw toSnapshotFailure(index, error)
+  }
+}
+
+/** Frees the output of `snapshot`. Fails like {@link readImage}. */
+export async function releaseImage(image: MachineSnapshot, index: number): Promise<void> {
+  try {
+    await image?.release?.()
+  } catch (error) {
+    throw toSnapshotFailure(index, error)
+  }
+}
+
+function toSnapshotFailure(index: number, error: unknown): unknown {
+  if (isRecoverable(error)) return error
+  return findFatalCause(error) ? toMachineFailure(index, error) : new MachineSnapshotError(index, error)
 }
 
 /** @throws {MachineFailedError} If `nextDeadline` throws or returns something other than a time. */

@@ -39,8 +39,8 @@ export const systemRuntime: ReplicaRuntime = {
 export interface ReplicaTuning {
   /**
    * Source of replicated time. `wall` follows the leader's Unix time, so TTLs also run during downtime.
-   * `uptime` advances only while the cluster has a leader. Use the same value on every member. Default:
-   * `wall`.
+   * `uptime` advances only while the cluster has a leader. It must be the same on every member, so a cluster
+   * stores it and refuses another. Default: `wall`.
    */
   readonly clock?: 'wall' | 'uptime' | undefined
   /** Time limit for a proposal or read, in milliseconds. Default: 10,000. */
@@ -49,7 +49,8 @@ export interface ReplicaTuning {
   readonly maxPendingBytes?: number | undefined
   /**
    * Log bytes between compactions, or the size of the last snapshot if that is larger. An in-memory machine
-   * then writes a snapshot, and an on-disk machine only syncs. Default: 64 MiB.
+   * then writes a snapshot, and an on-disk machine only syncs. Each member shortens the interval by up to a
+   * quarter, depending on its id, so that they do not compact together. Default: 64 MiB.
    */
   readonly snapshotAfterBytes?: number | undefined
   /** Entries between checkpoints of an on-disk machine, which bounds restart time. Default: 10,000. */
@@ -84,6 +85,13 @@ export interface ReplicaListener {
    * `logBytes` is the total size of all entries ever applied, by which the engine can bound the retention.
    */
   limitPurge?(index: number, logBytes: number): number
+  /**
+   * Returns the Unix time in milliseconds that the `wall` clock follows, so that the engine can overrule a wrong
+   * local clock. Default: the runtime's `wallTime`.
+   */
+  wallTime?(): number
+  /** Called when a snapshot or checkpoint has failed without harm. The log is kept, and a compaction is retried. */
+  onCompactionFailed?(error: unknown): void
   /** Called once if the replica stops on an error. Close it afterward. */
   onFailed?(error: unknown): void
 }

@@ -1,18 +1,25 @@
 /** Reconciles the machine, the control state and the log after a restart or a snapshot install. */
 import assert from 'node:assert/strict'
-import { ReplicaMismatchError } from '../base/index.ts'
-import { canReplay, type LogTermView, planVerifiedRecovery, type SnapshotInfo } from '../snapshots/index.ts'
+import { CorruptionError, checkIndex, ReplicaMismatchError } from '../base/index.ts'
+import {
+  canReplay,
+  type LogTermView,
+  planVerifiedRecovery,
+  type SnapshotInfo,
+  type SnapshotStore,
+} from '../snapshots/index.ts'
 import {
   type ControlRecord,
   type ControlSettings,
   ControlState,
   decodeControlRecord,
+  type ReplicaMembership,
   replicaCheckpointKey,
 } from './control-state.ts'
 import { MachineVersionError, toMachineFailure } from './errors.ts'
 import type { ReplicaSettings } from './options.ts'
-import type { ReplicaEntry } from './replica-log.ts'
-import type { Position, StoredPosition } from './state-machine.ts'
+import type { ReplicaEntry, ReplicaLog } from './replica-log.ts'
+import type { MachineOwner, Position, StoredPosition } from './state-machine.ts'
 
 /** A snapshot that a replica wrote. */
 export interface ReplicaSnapshot extends SnapshotInfo {
@@ -45,34 +52,76 @@ export function matchingSnapshots({ log, snapshots }: ReplicaSettings): ReplicaS
 }
 
 /**
- * Returns the control state at the machine's position, restoring the machine from a snapshot if necessary.
+ * Opens an on-disk machine. Returns the control state at the machine's position, restoring the machine from a
+ * snapshot if necessary. If that fails, the machine is closed again.
  *
- * @param stored The position of an on-disk machine, or `undefined` for an in-memory one.
  * @throws {ReplicaMismatchError} If the machine does not match the log, or no snapshot closes a gap.
  */
-export async function recoverControlState(
-  settings: ReplicaSettings,
-  stored: StoredPosition | undefined,
-): Promise<ControlState> {
-  const { log, snapshots, name } = settings
-  const bytes = stored && log.metadata.getMeta(replicaCheckpointKey)
-  const checkpoint = bytes && decodeControlRecord(bytes, name)
-  const { plan } = await planVerifiedRecovery(
-    { kind: 'replica', view: log, checkpoint: checkpoint?.position },
-    snapshots,
-    stored,
-  )
-  if (plan.kind === 'restore') return await restoreSnapshot(settings, plan.snapshot as ReplicaSnapshot)
-  if (stored === undefined) return new ControlState(settings)
-  const control = replayControlState(settings, {
-    log,
-    checkpoint,
-    snapshot: plan.snapshot,
-    stored,
-    entries: (from, to) => log.entries(from, to, replayBytes),
-  })
-  assertVersionSupported(settings, control.position)
-  return control
+export async function recoverMachine(settings: ReplicaSettings, owner: MachineOwner): Promise<ControlState> {
+  const { log, snapshots, name, machine } = settings
+  const { disk } = machine
+  const stored = await disk?.open(owner)
+  let opened = disk
+  try {
+    if (disk)
+      for (const field of ['index', 'term', 'time'] as const)
+        checkIndex(`machine.disk.open().${field}`, stored?.[field])
+    const bytes = stored && log.metadata.getMeta(replicaCheckpointKey)
+    const checkpoint = bytes && decodeControlRecord(bytes, name)
+    const { plan } = await planVerifiedRecovery(
+      { kind: 'replica', view: log, checkpoint: checkpoint?.position },
+      snapshots,
+      stored,
+    )
+    if (plan.kind === 'restore') {
+      // The log cannot continue this state, and the disk may have no room for it beside the new one.
+      if (disk?.discard && stored && stored.index > 0 && stored.index < log.purgeBoundary.index) {
+        opened = undefined
+        await disk.close()
+        await disk.discard()
+        await disk.open(owner)
+        opened = disk
+      }
+      return await restoreSnapshot(settings, plan.snapshot as ReplicaSnapshot)
+    }
+    if (stored === undefined) return new ControlState(settings)
+    const control = replayControlState(settings, {
+      log,
+      checkpoint,
+      snapshot: plan.snapshot,
+      stored,
+      entries: (from, to) => log.entries(from, to, replayBytes),
+    })
+    assertVersionSupported(settings, control.position)
+    return control
+  } catch (error) {
+    await Promise.allSettled([opened?.close()])
+    throw error
+  }
+}
+
+/**
+ * Deletes an on-disk machine's checkpoint, so that recovery starts from the control record of a snapshot. That is
+ * durable after the next flush.
+ */
+export function discardCheckpoint(log: ReplicaLog): void {
+  log.metadata.defer([{ kind: 'deleteMeta', key: replicaCheckpointKey }], 'set_metadata')
+}
+
+/**
+ * Returns the newest membership in the checkpoint and the snapshots that are readable, without opening the machine.
+ * The log may hold later changes.
+ */
+export function storedMembership(log: ReplicaLog, snapshots: SnapshotStore): ReplicaMembership | undefined {
+  const records = snapshots.list().map(({ control }) => control)
+  try {
+    records.push(log.metadata.getMeta(replicaCheckpointKey))
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error
+  }
+  return records
+    .flatMap((bytes) => (bytes && decodeControlRecord(bytes, log.name).membership) ?? [])
+    .sort((a, b) => b.index - a.index)[0]
 }
 
 /**
@@ -82,7 +131,7 @@ export async function recoverControlState(
 export function discardLostCheckpoint({ log, name, machine }: ReplicaSettings, appliedIndex: number): void {
   const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
   if (checkpoint && decodeControlRecord(checkpoint, name).position.index > appliedIndex)
-    log.metadata.defer([{ kind: 'deleteMeta', key: replicaCheckpointKey }], 'set_metadata')
+    discardCheckpoint(log)
 }
 
 interface Replay {

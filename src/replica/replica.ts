@@ -17,12 +17,12 @@ import {
   decodeSnapshotOffer,
   type IncomingSnapshot,
   type OutgoingSnapshot,
-  offerSnapshot,
   type SnapshotInfo,
   SnapshotReceiver,
 } from '../snapshots/index.ts'
 import { ApplyLoop, missingSnapshotError } from './apply-loop.ts'
-import { Compactor, isRecoverable } from './compactor.ts'
+import type { StateChecksum } from './checksums.ts'
+import { Compactor } from './compactor.ts'
 import {
   type ControlState,
   decodeControlRecord,
@@ -30,7 +30,7 @@ import {
   type ReplicaMembership,
 } from './control-state.ts'
 import { digestKey } from './envelope.ts'
-import { NoQuorumError, ReplicaClosedError } from './errors.ts'
+import { isRecoverable, NoQuorumError, ReplicaClosedError, toMachineFailure } from './errors.ts'
 import { ResultCache } from './idempotency.ts'
 import { type AppendEntry, Leadership } from './leadership.ts'
 import { readDeadline } from './machine-output.ts'
@@ -41,7 +41,7 @@ import {
   resolveReplicaOptions,
 } from './options.ts'
 import { lostResult, Proposals } from './proposals.ts'
-import { discardLostCheckpoint, loadStoreId, recoverControlState } from './recovery.ts'
+import { discardLostCheckpoint, loadStoreId, recoverMachine } from './recovery.ts'
 import { announcedVersion } from './sessions.ts'
 import type { Position } from './state-machine.ts'
 
@@ -101,21 +101,20 @@ export class Replica<C, R> {
   static async open<C, R>(options: ReplicaOptions<C, R>): Promise<Replica<C, R>> {
     const settings = resolveReplicaOptions(options as ReplicaOptions<unknown, unknown>)
     const { log, name, observer } = settings
-    const { disk } = settings.machine
+    let replica: Replica<C, R> | undefined
     let opened: { close(): unknown } | undefined
     try {
       // Every log gets an ID, because the `holdfast` command recognizes a replica's entries by its presence.
       const storeId = await loadStoreId(settings)
-      const stored = await disk?.open({ storeId })
-      opened = disk
-      if (disk)
-        for (const field of ['index', 'term', 'time'] as const)
-          checkIndex(`machine.disk.open().${field}`, stored?.[field])
-      const control = await recoverControlState(settings, stored)
+      const onCorrupt = (error: unknown): void => {
+        if (replica) replica.#fail(toMachineFailure(replica.applied.index, error))
+      }
+      const control = await recoverMachine(settings, { storeId, onCorrupt })
+      opened = settings.machine.disk
       settings.hitFailpoint('replica.open.checked')
       discardLostCheckpoint(settings, control.position.index)
       await log.flush(control.position.index)
-      const replica = new Replica<C, R>(settings, control)
+      replica = new Replica<C, R>(settings, control)
       opened = replica
       await replica.#catchUp()
       return replica
@@ -135,13 +134,14 @@ export class Replica<C, R> {
       appliedIndex: () => this.applied.index,
       exclusive: (task) => this.#loop.exclusive(task),
       limitPurge: (index, logBytes) => this.#listener.limitPurge?.(index, logBytes) ?? index,
+      onCompactionFailed: (error) => notify(() => this.#listener.onCompactionFailed?.(error)),
       onFailed,
     })
     this.#loop = new ApplyLoop(
       settings,
       {
         onBatch: (effects, results) => this.#onBatch(effects, results),
-        beforeRestore: () => this.#compactor.machineReleased,
+        beforeRestore: () => this.#compactor.releaseMachine(),
         onRestored: (snapshot) => this.#onRestored(snapshot),
         onFailed,
       },
@@ -162,6 +162,14 @@ export class Replica<C, R> {
   /** The index up to which recovery needs no entries, once the log's deferred writes have been flushed. */
   get coveredIndex(): number {
     return this.#compactor.coveredIndex
+  }
+
+  /**
+   * The latest checksums of the machine's state, oldest first, or none if it has no `checksum`. Replicas whose
+   * checksums differ at the same index have diverged.
+   */
+  get checksums(): readonly StateChecksum[] {
+    return this.#loop.checksums
   }
 
   /** Approximate memory held by pending proposals. */
@@ -230,11 +238,11 @@ export class Replica<C, R> {
    * read.
    */
   async read<T>(index: number, read: () => T): Promise<T> {
-    const { clock, runtime, machine } = this.#settings
+    const { clock, machine } = this.#settings
     checkIndex('index', index)
     if (clock === 'wall' && machine.nextDeadline) {
       const deadline = await this.#loop.read(index, () => this.#deadline)
-      if (deadline !== undefined && deadline <= runtime.wallTime()) await this.barrier()
+      if (deadline !== undefined && deadline <= this.#wallTime()) await this.barrier()
     }
     return await this.#loop.read(index, read)
   }
@@ -263,7 +271,9 @@ export class Replica<C, R> {
   /** Reports a change of leader, term or ballot. Pending proposals are sent again. */
   leaderChanged(isSelf: boolean): void {
     this.#assertOpen()
-    this.#leadership = isSelf ? new Leadership(this.#settings, this.#loop.control) : undefined
+    this.#leadership = isSelf
+      ? new Leadership(this.#settings, this.#loop.control, () => this.#wallTime())
+      : undefined
     this.#proposals.resend()
   }
 
@@ -288,6 +298,7 @@ export class Replica<C, R> {
   tick(): void {
     if (this.#stopError) return
     this.#loop.tick()
+    this.#compactor.tick(this.#loop.control)
     this.#proposals.tick()
     if (this.#isBarrierPending || !this.#needsBarrier()) return
     this.#isBarrierPending = true
@@ -301,10 +312,20 @@ export class Replica<C, R> {
    * Writes a snapshot of the applied state. It is durable when the promise resolves.
    *
    * @throws {WriteFailedError} If it cannot be written. The replica remains usable.
+   * @throws {MachineSnapshotError} If the machine throws. The replica remains usable.
    */
   async takeSnapshot(): Promise<SnapshotInfo> {
     this.#assertOpen()
     return await this.#compactor.takeSnapshot()
+  }
+
+  /**
+   * Makes the applied state available to {@link sendSnapshot}. A repeatable image of an on-disk machine is verified
+   * and pinned until it has been unread for 30 seconds. Any other is written. Fails like {@link takeSnapshot}.
+   */
+  async prepareSnapshot(): Promise<void> {
+    this.#assertOpen()
+    await this.#compactor.prepareSnapshot()
   }
 
   /**
@@ -319,7 +340,7 @@ export class Replica<C, R> {
   }
 
   /**
-   * Returns the newest snapshot for transfer to a peer, or `undefined` if {@link takeSnapshot} is needed
+   * Returns the newest snapshot for transfer to a peer, or `undefined` if {@link prepareSnapshot} is needed
    * first: none is intact, reaches the start of the log, and reaches `minIndex`.
    *
    * @param minIndex Default: the index of the current membership, which a Raft follower needs.
@@ -327,11 +348,9 @@ export class Replica<C, R> {
   sendSnapshot(minIndex: number = this.membership?.index ?? 0): OutgoingSnapshot | undefined {
     this.#assertOpen()
     checkIndex('minIndex', minIndex)
-    const info = this.#compactor.newestSnapshot()
-    if (info === undefined || info.index < minIndex) return undefined
-    return this.#clusterOf(info) === this.#settings.clusterId
-      ? offerSnapshot(this.#settings.snapshots, info)
-      : undefined
+    const snapshot = this.#compactor.newestOutgoing()
+    if (snapshot === undefined || snapshot.info.index < minIndex) return undefined
+    return this.#clusterOf(snapshot.info) === this.#settings.clusterId ? snapshot : undefined
   }
 
   /**
@@ -434,6 +453,10 @@ export class Replica<C, R> {
 
   #clusterOf({ control }: SnapshotInfo): string | undefined {
     return control && decodeControlRecord(control, this.#settings.name).clusterId
+  }
+
+  #wallTime(): number {
+    return this.#listener.wallTime?.() ?? this.#settings.runtime.wallTime()
   }
 
   #needsBarrier(): boolean {

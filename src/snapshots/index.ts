@@ -9,7 +9,7 @@ export {
   type RecoveryLog,
 } from './recovery.ts'
 export type { SnapshotFile } from './snapshot-file.ts'
-export { parseSnapshotId } from './snapshot-id.ts'
+export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 export {
   checkMeta,
   maxMembershipBytes,

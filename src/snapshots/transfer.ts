@@ -29,15 +29,15 @@ export interface IncomingSnapshot {
   finish(): Promise<void>
 }
 
-export function offerSnapshot(store: SnapshotStore, info: SnapshotInfo): OutgoingSnapshot {
-  const { id } = info
+/** @param open Streams the data from its start, and fails unless it matches `info`. */
+export function offerSnapshot(info: SnapshotInfo, open: () => AsyncIterable<Uint8Array>): OutgoingSnapshot {
   return {
     info,
     offer: Buffer.concat([Uint8Array.of(info.id.length), Buffer.from(info.id), encodeSnapshotMetadata(info)]),
     async *read(offset) {
       // Read from the start even when resuming, so that the sender detects corruption of its own copy.
       let position = 0
-      for await (const chunk of store.open(id)) {
+      for await (const chunk of open()) {
         if (position + chunk.length > offset) yield chunk.subarray(Math.max(0, offset - position))
         position += chunk.length
       }

@@ -1,0 +1,89 @@
+/** An on-disk machine's repeatable image is sent without being written. */
+import { buffer } from 'node:stream/consumers'
+import { expect, test } from 'vitest'
+import { CorruptionError } from '../../src/base/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { MachineSnapshotError, type OutgoingSnapshot } from '../../src/replica/index.ts'
+import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
+
+class RepeatableMachine extends ListMachine {
+  pins = 0
+  /** Called at the start of each pass over an image. */
+  onRead = (bytes: Buffer): Buffer => bytes
+
+  override snapshot() {
+    const bytes = Buffer.from(JSON.stringify(this.list))
+    const read = () => [this.onRead(bytes)].values()
+    this.pins += 1
+    const release = (): void => {
+      this.pins -= 1
+    }
+    return {
+      data: { [Symbol.iterator]: read } as unknown as Buffer<ArrayBuffer>[],
+      isRepeatable: true,
+      release,
+    }
+  }
+}
+
+async function pinned() {
+  const machine = new RepeatableMachine(new SimulatedDisk())
+  const leader = await openLeader({ machine })
+  await leader.run('a')
+  await leader.replica.prepareSnapshot()
+  return { ...leader, machine, outgoing: leader.replica.sendSnapshot() as OutgoingSnapshot }
+}
+
+test('sends a point-in-time image that was never written, and can resume', async () => {
+  const { run, storage, outgoing } = await pinned()
+  await run('b')
+  const follower = await openTestReplica()
+  const whole = await buffer(outgoing.read(0))
+  await follower.replica.receiveSnapshot(outgoing.offer).write(whole.subarray(0, 5))
+  const incoming = follower.replica.receiveSnapshot(outgoing.offer)
+  for await (const chunk of outgoing.read(incoming.offset)) await incoming.write(chunk)
+  await incoming.finish()
+  follower.storage.hardState.save({ currentTerm: incoming.term, votedFor: 1 })
+  await follower.replica.install(incoming)
+  expect([incoming.offset, follower.machine.commands, storage.snapshots.list()]).toEqual([5, ['a'], []])
+})
+
+test('releases an image that nobody has read for 30 seconds', async () => {
+  const { replica, advance, machine, outgoing, logDisk } = await pinned()
+  advance(20_000)
+  await buffer(outgoing.read(0))
+  advance(20_000)
+  expect(replica.sendSnapshot()).toBe(outgoing)
+  advance(10_000)
+  await logDisk.idle()
+  expect([replica.sendSnapshot(), machine.pins]).toEqual([undefined, 0])
+  await expect(buffer(outgoing.read(0))).rejects.toMatchObject({ kind: 'closed' })
+})
+
+test('closing ends a transfer that waits for its peer, and releases the image', async () => {
+  const { replica, machine, outgoing } = await pinned()
+  const chunks = outgoing.read(0)[Symbol.asyncIterator]()
+  await chunks.next()
+  await replica.close()
+  expect(machine.pins).toBe(0)
+  await expect(chunks.next()).rejects.toMatchObject({ kind: 'closed' })
+})
+
+test('withdraws an image that changes between two passes', async () => {
+  const { replica, machine, outgoing, failures } = await pinned()
+  machine.onRead = (bytes) => Buffer.from(bytes).reverse()
+  await expect(buffer(outgoing.read(0))).rejects.toThrow(MachineSnapshotError)
+  expect([replica.sendSnapshot(), failures]).toEqual([undefined, []])
+})
+
+test('corruption stops the sender before it offers anything', async () => {
+  const machine = new RepeatableMachine(new SimulatedDisk())
+  const { replica, run, failures } = await openLeader({ machine })
+  await run('a')
+  const cause = new CorruptionError({ log: 'state' }, 'a row fails its checksum')
+  machine.onRead = () => {
+    throw cause
+  }
+  await expect(replica.prepareSnapshot()).rejects.toMatchObject({ cause })
+  expect([failures.length, machine.pins]).toEqual([1, 0])
+})

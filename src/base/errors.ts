@@ -391,7 +391,7 @@ export interface CorruptionLocation {
   readonly offset?: number | undefined
 }
 
-/** Stored data failed validation. Corrupt data is never repaired automatically or returned to the caller. */
+/** Stored data failed validation. Corrupt data is never returned to the caller. */
 export class CorruptionError extends HoldfastError {
   readonly code = 'HOLDFAST_CORRUPTION'
   readonly reason = 'corrupt'

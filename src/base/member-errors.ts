@@ -1,6 +1,6 @@
 /** Errors shared by the members of Raft and Paxos clusters. */
 import { type FailureReason, HoldfastError, messageOf, reasonOf } from './errors.ts'
-import { classifyWriteFailure, findStorageFailure } from './write-failure.ts'
+import { classifyWriteFailure } from './write-failure.ts'
 
 /** The member was closed, or stopped after a fatal error. In the latter case, `cause` is that error. */
 export class MemberClosedError extends HoldfastError {
@@ -16,7 +16,7 @@ export class MemberClosedError extends HoldfastError {
 }
 
 /**
- * The member is out of service because of the storage failure in `cause`. It reopens its store by itself. A
+ * The member is out of service because of the failure in `cause`. It reopens or repairs its store by itself. A
  * proposal that is rejected with this error was not submitted, so it is safe to retry on any member.
  */
 export class MemberFailedError extends HoldfastError {
@@ -32,12 +32,6 @@ export class MemberFailedError extends HoldfastError {
     this.reason =
       cause instanceof HoldfastError ? cause.reason : (classifyWriteFailure(cause)?.reason ?? 'other')
   }
-}
-
-/** Returns the error for the calls that are pending when a member stops because of `cause`, if any. */
-export function toStopError(id: number, cause: unknown): MemberClosedError | MemberFailedError {
-  const failure = findStorageFailure(cause)
-  return failure ? new MemberFailedError(id, failure) : new MemberClosedError(id, cause)
 }
 
 /**

@@ -114,6 +114,12 @@ export interface MemberStats {
   readonly unreachablePeers: number
   /** The number of peers that currently fail the identity check. */
   readonly rejectedPeers: number
+  /** Whether the member is replacing damaged data with a peer's snapshot. */
+  readonly isRepairing: boolean
+  /** Whether the state checksums of the voters differ, and none has a majority. */
+  readonly isStateDisputed: boolean
+  /** The time by which this member's wall clock is ahead of the majority's, if replicated time follows it. */
+  readonly clockOffsetMs: number | undefined
   /** The replication lag in entries, by member ID. Empty unless this member is the leader. */
   readonly followerLags: ReadonlyMap<number, number>
 }
@@ -184,17 +190,18 @@ export interface WriteEvent extends Completed<'write'> {
  * An operation has completed. Besides `write`, the kinds are:
  * - `apply`: a replica applied a batch of `commands` commands, excluding duplicates.
  * - `proposal`: a proposal submitted on this replica settled.
- * - `snapshot`: a local or received snapshot of `bytes` bytes became durable.
+ * - `snapshot`: a local or received snapshot of `bytes` bytes became durable, or was pinned for sending.
  * - `install`: a replica restored its machine from a received snapshot of `bytes` bytes.
  * - `checkpoint`: the key-value store wrote a checkpoint file of `bytes` bytes.
  * - `replica_checkpoint`: a replica synced its on-disk machine and recorded that in the log.
+ * - `repair`: a member replaced damaged data with a peer's snapshot.
  */
 export type OperationEvent =
   | WriteEvent
   | (Completed<'apply'> & { readonly commands: number })
   | (Completed<'proposal'> & { readonly outcome: ProposalOutcome })
   | (Completed<'snapshot' | 'install' | 'checkpoint'> & { readonly bytes: number })
-  | Completed<'replica_checkpoint'>
+  | Completed<'replica_checkpoint' | 'repair'>
 
 /** An operation has failed. */
 export interface FailureEvent {

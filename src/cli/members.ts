@@ -65,6 +65,7 @@ function formatState({
   state,
   failure,
   isStalled,
+  isStateDisputed,
   clusterId,
   role,
   term,
@@ -73,6 +74,7 @@ function formatState({
 }: AdminStatus): string[] {
   return [
     `${protocol} member ${id}: ${state}${isStalled ? ' (its disk or state machine has stalled)' : ''}`,
+    ...(isStateDisputed ? ['the states of the voters differ, and no majority agrees'] : []),
     ...(failure ? [`cause: ${failure.message}`] : []),
     clusterId === undefined
       ? 'no cluster yet: a founder waits for all other founders, and any other member waits to be added'

@@ -10,7 +10,7 @@ import { resolve } from 'node:path'
 import { HoldfastError, InvalidArgumentError, messageOf } from '../base/index.ts'
 import type { MemberStatus } from './member-status.ts'
 import type { MemberChange } from './membership.ts'
-import type { SupervisedMember } from './start-member.ts'
+import type { Supervisor } from './supervisor.ts'
 
 const socketName = 'admin.sock'
 const version = 1
@@ -37,7 +37,7 @@ export interface AdminReply {
   readonly error?: { readonly code: string | undefined; readonly message: string }
 }
 
-type Administered = Pick<SupervisedMember<never, unknown>, 'status' | 'call'>
+type Administered = Pick<Supervisor<never, unknown>, 'status' | 'call'>
 
 /** Starts the server, and returns a function that stops it. The caller must hold the store's lock. */
 export async function serveAdminSocket(directory: string, member: Administered): Promise<() => void> {

@@ -6,11 +6,16 @@ import type { Peers } from './peers.ts'
 
 const transferRetryMs = 500
 
+/** Whether a snapshot is meant for the peer's driver, or for its repair. */
+type SnapshotKind = 'snapshot' | 'repair'
+
 export class CatchUp {
   readonly #context: MemberContext
   readonly #peers: Peers
   /** Index of the last snapshot sent to each follower that has not caught up since. */
   readonly #sentIndexes = new Map<number, number>()
+  /** The peers whose request is being answered. */
+  readonly #recipients = new Set<number>()
   /** The purges requested within the last `maxRetainedLogBytes` of log, oldest first. */
   readonly #purges: { readonly index: number; readonly logBytes: number }[] = []
   /**
@@ -18,7 +23,7 @@ export class CatchUp {
    * count as caught up.
    */
   #samples: readonly [older: number, newer: number] | undefined
-  /** The tick before which no snapshot is offered, because one is being written or has just failed. */
+  /** The tick before which no snapshot is offered, because one is being prepared or has just failed. */
   #retryAt = 0
 
   constructor(context: MemberContext, peers: Peers) {
@@ -26,7 +31,7 @@ export class CatchUp {
     this.#peers = peers
   }
 
-  get isWritingSnapshot(): boolean {
+  get isPreparingSnapshot(): boolean {
     return this.#retryAt === Number.POSITIVE_INFINITY
   }
 
@@ -69,7 +74,7 @@ export class CatchUp {
   }
 
   /**
-   * Returns the snapshot to send. If none is suitable, starts writing one, and the caller asks again later.
+   * Returns the snapshot to send. If none is suitable, starts preparing one, and the caller asks again later.
    *
    * @param minIndex Default: the index of the current membership.
    */
@@ -77,20 +82,39 @@ export class CatchUp {
     const { replica, ticks } = this.#context
     if (ticks < this.#retryAt) return undefined
     const snapshot = replica.sendSnapshot(minIndex)
-    if (snapshot === undefined) void this.#writeSnapshot()
+    if (snapshot === undefined) void this.#prepareSnapshot()
     return snapshot
   }
 
-  /** Resolves with whether `peer` has received the snapshot. Its driver is given `data`. Never rejects. */
-  async sendSnapshot(peer: number, snapshot: OutgoingSnapshot, data: Uint8Array): Promise<boolean> {
+  /**
+   * Starts to send a snapshot that `peer` has asked for, unless one is already on its way. Returns false if none
+   * is ready, in which case the peer asks again.
+   */
+  answer(peer: number, kind: SnapshotKind, minIndex: number): boolean {
+    if (this.#recipients.has(peer)) return true
+    const snapshot = this.snapshotToSend(minIndex)
+    if (snapshot === undefined) return false
+    const origin = this.#context.store.originOf(snapshot.info.index)
+    this.#recipients.add(peer)
+    void this.sendSnapshot(peer, snapshot, origin, kind).then(() => this.#recipients.delete(peer))
+    return true
+  }
+
+  /** Resolves with whether `peer` has received the snapshot. It is also given `data`. Never rejects. */
+  async sendSnapshot(
+    peer: number,
+    snapshot: OutgoingSnapshot,
+    data: Uint8Array,
+    kind: SnapshotKind = 'snapshot',
+  ): Promise<boolean> {
     const { transport, waits, emit } = this.#context
     const { offer, info, read } = snapshot
     const { index } = info
     // A stalled follower may still be installing an earlier snapshot, and further ones would fill its disk.
-    if (!this.#peers.isAvailable(peer)) return false
+    if (kind === 'snapshot' && !this.#peers.isAvailable(peer)) return false
     this.#sentIndexes.set(peer, index)
     try {
-      const message = this.#peers.frame('snapshot', encodeFields([offer, data]))
+      const message = this.#peers.frame(kind, encodeFields([offer, data]))
       await transport.sendSnapshot(peer, message, info.bytes, read)
       emit({ kind: 'snapshot-sent', peer, index })
       return true
@@ -102,10 +126,10 @@ export class CatchUp {
     }
   }
 
-  async #writeSnapshot(): Promise<void> {
+  async #prepareSnapshot(): Promise<void> {
     this.#retryAt = Number.POSITIVE_INFINITY
     // The replica reports a failure to the observer.
-    const [{ status }] = await Promise.allSettled([this.#context.replica.takeSnapshot()])
+    const [{ status }] = await Promise.allSettled([this.#context.replica.prepareSnapshot()])
     this.#retryAt = status === 'fulfilled' ? 0 : this.#context.ticks + this.#context.electionTicks
   }
 

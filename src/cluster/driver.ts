@@ -37,6 +37,13 @@ export interface ProtocolStore {
    * and appends `firstEntry`. May be repeated after a crash.
    */
   adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void>
+  /** Returns what a peer needs, apart from this member's snapshot at `index`, in order to {@link install} it. */
+  originOf(index: number): Uint8Array
+  /**
+   * Makes the log start after a peer's snapshot, which must be stored and not precede the log. Keeps the vote, and
+   * every later entry that may be committed. No engine may be running. Durable after the next flush.
+   */
+  install(snapshot: LogId, origin: Uint8Array): void
   /**
    * Loads the engine, and returns a function that assembles its driver.
    *

@@ -1,5 +1,5 @@
 /** Errors thrown by cluster members, in addition to the errors of the underlying store. */
-import { HoldfastError } from '../base/index.ts'
+import { HoldfastError, messageOf } from '../base/index.ts'
 
 /**
  * The store was emptied or restored from an older copy, so it lacks votes or entries that the cluster relies
@@ -27,6 +27,34 @@ export class QuorumLossError extends HoldfastError {
     super(
       `Cannot ${action}: voters [${voters.join(', ')}] would have no quorum without [${unavailable.join(', ')}]. ` +
         'First restart or remove the failed members, or add another member',
+    )
+  }
+}
+
+/** The member's state differs from that of a majority of the voters. It stops serving and repairs itself. */
+export class StateDivergedError extends HoldfastError {
+  readonly code = 'HOLDFAST_STATE_DIVERGED'
+  readonly reason = 'corrupt'
+
+  constructor(id: number, index?: number) {
+    super(
+      `The state of member ${id} has diverged: a majority of the voters has another checksum` +
+        `${index === undefined ? '' : ` at index ${index}`}. Check its disk and memory, and that the machine is deterministic`,
+    )
+  }
+}
+
+/** The member's store has the damage in `cause`, which the member cannot repair. */
+export class MemberDamagedError extends HoldfastError {
+  readonly code = 'HOLDFAST_MEMBER_DAMAGED'
+  readonly reason = 'corrupt'
+
+  constructor(id: number, why: string, cause: unknown) {
+    super(
+      `Member ${id} cannot repair its store, because ${why}. To replace it, run "holdfast members DIR remove ${id}" ` +
+        'on a healthy member, and add a member with a new id and an empty directory. If this is the last copy, ' +
+        `use "holdfast salvage". Cause: ${messageOf(cause)}`,
+      { cause },
     )
   }
 }

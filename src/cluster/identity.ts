@@ -11,7 +11,7 @@ import type { LogStore } from '../log/index.ts'
 import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../replica/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { StaleStoreError } from './errors.ts'
-import type { Protocol } from './member-tuning.ts'
+import type { Clock, Protocol } from './member-tuning.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
 import type { MemberRun, PeerRecord } from './peer-report.ts'
 import { restoreFloors } from './restore-floors.ts'
@@ -36,6 +36,7 @@ export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds' | 's
   /** Format version of the store's cluster records. Absent in version 1. */
   readonly formatVersion?: number
   readonly protocol: Protocol
+  readonly clock: Clock
   readonly cluster: string
   readonly id: number
   /** Random id of the store, which lets peers detect a member that has lost its disk and its votes. */
@@ -46,6 +47,8 @@ export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds' | 's
   readonly proposedId?: string
   readonly retirement?: Retirement
   readonly accusers?: readonly Accuser[]
+  /** Whether the state was found to differ from the majority's, and has not been replaced yet. */
+  readonly hasDiverged?: boolean
   /** Whether the store was restored from a backup and is waiting to bootstrap a new cluster. */
   readonly isRestored?: boolean
   /**
@@ -131,7 +134,7 @@ export function withoutMarks({ retirement, accusers, ...identity }: MemberIdenti
   return identity
 }
 
-interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
+interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id' | 'clock'> {
   readonly store: ProtocolStore
   readonly machine: Pick<MachineTraits<unknown>, 'minVersion'>
   readonly runtime: Pick<ReplicaRuntime, 'wallTime'>
@@ -144,14 +147,19 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id'> {
  *
  * @throws {FormatVersionError} If the cluster records have another format version.
  * @throws {IdentityMismatchError} If the store belongs to another member, cluster, protocol or program.
- * @throws {InvalidArgumentError} If a restored store is opened with the old cluster name, or if this member
- *   is not its only initial member.
+ * @throws {InvalidArgumentError} If the store has another `clock`, if a restored store is opened with the old
+ *   cluster name, or if this member is not its only initial member.
  * @throws {MemberRemovedError} If the member has learned of its removal.
  * @throws {StaleStoreError} If its peers have found the store to be stale.
  */
 export async function claimStore(options: ClaimOptions): Promise<StoredIdentity> {
   const { store, random } = options
   const stored = readIdentity(store.logStore)
+  if (stored !== undefined && stored.clock !== options.clock)
+    throw new InvalidArgumentError(
+      'clock',
+      `Cannot change \`clock\` to "${options.clock}": this store's cluster uses "${stored.clock}", and every TTL depends on it. Pass \`clock: '${stored.clock}'\``,
+    )
   if (stored?.isRestored) await prepareRestored(options, stored)
   const isNew = stored === undefined ? store.replicaLog.lastIndex === 0 : stored.isRestored
   return new StoredIdentity(
@@ -161,11 +169,12 @@ export async function claimStore(options: ClaimOptions): Promise<StoredIdentity>
   )
 }
 
-function createIdentity({ store, cluster, id, members, random }: ClaimOptions): MemberIdentity {
+function createIdentity({ store, cluster, id, clock, members, random }: ClaimOptions): MemberIdentity {
   const founding = { index: Math.max(store.replicaLog.lastIndex, 1), members, learners: [], removed: [] }
   const identity = {
     formatVersion,
     protocol: store.protocol,
+    clock,
     cluster,
     id,
     storageId: random(),

@@ -18,11 +18,12 @@ export {
   type WatchEvent,
   type WatchOptions,
 } from '../kv/index.ts'
-export type { LeaderTask, LifecycleEvent, MemberFailure } from '../replica/index.ts'
+export type { LeaderTask } from '../replica/index.ts'
 export {
   type CommittedCommand,
   type Machine,
   MachineFailedError,
+  MachineSnapshotError,
   MachineVersionError,
   NoQuorumError,
   NotCommittedError,
@@ -44,8 +45,8 @@ export type {
 } from '../transport/index.ts'
 export { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
 export * from './errors.ts'
-export type { MemberEvent } from './events.ts'
-export type { MemberStatus } from './member-status.ts'
+export type { LifecycleEvent, MemberEvent } from './events.ts'
+export type { MemberFailure, MemberStatus } from './member-status.ts'
 export type { Protocol } from './member-tuning.ts'
 export * from './open-key-value.ts'
 export { type Member, type MemberOptions, openMember } from './open-member.ts'

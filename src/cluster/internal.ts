@@ -8,4 +8,5 @@ export { hasSoleVoter, isVoter, membershipCodec, reduceMembership } from './memb
 export { openStore } from './open-store.ts'
 export { PaxosStore } from './paxos/store.ts'
 export { RunningMember } from './running-member.ts'
-export { type SupervisedMember, startMember } from './start-member.ts'
+export { startMember } from './start-member.ts'
+export type { Supervisor } from './supervisor.ts'

@@ -40,6 +40,8 @@ export interface PeerContext extends MemberLimits {
   fail(error: unknown): void
 }
 
+export type MemberLocation = Pick<PeerContext, 'membership' | 'address' | 'configuredMembers'>
+
 export interface MemberContext extends PeerContext {
   readonly driver: Driver
   readonly replica: Replica<unknown, unknown>

@@ -1,13 +1,22 @@
 /** Describes a member for its application and its observer. */
-import type { MemberStats } from '../base/index.ts'
+import type { FailureReason, MemberStats } from '../base/index.ts'
 import type { Role } from '../engines/index.ts'
-import type { MemberFailure } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
+import type { DivergenceDetector } from './divergence.ts'
 import type { MemberEvent } from './events.ts'
-import type { MemberContext } from './member-context.ts'
+import type { MemberContext, PeerContext } from './member-context.ts'
 import type { Protocol } from './member-tuning.ts'
-import { hasQuorum, isVoter, votersOf } from './membership.ts'
+import { hasQuorum, isVoter } from './membership.ts'
 import type { Peers } from './peers.ts'
+import { majorityTime } from './wall-clock.ts'
+
+/** The error that took a member out of service, as plain data. */
+export interface MemberFailure {
+  /** The `code` of a Holdfast error. */
+  readonly code: string | undefined
+  readonly reason: FailureReason
+  readonly message: string
+}
 
 /** One member's view of itself and its cluster. It may be out of date. */
 export interface MemberStatus {
@@ -18,10 +27,11 @@ export interface MemberStatus {
    * must also have a two-way link to the leader, or lead a quorum that is not stalled.
    * `no-leader` means that no leader is reachable, or
    * that the member has not joined a cluster yet. `failed` means that a read or write has failed, and that
-   * the member will reopen its store. A member is `stopped` once it rejects calls because it is closing.
+   * the member will reopen its store. `repairing` means that it is replacing damaged data with a peer's
+   * snapshot. A member is `stopped` once it rejects calls because it is closing.
    */
-  readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'removed' | 'stopped'
-  /** The cause, if the member is `failed`, or `stopped` by a failure that needs an operator. */
+  readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'repairing' | 'removed' | 'stopped'
+  /** The cause, if the member is `failed` or `repairing`, or `stopped` by a failure that needs an operator. */
   readonly failure: MemberFailure | undefined
   /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
   readonly clusterId: string | undefined
@@ -35,6 +45,8 @@ export interface MemberStatus {
   readonly applied: number
   /** Whether the log's disk or the state machine has stopped making progress. */
   readonly isStalled: boolean
+  /** Whether the checksums of the voters' states differ, and none has a majority. */
+  readonly isStateDisputed: boolean
   /** The addresses in the membership by member id, including the learners. */
   readonly members: ReadonlyMap<number, string>
   /** The actual addresses of the members that were found elsewhere. Record them with `members.update`. */
@@ -52,16 +64,71 @@ export interface MemberStatus {
   readonly progress: ReadonlyMap<number, number>
 }
 
+/** Describes a member that takes no part in consensus. */
+export function describeIdleMember(
+  { id, protocol, identity, membership }: PeerContext,
+  peers: Peers,
+  term: number,
+): MemberStatus {
+  return {
+    id,
+    protocol,
+    state: 'no-leader',
+    failure: undefined,
+    clusterId: identity.current.clusterId,
+    role: 'follower',
+    leader: undefined,
+    term,
+    applied: 0,
+    isStalled: false,
+    isStateDisputed: false,
+    members: new Map(membership.members),
+    moved: peers.addresses.moved,
+    learners: [...membership.learners],
+    unreachable: [...membership.members.keys()].filter((peer) => peer !== id && !peers.isReachable(peer)),
+    rejected: peers.rejections,
+    progress: new Map(),
+  }
+}
+
+/** Returns the statistics that follow from `status`. */
+export function toMemberStats(status: MemberStatus): MemberStats {
+  const { id, state, role, leader, term, progress, isStalled, isStateDisputed, members, learners } = status
+  const last = Math.max(...progress.values())
+  const others = [...progress].filter(([member]) => member !== id)
+  return {
+    leaderChanges: 0,
+    stepDowns: 0,
+    snapshotSendFailures: 0,
+    role,
+    leader,
+    term,
+    isReady: state === 'ready',
+    isRepairing: state === 'repairing',
+    isStalled,
+    isStateDisputed,
+    voters: members.size - learners.length,
+    hasQuorum: false,
+    clockOffsetMs: undefined,
+    learners: learners.length,
+    unreachablePeers: status.unreachable.length,
+    rejectedPeers: status.rejected.size,
+    followerLags: new Map(others.map(([member, matchIndex]) => [member, last - matchIndex])),
+  }
+}
+
 export class StatusReporter {
   readonly #context: MemberContext
   readonly #peers: Peers
   readonly #catchUp: CatchUp
+  readonly #divergence: DivergenceDetector
   readonly #counts = { leaderChanges: 0, stepDowns: 0, snapshotSendFailures: 0 }
 
-  constructor(context: MemberContext, peers: Peers, catchUp: CatchUp) {
+  constructor(context: MemberContext, peers: Peers, catchUp: CatchUp, divergence: DivergenceDetector) {
     this.#context = context
     this.#peers = peers
     this.#catchUp = catchUp
+    this.#divergence = divergence
   }
 
   count(event: MemberEvent): void {
@@ -72,23 +139,14 @@ export class StatusReporter {
 
   get status(): MemberStatus {
     const context = this.#context
-    const { id, protocol, identity, view, replica, membership, isStalled } = context
+    const { view, replica, isStalled } = context
     return {
-      id,
-      protocol,
-      state: this.#state(),
-      failure: undefined,
-      clusterId: identity.current.clusterId,
+      ...describeIdleMember(context, this.#peers, view.term),
       ...view,
+      state: this.#state(),
       applied: replica.applied.index,
       isStalled,
-      members: new Map(membership.members),
-      moved: this.#peers.addresses.moved,
-      learners: [...membership.learners],
-      unreachable: [...membership.members.keys()].filter(
-        (peer) => peer !== id && !this.#peers.isReachable(peer),
-      ),
-      rejected: this.#peers.rejections,
+      isStateDisputed: this.#divergence.isDisputed,
       get progress() {
         return context.view.role === 'leader' ? context.driver.progress() : new Map()
       },
@@ -96,24 +154,13 @@ export class StatusReporter {
   }
 
   get stats(): MemberStats {
-    const { id, state, role, leader, term, progress, isStalled, learners, unreachable, rejected } =
-      this.status
-    const last = Math.max(...progress.values())
-    const others = [...progress].filter(([member]) => member !== id)
-    const { membership, isClosing } = this.#context
+    const { clock, runtime, isClosing } = this.#context
+    const majority = clock === 'wall' ? majorityTime(this.#context, this.#peers) : undefined
     return {
+      ...toMemberStats(this.status),
       ...this.#counts,
-      role,
-      leader,
-      term,
-      isReady: state === 'ready',
-      isStalled,
-      voters: votersOf(membership).length,
       hasQuorum: !isClosing && this.#hasQuorum,
-      learners: learners.length,
-      unreachablePeers: unreachable.length,
-      rejectedPeers: rejected.size,
-      followerLags: new Map(others.map(([member, matchIndex]) => [member, last - matchIndex])),
+      clockOffsetMs: majority === undefined ? undefined : runtime.wallTime() - majority,
     }
   }
 

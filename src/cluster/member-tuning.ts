@@ -14,6 +14,8 @@ const maxPaxosMembers = 99
 /** A consensus protocol: Raft as in etcd's raft library, or Paxos as in OmniPaxos. */
 export type Protocol = 'raft' | 'paxos'
 
+export type Clock = NonNullable<ReplicaTuning['clock']>
+
 export interface MemberTuning extends ReplicaTuning {
   /** The same on every member, and fixed when the store is first opened. Default: `'raft'`. */
   readonly protocol?: Protocol | undefined
@@ -42,7 +44,7 @@ export interface MemberTuning extends ReplicaTuning {
    * Only for Raft, because a Paxos member never blocks on a write. Default: `true`.
    */
   readonly blockingWrites?: boolean | undefined
-  /** Receives the member's events. Default: emits process warnings for rejected peers and failed tasks. */
+  /** Receives the member's events. Default: emits process warnings for those that need attention. */
   readonly onEvent?: ((event: MemberEvent) => void) | undefined
 }
 
@@ -59,6 +61,7 @@ export const memberTuningNames: readonly string[] = [
 
 export interface MemberLimits {
   readonly protocol: Protocol
+  readonly clock: Clock
   readonly timeoutMs: number
   readonly maxPendingBytes: number
   readonly electionTimeoutMs: number
@@ -68,7 +71,7 @@ export interface MemberLimits {
 
 /** @throws {InvalidArgumentError} If any of the options is invalid. */
 export function resolveMemberLimits(tuning: MemberTuning): MemberLimits {
-  const { timeoutMs, maxPendingBytes } = resolveReplicaTuning(tuning)
+  const { clock, timeoutMs, maxPendingBytes } = resolveReplicaTuning(tuning)
   const { electionTimeoutMs = 1000, maxRetainedLogBytes = 2 ** 30, create, blockingWrites, onEvent } = tuning
   const check = (name: keyof MemberTuning, isValid: boolean, expected: string): void => {
     if (!isValid && tuning[name] !== undefined) throw invalidArgument(name, expected, tuning[name])
@@ -83,7 +86,15 @@ export function resolveMemberLimits(tuning: MemberTuning): MemberLimits {
   check('blockingWrites', protocol === 'raft', 'no value, because it applies only to Raft')
   check('onEvent', typeof onEvent === 'function', 'a function')
   const electionTicks = Math.ceil(electionTimeoutMs / tickMs)
-  return { protocol, timeoutMs, maxPendingBytes, electionTimeoutMs, electionTicks, maxRetainedLogBytes }
+  return {
+    protocol,
+    clock,
+    timeoutMs,
+    maxPendingBytes,
+    electionTimeoutMs,
+    electionTicks,
+    maxRetainedLogBytes,
+  }
 }
 
 export function resolveProtocol(protocol: unknown = 'raft'): Protocol {

@@ -1,7 +1,7 @@
 /** The format of messages between members: a kind, the id of the sender's run, and a body. */
 
 /** The body of an `engine` or `control` message is defined by the protocol's driver. */
-const messageKinds = ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control'] as const
+const messageKinds = ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control', 'repair'] as const
 const runIdBytes = 6
 const headerBytes = 1 + runIdBytes
 

@@ -132,8 +132,7 @@ export interface KeyValue extends AsyncDisposable {
  * `openMember`.
  *
  * @throws {StateIdentityMismatchError} If the state belongs to another node or the other backend.
- * @throws {ReplicaMismatchError} If the state is lost or outdated, and the log and snapshots cannot rebuild
- *   it.
+ * @throws {ReplicaMismatchError} If the state is ahead of the log.
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
   checkObject('options', options, '{ directory, id, members }')

@@ -25,7 +25,8 @@ import {
 } from './member-tuning.ts'
 import type { MemberChange } from './membership.ts'
 import { openStore } from './open-store.ts'
-import { type SupervisedMember, startMember } from './start-member.ts'
+import { startMember } from './start-member.ts'
+import type { Supervisor } from './supervisor.ts'
 import type { CallOptions } from './waits.ts'
 
 /** Options of {@link openMember}. */
@@ -50,15 +51,15 @@ export interface MemberOptions<C, R> extends MemberTuning {
   /** Opens the store even where locks are unsupported. You must ensure a single owner. Default: false. */
   readonly allowUnlocked?: boolean | undefined
   /**
-   * Called when the member has stopped for good, after a failure that needs an operator, such as corruption.
-   * A failed write is reported by a `failed` event instead. Default: emits a process warning.
+   * Called when the member has stopped for good, after a failure that needs an operator, such as a corrupt
+   * vote. A failed write, or damage that a peer can repair, is reported by a `failed` event instead. Default: emits a process warning.
    */
   readonly onFailed?: ((error: unknown) => void) | undefined
 }
 
 /**
- * A cluster member. After a failed write, its calls reject with `MemberFailedError` until it has reopened its
- * store. Once it has stopped for good, they reject with `MemberClosedError`. Administrative calls that exceed
+ * A cluster member. After a failed write or damage, its calls reject with `MemberFailedError` until it has
+ * reopened its store. Once it has stopped for good, they reject with `MemberClosedError`. Administrative calls that exceed
  * their time limit reject with `MemberTimeoutError`.
  */
 export interface Member<C, R> {
@@ -81,7 +82,11 @@ export interface Member<C, R> {
    * @throws {OverloadedError} If too many reads are pending.
    */
   read<T>(read: () => T, options?: CallOptions): Promise<T>
-  /** Writes a snapshot of this member's state. It is durable when the promise resolves. */
+  /**
+   * Writes a snapshot of this member's state. It is durable when the promise resolves.
+   *
+   * @throws {MachineSnapshotError} If the machine throws. The member keeps running.
+   */
   snapshot(options?: CallOptions): Promise<void>
   /** The local view of the cluster. Never throws, so it suits a readiness probe. */
   readonly status: MemberStatus
@@ -137,11 +142,13 @@ export interface Member<C, R> {
 }
 
 /**
- * Opens a cluster member and recovers its state from disk.
+ * Opens a cluster member and recovers its state from disk. If a peer can replace what is damaged or lost, it
+ * resolves with a member that is `repairing`.
  *
  * @throws {LogNotFoundError} If `directory` has no store. For a new member, pass `create`. Otherwise,
  *   check that the disk is mounted. If the data is lost, remove the member and add one with a new id.
  * @throws {IdentityMismatchError} If the store belongs to another member, cluster or protocol.
+ * @throws {MemberDamagedError} If the store is damaged, and the member cannot repair it.
  * @throws {MemberRemovedError} If the member has learned of its removal.
  * @throws {StaleStoreError} If its peers have found that the store was emptied or rolled back.
  * @throws {FeatureDisabledError} If the WebAssembly build of the protocol's engine is missing.
@@ -192,11 +199,7 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
 }
 
 /** Supplies the member with ticks and administrative requests until it has stopped. */
-async function drive<C, R>(
-  member: SupervisedMember<C, R>,
-  directory: string,
-  stopped: AbortSignal,
-): Promise<void> {
+async function drive<C, R>(member: Supervisor<C, R>, directory: string, stopped: AbortSignal): Promise<void> {
   const timer = setInterval(() => member.tick(), tickMs)
   void member.ended.then(() => clearInterval(timer))
   if (stopped.aborted) return
@@ -208,7 +211,7 @@ async function drive<C, R>(
   else stopped.addEventListener('abort', () => stopServing?.())
 }
 
-function toMember<C, R>(member: SupervisedMember<C, R>): Member<C, R> {
+function toMember<C, R>(member: Supervisor<C, R>): Member<C, R> {
   const change = (change: MemberChange, options: CallOptions | undefined) =>
     member.call((run) => run.change(change, options))
   return {

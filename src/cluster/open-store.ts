@@ -11,7 +11,9 @@ import { RaftStore } from './raft/store.ts'
  */
 export function openStore(protocol: Protocol, directory: string, settings: StoreSettings): ProtocolStore {
   try {
-    return protocol === 'raft' ? new RaftStore(directory, settings) : new PaxosStore(directory, settings)
+    // A member repairs a missing segment when it needs the entries, as it does a corrupt one.
+    const options = { ...settings, allowMissingSegments: true }
+    return protocol === 'raft' ? new RaftStore(directory, options) : new PaxosStore(directory, options)
   } catch (error) {
     if (error instanceof InvalidArgumentError && error.argument === 'log') {
       const other = protocol === 'raft' ? 'paxos' : 'raft'

@@ -50,6 +50,11 @@ export class PeerRecords {
     this.#records = stored ? codec.decode(stored) : new Map()
   }
 
+  /** Whether this member has ever met a peer that it does not know to be removed. */
+  get hasPeers(): boolean {
+    return [...this.#records.keys()].some((id) => !this.#context.membership.removed.includes(id))
+  }
+
   get(id: number): PeerRecord | undefined {
     return this.#records.get(id)
   }
@@ -78,9 +83,9 @@ export class PeerRecords {
 
   /** Never rejects. Losing the records only weakens the detection. */
   async save(): Promise<void> {
-    if (!this.#isDirty) return
     const { store, membership } = this.#context
-    for (const id of membership.removed) this.#records.delete(id)
+    for (const id of membership.removed) if (this.#records.delete(id)) this.#isDirty = true
+    if (!this.#isDirty) return
     this.#isDirty = false
     this.#writes += 1
     try {

@@ -3,7 +3,8 @@
  *
  * It is JSON, and unknown fields are ignored, so that a later release can extend it.
  */
-import type { Protocol } from './member-tuning.ts'
+import type { StateChecksum } from '../replica/index.ts'
+import type { Clock, Protocol } from './member-tuning.ts'
 
 /** The newest and oldest versions of the member protocol that this release supports. */
 export const reportVersions = { version: 2, minVersion: 2 } as const
@@ -37,12 +38,17 @@ export interface PeerHealth {
   readonly appliedTerm: number
   /** False while the sender is stalled, closing or being repaired. */
   readonly isAvailable: boolean
+  readonly isRepairing: boolean
+  readonly checksums: readonly StateChecksum[]
 }
 
 export interface PeerReport extends MemberRun, PeerHealth {
   readonly version: number
   readonly minVersion: number
   readonly protocol: Protocol
+  readonly clock: Clock
+  /** The sender's Unix time in milliseconds. */
+  readonly wallTime: number
   /** Absent until the sender has founded or joined a cluster. */
   readonly clusterId: string | undefined
   /** During bootstrap: the sender's list of founders, and the cluster id that it has durably proposed. */
@@ -91,11 +97,15 @@ export function decodePeerReport(bytes: Buffer): PeerReport | undefined {
       ...parsed.runIds,
       parsed.runIds[0],
       ...parsed.startIndexes,
+      ...parsed.checksums.map(({ index }: StateChecksum) => index),
     ]
     const isValid =
       counts.every((count) => Number.isSafeInteger(count) && count >= 0) &&
       parsed.startIndexes.length === parsed.runIds.length &&
-      [parsed.protocol, ...Object.values(parsed.addresses)].every((text) => typeof text === 'string') &&
+      Number.isFinite(parsed.wallTime) &&
+      [parsed.protocol, parsed.clock, ...Object.values(parsed.addresses)].every(
+        (text) => typeof text === 'string',
+      ) &&
       [parsed.clusterId, parsed.founders, parsed.proposedId].every((text = '') => typeof text === 'string')
     const { version, minVersion } = reportVersions
     return isValid && parsed.minVersion <= version && parsed.version >= minVersion ? parsed : undefined

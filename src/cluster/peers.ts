@@ -22,6 +22,8 @@ interface Contact {
   /** The last of this member's pings that the peer has returned, and the tick of its arrival. */
   pong: number
   pongAt: number
+  /** The peer's wall clock minus this member's monotonic clock, at the last report. */
+  clockOffsetMs: number
 }
 
 export class Peers {
@@ -65,11 +67,23 @@ export class Peers {
     )
   }
 
+  /** The ids of the peers for which {@link isAvailable} holds, in ascending order. */
+  get available(): number[] {
+    return [...this.#reachable].filter((id) => this.isAvailable(id)).sort((a, b) => a - b)
+  }
+
+  /** Returns an estimate of an admitted peer's current Unix time. */
+  wallTimeOf(id: number): number | undefined {
+    const contact = this.#contacts.get(id)
+    return contact && contact.clockOffsetMs + this.#context.runtime.now()
+  }
+
   /** Returns the latest report of an admitted peer. */
   lastReport(id: number): PeerReport | undefined {
     return this.#contacts.get(id)?.report
   }
 
+  /** Returns whether a peer has a two-way link with this member, and takes part in consensus. */
   isReachable(id: number): boolean {
     return this.#reachable.has(id)
   }
@@ -130,11 +144,13 @@ export class Peers {
   }
 
   sendReport(to: number, wantsReply: boolean): void {
-    const { identity, membership, health, transport } = this.#context
-    const { protocol, clusterId, proposedId } = identity.current
+    const { identity, membership, health, runtime, transport } = this.#context
+    const { protocol, clock, clusterId, proposedId } = identity.current
     this.records.noteProgress()
     const report = encodePeerReport({
       protocol,
+      clock,
+      wallTime: runtime.wallTime(),
       clusterId,
       founders: clusterId === undefined ? this.bootstrap.founders : undefined,
       proposedId,
@@ -199,6 +215,8 @@ export class Peers {
       return 'it speaks no common protocol version. Upgrade Holdfast one release at a time'
     if (report.protocol !== identity.current.protocol)
       return `it runs ${report.protocol}, but this member runs ${identity.current.protocol}. Set the same \`protocol\` on every member, and delete the store that was created with the wrong one`
+    if (report.clock !== identity.current.clock)
+      return `it has the clock "${report.clock}", but this member has "${identity.current.clock}". Set the same \`clock\` on every member, and delete the store that was created with the wrong one`
     const reason = identity.current.clusterId === undefined ? this.bootstrap.receive(from, report) : undefined
     if (identity.current.clusterId === undefined) return reason
     this.records.noteProgress()
@@ -216,16 +234,19 @@ export class Peers {
   }
 
   #admit(peer: number, report: PeerReport): void {
-    const { identity, ticks } = this.#context
+    const { identity, ticks, runtime } = this.#context
     const known = this.#contacts.get(peer)
-    const contact = known?.report.starts === report.starts ? known : { report, pong: 0, pongAt: ticks }
+    const contact =
+      known?.report.starts === report.starts ? known : { report, pong: 0, pongAt: ticks, clockOffsetMs: 0 }
     if (report.ping < contact.report.ping) return
     contact.report = report
+    contact.clockOffsetMs = report.wallTime - runtime.now()
     this.#contacts.set(peer, contact)
     this.#rejections.delete(peer)
     this.records.update(peer, report)
     this.addresses.admitted(peer, report.addresses)
-    if (report.record?.runId === identity.runId && report.pong > contact.pong) {
+    if (report.isRepairing) this.#markUnreachable(peer)
+    else if (report.record?.runId === identity.runId && report.pong > contact.pong) {
       contact.pong = report.pong
       contact.pongAt = ticks
       if (!this.isReachable(peer)) this.#context.emit({ kind: 'connection', peer, isConnected: true })

@@ -12,17 +12,18 @@ import {
   MemberRemovedError,
   notify,
   reportFailure,
-  toStopError,
 } from '../base/index.ts'
 import { FieldReader } from '../codec/index.ts'
 import type { ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
-import { type LeaderTask, LeaderTasks, type RunHooks } from '../replica/index.ts'
+import { type LeaderTask, LeaderTasks } from '../replica/index.ts'
 import type { IncomingSnapshot, Transport, TransportReceiver } from '../transport/index.ts'
 import { CatchUp } from './catch-up.ts'
+import { DivergenceDetector } from './divergence.ts'
 import type { CreateDriver, Driver, ProtocolStore } from './driver.ts'
 import type { MemberEvent } from './events.ts'
+import { toStopError } from './failures.ts'
 import { Handover } from './handover.ts'
-import type { LeaderView, MemberContext } from './member-context.ts'
+import type { LeaderView, MemberContext, MemberLocation } from './member-context.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'
 import { type MemberTuning, resolveMemberLimits } from './member-tuning.ts'
 import {
@@ -38,19 +39,24 @@ import { Reads } from './reads.ts'
 import { Reconfiguration } from './reconfiguration.ts'
 import { StallDetector } from './stall-detector.ts'
 import { type CallOptions, Waits } from './waits.ts'
+import { trustedTime } from './wall-clock.ts'
 
 /** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
 const minListenTicks = 10
+/** A request consists of one number: the lowest index that the snapshot may have. */
+const repairRequestBytes = 8
 
-export interface MemberDeps extends MemberTuning, Pick<RunHooks, 'onStopped'> {
+export interface MemberDeps extends MemberTuning {
   readonly id: number
   readonly cluster: string
   readonly store: ProtocolStore
   readonly transport: Transport
   readonly runtime: ReplicaRuntime
+  /** Called once when the run stops, with the error if it was not closed. The run then closes itself. */
+  readonly onStopped: (error: unknown) => void
 }
 
-type Recovered = Pick<MemberContext, 'identity' | 'replica' | 'membership' | 'address' | 'configuredMembers'>
+type Recovered = Pick<MemberContext, 'identity' | 'replica'> & MemberLocation
 
 export class RunningMember<C, R> implements TransportReceiver {
   /** Resolves once the store, the machine and the transport are closed. Never rejects. */
@@ -63,6 +69,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   readonly #reconfiguration: Reconfiguration
   readonly #reads: Reads
   readonly #stalls: StallDetector
+  readonly #divergence: DivergenceDetector
   readonly #driver: Driver
   readonly #reporter: StatusReporter
   readonly #tasks: LeaderTasks
@@ -83,6 +90,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#catchUp = catchUp
     this.#reads = reads
     this.#stalls = new StallDetector(context, peers)
+    this.#divergence = new DivergenceDetector(context, peers)
     this.released = new Promise((resolve) => {
       this.#markReleased = resolve
     })
@@ -94,12 +102,14 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#handover = new Handover(context, peers, catchUp, this.#tasks)
     this.#reconfiguration = new Reconfiguration(context, { peers, catchUp, reads, handover: this.#handover })
     this.#driver = createDriver(context, { peers, catchUp, reads, schedule })
-    this.#reporter = new StatusReporter(context, peers, catchUp)
+    this.#reporter = new StatusReporter(context, peers, catchUp, this.#divergence)
     context.replica.listen({
       onProposals: schedule,
       onApplied: schedule,
       onMembership: ({ bytes }) => this.#input(() => this.#setMembership(membershipCodec.decode(bytes))),
       limitPurge: (index, logBytes) => catchUp.limitPurge(index, logBytes),
+      wallTime: () => trustedTime(context, peers),
+      onCompactionFailed: (error) => this.#emit({ kind: 'snapshot-failed', error }),
       onFailed: context.fail,
     })
   }
@@ -180,6 +190,7 @@ export class RunningMember<C, R> implements TransportReceiver {
         context.replica,
         this.#reads,
         this.#peers,
+        this.#divergence,
         this.#catchUp,
         this.#handover,
         this.#reconfiguration,
@@ -194,6 +205,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#input(() => {
       const message = this.#peers.receive(from, bytes)
       if (message?.kind === 'transfer') this.#handover.requested(message.body)
+      else if (message?.kind === 'repair') this.#answerRepair(from, message.body)
       else if (message) this.#driver.receive(from, message)
     })
   }
@@ -273,7 +285,21 @@ export class RunningMember<C, R> implements TransportReceiver {
   #health(): PeerHealth {
     const { replica, isStalled, isClosing } = this.#context
     const { index, term } = replica.applied
-    return { applied: index, appliedTerm: term, isAvailable: !isStalled && !isClosing }
+    return {
+      applied: index,
+      appliedTerm: term,
+      isAvailable: !isStalled && !isClosing,
+      isRepairing: false,
+      checksums: replica.checksums,
+    }
+  }
+
+  /** A copy of a disputed state would give it a majority. */
+  #answerRepair(peer: number, request: Uint8Array): void {
+    const { replica, membership, isClosing } = this.#context
+    if (request.length < repairRequestBytes || isClosing || this.#divergence.isDisputed) return
+    const minIndex = Math.max(new FieldReader(request).number(), membership.index)
+    if (minIndex <= replica.applied.index) this.#catchUp.answer(peer, 'repair', minIndex)
   }
 
   #setView({ leader, term, role }: LeaderView): void {

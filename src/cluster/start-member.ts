@@ -1,13 +1,17 @@
 /** Recovers a member from its store, then starts its engine and transport. Repeats that after a failure. */
 
 import { reportOpenFailure } from '../base/index.ts'
-import { Replica, resolveReplicaTuning, type StateMachine, Supervisor } from '../replica/index.ts'
+import { Replica, resolveReplicaTuning, type StateMachine, storedMembership } from '../replica/index.ts'
 import type { DriverSettings, ProtocolStore } from './driver.ts'
-import { StaleStoreError } from './errors.ts'
+import { MemberDamagedError, StaleStoreError, StateDivergedError } from './errors.ts'
+import { findDamage } from './failures.ts'
 import { claimStore, type StoredIdentity } from './identity.ts'
+import type { MemberLocation } from './member-context.ts'
 import { resolveMemberLimits } from './member-tuning.ts'
 import { decodeMemberIds, membershipCodec, reduceMembership } from './membership.ts'
+import { RepairRun } from './repair-run.ts'
 import { type MemberDeps, RunningMember } from './running-member.ts'
+import { type RunRequest, Supervisor } from './supervisor.ts'
 
 export interface MemberSettings<C, R> extends Omit<MemberDeps, 'store' | 'onStopped'>, DriverSettings {
   readonly machine: StateMachine<C, R>
@@ -21,40 +25,74 @@ export interface MemberSettings<C, R> extends Omit<MemberDeps, 'store' | 'onStop
   readonly address: string | undefined
 }
 
-type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps
+type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps & RunRequest
 
-/** A member without a timer, so that a simulation can supply the ticks. */
-export type SupervisedMember<C, R> = Supervisor<RunningMember<C, R>>
-
-export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<SupervisedMember<C, R>> {
+/** Starts a member without a timer, so that a simulation can supply the ticks. */
+export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Supervisor<C, R>> {
   const { id, transport, runtime, observer, onEvent, onFailed } = settings
   let previous: RunningMember<C, R> | undefined
+  const open = async (request: RunRequest): Promise<RunningMember<C, R> | RepairRun> => {
+    const store = settings.openStore(settings.create !== undefined && !request.isReopening)
+    try {
+      // A machine that has applied entries must be restored from a snapshot. Its store was purged by then.
+      if (previous && previous.status.applied > 0 && store.replicaLog.purgeBoundary.index === 0)
+        throw new StaleStoreError(id, 'it lacks the entries that this process has applied')
+      const run = await startRunOrRepair({ ...settings, ...request, store })
+      if (run instanceof RunningMember) previous = run
+      return run
+    } catch (error) {
+      // Report the original error, of which a failure to close is usually a consequence.
+      await Promise.allSettled([transport.close(), (async () => store.close())()])
+      throw reportOpenFailure(observer, { log: store.logStore.name, store: 'member' }, error)
+    }
+  }
   return Supervisor.start({
     id,
     timeoutMs: resolveMemberLimits(settings).timeoutMs,
     now: () => runtime.now(),
     onEvent: (event) => onEvent?.(event),
     onFailed,
-    async open({ isReopening, onStopped }) {
-      const store = settings.openStore(settings.create !== undefined && !isReopening)
-      try {
-        // A machine that has applied entries must be restored from a snapshot. Its store was purged by then.
-        if (previous && previous.status.applied > 0 && store.replicaLog.purgeBoundary.index === 0)
-          throw new StaleStoreError(id, 'it lacks the entries that this process has applied')
-        previous = await startRun({ ...settings, store, onStopped })
-        return previous
-      } catch (error) {
-        // Report the original error, of which a failure to close is usually a consequence.
-        await Promise.allSettled([transport.close(), (async () => store.close())()])
-        throw reportOpenFailure(observer, { log: store.logStore.name, store: 'member' }, error)
-      }
-    },
+    open: (request) =>
+      open(request).catch((error) => {
+        // Any other damage has led to a repair.
+        if (findDamage(error) === undefined) throw error
+        throw new MemberDamagedError(id, 'its vote or the end of its log may be lost', error)
+      }),
   })
 }
 
-async function startRun<C, R>(settings: RunSettings<C, R>): Promise<RunningMember<C, R>> {
+async function startRunOrRepair<C, R>(settings: RunSettings<C, R>): Promise<RunningMember<C, R> | RepairRun> {
+  const { id, runtime } = settings
+  const { clock } = resolveMemberLimits(settings)
+  const identity = await claimStore({ ...settings, clock, random: () => runtime.random() })
+  const known = settings.damage ?? (identity.current.hasDiverged ? new StateDivergedError(id) : undefined)
+  if (known) return await startRepair(settings, identity, known)
+  try {
+    return await startRun(settings, identity)
+  } catch (error) {
+    const damage = findDamage(error)
+    if (damage === undefined) throw error
+    return await startRepair(settings, identity, damage)
+  }
+}
+
+async function startRepair<C, R>(
+  settings: RunSettings<C, R>,
+  identity: StoredIdentity,
+  damage: Error,
+): Promise<RepairRun> {
+  const { store } = settings
+  const location = locate(settings, storedMembership(store.replicaLog, store.snapshots)?.bytes)
+  const machine = settings.machine as StateMachine<unknown, unknown>
+  const run = await RepairRun.prepare({ ...settings, machine, identity, ...location, damage })
+  return await connect(settings, location, run)
+}
+
+async function startRun<C, R>(
+  settings: RunSettings<C, R>,
+  identity: StoredIdentity,
+): Promise<RunningMember<C, R>> {
   const { id, cluster, store, machine, runtime } = settings
-  const identity = await claimStore({ ...settings, random: () => runtime.random() })
   const founding = identity.current.bootstrapMembership
   if (founding && store.replicaLog.lastIndex === 0) store.found()
   const replica = await Replica.open({
@@ -75,29 +113,39 @@ async function startRun<C, R>(settings: RunSettings<C, R>): Promise<RunningMembe
       replica.purge((await replica.takeSnapshot()).index)
       await store.logStore.sync()
     }
-    return await startOnReplica(settings, replica, identity)
+    const location = locate(settings, replica.membership?.bytes)
+    const createDriver = await store.loadDriver(settings, replica)
+    const member = new RunningMember<C, R>(settings, { identity, replica, ...location }, createDriver)
+    return await connect(settings, location, member)
   } catch (error) {
     await Promise.allSettled([replica.close()])
     throw error
   }
 }
 
-async function startOnReplica<C, R>(
-  settings: RunSettings<C, R>,
-  replica: Replica<C, R>,
-  identity: StoredIdentity,
-): Promise<RunningMember<C, R>> {
-  const { id, cluster, store, transport, members, listen } = settings
-  const stored = replica.membership?.bytes
+/** Returns the membership, and the addresses from which a run starts. */
+function locate(
+  { id, members, address }: Pick<MemberSettings<never, unknown>, 'id' | 'members' | 'address'>,
+  stored: Uint8Array | undefined,
+): MemberLocation {
   const membership = stored
     ? membershipCodec.decode(stored)
     : { index: 0, members, learners: [], removed: [] }
-  const createDriver = await store.loadDriver(settings, replica)
   // A founder that has applied its own removal must stay reachable, because its vote may still be needed.
-  const address = settings.address ?? membership.members.get(id) ?? members.get(id)
-  const recovered = { identity, replica, membership, address, configuredMembers: members }
-  const member = new RunningMember<C, R>(settings, recovered, createDriver)
-  await transport.start({ cluster, id, address, listen }, member)
-  member.start()
-  return member
+  return {
+    membership,
+    address: address ?? membership.members.get(id) ?? members.get(id),
+    configuredMembers: members,
+  }
+}
+
+/** Starts the transport, and then the run. */
+async function connect<C, R, Run extends RunningMember<C, R> | RepairRun>(
+  { id, cluster, transport, listen }: RunSettings<C, R>,
+  { address }: MemberLocation,
+  run: Run,
+): Promise<Run> {
+  await transport.start({ cluster, id, address, listen }, run)
+  run.start()
+  return run
 }

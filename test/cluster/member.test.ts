@@ -286,6 +286,7 @@ forEachProtocol((protocol, test) => {
       protocol,
       cluster: 'simulated',
       id: 1,
+      clock: 'wall' as const,
       storageId: 1,
       starts: 1,
       runIds: [1],

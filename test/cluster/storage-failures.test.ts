@@ -82,7 +82,10 @@ forEachProtocol((protocol, test) => {
     const segment = sick.disk.readdirSync('/node').find(({ name }) => name.startsWith('segment-'))?.name
     for (const offset of [10, 520, 4100]) sick.disk.flipBit(`/node/${segment}`, offset)
     await cluster.until(sick.supervisor.ended)
-    expect(sick.failure).toBeInstanceOf(CorruptionError)
+    expect(sick.failure).toMatchObject({
+      code: 'HOLDFAST_MEMBER_DAMAGED',
+      cause: expect.any(CorruptionError),
+    })
     expect(sick.supervisor.status).toMatchObject({ state: 'stopped', failure: { reason: 'corrupt' } })
     expect(sick.events.at(-1)).toMatchObject({ kind: 'shutdown', reason: 'failed' })
     await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(MemberClosedError)

@@ -1,6 +1,6 @@
 /** An in-process cluster without random faults. Simulated time advances only while a test waits. */
 import { setImmediate } from 'node:timers/promises'
-import type { Protocol, SimpleMachine } from '../../src/cluster/index.ts'
+import type { Position, Protocol, SimpleMachine } from '../../src/cluster/index.ts'
 import type { MemberChange } from '../../src/cluster/membership.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
 import { MemoryNetwork } from '../../src/simulation/memory-network.ts'
@@ -15,11 +15,18 @@ export interface Put {
 export class Puts implements SimpleMachine<Put, number> {
   readonly values = new Map<string, string>()
   count = 0
+  /** The replicated time of the last put. */
+  time = 0
 
-  apply({ key, value }: Put): number {
+  apply({ key, value }: Put, at?: Position): number {
     if (value === 'throw') throw new Error('no such value')
     this.values.set(key, value)
     this.count += 1
+    this.time = at?.time ?? 0
+    return this.count
+  }
+
+  checksum(): number {
     return this.count
   }
 

@@ -8,7 +8,8 @@ import { resolveProtocol } from '../../src/cluster/member-tuning.ts'
 import { decodeMessage, encodeMessage, type ReceivedMessage } from '../../src/cluster/message.ts'
 import { openStore } from '../../src/cluster/open-store.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
-import { type MemberSettings, type SupervisedMember, startMember } from '../../src/cluster/start-member.ts'
+import { type MemberSettings, startMember } from '../../src/cluster/start-member.ts'
+import type { Supervisor } from '../../src/cluster/supervisor.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { EtcdRaftFactory } from '../../src/engines/index.ts'
 import { type Machine, toStateMachine } from '../../src/replica/index.ts'
@@ -27,9 +28,10 @@ export class TestNode {
   /** The parts of the latest run. */
   store!: ProtocolStore
   machine!: Puts
-  supervisor!: SupervisedMember<Put, number>
+  supervisor!: Supervisor<Put, number>
   /** The last fatal error, if any. */
   failure: unknown
+  clockOffsetMs = 0
   readonly #network: MemoryNetwork
   readonly #settings: () => NodeSettings & { machine: Puts }
   readonly #random: () => number
@@ -46,7 +48,7 @@ export class TestNode {
 
   /** The latest run. */
   get member(): RunningMember<Put, number> {
-    return this.supervisor?.run
+    return this.supervisor?.run as RunningMember<Put, number>
   }
 
   async start(overrides: NodeSettings = {}): Promise<RunningMember<Put, number>> {
@@ -71,7 +73,7 @@ export class TestNode {
         // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
         random: () => Math.floor(this.#random() * 2 ** 32),
         now: () => this.#now,
-        wallTime: () => this.#now,
+        wallTime: () => this.#now + this.clockOffsetMs,
       },
       onEvent: (event) => this.events.push(event),
       onFailed: (error) => {
@@ -106,7 +108,7 @@ export class TestNode {
   crash(disk: SimulatedDisk = this.disk.crash()): void {
     void this.#transport?.close()
     this.#transport = undefined
-    this.member.simulateCrash()
+    this.supervisor.simulateCrash()
     this.failpoints.disarmAll()
     this.disk = disk
   }

@@ -44,7 +44,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { faults: ['failing disk'] },
   },
   'a member ends on a failed write': {
-    edits: [['replica/supervisor.ts', 'if (curable && !this.#closing) {', 'if (false) {']],
+    edits: [['cluster/supervisor.ts', 'if (curable && !this.#closing) {', 'if (false) {']],
     violation: /stopped: .*EIO/,
     search: { faults: ['failing disk'] },
   },

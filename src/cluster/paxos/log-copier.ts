@@ -40,8 +40,6 @@ export class LogCopier {
   readonly positions: Map<number, LogPosition> = new Map()
   readonly #context: MemberContext
   readonly #deps: LogCopierDeps
-  /** The peers to which a snapshot is on its way. */
-  readonly #recipients = new Set<number>()
   /** The number of requests that each peer has left unanswered since it last sent anything. */
   readonly #timeouts = new Map<number, number>()
   #request: Request | undefined
@@ -73,7 +71,7 @@ export class LogCopier {
   /** Answers a request. `position` is this member's own, which covers only durable decisions. */
   serve(peer: number, from: number, maxBytes: number, position: LogPosition): void {
     const { log, maxMessageBytes } = this.#deps
-    if (from < log.storage.log.firstIndex) void this.#sendSnapshot(peer)
+    if (from < log.storage.log.firstIndex) this.#sendSnapshot(peer)
     else if (from < position.decidedIndex) {
       const piece = log.readPiece(from, position.decidedIndex, Math.min(maxBytes, maxMessageBytes))
       this.#send(peer, { kind: 'piece', piece, position })
@@ -207,20 +205,12 @@ export class LogCopier {
     return true
   }
 
-  async #sendSnapshot(peer: number): Promise<void> {
-    const { catchUp, log } = this.#deps
-    if (this.#recipients.has(peer)) return
+  #sendSnapshot(peer: number): void {
+    const { catchUp } = this.#deps
     // Any snapshot of this cluster will do, because the peer learns of later changes from the entries that follow
     // it. It could not follow the configuration id across a restore, which skips some.
-    const snapshot = catchUp.snapshotToSend(this.#context.identity.current.bootstrapMembership?.index ?? 0)
-    if (snapshot === undefined) {
-      if (catchUp.isWritingSnapshot && !this.#context.isStalled) this.#send(peer, { kind: 'wait' })
-      return
-    }
-    const origin = log.originOf(snapshot.info.index)
-    this.#recipients.add(peer)
-    await catchUp.sendSnapshot(peer, snapshot, encodeControl({ kind: 'snapshot', origin }))
-    this.#recipients.delete(peer)
+    if (catchUp.answer(peer, 'snapshot', this.#context.identity.current.bootstrapMembership?.index ?? 0)) return
+    if (catchUp.isPreparingSnapshot && !this.#context.isStalled) this.#send(peer, { kind: 'wait' })
   }
 
   #send(to: number, message: Control): void {

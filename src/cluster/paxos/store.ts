@@ -7,6 +7,7 @@ import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosLog, type ReplicaLog, type SnapshotStore } from '../../replica/index.ts'
 import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
 import type { RestoreFloors } from '../restore-floors.ts'
+import { decodeControl, encodeControl } from './control.ts'
 import { DecidedLog } from './decided-log.ts'
 import { StepLoop } from './step-loop.ts'
 
@@ -55,6 +56,19 @@ export class PaxosStore implements ProtocolStore {
       else log.skipTo(newest.index, { startIndex: log.startIndex, ballot: log.promise })
     }
     log.begin(firstEntry, floors.paxosBallot(log.promise.configId))
+  }
+
+  originOf(index: number): Uint8Array {
+    return encodeControl({ kind: 'snapshot', origin: this.#log.originOf(index) })
+  }
+
+  install({ index }: LogId, origin: Uint8Array): void {
+    const log = this.#log
+    const message = decodeControl(origin)
+    if (message?.kind !== 'snapshot') throw new Error('a peer sent a snapshot without its origin')
+    log.passStopSign()
+    if (index > log.decidedIndex) log.skipTo(index, message.origin)
+    else log.trim(index)
   }
 
   async loadDriver({ pieceBytes = 2 ** 20 }: DriverSettings): Promise<CreateDriver> {

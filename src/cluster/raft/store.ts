@@ -1,5 +1,6 @@
 /** The store of a Raft member. */
-import { UnavailableError } from '../../base/index.ts'
+import { type LogId, UnavailableError } from '../../base/index.ts'
+import { encodeFields, FieldReader } from '../../codec/index.ts'
 import { type EngineMembers, startEtcdRaft } from '../../engines/index.ts'
 import type { LogStore } from '../../log/index.ts'
 import { asEtcdRaftStorage, RaftStorage } from '../../raft/index.ts'
@@ -51,6 +52,17 @@ export class RaftStore implements ProtocolStore {
       hardState: { ...this.storage.hardState.load(), currentTerm: term, votedFor: undefined },
       entries: [{ index: log.lastIndex + 1, term, kind: 'command', data: firstEntry }],
     })
+  }
+
+  /** This member's term is at least the one in which the snapshot's entries were committed. */
+  originOf(): Uint8Array {
+    return encodeFields([this.term])
+  }
+
+  install({ index, term }: LogId, origin: Uint8Array): void {
+    const currentTerm = new FieldReader(origin).number()
+    const hardState = currentTerm > this.term ? { currentTerm, votedFor: undefined } : undefined
+    this.storage.saveSync({ hardState, snapshot: { index, term } })
   }
 
   async loadDriver(settings: DriverSettings, replica: Replica<unknown, unknown>): Promise<CreateDriver> {

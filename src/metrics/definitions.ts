@@ -255,6 +255,29 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     read: ({ isStalled }) => Number(isStalled),
   }),
   memberGauge({
+    name: 'member_repairing',
+    aggregator: 'max',
+    help: "1 while the member is replacing damaged data with a peer's snapshot.",
+    read: ({ isRepairing }) => Number(isRepairing),
+  }),
+  {
+    ...counter('repairs_total'),
+    help: "Times that the member has replaced damaged or diverged data with a peer's snapshot.",
+    collect: collectPerLog((counters) => (hasMember(counters) ? counters.repairs : undefined)),
+  },
+  memberGauge({
+    name: 'member_state_disputed',
+    aggregator: 'max',
+    help: "1 if the checksums of the voters' states differ, and none has a majority.",
+    read: ({ isStateDisputed }) => Number(isStateDisputed),
+  }),
+  memberGauge({
+    name: 'member_clock_skew_seconds',
+    aggregator: 'max',
+    help: "Distance of the member's wall clock from the time that a majority has reached. Absent with the uptime clock.",
+    read: ({ clockOffsetMs }) => (clockOffsetMs === undefined ? undefined : Math.abs(clockOffsetMs) / 1000),
+  }),
+  memberGauge({
     name: 'member_voters',
     aggregator: 'max',
     help: 'Voters in the membership, as this member knows it.',

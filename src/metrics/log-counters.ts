@@ -46,8 +46,8 @@ export class LogCounters {
     log: new StoreTracker(({ isPoisoned }) => isPoisoned),
     state: new StoreTracker(({ hasFailed }) => hasFailed),
     replica: new StoreTracker(({ hasFailed }) => hasFailed),
-    // A member reports that it has closed when it fails, so an open member is always healthy.
-    member: new StoreTracker(() => false),
+    // A member reports that it has closed when it fails, so an open member serves unless it is being repaired.
+    member: new StoreTracker(({ isRepairing }) => isRepairing),
   }
   readonly outcomes: Map<string, number> = new Map(proposalOutcomes.map((outcome) => [outcome, 0]))
   /** Failure counters keyed by operation and reason. */
@@ -56,6 +56,7 @@ export class LogCounters {
   appendedBytes = 0
   snapshots = 0
   installs = 0
+  repairs = 0
   appliedCommands = 0
   applySeconds = 0
   discardedTails = 0
@@ -129,6 +130,7 @@ export class LogCounters {
       default:
         if (event.kind === 'snapshot') this.snapshots += 1
         if (event.kind === 'install') this.installs += 1
+        if (event.kind === 'repair') this.repairs += 1
         // Only these rare operations clear their failures. The next write would hide one before any scrape.
         for (const failure of this.failures.values())
           if (failure.op === event.kind) failure.lastAtMs = undefined
@@ -154,6 +156,9 @@ export class LogCounters {
       leader: undefined,
       isReady: false,
       isStalled: false,
+      isRepairing: false,
+      isStateDisputed: false,
+      clockOffsetMs: undefined,
       hasQuorum: false,
       followerLags: new Map(),
     }

@@ -12,6 +12,10 @@ class Ledger {
     return this.state.checksum
   }
 
+  checksum() {
+    return this.state.checksum
+  }
+
   save() {
     return [Buffer.from(JSON.stringify(this.state))]
   }

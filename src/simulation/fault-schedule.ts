@@ -55,7 +55,7 @@ export type OperatorAction =
 
 export type FaultAction =
   | ({ readonly kind: 'propose' } & ClientRequest)
-  | { readonly kind: 'read' | 'snapshot' | 'corrupt snapshot' }
+  | { readonly kind: 'read' | 'snapshot' | 'corrupt snapshot' | 'bit rot' | 'divergence' | 'wrong clock' }
   | CrashEvent
   | { readonly kind: 'restart' | 'isolate'; readonly durationSteps: number }
   | { readonly kind: 'ailment'; readonly ailment: Ailment; readonly durationSteps: number }
@@ -118,6 +118,12 @@ export function formatEvent(event: FaultEvent): string {
       return `${who} takes a snapshot`
     case 'corrupt snapshot':
       return `a bit flips in the newest snapshot of ${who}`
+    case 'bit rot':
+      return `a bit flips in a file of ${who}`
+    case 'divergence':
+      return `the checksum of ${who} stops matching the others`
+    case 'wrong clock':
+      return `the wall clock of ${who} is set a year ahead`
     case 'crash':
       return `${who} ${formatCrash(event)}`
     case 'restart':

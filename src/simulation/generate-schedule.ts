@@ -19,6 +19,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
   const durationSteps = dice.integer(150, dice.pick([300, 300, 600]))
   const scenarios = [...workload, ...faults.map((fault) => faultScenarios[fault])]
+  const victim = new Dice(seed, 'victim').integer(1, members)
   const schedule = {
     seed,
     members,
@@ -37,7 +38,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     maxSkewMs: dice.pick([50, 5000, 100_000_000]),
     turnsPerStep: dice.pick([2, 4]),
     durationSteps,
-    events: generateEvents(dice, { members, durationSteps, scenarios, request }),
+    events: generateEvents(dice, { victim, members, durationSteps, scenarios, request }),
     lastingFault: dice.pick(
       lastingFaults.filter((fault) => faults.includes('hung disk') || !fault.includes('disk')),
     ),
@@ -75,13 +76,14 @@ function requestSource(seed: number, { commands }: ScheduleOptions): () => Clien
 }
 
 interface EventOptions extends Pick<FaultSchedule, 'members' | 'durationSteps'> {
+  readonly victim: number
   readonly scenarios: readonly WeightedScenario[]
   readonly request: () => ClientRequest
 }
 
 function generateEvents(
   dice: Dice,
-  { members, durationSteps, scenarios, request }: EventOptions,
+  { victim, members, durationSteps, scenarios, request }: EventOptions,
 ): FaultEvent[] {
   const urn = scenarios.flatMap(([weight, compose]) => Array.from({ length: weight }, () => compose))
   const ids = Array.from({ length: members }, (_, index) => index + 1)
@@ -93,6 +95,7 @@ function generateEvents(
       dice,
       ids,
       member,
+      victim,
       other: dice.pick(ids.filter((id) => id !== member)) ?? member,
       target: dice.pick([member, member, 'leader']),
       request,

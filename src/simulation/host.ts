@@ -3,11 +3,10 @@ import type { MemberStatus } from '../cluster/index.ts'
 import { Dice } from './dice.ts'
 import type { CrashEvent } from './fault-schedule.ts'
 import { MemberProcess } from './member-process.ts'
-import { stepMs } from './timeline.ts'
-import { Volume } from './volume.ts'
+import { stateDirectory } from './tested-machine.ts'
+import { epochMs, stepMs } from './timeline.ts'
+import { storeDirectory, Volume } from './volume.ts'
 import type { World } from './world.ts'
-
-const epochMs = Date.UTC(2030, 0, 1)
 
 /** A fault that affects a host for a number of steps. */
 export type Ailment =
@@ -19,6 +18,7 @@ export type Ailment =
   | 'full disk'
   | 'failing disk'
   | 'slow machine'
+  | 'failing snapshot'
 
 export class Host {
   readonly id: number
@@ -36,6 +36,8 @@ export class Host {
   /** A crash that waits for its failpoint and disk calls. It outlasts restarts, so it can hit a recovery. */
   pendingCrash: CrashEvent | undefined
   skewMs: number
+  /** Whether the machine implements `disk.discard`, and so claims to detect corruption of its files. */
+  isStateRepairable = false
   /** The end of the log when the member last ran. */
   lastIndex = 0
   /** The step at which each ailment ends. */
@@ -111,6 +113,14 @@ export class Host {
     volume.disk = isPowerLost ? volume.disk.crash() : volume.disk.kill()
     this.process = undefined
     process?.abandon()
+  }
+
+  /** Flips a bit in any file, whether the member is running or not. */
+  rot(): void {
+    const { volume, dice, world } = this
+    const directories = this.isStateRepairable ? [storeDirectory, stateDirectory] : [storeDirectory]
+    const path = dice.pick(directories.flatMap((directory) => volume.filesIn(directory)))
+    if (path !== undefined && volume.corrupt(path, dice)) world.report.flippedBits += 1
   }
 
   mount(volume: Volume): void {

@@ -3,18 +3,20 @@
  */
 import { resolve } from 'node:path'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { findStorageFailure, messageOf, ReplicaMismatchError, SnapshotError } from '../base/index.ts'
+import { FormatVersionError, findStorageFailure, messageOf } from '../base/index.ts'
 import {
+  MemberDamagedError,
   type MemberEvent,
   MemberRemovedError,
   MemberTimeoutError,
   StaleStoreError,
+  StateDivergedError,
 } from '../cluster/index.ts'
 import {
   openStore,
   type ProtocolStore,
   type RunningMember,
-  type SupervisedMember,
+  type Supervisor,
   startMember,
 } from '../cluster/internal.ts'
 import type { DiskCall, DiskFault } from '../disk/index.ts'
@@ -47,6 +49,10 @@ const tickMs = stepMs * stepsPerTick
 /** A flush latency that makes the member switch to asynchronous writes, which faults can delay or suspend. */
 const slowFlushMs = 3
 const restartSteps = 20
+/** Time for which the operator waits for a repair that no peer can serve. */
+const hopelessRepairSteps = 200
+const checksumAdvice =
+  'Check that applying is deterministic, and that `checksum` depends only on the commands'
 const logPrefix = resolve(storeDirectory, 'segment-')
 const mutatingCalls = new Set(['write', 'fsync', 'ftruncate', 'mkdir', 'rmdir', 'unlink', 'rename'])
 
@@ -59,12 +65,14 @@ export class MemberProcess {
   readonly #transport: Transport
   readonly #calls = new Set<PendingCall>()
   readonly #hasFastDisk: boolean
-  #member: SupervisedMember<NumberedCommand, number> | undefined
+  #member: Supervisor<NumberedCommand, number> | undefined
   #logMonitor: LogMonitor | undefined
   #isClosing = false
   #hasFailed = false
   /** Whether a fault may have delayed the shutdown beyond its timeout. */
   #wasAiling = false
+  /** The repair in progress, and the time for which no peer has been able to serve it. */
+  #repair: { readonly minIndex: number; hopelessSteps: number } | undefined
   #nowMs = 0
   #ticks = 0
 
@@ -80,7 +88,7 @@ export class MemberProcess {
     // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
     this.#transport.sendSnapshot = (to, message, bytes, read) => {
-      if (this.#isAlive && this.store && !this.hasSeenDiskError)
+      if (this.#isAlive && this.store && this.#isLogReadable)
         this.monitor.checkRetention(to, this.store.replicaLog)
       return sendSnapshot(to, message, bytes, (from) => host.dice.split(read(from), 3))
     }
@@ -93,6 +101,10 @@ export class MemberProcess {
 
   get #isAlive(): boolean {
     return this.#host.process === this
+  }
+
+  get #isLogReadable(): boolean {
+    return !this.hasSeenDiskError && !this.#host.volume.hasRotted
   }
 
   async start(): Promise<void> {
@@ -116,9 +128,10 @@ export class MemberProcess {
     if (!host.has('hung disk') && !host.has('hung log') && (!host.has('slow disk') || host.dice.chance(0.15)))
       disk.resume()
     disk.advanceTime(stepMs)
-    if (this.serving && this.#isAlive && !this.hasSeenDiskError) this.#logMonitor?.check()
+    this.#watchRepair()
+    if (this.serving && this.#isAlive && this.#isLogReadable) this.#logMonitor?.check()
     if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
-    if (this.serving && this.store && !this.hasSeenDiskError) this.monitor.checkRetries(this.store.replicaLog)
+    if (this.serving && this.store && this.#isLogReadable) this.monitor.checkRetries(this.store.replicaLog)
     this.#ticks += 1
     this.#member?.tick()
   }
@@ -174,12 +187,12 @@ export class MemberProcess {
     for (const { lose } of this.#calls) lose()
     // The process may have died inside a system call, so let its stack unwind first.
     queueMicrotask(() => {
-      this.#member?.run.simulateCrash()
+      this.#member?.simulateCrash()
       this.store?.simulateCrash()
     })
   }
 
-  #open(): Promise<SupervisedMember<NumberedCommand, number>> {
+  #open(): Promise<Supervisor<NumberedCommand, number>> {
     const host = this.#host
     const { id, world, dice, volume } = host
     const failpoints = this.#createFailpoints()
@@ -196,6 +209,7 @@ export class MemberProcess {
       openStore: (create) => {
         const { segmentBytes, tuning } = world.schedule
         const settings = { name: 'log', fileSystem: disk, create, segmentBytes, failpoints }
+        volume.spareLastWrite()
         this.store = openStore(tuning.protocol, storeDirectory, settings)
         this.#logMonitor = new LogMonitor(host, this.store)
         return this.store
@@ -222,7 +236,20 @@ export class MemberProcess {
     const { id, world } = this.#host
     if (event.kind === 'snapshot-installed') world.report.snapshotInstalls += 1
     if (event.kind === 'fell-behind') world.report.catchUps += 1
-    if (event.kind === 'failed') this.#onStorageFailure(event.error)
+    if (event.kind === 'failed') this.#onFailure(event.error)
+    if (event.kind === 'snapshot-failed') world.report.failedSnapshots += 1
+    if (event.kind === 'repairing') {
+      this.#onFailure(event.error)
+      this.#repair = { minIndex: event.minIndex, hopelessSteps: 0 }
+    }
+    if (event.kind === 'repaired') {
+      this.#repair = undefined
+      world.report.repairs += 1
+    }
+    if (event.kind === 'state-disputed' && world.report.divergences === 0)
+      world.history.fail(
+        `at index ${event.index}, the checksum of member ${id} differs from another. ${checksumAdvice}`,
+      )
     if (event.kind === 'reopened') {
       this.#hasFailed = false
       world.report.reopens += 1
@@ -235,12 +262,37 @@ export class MemberProcess {
     world.timeline.after(1, () => this.#exit(new MemberRemovedError(id)))
   }
 
-  #onStorageFailure(error: unknown): void {
-    const { id, world } = this.#host
+  /** A fault on one member must never take another out of service. */
+  #onFailure(error: unknown): void {
+    const { id, world, volume } = this.#host
     this.#hasFailed = true
     this.monitor = new LeaderMonitor(world, id)
-    if (!this.hasSeenDiskError)
+    if (error instanceof StateDivergedError) {
+      const isVictim = world.schedule.events.some(
+        ({ kind, member }) => kind === 'divergence' && member === id,
+      )
+      if (!isVictim)
+        world.history.fail(`the checksum of member ${id} differs from the majority's. ${checksumAdvice}`)
+    } else if (!(findStorageFailure(error) ? this.hasSeenDiskError : volume.hasRotted))
       world.history.fail(`member ${id} failed on a healthy disk: ${messageOf(error)}`)
+  }
+
+  /** Restores the member's files once it is clear that no peer can supply what it needs. */
+  #watchRepair(): void {
+    const host = this.#host
+    const repair = this.#repair
+    if (repair === undefined || !this.#isAlive) return
+    const canServe = ({ id, isHealthy, status }: Host): boolean =>
+      isHealthy &&
+      status !== undefined &&
+      status.applied >= repair.minIndex &&
+      !status.isStateDisputed &&
+      !host.world.network.isCut(id, host.id) &&
+      !host.world.network.isCut(host.id, id)
+    repair.hopelessSteps = [...host.world.hosts.values()].some(canServe) ? 0 : repair.hopelessSteps + 1
+    if (repair.hopelessSteps < hopelessRepairSteps) return
+    host.halt(false)
+    if (host.volume.repair()) host.world.report.manualRepairs += 1
   }
 
   #startRaft(options: EtcdRaftOptions): Promise<ConsensusEngine> {
@@ -303,13 +355,15 @@ export class MemberProcess {
   }
 
   #isExplained(error: unknown): boolean {
-    const { volume } = this.#host
+    const { volume, world } = this.#host
     if (error instanceof StaleStoreError) return volume.isWrong
     if (error instanceof MemberTimeoutError) return this.#wasAiling
-    const lacksSnapshot = error instanceof SnapshotError || error instanceof ReplicaMismatchError
     // A running member must outlive a disk error. Only its first start and its shutdown may report one.
     const mayReportDiskError = this.#member === undefined || this.#isClosing
     if (findStorageFailure(error)) return this.hasSeenDiskError && mayReportDiskError
-    return lacksSnapshot && volume.repair()
+    if (!(error instanceof MemberDamagedError || error instanceof FormatVersionError) || !volume.repair())
+      return false
+    world.report.manualRepairs += 1
+    return true
   }
 }

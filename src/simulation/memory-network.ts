@@ -56,8 +56,7 @@ export class MemoryNetwork {
       if (this.#transports.delete(transport)) this.#listeners.delete(transport.self.address ?? '')
     },
     listenerAt: (address) => this.#listeners.get(address),
-    isCut: (from, to) =>
-      this.#faults.some((fault) => fault.kind === 'drop' && fault.every === 1 && affects(fault, from, to)),
+    isCut: (from, to) => this.isCut(from, to),
     carry: (from, to, arrive) => this.#carry(from, to, arrive),
     traverse: (from, to) => new Promise((resolve) => this.#enqueue(this.#latency(from, to), resolve)),
     wake: () => this.#wake(),
@@ -108,6 +107,13 @@ export class MemoryNetwork {
     const added = faults.map(activate)
     this.#setFaults([...this.#faults, ...added])
     return () => this.#setFaults(this.#faults.filter((fault) => !added.includes(fault)))
+  }
+
+  /** Returns whether every message from member `from` to member `to` is dropped. */
+  isCut(from: number, to: number): boolean {
+    return this.#faults.some(
+      (fault) => fault.kind === 'drop' && fault.every === 1 && affects(fault, from, to),
+    )
   }
 
   /** Removes all faults. */

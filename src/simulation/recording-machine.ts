@@ -12,6 +12,7 @@ import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
 import type { Host } from './host.ts'
 import { concatChunks, emptyPosition, TestedMachine } from './tested-machine.ts'
+import { epochMs, wrongClockMs } from './timeline.ts'
 
 /** Returns each command's number as its result, so that a client can detect a misrouted result. */
 export class RecordingMachine implements StateMachine<NumberedCommand, number> {
@@ -26,6 +27,9 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly #source: string
   /** Cleared when the process dies, so that its leftover asynchronous calls are not recorded. */
   #history: History | undefined
+  /** Where the mark of a divergence is kept, which must last as long as the state. */
+  readonly #state: { hasDiverged: boolean }
+  #hasRestoreFailed = false
 
   constructor(host: Host) {
     const { id, world, volume } = host
@@ -37,11 +41,29 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     this.version = inner.version
     this.minVersion = inner.minVersion
     this.disk = inner.disk && this.#wrapDisk(inner.disk)
+    this.#state = inner.disk ? volume : { hasDiverged: false }
+    host.isStateRepairable = inner.disk?.discard !== undefined
     if (inner.nextDeadline) this.nextDeadline = () => this.#call(() => inner.nextDeadline?.())
   }
 
   encode(number: number, command: unknown): NumberedCommand {
     return { number, payload: this.#machine.codec.encode(command) }
+  }
+
+  get hasDiverged(): boolean {
+    return this.#state.hasDiverged
+  }
+
+  /** Makes the checksum wrong until the state is replaced, if the member is able to replace it. */
+  diverge(): void {
+    if (this.disk && !this.disk.discard) return
+    this.#state.hasDiverged = true
+    this.#host.world.report.divergences += 1
+  }
+
+  async checksum(at: Position): Promise<string> {
+    const checksum = await this.#call(() => this.#machine.inner.checksum?.(at))
+    return `${checksum} ${at.revision} ${this.hasDiverged}`
   }
 
   stopRecording(): void {
@@ -55,6 +77,8 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     const source = this.#source
     const previous = this.#beginChange()
     this.#history?.recordBatch(source, previous.revision, commands, through)
+    if (through.time > epochMs + wrongClockMs / 2)
+      this.#history?.fail('the wrong clock of one member has advanced the replicated time')
     await this.#host.machineDelay()
     try {
       await this.#call(() =>
@@ -72,18 +96,29 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   }
 
   async snapshot(at: Position): Promise<MachineSnapshot> {
+    if (this.#host.has('failing snapshot') && at.revision > 0) throw new Error('this state cannot be saved')
     const image = await this.#call(() => this.#machine.inner.snapshot(at))
-    return { data: this.#readLate(image), blocksApply: image.blocksApply, release: () => image.release?.() }
+    const { blocksApply, isRepeatable } = image
+    const data = { [Symbol.asyncIterator]: () => this.#readLate(image) }
+    return { data, blocksApply, isRepeatable, release: () => image.release?.() }
   }
 
   async restore(data: AsyncIterable<Uint8Array>, at: Position): Promise<void> {
-    this.#beginChange()
+    if (!this.#hasRestoreFailed) this.#beginChange()
+    this.#hasRestoreFailed = false
     this.#history?.recordPosition(this.#source, at)
     await this.#host.restoreDelay()
-    // Time stops during the calls of an in-memory machine, so they must not wait for the simulated disk.
-    const chunks = this.disk ? data : [await concatChunks(data)]
-    await this.#call(() => this.#machine.inner.restore(this.#host.dice.split(chunks, 16), at))
+    try {
+      // Time stops during the calls of an in-memory machine, so they must not wait for the simulated disk.
+      const chunks = this.disk ? data : [await concatChunks(data)]
+      await this.#call(() => this.#machine.inner.restore(this.#host.dice.split(chunks, 16), at))
+    } catch (error) {
+      // An on-disk machine is reopened, but only another restore makes an in-memory one usable again.
+      this.#hasRestoreFailed = this.disk === undefined
+      throw error
+    }
     this.position = at
+    if (this.#history) this.#state.hasDiverged = false
     this.#recordDurable()
     await this.#observe('after restoring a snapshot')
   }
@@ -143,7 +178,14 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
           await this.#call(() => disk.close())
         }
       },
+      ...(disk.discard && { discard: () => this.#discard(disk) }),
     }
+  }
+
+  async #discard(disk: MachineDisk): Promise<void> {
+    const { volume } = this.#host
+    if (this.#history) volume.syncedIndex = 0
+    await this.#call(() => disk.discard?.())
   }
 
   #resumeAt(index: number): void {
@@ -152,7 +194,8 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     this.position = index === 0 ? emptyPosition : world.history.positions.get(index)
     if (this.position === undefined)
       this.#history?.fail(`${resumed}, where no batch ended. Store \`through\` atomically with each batch`)
-    if (index < volume.syncedIndex)
+    if (index === 0 && this.#history) this.#state.hasDiverged = false
+    if (index < volume.syncedIndex && !volume.hasRotted)
       this.#history?.fail(
         `${resumed}, but index ${volume.syncedIndex} was durable. ` +
           'Check that `disk.sync` and `restore` flush their files and directories',

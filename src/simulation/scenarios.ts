@@ -17,6 +17,8 @@ export interface Stage {
   /** Two random members, which differ if possible. */
   readonly member: number
   readonly other: number
+  /** The one member of the run that may have a fault from which only its peers can protect it. */
+  readonly victim: number
   /** Either {@link member} or the leader. */
   readonly target: FaultEvent['member']
   add(member: FaultEvent['member'], action: FaultAction, afterSteps?: number): void
@@ -41,6 +43,10 @@ export type SimulatedFault =
   | 'slow install'
   | 'snapshot'
   | 'corrupt snapshot'
+  | 'failing snapshot'
+  | 'bit rot'
+  | 'divergence'
+  | 'wrong clock'
   | 'bad link'
   | 'slow links'
   | 'partition'
@@ -102,6 +108,10 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   'wrong removal': [0, () => undefined],
   'wrong address': [1, wrongAddress],
   'wrong member list': [1, (stage) => addMember(stage, { mistake: 'wrong member list' })],
+  'failing snapshot': [1, failingSnapshot],
+  'bit rot': [5, bitRot],
+  divergence: [1, ({ add, victim }) => add(victim, { kind: 'divergence' })],
+  'wrong clock': [1, wrongClock],
 }
 
 function crash(dice: Dice, details: Partial<CrashEvent> = {}): CrashEvent {
@@ -166,6 +176,33 @@ function slowInstall(stage: Stage): void {
 function corruptSnapshot(stage: Stage): void {
   if (stage.dice.chance(0.5)) stage.add(stage.target, { kind: 'corrupt snapshot' })
   else stage.add('leader', { kind: 'corrupt snapshot' }, fallBehind(stage))
+}
+
+/** The state that a machine cannot save is replicated, so all members fail together. */
+function failingSnapshot({ add, ids, dice }: Stage): void {
+  const durationSteps = dice.integer(20, 200)
+  for (const id of ids) add(id, { kind: 'ailment', ailment: 'failing snapshot', durationSteps })
+}
+
+/** Most files are read only in a restart, or when the member sends them to a peer that has fallen behind. */
+function bitRot(stage: Stage): void {
+  const { add, victim, dice } = stage
+  const use = dice.pick(['none', 'restart', 'restart', 'catch-up'])
+  if (use === 'catch-up') {
+    add(victim, { kind: 'transfer', id: victim })
+    add(victim, { kind: 'bit rot' }, fallBehind(stage) - 1)
+    return
+  }
+  if (use === 'restart') add(victim, dice.pick([crash(dice), { kind: 'restart', durationSteps: 30 }]), 10)
+  add(victim, { kind: 'bit rot' }, dice.integer(0, 20))
+  // Interrupt the repair.
+  if (use === 'restart' && dice.chance(0.3))
+    add(victim, crash(dice, { diskCalls: dice.integer(1, 60) }), dice.integer(40, 60))
+}
+
+function wrongClock({ add, victim }: Stage): void {
+  add(victim, { kind: 'wrong clock' })
+  add(victim, { kind: 'transfer', id: victim })
 }
 
 function crashInInstall(stage: Stage): void {

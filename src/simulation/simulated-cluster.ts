@@ -1,11 +1,13 @@
 /** A cluster on simulated hosts, which advances one step at a time and executes the events of a schedule. */
+import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { Clients } from './clients.ts'
 import { type FaultEvent, formatEvent } from './fault-schedule.ts'
 import type { Host } from './host.ts'
-
 import { Operator } from './operator.ts'
-import { findLeader, type World } from './world.ts'
+import { wrongClockMs } from './timeline.ts'
+import { storeDirectory } from './volume.ts'
+import { findLeader, hasStableMajority, type World } from './world.ts'
 
 /** Thrown to end a run once its history has a violation. */
 export class RunAborted extends Error {}
@@ -92,9 +94,18 @@ export class SimulatedCluster {
         return process?.serving && process.call('a snapshot', process.serving.takeSnapshot())
       case 'corrupt snapshot': {
         const newest = process?.serving && process.store?.snapshots.list()[0]
-        if (newest && host.volume.corruptSnapshot(newest.id, host.dice)) report.corruptedSnapshots += 1
+        const path = newest && resolve(storeDirectory, 'snapshots', newest.id, 'data')
+        if (path && host.volume.corrupt(path, host.dice)) report.corruptedSnapshots += 1
         return
       }
+      case 'bit rot':
+        return host.rot()
+      case 'divergence':
+        if (hasStableMajority(this.world) && process?.serving) process.machine?.diverge()
+        return
+      case 'wrong clock':
+        if (hasStableMajority(this.world) && host.skewMs < wrongClockMs / 2) host.skewMs += wrongClockMs
+        return
       case 'crash':
         if (event.site === undefined && event.diskCalls === 0) host.crash(event)
         else host.pendingCrash = event

@@ -94,8 +94,8 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
   const { schedule, hosts, report } = cluster.world
   const { probes, removesHealthyMember, lastingFault } = schedule
   // Converge first if a majority might not be a quorum: during bootstrap, which needs every founder, or after
-  // a membership change.
-  if (cluster.operator.hasIntervened || cluster.world.history.commands.length === 0)
+  // a membership change. A diverged member cannot be repaired without the majority either.
+  if (cluster.operator.hasIntervened || report.divergences > 0 || cluster.world.history.commands.length === 0)
     await converge(cluster, probes.settled)
   if (schedule.endsWithChange) await disturbChange(cluster)
   const quorum = breakMinority(cluster)
@@ -215,7 +215,10 @@ async function converge(cluster: SimulatedCluster, probe: ClientRequest): Promis
 function hasConverged(world: World): boolean {
   const leader = findLeader(world)?.status
   return (
-    isSteady(world) && [...world.hosts.values()].every(({ status }) => status?.applied === leader?.applied)
+    isSteady(world) &&
+    [...world.hosts.values()].every(
+      ({ status, process }) => status?.applied === leader?.applied && !process?.machine?.hasDiverged,
+    )
   )
 }
 

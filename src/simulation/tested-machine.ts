@@ -30,7 +30,7 @@ export interface Application {
 
 export const emptyPosition: Position = { index: 0, term: 0, time: 0, revision: 0, version: 1 }
 
-const directory = '/state'
+export const stateDirectory = '/state'
 
 export class TestedMachine {
   readonly inner: StateMachine<unknown, unknown>
@@ -40,14 +40,14 @@ export class TestedMachine {
   readonly #date: DateConstructor
 
   constructor(application: Application, id: number, fileSystem: FileSystem, wallTime: () => number) {
-    makeDirectoryDurable(new Path(directory, fileSystem))
+    makeDirectoryDurable(new Path(stateDirectory, fileSystem))
     this.#application = application
     this.#date = new Proxy(Date, {
       get: (target, name) => (name === 'now' ? wallTime : Reflect.get(target, name)),
       apply: (target) => new target(wallTime()).toString(),
       construct: (target, values) => Reflect.construct(target, values.length > 0 ? values : [wallTime()]),
     })
-    this.#original = this.withClock(() => application.machine({ id, fileSystem, directory }))
+    this.#original = this.withClock(() => application.machine({ id, fileSystem, directory: stateDirectory }))
     this.inner = toStateMachine(this.#original)
     this.codec = this.inner.codec ?? createCborCodec()
   }

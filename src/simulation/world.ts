@@ -32,6 +32,15 @@ export interface SimulationReport {
   /** Times that a member trimmed entries which a member that was down still lacked. */
   trimsPastDeadMember: number
   corruptedSnapshots: number
+  /** Bits flipped in any file of a member. */
+  flippedBits: number
+  /** Times that a member replaced damaged or diverged data with a peer's snapshot. */
+  repairs: number
+  /** Times that a member could not repair itself, so that the operator had to restore its files. */
+  manualRepairs: number
+  /** Times that a member's checksum was made to differ. */
+  divergences: number
+  failedSnapshots: number
   /** Acknowledged additions, removals and changes of address. */
   membershipChanges: number
   operatorMistakes: number
@@ -57,6 +66,11 @@ export function emptyReport(): SimulationReport {
     catchUps: 0,
     trimsPastDeadMember: 0,
     corruptedSnapshots: 0,
+    flippedBits: 0,
+    repairs: 0,
+    manualRepairs: 0,
+    divergences: 0,
+    failedSnapshots: 0,
     membershipChanges: 0,
     operatorMistakes: 0,
     elections: 0,
@@ -97,4 +111,11 @@ export function isSteady({ hosts }: World): boolean {
   return [...hosts.values()].every(
     ({ isHealthy, status }) => isHealthy && status?.state === 'ready' && status.unreachable.length === 0,
   )
+}
+
+/** Returns whether the others outvote any one member throughout the run. */
+export function hasStableMajority({ schedule }: World): boolean {
+  const { members, events, endsWithChange, removesHealthyMember } = schedule
+  const isChanged = endsWithChange || removesHealthyMember || events.some(({ kind }) => kind === 'remove')
+  return members >= 3 && !isChanged
 }

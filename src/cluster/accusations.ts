@@ -80,7 +80,7 @@ export class Accusations {
   }
 
   #accuse(from: number, retirement: Retirement): void {
-    const { id, identity, membership, ticks } = this.#context
+    const { id, identity, membership, ticks, health } = this.#context
     this.#witnesses.set(from, { kind: retirement.kind, at: ticks })
     // A new store knows only the founders, whom the cluster may have replaced.
     const isNew = identity.current.clusterId === undefined
@@ -90,7 +90,8 @@ export class Accusations {
     const isRemoval = retirement.kind === 'removed'
     // A removal is announced once it is durable on a quorum of the voters that remain.
     const voters = votersOf(membership).filter((voter) => !(isRemoval && voter === id))
-    const isSoleVoter = hasSoleVoter(membership) && isVoter(membership, id)
+    // A member that is being repaired commits nothing, and may know only an outdated membership.
+    const isSoleVoter = hasSoleVoter(membership) && isVoter(membership, id) && !health().isRepairing
     const isInOwnLog = isRemoval && membership.removed.includes(id)
     if (witnesses.length > voters.length / 2 || isSoleVoter || isInOwnLog) throw identity.retire(retirement)
   }

@@ -22,7 +22,8 @@ export type Ailment =
 
 export class Host {
   readonly id: number
-  readonly world: World
+  /** Replaced while the host runs on a volume that has another history. */
+  world: World
   readonly dice: Dice
   /** The `members` and `address` options in the start script. */
   members: ReadonlyMap<number, string>

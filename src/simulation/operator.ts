@@ -215,13 +215,18 @@ export class Operator {
     if (victim === undefined || hosts.size === 1 || this.#hasDrilled || !(await this.#beginSwap())) return
     // One drill per run, because it needs a second set of engines.
     this.#hasDrilled = true
-    const volume = (await this.#runDrill())?.get(id)
-    if (volume) await this.#mountWrong(victim, volume, durationSteps)
+    const copy = (await this.#runDrill())?.find((host) => host.id === id)
+    if (copy) {
+      victim.halt(false)
+      victim.world = { ...this.#world, history: copy.world.history, decided: copy.world.decided }
+      await this.#mountWrong(victim, copy.volume, durationSteps)
+      victim.world = this.#world
+    }
     await this.#endSwap()
   }
 
-  /** Runs copies of all members until they have met. Returns their volumes, unless that takes too long. */
-  async #runDrill(): Promise<Map<number, Volume> | undefined> {
+  /** Runs copies of all members until they have met. Returns their hosts, unless that takes too long. */
+  async #runDrill(): Promise<Host[] | undefined> {
     const world = this.#world
     const drill: World = {
       ...apartFrom(world),
@@ -244,7 +249,7 @@ export class Operator {
     }
     for (const host of hosts) host.retire()
     this.#drill = undefined
-    return steadySteps > settlingSteps ? new Map(hosts.map(({ id, volume }) => [id, volume])) : undefined
+    return steadySteps > settlingSteps ? hosts : undefined
   }
 
   /** Returns whether the members have all met, and have had time to persist their records of each other. */

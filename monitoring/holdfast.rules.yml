@@ -44,8 +44,40 @@ groups:
           severity: critical
         annotations:
           summary: Data of {{ $labels.log }} on {{ $labels.instance }} is corrupt
-          description: Stored data failed an integrity check. It was neither returned to the caller nor repaired.
+          description: Stored data failed an integrity check. It was not returned to the caller.
           runbook_url: docs/operate.md#holdfastcorruption
+
+      # Does not use increase(), which misses a repair that precedes the first scrape.
+      - alert: HoldfastMemberRepaired
+        expr: |
+          holdfast_member_repairing > 0
+          or (holdfast_repairs_total > 0 unless holdfast_repairs_total == holdfast_repairs_total offset 1h)
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} had to repair its store
+          description: It is replacing damaged or diverged data with a peer's snapshot, or did so in the last hour.
+          runbook_url: docs/operate.md#holdfastmemberrepaired
+
+      - alert: HoldfastStateDisputed
+        expr: holdfast_member_state_disputed > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The state of {{ $labels.log }} on {{ $labels.instance }} differs from a peer's
+          description: No majority agrees on a checksum, so nothing is repaired, and members may answer differently.
+          runbook_url: docs/operate.md#holdfaststatedisputed
+
+      - alert: HoldfastClockSkew
+        expr: holdfast_member_clock_skew_seconds > 2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The clock of {{ $labels.log }} on {{ $labels.instance }} differs from its peers'
+          description: It is {{ $value | humanizeDuration }} away from the time that the majority has reached.
+          runbook_url: docs/operate.md#holdfastclockskew
 
       - alert: HoldfastSnapshotsFail
         expr: holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint|replica_checkpoint", reason!~"injected|invalid|corrupt"} < 86400

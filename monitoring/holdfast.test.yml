@@ -323,6 +323,64 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
+  - name: fires while a member is being repaired
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_repairing{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 1x2 0
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 0m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="HoldfastMemberRepaired"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+  - name: fires for an hour after a repair that preceded the first scrape
+    interval: 1m
+    input_series:
+      - series: 'holdfast_repairs_total{job="node", instance="a:1", log="cluster-1"}'
+        values: 1x70
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 59m
+        exp_samples:
+          - labels: '{alertname="HoldfastMemberRepaired"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 61m
+  - name: fires only while the states have differed for long
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_state_disputed{job="node", instance="a:1", log="cluster-1"}'
+        values: 0 1x2 0
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="HoldfastStateDisputed"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+  - name: fires only while a clock has been wrong for long
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_clock_skew_seconds{job="node", instance="a:1", log="cluster-1"}'
+        values: 1 60x6 1
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - labels: '{alertname="HoldfastClockSkew"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
   - name: fires only while a member has stalled for long
     interval: 1m
     input_series:

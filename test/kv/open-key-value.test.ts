@@ -1,5 +1,15 @@
 /** Runs `openKeyValue` on real files and an in-memory network. Only the wall clock is faked. */
-import { cpSync, rmSync, truncateSync } from 'node:fs'
+import {
+  closeSync,
+  cpSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
@@ -7,6 +17,7 @@ import { InvalidArgumentError } from '../../src/base/index.ts'
 import {
   type KeyValue,
   type KeyValueOptions,
+  type MemberEvent,
   MemberFailedError,
   openKeyValue,
   QuotaExceededError,
@@ -39,7 +50,7 @@ function createCluster(ids: readonly number[], options: Partial<KeyValueOptions>
     onTestFinished(() => kv.close())
     return kv
   }
-  return { open, network, state: join(home, '1', 'state') }
+  return { open, network, home, state: join(home, '1', 'state') }
 }
 
 async function startThree(options?: Partial<KeyValueOptions>) {
@@ -215,6 +226,50 @@ forEachProtocol((protocol, test) => {
     const digests = await Promise.all(all.map((kv) => kv.digest()))
     expect(new Set(digests.map(({ rollingChecksum, sha256 }) => `${rollingChecksum} ${sha256}`)).size).toBe(1)
   })
+})
+
+/** Flips a bit in every copy of `text` in a member's state, whichever files hold it. */
+function corruptState(directory: string, text: string): void {
+  const state = join(directory, 'state')
+  for (const name of readdirSync(state, { recursive: true, encoding: 'utf8' })) {
+    const path = join(state, name)
+    if (!statSync(path).isFile()) continue
+    const bytes = readFileSync(path)
+    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1)) {
+      const file = openSync(path, 'r+')
+      writeSync(file, Buffer.of(bytes.readUInt8(at) ^ 1), 0, 1, at)
+      closeSync(file)
+    }
+  }
+}
+
+forEachProtocol((protocol, test) => {
+  test.for([
+    ['lmdb', 'running', 1],
+    ['lmdb', 'stopped', 1],
+    ['file', 'stopped', 2],
+  ] as const)(
+    'repairs a corrupt %s state of a %s member, from a peer that writes no copy',
+    async ([, when, id]) => {
+      const events: MemberEvent[] = []
+      const { open, home } = createCluster([1, 2, 3], { protocol, onEvent: (event) => events.push(event) })
+      const all = await Promise.all([open(1), open(2), open(3)])
+      let victim = all[id - 1] as KeyValue
+      await victim.put('lock/report', 'first holder')
+      const { sha256 } = await victim.digest()
+      if (when === 'stopped') await victim.close()
+      corruptState(join(home, `${id}`), 'lock/report')
+      if (when === 'stopped') victim = await open(id)
+      await expect(victim.get('lock/report')).rejects.toThrow(/corrupt/)
+      await vi.waitFor(() => expect(events).toContainEqual({ kind: 'reopened' }), 60_000)
+      expect(await victim.compareAndSwap('lock/report', null, 'second holder')).toMatchObject({ ok: false })
+      expect(await victim.digest()).toMatchObject({ sha256 })
+      expect(events.filter(({ kind }) => kind === 'repaired')).toHaveLength(1)
+      // A founder keeps the snapshot of its first entry.
+      expect(readdirSync(join(home, '3', 'snapshots'))).toHaveLength(1)
+      expect(readdirSync(join(home, `${3 - id}`, 'snapshots'))).toHaveLength(1)
+    },
+  )
 })
 
 test('ends a watch on close, and throws if the member fails', async () => {

@@ -153,6 +153,26 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /healthy quorum/,
     search: { members: 3, faults: ['wrong removal'] },
   },
+  'a save that throws stops every member': {
+    edits: [['replica/compactor.ts', 'error instanceof MachineSnapshotError', 'false']],
+    violation: /stopped: Cannot take a snapshot/,
+    search: { members: 3, faults: ['failing snapshot'] },
+  },
+  'a leader trusts its own clock': {
+    edits: [['cluster/wall-clock.ts', '? own : majority', '? own : own']],
+    violation: /wrong clock of one member/,
+    search: { members: 3, faults: ['wrong clock'] },
+  },
+  'checksums are not compared': {
+    edits: [['cluster/divergence.ts', 'winner === own', 'true']],
+    violation: /did not converge/,
+    search: { members: 3, faults: ['divergence'] },
+  },
+  'a repair keeps the diverged state': {
+    edits: [['cluster/repair-run.ts', 'await machine.disk?.discard?.()', ';']],
+    violation: /did not converge/,
+    search: { machine: 'kv', members: 3, faults: ['divergence'] },
+  },
   'a closing leader does not hand over': {
     edits: [['cluster/running-member.ts', 'await this.#drain()', ';']],
     violation: /without handing over/,

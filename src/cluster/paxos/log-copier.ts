@@ -209,7 +209,8 @@ export class LogCopier {
     const { catchUp } = this.#deps
     // Any snapshot of this cluster will do, because the peer learns of later changes from the entries that follow
     // it. It could not follow the configuration id across a restore, which skips some.
-    if (catchUp.answer(peer, 'snapshot', this.#context.identity.current.bootstrapMembership?.index ?? 0)) return
+    if (catchUp.answer(peer, 'snapshot', this.#context.identity.current.bootstrapMembership?.index ?? 0))
+      return
     if (catchUp.isPreparingSnapshot && !this.#context.isStalled) this.#send(peer, { kind: 'wait' })
   }
 

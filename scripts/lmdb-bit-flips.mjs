@@ -13,7 +13,7 @@ import { CorruptionError } from '../dist/src/base/index.js'
 import { LmdbStateMachine } from '../dist/src/kv/index.js'
 
 const dataFile = join('gen-00000001', 'data.mdb')
-const hangMs = 30_000
+const hangMs = 10_000
 const outcomes = {
   harmless: 'Harmless',
   detected: 'Detected, and no wrong answer',
@@ -170,7 +170,7 @@ async function measure(root, flips, seed) {
 }
 
 if (process.send === undefined) {
-  const [flips = 500, seed = 1] = process.argv.slice(2).map(Number)
+  const [flips = 200, seed = 1] = process.argv.slice(2).map(Number)
   const root = mkdtempSync(join(tmpdir(), 'holdfast-'))
   await measure(root, flips, seed).finally(() => rmSync(root, { recursive: true }))
 } else process.on('message', async (directory) => process.send(await examine(directory)))

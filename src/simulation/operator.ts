@@ -217,9 +217,12 @@ export class Operator {
     this.#hasDrilled = true
     const copy = (await this.#runDrill())?.find((host) => host.id === id)
     if (copy) {
-      victim.halt(false)
+      const original = victim.volume
+      copy.volume.isWrong = true
+      victim.mount(copy.volume)
       victim.world = { ...this.#world, history: copy.world.history, decided: copy.world.decided }
-      await this.#mountWrong(victim, copy.volume, durationSteps)
+      await this.#world.timeline.sleep(durationSteps)
+      victim.mount(original)
       victim.world = this.#world
     }
     await this.#endSwap()

@@ -258,7 +258,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'two emptied members found a second cluster': {
     edits: [
-      ['cluster/accusations.ts', 'witnesses.length > voters.length / 2', 'false'],
+      ['cluster/bootstrap.ts', "accusations.weigh(from, standing === 'removed', evidence)", 'undefined'],
       [
         'cluster/bootstrap.ts',
         'if (others.includes(undefined)) return',

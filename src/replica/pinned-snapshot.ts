@@ -16,6 +16,12 @@ import { readImage, releaseImage } from './machine-output.ts'
 import type { MachineSnapshot } from './state-machine.ts'
 
 const maxChunkBytes = 1024 * 1024
+/**
+ * An image is offered for this time, or for as long as that many passes over it would take. Otherwise a peer whose
+ * transfers keep failing would keep the machine from reclaiming space, and so fill the sender's disk.
+ */
+const minOfferMs = 60_000
+const offeredPasses = 10
 
 export interface PinnedSnapshotDeps {
   /** Returns monotonic time in milliseconds. */
@@ -25,14 +31,13 @@ export interface PinnedSnapshotDeps {
 }
 
 export class PinnedSnapshot {
-  /** Set by {@link measure}, and cleared when the image is released. */
-  outgoing: OutgoingSnapshot | undefined
   readonly #meta: SnapshotMeta
   readonly #id: string
   readonly #image: MachineSnapshot
   readonly #deps: PinnedSnapshotDeps
   /** The calls into the image that are in progress. */
   readonly #reads = new Set<Promise<unknown>>()
+  #offer: { readonly outgoing: OutgoingSnapshot; readonly endsAt: number } | undefined
   #readAt: number
   #releasing: Promise<void> | undefined
 
@@ -42,6 +47,11 @@ export class PinnedSnapshot {
     this.#image = image
     this.#deps = deps
     this.#readAt = deps.now()
+  }
+
+  /** The snapshot, from the end of {@link measure} for as long as transfers may start. */
+  get outgoing(): OutgoingSnapshot | undefined {
+    return this.#offer && this.#deps.now() < this.#offer.endsAt ? this.#offer.outgoing : undefined
   }
 
   get isReleased(): boolean {
@@ -55,6 +65,7 @@ export class PinnedSnapshot {
 
   /** Reads the entire image, so that corruption is found before any of it is sent. */
   async measure(): Promise<SnapshotInfo> {
+    const startedAt = this.#deps.now()
     const hash = createHash('sha256')
     let bytes = 0
     for await (const chunk of this.#chunks()) {
@@ -62,13 +73,15 @@ export class PinnedSnapshot {
       bytes += chunk.length
     }
     const info = { ...this.#meta, id: this.#id, createdAt: Date.now(), bytes, sha256: hash.digest('hex') }
-    this.outgoing = offerSnapshot(info, () => this.#repeat(info))
+    const now = this.#deps.now()
+    const endsAt = now + Math.max(minOfferMs, offeredPasses * (now - startedAt))
+    this.#offer = { outgoing: offerSnapshot(info, () => this.#repeat(info)), endsAt }
     return info
   }
 
   /** Ends the transfers, and frees the image once no call into it is in progress. Idempotent. */
   release(): Promise<void> {
-    this.outgoing = undefined
+    this.#offer = undefined
     this.#releasing ??= Promise.allSettled(this.#reads).then(() =>
       releaseImage(this.#image, this.#meta.index),
     )

@@ -60,6 +60,17 @@ test('releases an image that nobody has read for 30 seconds', async () => {
   await expect(buffer(outgoing.read(0))).rejects.toMatchObject({ kind: 'closed' })
 })
 
+test('a peer that keeps retrying does not keep an image pinned', async () => {
+  const { replica, advance, machine, logDisk } = await pinned()
+  for (let seconds = 0; seconds < 100; seconds += 10) {
+    const outgoing = replica.sendSnapshot()
+    if (outgoing) await buffer(outgoing.read(0))
+    advance(10_000)
+  }
+  await logDisk.idle()
+  expect(machine.pins).toBe(0)
+})
+
 test('closing ends a transfer that waits for its peer, and releases the image', async () => {
   const { replica, machine, outgoing } = await pinned()
   const chunks = outgoing.read(0)[Symbol.asyncIterator]()

@@ -15,7 +15,7 @@ import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { CorruptionError, type MemberStats, notify } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
-import { discardCheckpoint, type ReplicaLog, type StateMachine } from '../replica/index.ts'
+import { discardCheckpoint, type ReplicaLog } from '../replica/index.ts'
 import { decodeSnapshotOffer, type SnapshotInfo, SnapshotReceiver } from '../snapshots/index.ts'
 import type { IncomingSnapshot, TransportReceiver } from '../transport/index.ts'
 import { MemberDamagedError } from './errors.ts'
@@ -33,7 +33,6 @@ const entriesPerScan = 256
 const scanBytes = 1024 * 1024
 
 export interface RepairDeps extends MemberDeps, MemberLocation, Pick<PeerContext, 'identity'> {
-  readonly machine: StateMachine<unknown, unknown>
   /** The result of `findDamage`. */
   readonly damage: Error
   /** Called when the store is ready for a normal run. This run then closes itself. */
@@ -224,10 +223,11 @@ export class RepairRun implements TransportReceiver {
     store.install(snapshot, origin)
     discardCheckpoint(store.replicaLog)
     await logStore.sync()
-    // The others are damaged, come from a suspect state, or are no longer needed.
-    for (const { id } of [...snapshots.list(), ...snapshots.unusable()])
-      if (id !== snapshot.id) await snapshots.remove(id)
-    if (this.#isStateSuspect) await machine.disk?.discard?.()
+    if (this.#isStateSuspect) {
+      // The other snapshots may have been taken from that state.
+      for (const { id } of snapshots.list()) if (id !== snapshot.id) await snapshots.remove(id)
+      await machine.disk?.discard?.()
+    }
     if (identity.current.hasDiverged) identity.update({ hasDiverged: false })
     if (this.#outcome !== undefined) return
     const durationMs = runtime.now() - this.#startedAt

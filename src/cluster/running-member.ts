@@ -14,7 +14,7 @@ import {
   reportFailure,
 } from '../base/index.ts'
 import { FieldReader } from '../codec/index.ts'
-import type { ProposeOptions, ReplicaRuntime } from '../replica/index.ts'
+import type { ProposeOptions, ReplicaRuntime, StateMachine } from '../replica/index.ts'
 import { type LeaderTask, LeaderTasks } from '../replica/index.ts'
 import type { IncomingSnapshot, Transport, TransportReceiver } from '../transport/index.ts'
 import { CatchUp } from './catch-up.ts'
@@ -49,6 +49,7 @@ const repairRequestBytes = 8
 export interface MemberDeps extends MemberTuning {
   readonly id: number
   readonly cluster: string
+  readonly machine: Pick<StateMachine<never, unknown>, 'checksum' | 'disk'>
   readonly store: ProtocolStore
   readonly transport: Transport
   readonly runtime: ReplicaRuntime
@@ -82,7 +83,8 @@ export class RunningMember<C, R> implements TransportReceiver {
     const context = this.#createContext(deps, recovered)
     const schedule = (): void => this.#schedule()
     const peers = new Peers(context)
-    const catchUp = new CatchUp(context, peers)
+    const divergence = new DivergenceDetector(context, peers, deps.machine.checksum !== undefined)
+    const catchUp = new CatchUp(context, peers, divergence)
     const reads = new Reads(context, schedule)
     this.#deps = deps
     this.#context = context
@@ -90,7 +92,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#catchUp = catchUp
     this.#reads = reads
     this.#stalls = new StallDetector(context, peers)
-    this.#divergence = new DivergenceDetector(context, peers)
+    this.#divergence = divergence
     this.released = new Promise((resolve) => {
       this.#markReleased = resolve
     })
@@ -102,7 +104,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#handover = new Handover(context, peers, catchUp, this.#tasks)
     this.#reconfiguration = new Reconfiguration(context, { peers, catchUp, reads, handover: this.#handover })
     this.#driver = createDriver(context, { peers, catchUp, reads, schedule })
-    this.#reporter = new StatusReporter(context, peers, catchUp, this.#divergence)
+    this.#reporter = new StatusReporter(context, peers, catchUp, divergence)
     context.replica.listen({
       onProposals: schedule,
       onApplied: schedule,
@@ -294,10 +296,9 @@ export class RunningMember<C, R> implements TransportReceiver {
     }
   }
 
-  /** A copy of a disputed state would give it a majority. */
   #answerRepair(peer: number, request: Uint8Array): void {
     const { replica, membership, isClosing } = this.#context
-    if (request.length < repairRequestBytes || isClosing || this.#divergence.isDisputed) return
+    if (request.length < repairRequestBytes || isClosing) return
     const minIndex = Math.max(new FieldReader(request).number(), membership.index)
     if (minIndex <= replica.applied.index) this.#catchUp.answer(peer, 'repair', minIndex)
   }

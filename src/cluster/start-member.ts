@@ -83,8 +83,7 @@ async function startRepair<C, R>(
 ): Promise<RepairRun> {
   const { store } = settings
   const location = locate(settings, storedMembership(store.replicaLog, store.snapshots)?.bytes)
-  const machine = settings.machine as StateMachine<unknown, unknown>
-  const run = await RepairRun.prepare({ ...settings, machine, identity, ...location, damage })
+  const run = await RepairRun.prepare({ ...settings, identity, ...location, damage })
   return await connect(settings, location, run)
 }
 

@@ -73,6 +73,7 @@ export class MemberProcess {
   #wasAiling = false
   /** The repair in progress, and the time for which no peer has been able to serve it. */
   #repair: { readonly minIndex: number; hopelessSteps: number } | undefined
+  #disputedSteps = 0
   #nowMs = 0
   #ticks = 0
 
@@ -129,6 +130,7 @@ export class MemberProcess {
       disk.resume()
     disk.advanceTime(stepMs)
     this.#watchRepair()
+    this.#watchDispute()
     if (this.serving && this.#isAlive && this.#isLogReadable) this.#logMonitor?.check()
     if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
     if (this.serving && this.store && this.#isLogReadable) this.monitor.checkRetries(this.store.replicaLog)
@@ -293,6 +295,17 @@ export class MemberProcess {
     if (repair.hopelessSteps < hopelessRepairSteps) return
     host.halt(false)
     if (host.volume.repair()) host.world.report.manualRepairs += 1
+  }
+
+  /** Corrects the diverged state if a dispute lasts, because the members that could settle it need a snapshot. */
+  #watchDispute(): void {
+    const { machine } = this
+    const isDisputed = this.#isAlive && machine?.hasDiverged && this.serving?.status.isStateDisputed
+    this.#disputedSteps = isDisputed ? this.#disputedSteps + 1 : 0
+    if (this.#disputedSteps < hopelessRepairSteps) return
+    this.#host.halt(false)
+    this.#host.volume.hasDiverged = false
+    this.#host.world.report.manualRepairs += 1
   }
 
   #startRaft(options: EtcdRaftOptions): Promise<ConsensusEngine> {

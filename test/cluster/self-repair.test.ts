@@ -234,6 +234,40 @@ forEachProtocol((protocol, test) => {
     expect([leader.count('failed'), leader.supervisor.status.isStateDisputed]).toEqual([0, false])
   })
 
+  test('a diverged leader does not outvote a healthy member by passing its state to a third', async () => {
+    const { cluster, leader, victim: healthy, other } = await startThree(protocol, { maxRetainedLogBytes: 0 })
+    other.crash()
+    leader.machine.count += 100
+    await fillLog(cluster, leader)
+    await cluster.ticks(50)
+    // The dispute must outlast a restart, and the absence of the peer.
+    healthy.crash()
+    await leader.restart()
+    await other.start()
+    await cluster.ticks(100)
+    await healthy.start()
+    await cluster.ticks(100)
+    expect([other.count('snapshot-installed'), healthy.count('failed'), healthy.machine.count]).toEqual([
+      0, 0, 9,
+    ])
+    // The operator decides.
+    await cluster.change(healthy.id, { kind: 'remove', id: other.id })
+    await cluster.change(healthy.id, { kind: 'remove', id: leader.id })
+    await cluster.while(() => healthy.supervisor.status.isStateDisputed)
+  })
+
+  test('keeps the log during a dispute, so that an absent member can settle it', async () => {
+    const { cluster, leader, victim: healthy, other } = await startThree(protocol, {})
+    other.crash()
+    leader.machine.count += 100
+    await cluster.write(leader.id)
+    await cluster.while(() => healthy.count('state-disputed') === 0)
+    await fillLog(cluster, leader)
+    await other.start()
+    await cluster.while(() => leader.count('reopened') === 0)
+    expect([await cluster.write(leader.id), healthy.count('failed')]).toEqual([11, 0])
+  })
+
   test('a disputed state repairs nobody, because the copy would give it a majority', async () => {
     const { cluster, other } = await startDispute()
     await restartWithoutSnapshots(other)

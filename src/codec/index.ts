@@ -7,7 +7,6 @@ export {
   decodeFrameInPlace,
   encodeFrame,
   encodeFrameInPlace,
-  type FrameError,
   formatFrameError,
   frameOverheadBytes,
   frameVersion,

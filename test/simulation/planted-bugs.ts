@@ -10,7 +10,7 @@ interface ClusterBug {
   readonly search: {
     readonly faults: readonly SimulatedFault[]
     readonly protocol?: Protocol
-    readonly machine?: 'disk'
+    readonly machine?: 'disk' | 'kv'
     readonly members?: number
     readonly seed?: number
   }

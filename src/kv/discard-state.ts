@@ -12,7 +12,8 @@ import {
   type Path,
   readLockFile,
 } from '../files/index.ts'
-import { isTemporaryName } from '../journal/index.ts'
+import { identifyJournal, isTemporaryName } from '../journal/index.ts'
+import { StateIdentityMismatchError } from './errors.ts'
 import { removeAllGenerations } from './lmdb/current-file.ts'
 
 interface DiscardOptions {
@@ -28,12 +29,16 @@ const fileStatePattern = /^(segment|reserve|checkpoint)-\d{10}$/
  * Discards the state atomically and durably.
  *
  * @throws {LogLockedError} If the state is open.
+ * @throws {StateIdentityMismatchError} If the directory holds a log. Nothing is deleted.
  * @throws {WriteFailedError} If a write fails. The next open finds either the whole state or none.
  */
 export function discardState(options: DiscardOptions): void {
   withOpenErrors(options.name, () => {
     makeDirectoryDurable(options.directory)
-    withLock(options, (lock) => deleteFiles(options.directory, lock))
+    withLock(options, (lock) => {
+      assertNoLog(options)
+      deleteFiles(options.directory, lock)
+    })
   })
 }
 
@@ -51,6 +56,15 @@ export function completeDiscard(options: DiscardOptions): boolean {
     })
     return true
   })
+}
+
+/** A log on a wrong volume opens like a corrupt state, and its files have the same names. */
+function assertNoLog({ name, directory }: DiscardOptions): void {
+  if (identifyJournal(directory)?.kind !== 'log') return
+  throw new StateIdentityMismatchError(
+    name,
+    `${directory.absolute} holds a log. Use this node's own state directory`,
+  )
 }
 
 function deleteFiles(directory: Path, lock: OwnerLock): void {

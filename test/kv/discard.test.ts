@@ -4,7 +4,8 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { FileStateMachine, type KeyValueStore } from '../../src/kv/index.ts'
+import { FileStateMachine, type KeyValueStore, StateIdentityMismatchError } from '../../src/kv/index.ts'
+import { openLog } from '../../src/log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { backends } from './adapters.ts'
 import { nextBatch, put } from './files/fixtures.ts'
@@ -37,6 +38,17 @@ describe.each(backends)('$name', ({ create }) => {
     await store.close()
     expect(await store.disk.open({ storeId: 'new' })).toMatchObject({ index: 1 })
     expect(strays.filter((path) => !existsSync(path))).toEqual([])
+  })
+
+  test('refuses to discard a log that was mounted in place of the state', async () => {
+    const directory = temporaryDirectory()
+    const log = openLog(directory, { create: true })
+    log.commit([{ kind: 'append', entries: [Buffer.from('vote')] }])
+    log.close()
+    await using store = create(directory)
+    await expect(store.disk.discard?.()).rejects.toThrow(StateIdentityMismatchError)
+    using intact = openLog(directory)
+    expect(intact.nextIndex).toBe(1)
   })
 
   test('discards a state that it has never opened, or a missing one', async () => {

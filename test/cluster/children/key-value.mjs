@@ -16,6 +16,7 @@ function isolatableTransport() {
       message: (from, message) => void (isIsolated || receiver.message(from, message)),
       snapshot: (...args) =>
         isIsolated ? Promise.reject(new Error('isolated')) : receiver.snapshot(...args),
+      greeted: (id, address) => receiver.greeted(id, address),
       connected: (id) => receiver.connected?.(id),
       disconnected: (id, error) => receiver.disconnected?.(id, error),
     })

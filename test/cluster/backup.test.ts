@@ -96,6 +96,20 @@ forEachProtocol((protocol, test) => {
     expect((await backUp(1, 'sole')).warnings.join()).not.toContain('may lack')
   })
 
+  test('does not take a disputed state for current', async () => {
+    const { optionsOf, backUp } = createSite(protocol)
+    const open = (id: number) =>
+      openMember({
+        ...optionsOf(id, [1, 2]),
+        machine: { apply() {}, save: () => [], load() {}, checksum: () => id },
+        onEvent() {},
+      })
+    await using first = await open(1)
+    await using _second = await open(2)
+    await vi.waitFor(() => expect(first.status.isStateDisputed).toBe(true), timeoutMs)
+    await expect(backUp(1, 'backup')).rejects.toThrow('its state may be wrong')
+  })
+
   test('issues higher terms and revisions after every restore, and keeps the old ones', async () => {
     const { path, open, add, backUp, restore } = createSite(protocol)
     const setClock = fakeWallClock()

@@ -93,6 +93,10 @@ function recordWire() {
     ...{
       ...reportVersions,
       protocol: 'paxos',
+      clock: 'wall',
+      wallTime: 11,
+      checksums: [{ index: 12, checksum: '0123456789abcdef' }],
+      isRepairing: false,
       runIds: [9],
       startIndexes: [10],
       addresses: { 2: 'b:1' },
@@ -104,7 +108,7 @@ function recordWire() {
     record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
   }
   add('report', report, encodePeerReport)
-  for (const kind of ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control'])
+  for (const kind of ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control', 'repair'])
     add('message', { kind, runId: 2 ** 40 + 1, body: payload }, encodeMessage)
   const packet = numbered('configurationId senderEpoch receiverEpoch sequence acknowledged')
   for (const kind of ['status', 'heartbeat', 'fragment', 'paxos', 'behind'])

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { CorruptionError } from '../../src/base/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
 import { openCorruptLog } from '../../src/log/journal/corrupt-log.ts'
@@ -64,4 +65,23 @@ test('openCorruptLog() reads past a missing segment', () => {
   expect(readableIndexes(openCorruptLog(new Path(directory)).view)).toEqual(
     all.filter((index) => index !== 50 && !bytes.includes(`entry ${index}.`)),
   )
+})
+
+test('opens without an old segment only on request, and can then be trimmed past it', () => {
+  const fileSystem = new SimulatedDisk()
+  const options = { fileSystem, create: true, segmentBytes: 4096 }
+  const entry = Buffer.alloc(1500, 1)
+  {
+    using log = openLog('/log', options)
+    for (let count = 0; count < 8; count++) log.commit([{ kind: 'append', entries: [entry] }])
+  }
+  fileSystem.unlinkSync('/log/segment-0000000001')
+  expect(() => openLog('/log', options)).toThrow('is missing')
+  {
+    using log = openLog('/log', { ...options, allowMissingSegments: true })
+    expect(() => log.read(0, 1)).toThrow('is missing')
+    log.commit([{ kind: 'trim', upTo: 4 }])
+  }
+  using log = openLog('/log', options)
+  expect(log.read(4, 8)).toHaveLength(4)
 })

@@ -98,3 +98,25 @@ test('corruption stops the sender before it offers anything', async () => {
   await expect(replica.prepareSnapshot()).rejects.toMatchObject({ cause })
   expect([failures.length, machine.pins]).toEqual([1, 0])
 })
+
+test('a restart makes room for a verified snapshot by discarding a state that the log has left behind', async () => {
+  const leader = await pinned()
+  const stateDisk = new SimulatedDisk()
+  const follower = await openTestReplica({ machine: new ListMachine(stateDisk) })
+  await follower.follow(leader)
+  await follower.logDisk.idle()
+  await leader.run('b')
+  const id = await follower.receive(leader)
+  follower.machine.restore = () => Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC' }))
+  await expect(follower.replica.install(id)).rejects.toThrow('full')
+  const machine = new ListMachine(stateDisk)
+  const discarded: string[][] = []
+  Object.assign(machine.disk ?? {}, {
+    discard() {
+      discarded.push(machine.commands)
+      stateDisk.unlinkSync('/state')
+    },
+  })
+  await openTestReplica({ logDisk: follower.logDisk.crash(), machine })
+  expect([discarded, machine.commands]).toEqual([[['a']], ['a', 'b']])
+})

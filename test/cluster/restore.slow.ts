@@ -112,7 +112,9 @@ forEachProtocol((protocol, test) => {
     await old[0]?.member.members.remove(3)
     const backup = join(home, 'backup')
     expect(await run(['backup', join(home, '1'), backup])).toMatchObject({ code: 0, stderr: '' })
-    expect((await run(['inspect', backup])).stdout).toContain(`protocol ${protocol}, cluster old, id 1`)
+    expect((await run(['inspect', backup])).stdout).toContain(
+      `protocol ${protocol}, clock wall, cluster old, id 1`,
+    )
     expect((await run(['dump', backup])).stdout).toContain('data {"key":"a","value":"b"}')
     for (const { member } of old) await member.close()
     expect(await run(['restore', backup, join(home, '11'), '--new-cluster'])).toMatchObject({

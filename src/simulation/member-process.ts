@@ -239,6 +239,7 @@ export class MemberProcess {
     if (event.kind === 'snapshot-installed') world.report.snapshotInstalls += 1
     if (event.kind === 'fell-behind') world.report.catchUps += 1
     if (event.kind === 'failed') this.#onFailure(event.error)
+    if (event.kind === 'peer-rejected') this.#checkSuspension(event.reason)
     if (event.kind === 'snapshot-failed') world.report.failedSnapshots += 1
     if (event.kind === 'repairing') {
       this.#onFailure(event.error)
@@ -262,6 +263,16 @@ export class MemberProcess {
     this.#isClosing = true
     // Leave time for the answer to a member that has removed itself.
     world.timeline.after(1, () => this.#exit(new MemberRemovedError(id)))
+  }
+
+  /** A suspension does not stop the member, so it would otherwise show only if it costs the quorum. */
+  #checkSuspension(reason: string): void {
+    const { id, world } = this.#host
+    if (!reason.includes("this member's store is stale")) return
+    if (!world.schedule.events.some(({ kind }) => kind === 'wrong volume' || kind === 'drill volume'))
+      world.history.fail(
+        `member ${id} was suspended on its own volume, because a peer has seen more: ${reason}`,
+      )
   }
 
   /** A fault on one member must never take another out of service. */

@@ -19,17 +19,17 @@ interface ClusterBug {
 const syncMachine = 'await callMachine(index, () => machine.disk?.sync())'
 const writeCheckpoint =
   "log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }], 'set_metadata')"
-const lostEntries = /diverged|stale read|stopped|cannot start|both elected/
+const lostEntries = /diverged|stale read|stopped|was suspended|cannot start|both elected/
 
 export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'R2: a checkpoint is written before the machine is synced': {
     edits: [['replica/compactor.ts', syncMachine, `${writeCheckpoint}; ${syncMachine}`]],
-    violation: /cannot start: .*older than the last checkpoint/,
+    violation: /on a healthy disk: .*older than the last checkpoint/,
     search: { machine: 'disk', members: 2, faults: ['crash in checkpoint'], seed: 20 },
   },
   "R3: the log is purged to the machine's durable index, without a checkpoint": {
     edits: [['replica/compactor.ts', writeCheckpoint, '']],
-    violation: /cannot start: .*no local snapshot covers the gap/,
+    violation: /on a healthy disk: .*no local snapshot covers the gap/,
     search: { machine: 'disk', faults: ['crash'] },
   },
   'a reopened log trusts a second fsync after a failed one': {

@@ -2,6 +2,7 @@
 
 export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.ts'
 export type { ProtocolStore } from './driver.ts'
+export { findDamage } from './failures.ts'
 export { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from './identity.ts'
 export { resolveProtocol } from './member-tuning.ts'
 export { hasSoleVoter, isVoter, membershipCodec, reduceMembership } from './membership.ts'

@@ -13,6 +13,7 @@ import {
   StateDivergedError,
 } from '../cluster/index.ts'
 import {
+  findDamage,
   openStore,
   type ProtocolStore,
   type RunningMember,
@@ -102,6 +103,11 @@ export class MemberProcess {
 
   get #isAlive(): boolean {
     return this.#host.process === this
+  }
+
+  get #mayDiverge(): boolean {
+    const { id, world } = this.#host
+    return world.schedule.events.some(({ kind, member }) => kind === 'divergence' && member === id)
   }
 
   get #isLogReadable(): boolean {
@@ -281,10 +287,7 @@ export class MemberProcess {
     this.#hasFailed = true
     this.monitor = new LeaderMonitor(world, id)
     if (error instanceof StateDivergedError) {
-      const isVictim = world.schedule.events.some(
-        ({ kind, member }) => kind === 'divergence' && member === id,
-      )
-      if (!isVictim)
+      if (!this.#mayDiverge)
         world.history.fail(`the checksum of member ${id} differs from the majority's. ${checksumAdvice}`)
     } else if (!(findStorageFailure(error) ? this.hasSeenDiskError : volume.hasRotted))
       world.history.fail(`member ${id} failed on a healthy disk: ${messageOf(error)}`)
@@ -385,6 +388,9 @@ export class MemberProcess {
     // A running member must outlive a disk error. Only its first start and its shutdown may report one.
     const mayReportDiskError = this.#member === undefined || this.#isClosing
     if (findStorageFailure(error)) return this.hasSeenDiskError && mayReportDiskError
+    // A member that is closing reports the damage, and repairs it at its next start.
+    const damage = this.#isClosing && findDamage(error)
+    if (damage) return damage instanceof StateDivergedError ? this.#mayDiverge : volume.hasRotted
     if (!(error instanceof MemberDamagedError || error instanceof FormatVersionError) || !volume.repair())
       return false
     world.report.manualRepairs += 1

@@ -8,7 +8,7 @@ import { paxosLog, type ReplicaLog, type SnapshotStore } from '../../replica/ind
 import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
 import type { RestoreFloors } from '../restore-floors.ts'
 import { decodeControl, encodeControl } from './control.ts'
-import { DecidedLog } from './decided-log.ts'
+import { DecidedLog, type SnapshotOrigin } from './decided-log.ts'
 import { StepLoop } from './step-loop.ts'
 
 const maxPiecesPerMessage = 8
@@ -52,8 +52,7 @@ export class PaxosStore implements ProtocolStore {
     // from the decided ones, so an on-disk machine must not replay them.
     if (newest !== undefined && newest.index > this.logStore.firstIndex) {
       await this.snapshots.verify(newest.id)
-      if (newest.index <= log.decidedIndex) log.trim(newest.index)
-      else log.skipTo(newest.index, { startIndex: log.startIndex, ballot: log.promise })
+      this.#startAtSnapshot(newest.index, { startIndex: log.startIndex, ballot: log.promise })
     }
     log.begin(firstEntry, floors.paxosBallot(log.promise.configId))
   }
@@ -63,11 +62,16 @@ export class PaxosStore implements ProtocolStore {
   }
 
   install({ index }: LogId, origin: Uint8Array): void {
-    const log = this.#log
     const message = decodeControl(origin)
     if (message?.kind !== 'snapshot') throw new Error('a peer sent a snapshot without its origin')
-    log.passStopSign()
-    if (index > log.decidedIndex) log.skipTo(index, message.origin)
+    this.#log.passStopSign()
+    this.#startAtSnapshot(index, message.origin)
+  }
+
+  /** Removes the entries that a snapshot at `index` covers, whether or not this log has decided them. */
+  #startAtSnapshot(index: number, origin: SnapshotOrigin): void {
+    const log = this.#log
+    if (index > log.decidedIndex) log.skipTo(index, origin)
     else log.trim(index)
   }
 

@@ -12,7 +12,8 @@ const warning =
 
 /** The member must be stopped, which the lock of its store enforces. */
 export async function reinstate(directory: string, isConfirmed: boolean): Promise<ExitCode> {
-  const log = openLog(directory)
+  // The member repairs a missing segment once it runs again.
+  const log = openLog(directory, { allowMissingSegments: true })
   try {
     const identity = readIdentity(log)
     if (identity === undefined)

@@ -1,13 +1,30 @@
 /** `holdfast reinstate`, on a member that a stranger has retired. */
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
 import { openMember, StaleStoreError } from '../../src/cluster/index.ts'
+import { openLog } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { Puts } from '../cluster/test-cluster.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { recordedWarnings } from '../transport/transports.ts'
 import { run } from './command.ts'
+
+/** Copies a store, and makes the copy lack an old segment, which its member would fetch from a peer. */
+function copyWithLostSegment(directory: string): string {
+  const copy = join(temporaryDirectory(), 'copy')
+  cpSync(directory, copy, { recursive: true })
+  const log = openLog(copy, { segmentBytes: 4096 })
+  for (let count = 0; count < 4; count++) log.commit([{ kind: 'append', entries: [Buffer.alloc(2 ** 20)] }])
+  log.close()
+  const [oldest = ''] = readdirSync(copy)
+    .filter((name) => name.startsWith('segment-'))
+    .sort()
+  rmSync(join(copy, oldest))
+  expect(() => openLog(copy)).toThrow('is missing')
+  return copy
+}
 
 forEachProtocol((protocol, test) => {
   test('removes a mark only from a stopped member, and only when confirmed', async () => {
@@ -41,6 +58,8 @@ forEachProtocol((protocol, test) => {
 
     expect(await reinstate()).toMatch(/^2 .*stale: according to member 2.*--store-is-current/s)
     await expect(open('new', 1, { 1: 'a:1' })).rejects.toThrow(StaleStoreError)
+    const damaged = copyWithLostSegment(join(root, 'new'))
+    expect(await run(['reinstate', damaged, '--store-is-current'])).toMatchObject({ code: 0, stderr: '' })
     expect(await reinstate('--store-is-current')).toMatch(/^0 Removed these marks/)
     expect(await reinstate()).toMatch(/^0 .*has no mark/)
     const reinstated = await open('new', 1, { 1: 'a:1' })

@@ -8,7 +8,7 @@ import {
   type ModelCommand,
   type ModelEntry,
 } from '../../conformance/src/holdfast/subjects/state-machine-model.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { backends, startStore } from './adapters.ts'
 import { assertState } from './expectations.ts'
 
@@ -31,7 +31,7 @@ test.each(backends)(
   '$name judges by the visible size, regardless of batches and garbage collection',
   async (adapter) => {
     const machine = await startStore(adapter, { collectPerApply: 0 })
-    const reached = new Set<string>()
+    const unreached = new Set(['a refusal among many expired rows'])
     let view = emptyModelView
     const property = fc.asyncProperty(batch, async ({ steps, collected }) => {
       const entries: ModelEntry[] = []
@@ -43,13 +43,11 @@ test.each(backends)(
         codes.push(step.result.code)
         view = step.view
       }
-      if (codes.includes('QUOTA_EXCEEDED') && machine.expiries.expired(33).length === 33)
-        reached.add('a refusal among many expired rows')
+      if (codes.includes('QUOTA_EXCEEDED') && machine.expiries.expired(33).length === 33) unreached.clear()
       expect((await applyModelEntries(machine, entries)).map(({ code }) => code)).toEqual(codes)
       assertState(machine, view)
       if (collected > 0) await machine.collectExpired(collected)
     })
-    await fc.assert(property, { ...propertyParameters(150), endOnFailure: true })
-    expect([...reached]).toEqual(['a refusal among many expired rows'])
+    await assertReaching(property, { ...propertyParameters(150), endOnFailure: true }, () => [...unreached])
   },
 )

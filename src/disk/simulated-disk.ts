@@ -1,6 +1,12 @@
 import { resolve, sep } from 'node:path'
 import { createRandom } from '../../failpoints/index.ts'
-import { checkObject, formatValue, InvalidArgumentError } from '../base/index.ts'
+import {
+  checkObject,
+  checkOptions,
+  formatValue,
+  InvalidArgumentError,
+  invalidArgument,
+} from '../base/index.ts'
 import type {
   Clock,
   DirectoryEntry,
@@ -79,6 +85,7 @@ export class SimulatedDisk implements FileSystem {
       state: DiskState.empty(),
       sharedBlocks: new SharedBlocks(),
       files: new Set(),
+      flushes: 0,
       scheduler: new Scheduler(random, delayTicks),
       random,
       faultFor: (call) => this.onCall?.(call),
@@ -107,14 +114,26 @@ export class SimulatedDisk implements FileSystem {
     return this.#kernel.files.size
   }
 
+  /** Number of flushes so far, including failed ones. Apart from {@link flipBit}, only they make changes durable. */
+  get flushes(): number {
+    return this.#kernel.flushes
+  }
+
   /**
    * Returns the disk that a power failure could leave now: each unflushed sector, file size and directory
    * entry has independently survived or not. The result has no open files, locks, timers or `onCall` hook.
    *
-   * This disk keeps running, and each call draws another outcome.
+   * This disk keeps running, and each call draws another outcome. With `{ unsynced: 'lost' }`, no unflushed
+   * change survives. That draws nothing, so such a call does not affect the rest of a seeded run.
+   *
+   * @throws {InvalidArgumentError} If an option is unknown or invalid.
    */
-  crash(): SimulatedDisk {
+  crash(options: { readonly unsynced?: 'random' | 'lost' | undefined } = {}): SimulatedDisk {
+    checkOptions(options, ['unsynced'])
+    const { unsynced = 'random' } = options
     const { state, random } = this.#kernel
+    if (unsynced === 'lost') return this.#fork(state.afterPowerLoss(new Map()), state.changeCount)
+    if (unsynced !== 'random') throw invalidArgument('unsynced', "'random' or 'lost'", unsynced)
     return this.#fork(state.afterPowerLoss(randomSurvivors(state.pending(), random)))
   }
 
@@ -233,8 +252,8 @@ export class SimulatedDisk implements FileSystem {
     return Number.POSITIVE_INFINITY
   }
 
-  #fork(state: DiskState): SimulatedDisk {
-    const disk = new SimulatedDisk({ seed: this.#kernel.random(2 ** 32), delayTicks: this.#delayTicks })
+  #fork(state: DiskState, seed = this.#kernel.random(2 ** 32)): SimulatedDisk {
+    const disk = new SimulatedDisk({ seed, delayTicks: this.#delayTicks })
     disk.capacityBytes = this.capacityBytes
     disk.renameNeedsSpace = this.renameNeedsSpace
     disk.#kernel.state = state

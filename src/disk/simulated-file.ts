@@ -41,6 +41,7 @@ export type DiskFault =
 export interface Kernel {
   state: DiskState
   sharedBlocks: SharedBlocks
+  flushes: number
   readonly files: Set<SimulatedFile>
   readonly scheduler: Scheduler
   readonly random: RandomBelow
@@ -197,6 +198,7 @@ export class SimulatedFile implements OpenFile {
     this.#checkAccess('fsync', false)
     const fault = kernel.faultFor({ syscall: 'fsync', path: this.#path })
     if (fault?.kind === 'hang') yield 'hang'
+    kernel.flushes += 1
     const isOwn = ({ node }: DiskChange): boolean => node === this.inode
     if (fault?.kind === 'error') {
       // Writeback fails for dirty pages regardless of which thread or descriptor wrote them.

@@ -14,13 +14,16 @@ const fields = ['configId', 'n', 'priority', 'pid'] as const
 const ballotBytes = fields.length * 8
 
 /** @throws {InvalidArgumentError} If `ballot` is invalid. */
+export function checkBallot(argument: string, ballot: unknown): asserts ballot is Ballot {
+  checkFields(argument, ballot, fields)
+  for (const field of fields) checkIndex(`${argument}.${field}`, (ballot as Ballot)[field])
+}
+
+/** @throws {InvalidArgumentError} If `ballot` is invalid. */
 export function encodeBallot(ballot: Ballot): Uint8Array {
-  checkFields('ballot', ballot, fields)
+  checkBallot('ballot', ballot)
   const bytes = new Uint8Array(ballotBytes)
-  for (const [position, field] of fields.entries()) {
-    checkIndex(`ballot.${field}`, ballot[field])
-    writeU64(bytes, position * 8, ballot[field])
-  }
+  for (const [position, field] of fields.entries()) writeU64(bytes, position * 8, ballot[field])
   return bytes
 }
 

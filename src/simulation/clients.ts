@@ -10,7 +10,7 @@ import {
   ResultLostError,
 } from '../replica/index.ts'
 import type { ClientRequest } from './fault-schedule.ts'
-import type { Host } from './host.ts'
+import type { MemberHost } from './member-host.ts'
 import { findLeader, type World } from './world.ts'
 
 const retrySteps = 8
@@ -38,7 +38,7 @@ export class Clients {
   }
 
   /** Proposes a command. With an idempotency key, retries on other members until the outcome is known. */
-  async propose(first: Host, request: ClientRequest): Promise<void> {
+  async propose(first: MemberHost, request: ClientRequest): Promise<void> {
     const { history, hosts, timeline } = this.#world
     const { observed } = history
     let outcome = await this.#attempt(first, request)
@@ -54,7 +54,7 @@ export class Clients {
   }
 
   /** Returns whether the read was served. */
-  async read({ id, process }: Host): Promise<boolean> {
+  async read({ id, process }: MemberHost): Promise<boolean> {
     const { history, report } = this.#world
     const { observed } = history
     if (!process?.serving) return false
@@ -72,7 +72,7 @@ export class Clients {
   }
 
   /** Retries a write and then a read on one member until both have succeeded, or the host is retired. */
-  async probe(host: Host, request: ClientRequest): Promise<void> {
+  async probe(host: MemberHost, request: ClientRequest): Promise<void> {
     const { history, timeline, hosts } = this.#world
     const { observed } = history
     while (hosts.has(host.id) && (await this.#attempt(host, request)) !== 'applied') await timeline.sleep(2)
@@ -81,7 +81,7 @@ export class Clients {
   }
 
   async #attempt(
-    { process }: Host,
+    { process }: MemberHost,
     { number, command, hasKey, abortSteps }: ClientRequest,
   ): Promise<'applied' | 'rejected' | 'unknown'> {
     const { history, timeline, report } = this.#world

@@ -4,7 +4,6 @@
  */
 import { inspect } from 'node:util'
 import type { Protocol } from '../cluster/index.ts'
-import type { Ailment } from './host.ts'
 import type { LinkFault } from './memory-network.ts'
 
 /** Failpoints that start the countdown to a crash, because a random moment rarely falls into these phases. */
@@ -19,6 +18,30 @@ export const crashSites = [
   'replica.install.after',
 ] as const
 
+/** The counterpart of each crash site for a user's engine, which has only the failpoints of its store. */
+export const storageCrashSites: Readonly<Record<string, string>> = {
+  'replica.open.checked': 'log.open',
+  'replica.apply.after': 'log.commit.after',
+  'replica.checkpoint.captured': 'log.commit.before',
+  'replica.checkpoint.written': 'log.segment.next',
+  'replica.snapshot.before': 'snapshot.create',
+  'replica.purge.before': 'log.defer',
+  'replica.install.committed': 'snapshot.finish.before_publish',
+  'replica.install.after': 'snapshot.finish.after_publish',
+} satisfies Record<(typeof crashSites)[number], string>
+
+/** A fault that affects a host for a number of steps. */
+export type Ailment =
+  | 'down'
+  | 'pause'
+  | 'slow disk'
+  | 'hung disk'
+  | 'hung log'
+  | 'full disk'
+  | 'failing disk'
+  | 'slow machine'
+  | 'failing snapshot'
+
 export interface ClientRequest {
   readonly number: number
   readonly command: unknown
@@ -32,7 +55,7 @@ export interface ClientRequest {
  */
 export interface CrashEvent {
   readonly kind: 'crash'
-  readonly site: (typeof crashSites)[number] | undefined
+  readonly site: string | undefined
   readonly diskCalls: number
   readonly isPowerLost: boolean
   readonly durationSteps: number
@@ -107,8 +130,8 @@ export interface FaultSchedule {
   readonly probes: Readonly<Record<'settled' | 'degraded' | 'repeated' | 'healed' | 'changed', ClientRequest>>
 }
 
-export function formatEvent(event: FaultEvent): string {
-  const who = event.member === 'leader' ? 'the leader' : `member ${event.member}`
+export function formatEvent(event: FaultEvent, noun: 'member' | 'node'): string {
+  const who = event.member === 'leader' ? 'the leader' : `${noun} ${event.member}`
   switch (event.kind) {
     case 'propose':
       return `${who} proposes ${formatRequest(event)}`
@@ -172,5 +195,5 @@ function formatLinkFault({ from, to, kind, every = 1, delaySteps }: LinkFault): 
     duplicate: `repeated after ${delaySteps} steps`,
     delay: `delayed by ${delaySteps} steps`,
   }
-  return `${affected} from ${from ?? 'any member'} to ${to ?? 'any member'} is ${effect[kind]}`
+  return `${affected} from ${from ?? 'anyone'} to ${to ?? 'anyone'} is ${effect[kind]}`
 }

@@ -14,7 +14,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
   const dice = new Dice(seed, 'schedule')
   const { protocol = 'raft' } = options
   const members = options.members ?? dice.pick([1, 2, 3, 3, 3, 4, 5])
-  const faults = options.faults ?? selectSwarm(dice)
+  const faults = options.faults ?? selectSwarm(dice, Object.keys(faultScenarios) as SimulatedFault[])
   const request = requestSource(seed, options)
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
   const durationSteps = dice.integer(150, dice.pick([300, 300, 600]))
@@ -58,9 +58,9 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
  *
  * @see Groce et al. 2012, Swarm Testing
  */
-function selectSwarm(dice: Dice): SimulatedFault[] {
+export function selectSwarm<Fault>(dice: Dice, faults: readonly Fault[]): Fault[] {
   const share = dice.pick([0.15, 0.3, 0.5])
-  return (Object.keys(faultScenarios) as SimulatedFault[]).filter(() => dice.chance(share))
+  return faults.filter(() => dice.chance(share))
 }
 
 function requestSource(seed: number, { commands }: ScheduleOptions): () => ClientRequest {

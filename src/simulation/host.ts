@@ -1,72 +1,80 @@
-/** A simulated computer: a disk, a clock, their current faults, and a supervisor that restarts the member. */
-import type { MemberStatus } from '../cluster/index.ts'
+/** A simulated computer: a disk, a clock, their current faults, and a supervisor that restarts its process. */
+import { resolve } from 'node:path'
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import type { DiskCall, DiskFault } from '../disk/index.ts'
 import { Dice } from './dice.ts'
-import type { CrashEvent } from './fault-schedule.ts'
-import { MemberProcess } from './member-process.ts'
-import { stateDirectory } from './tested-machine.ts'
-import { epochMs, stepMs } from './timeline.ts'
+import type { Ailment, CrashEvent, FaultSchedule } from './fault-schedule.ts'
+import type { MemoryNetwork } from './memory-network.ts'
+import { epochMs, stepMs, stepsPerTick, type Timeline } from './timeline.ts'
 import { storeDirectory, Volume } from './volume.ts'
-import type { World } from './world.ts'
 
-/** A fault that affects a host for a number of steps. */
-export type Ailment =
-  | 'down'
-  | 'pause'
-  | 'slow disk'
-  | 'hung disk'
-  | 'hung log'
-  | 'full disk'
-  | 'failing disk'
-  | 'slow machine'
-  | 'failing snapshot'
+/** The state that the hosts of one run share, whether they run members or the nodes of a user's engine. */
+export interface Environment<H = unknown> {
+  readonly schedule: FaultSchedule
+  readonly timeline: Timeline
+  readonly network: MemoryNetwork
+  readonly history: { readonly failure: string | undefined; fail(message: string): void }
+  readonly report: { messages: number; crashes: number; crashesInWrites: number }
+  /** The hosts that have not been retired, by id. */
+  readonly hosts: Map<number, H>
+}
 
-export class Host {
+/** One run of the program on a host. */
+export interface HostProcess {
+  start(): Promise<void>
+  step(): void
+  /** Makes the monotonic clock and the tick timer run ahead. */
+  rush(ticks: number): void
+  /** Closes the program cleanly, and keeps the host down for `durationSteps` afterward. */
+  shutDown(durationSteps: number): Promise<void>
+  /** Cuts a dead process off from the network, its clients and the history. */
+  abandon(): void
+}
+
+/** Time after which the supervisor restarts a process that has exited with an error. */
+export const restartSteps = 20
+
+const logPrefix = resolve(storeDirectory, 'segment-')
+const mutatingCalls = new Set(['write', 'fsync', 'ftruncate', 'mkdir', 'rmdir', 'unlink', 'rename'])
+
+export abstract class Host<W extends Environment = Environment, P extends HostProcess = HostProcess> {
   readonly id: number
   /** Replaced while the host runs on a volume that has another history. */
-  world: World
+  world: W
   readonly dice: Dice
-  /** The `members` and `address` options in the start script. */
-  members: ReadonlyMap<number, string>
-  address: string
   volume: Volume
-  /** A copy of the volume from before the latest start. */
-  backup: Volume
-  /** Whether the operator has asked for this member's removal. */
-  isLeaving = false
-  process: MemberProcess | undefined
+  process: P | undefined
   /** A crash that waits for its failpoint and disk calls. It outlasts restarts, so it can hit a recovery. */
   pendingCrash: CrashEvent | undefined
   skewMs: number
-  /** Whether the machine implements `disk.discard`, and so claims to detect corruption of its files. */
-  isStateRepairable = false
-  /** The end of the log when the member last ran. */
-  lastIndex = 0
   /** The step at which each ailment ends. */
   readonly #ailments = new Map<Ailment, number>()
 
-  constructor(world: World, id: number, address: string, members: ReadonlyMap<number, string>) {
+  constructor(world: W, id: number) {
     const { seed, maxSkewMs } = world.schedule
     this.id = id
     this.world = world
-    this.address = address
-    this.members = members
     this.dice = new Dice(seed, `host ${id}`)
     this.volume = Volume.empty(this.dice)
-    this.backup = this.volume.copy()
     this.skewMs = this.dice.integer(-maxSkewMs, maxSkewMs)
   }
+
+  /** Completes the sentence "It is ...". */
+  abstract describe(): string
+
+  protected abstract createProcess(): P
 
   get wallTime(): number {
     return epochMs + this.world.timeline.step * stepMs + this.skewMs
   }
 
-  /** The member's status, or `undefined` unless it is running. */
-  get status(): MemberStatus | undefined {
-    return this.process?.serving?.status
-  }
-
   get isHealthy(): boolean {
     return ![...this.#ailments.keys()].some((ailment) => this.has(ailment))
+  }
+
+  /** Hosts tick in different steps. */
+  get isTickDue(): boolean {
+    return (this.world.timeline.step + this.id) % stepsPerTick === 0
   }
 
   afflict(ailment: Ailment, durationSteps: number): void {
@@ -83,21 +91,10 @@ export class Host {
     this.pendingCrash = undefined
   }
 
-  machineDelay(): Promise<void> | undefined {
-    return this.has('slow machine') ? this.world.timeline.sleep(this.dice.pick([2, 10, 30, 100])) : undefined
-  }
-
-  /** A slow restore may also block the event loop, which looks like a partition to the other members. */
-  restoreDelay(): Promise<void> | undefined {
-    if (!this.has('slow machine') || this.dice.chance(0.5)) return this.machineDelay()
-    return this.world.timeline.sleep(100).then(this.world.network.isolate(this.id))
-  }
-
   step(): void {
     if (this.process) this.process.step()
     else if (!this.has('down')) {
-      this.backup = this.volume.copy()
-      this.process = new MemberProcess(this)
+      this.process = this.createProcess()
       void this.process.start()
     }
   }
@@ -116,28 +113,56 @@ export class Host {
     process?.abandon()
   }
 
-  /** Flips a bit in any file, whether the member is running or not. */
-  rot(): void {
-    const { volume, dice, world } = this
-    const directories = this.isStateRepairable ? [storeDirectory, stateDirectory] : [storeDirectory]
-    const path = dice.pick(directories.flatMap((directory) => volume.filesIn(directory)))
-    if (path !== undefined && volume.corrupt(path, dice)) world.report.flippedBits += 1
-  }
-
-  mount(volume: Volume): void {
-    this.halt(false)
-    this.volume = volume
-  }
-
-  moveTo(address: string): void {
-    this.halt(false)
-    this.address = address
-  }
-
   /** Shuts the host down permanently. */
   retire(): void {
     this.afflict('down', Number.POSITIVE_INFINITY)
     this.halt(false)
     this.world.hosts.delete(this.id)
+  }
+
+  /** Resumes the disk's suspended calls if its ailments allow it, and advances its clock by one step. */
+  stepDisk(): void {
+    const { disk } = this.volume
+    if (!this.has('hung disk') && !this.has('hung log') && (!this.has('slow disk') || this.dice.chance(0.15)))
+      disk.resume()
+    disk.advanceTime(stepMs)
+  }
+
+  isDiskSlow(path: string): boolean {
+    return (
+      this.has('slow disk') || this.has('hung disk') || (this.has('hung log') && path.startsWith(logPrefix))
+    )
+  }
+
+  /** Decides the fate of a disk call by `process`, which may crash in it. */
+  faultFor(process: P, { syscall, path }: DiskCall): DiskFault | undefined {
+    if (this.process === process && mutatingCalls.has(syscall)) this.#crashIfDue(1)
+    if (this.process !== process) return { kind: 'hang' }
+    if (syscall === 'write' && this.has('full disk')) return { kind: 'error', code: 'ENOSPC' }
+    if (syscall === 'fsync' && this.has('failing disk') && this.dice.chance(0.3))
+      return { kind: 'error', code: 'EIO' }
+    return this.isDiskSlow(path) ? { kind: 'hang' } : undefined
+  }
+
+  /** Returns the failpoints for `process`, whose `sites` start the countdown of a pending crash. */
+  createFailpoints(process: P, sites: readonly string[]): FailpointRegistry {
+    const failpoints = new FailpointRegistry({ seed: 0 })
+    for (const site of sites)
+      failpoints.arm(site, () => {
+        if (this.process !== process || this.pendingCrash?.site !== site) return
+        this.pendingCrash = { ...this.pendingCrash, site: undefined }
+        this.#crashIfDue(0)
+      })
+    return failpoints
+  }
+
+  #crashIfDue(diskCalls: number): void {
+    const crash = this.pendingCrash
+    if (crash === undefined || crash.site !== undefined) return
+    this.pendingCrash =
+      crash.diskCalls > diskCalls ? { ...crash, diskCalls: crash.diskCalls - diskCalls } : undefined
+    if (this.pendingCrash) return
+    this.world.report.crashesInWrites += 1
+    this.crash(crash)
   }
 }

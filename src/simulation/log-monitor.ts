@@ -1,17 +1,17 @@
 /** Observes the log of one run of a member, and checks that copying and trimming lose no entry. */
 import { PaxosStore, type ProtocolStore } from '../cluster/internal.ts'
 import type { ReplicaEntry } from '../replica/index.ts'
-import type { Host } from './host.ts'
+import type { MemberHost } from './member-host.ts'
 
 export class LogMonitor {
-  readonly #host: Host
+  readonly #host: MemberHost
   readonly #store: ProtocolStore
   #checkedIndex = 0
   #purgedIndex: number
   /** The undecided entries of a Paxos log at the last check, and the round in which it had accepted them. */
   #accepted: { readonly round: string; readonly entries: readonly ReplicaEntry[] } | undefined
 
-  constructor(host: Host, store: ProtocolStore) {
+  constructor(host: MemberHost, store: ProtocolStore) {
     this.#host = host
     this.#store = store
     this.#purgedIndex = store.replicaLog.purgeBoundary.index
@@ -49,7 +49,7 @@ export class LogMonitor {
     const covered = Math.max(isOnDisk ? (status?.applied ?? 0) : 0, snapshots.list()[0]?.index ?? 0)
     if (index > covered)
       world.history.fail(`member ${id} trimmed to index ${index}, but can supply only ${covered}`)
-    const hasPassed = ({ process, lastIndex }: Host): boolean =>
+    const hasPassed = ({ process, lastIndex }: MemberHost): boolean =>
       process === undefined && previous <= lastIndex && lastIndex < index
     if ([...world.hosts.values()].some(hasPassed)) world.report.trimsPastDeadMember += 1
   }

@@ -1,8 +1,6 @@
 /**
  * One run of a member's process: the real member, journal and snapshot store on the host's simulated disk.
  */
-import { resolve } from 'node:path'
-import { FailpointRegistry } from '../../failpoints/index.ts'
 import { FormatVersionError, findStorageFailure, messageOf } from '../base/index.ts'
 import {
   MemberDamagedError,
@@ -25,11 +23,13 @@ import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../
 import type { Transport } from '../transport/index.ts'
 import { crashSites } from './fault-schedule.ts'
 import type { NumberedCommand } from './history.ts'
-import type { Host } from './host.ts'
+import { type HostProcess, restartSteps } from './host.ts'
 import { LeaderMonitor } from './leader-monitor.ts'
 import { LogMonitor } from './log-monitor.ts'
+import { MemberClaims } from './member-claims.ts'
+import type { MemberHost } from './member-host.ts'
 import { RecordingMachine } from './recording-machine.ts'
-import { stepMs, stepsPerTick } from './timeline.ts'
+import { stepMs, tickMs } from './timeline.ts'
 import { storeDirectory } from './volume.ts'
 
 export type SimulatedMember = RunningMember<NumberedCommand, number>
@@ -46,23 +46,19 @@ interface PendingCall {
   readonly lose: () => void
 }
 
-const tickMs = stepMs * stepsPerTick
 /** A flush latency that makes the member switch to asynchronous writes, which faults can delay or suspend. */
 const slowFlushMs = 3
-const restartSteps = 20
 /** Time for which the operator waits for a repair that no peer can serve. */
 const hopelessRepairSteps = 200
 const checksumAdvice =
   'Check that applying is deterministic, and that `checksum` depends only on the commands'
-const logPrefix = resolve(storeDirectory, 'segment-')
-const mutatingCalls = new Set(['write', 'fsync', 'ftruncate', 'mkdir', 'rmdir', 'unlink', 'rename'])
 
-export class MemberProcess {
+export class MemberProcess implements HostProcess {
   store: ProtocolStore | undefined
   machine: RecordingMachine | undefined
   hasSeenDiskError = false
   monitor: LeaderMonitor
-  readonly #host: Host
+  readonly #host: MemberHost
   readonly #transport: Transport
   readonly #calls = new Set<PendingCall>()
   readonly #hasFastDisk: boolean
@@ -78,7 +74,7 @@ export class MemberProcess {
   #nowMs = 0
   #ticks = 0
 
-  constructor(host: Host) {
+  constructor(host: MemberHost) {
     this.#host = host
     this.monitor = new LeaderMonitor(host.world, host.id)
     this.#hasFastDisk = host.dice.chance(0.5)
@@ -87,6 +83,13 @@ export class MemberProcess {
     const start = this.#transport.start.bind(this.#transport)
     this.#transport.start = (self, receiver) =>
       this.#isAlive ? start(self, receiver) : Promise.reject(new Error('The process has died'))
+    const claims = new MemberClaims(host)
+    const send = this.#transport.send.bind(this.#transport)
+    this.#transport.send = (to, message) => {
+      // A flipped bit may have destroyed what was durable.
+      if (this.#isAlive && this.store && !host.volume.hasRotted) claims.check(to, message, this.store)
+      send(to, message)
+    }
     // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
     this.#transport.sendSnapshot = (to, message, bytes, read) => {
@@ -125,26 +128,22 @@ export class MemberProcess {
 
   step(): void {
     const host = this.#host
-    const { disk } = host.volume
     this.#nowMs += stepMs
     this.#wasAiling ||= !host.isHealthy
     if (host.has('pause')) return
     for (const { name, deadlineTick } of this.#calls)
       if (this.#ticks > deadlineTick)
         host.world.history.fail(`${name} on member ${host.id} ignored its timeout`)
-    if (!host.has('hung disk') && !host.has('hung log') && (!host.has('slow disk') || host.dice.chance(0.15)))
-      disk.resume()
-    disk.advanceTime(stepMs)
+    host.stepDisk()
     this.#watchRepair()
     this.#watchDispute()
     if (this.serving && this.#isAlive && this.#isLogReadable) this.#logMonitor?.check()
-    if ((host.world.timeline.step + host.id) % stepsPerTick !== 0 || !this.#isAlive) return
+    if (!host.isTickDue || !this.#isAlive) return
     if (this.serving && this.store && this.#isLogReadable) this.monitor.checkRetries(this.store.replicaLog)
     this.#ticks += 1
     this.#member?.tick()
   }
 
-  /** Makes the monotonic clock and the tick timer run ahead. */
   rush(ticks: number): void {
     this.#wasAiling = true
     for (let tick = 0; tick < ticks; tick++) {
@@ -171,7 +170,6 @@ export class MemberProcess {
     })
   }
 
-  /** Closes the member cleanly, and keeps the host down for `durationSteps` afterward. */
   async shutDown(durationSteps: number): Promise<void> {
     const member = this.#member
     if (member === undefined || this.#isClosing) return
@@ -188,7 +186,6 @@ export class MemberProcess {
     this.#host.halt(this.#host.dice.chance(0.5))
   }
 
-  /** Cuts a dead process off from the network, its clients and the history. */
   abandon(): void {
     void this.#transport.close()
     this.machine?.stopRecording()
@@ -203,7 +200,7 @@ export class MemberProcess {
   #open(): Promise<Supervisor<NumberedCommand, number>> {
     const host = this.#host
     const { id, world, dice, volume } = host
-    const failpoints = this.#createFailpoints()
+    const failpoints = host.createFailpoints(this, crashSites)
     this.machine = new RecordingMachine(host)
     volume.disk.onCall = (call) => this.#onDiskCall(call)
     const { disk } = volume
@@ -298,7 +295,7 @@ export class MemberProcess {
     const host = this.#host
     const repair = this.#repair
     if (repair === undefined || !this.#isAlive) return
-    const canServe = ({ id, isHealthy, status }: Host): boolean =>
+    const canServe = ({ id, isHealthy, status }: MemberHost): boolean =>
       isHealthy &&
       status !== undefined &&
       status.applied >= repair.minIndex &&
@@ -330,42 +327,13 @@ export class MemberProcess {
     return factory.start({ ...options, now: () => 0 })
   }
 
-  #createFailpoints(): FailpointRegistry {
+  #onDiskCall(call: DiskCall): DiskFault | undefined {
     const host = this.#host
-    const failpoints = new FailpointRegistry({ seed: 0 })
-    for (const site of crashSites)
-      failpoints.arm(site, () => {
-        if (!this.#isAlive || host.pendingCrash?.site !== site) return
-        host.pendingCrash = { ...host.pendingCrash, site: undefined }
-        this.#crashIfDue(0)
-      })
-    return failpoints
-  }
-
-  #crashIfDue(diskCalls: number): void {
-    const host = this.#host
-    const crash = host.pendingCrash
-    if (crash === undefined || crash.site !== undefined) return
-    host.pendingCrash =
-      crash.diskCalls > diskCalls ? { ...crash, diskCalls: crash.diskCalls - diskCalls } : undefined
-    if (host.pendingCrash) return
-    host.world.report.crashesInWrites += 1
-    host.crash(crash)
-  }
-
-  #onDiskCall({ syscall, path }: DiskCall): DiskFault | undefined {
-    const host = this.#host
-    if (this.#isAlive && mutatingCalls.has(syscall)) this.#crashIfDue(1)
-    if (!this.#isAlive) return { kind: 'hang' }
-    const isSlow =
-      host.has('slow disk') || host.has('hung disk') || (host.has('hung log') && path.startsWith(logPrefix))
-    if (syscall === 'fsync' && (isSlow || !this.#hasFastDisk)) this.#nowMs += slowFlushMs
-    const isFull = syscall === 'write' && host.has('full disk')
-    if (isFull || (syscall === 'fsync' && host.has('failing disk') && host.dice.chance(0.3))) {
-      this.hasSeenDiskError = true
-      return { kind: 'error', code: isFull ? 'ENOSPC' : 'EIO' }
-    }
-    return isSlow ? { kind: 'hang' } : undefined
+    const fault = host.faultFor(this, call)
+    if (call.syscall === 'fsync' && (host.isDiskSlow(call.path) || !this.#hasFastDisk))
+      this.#nowMs += slowFlushMs
+    if (fault?.kind === 'error') this.hasSeenDiskError = true
+    return fault
   }
 
   /** Ends the process after a fatal error, which is a violation unless an injected fault explains it. */

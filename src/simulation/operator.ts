@@ -9,7 +9,7 @@ import {
 import { isUnavailable } from './clients.ts'
 import type { OperatorAction } from './fault-schedule.ts'
 import { History } from './history.ts'
-import { Host } from './host.ts'
+import { MemberHost } from './member-host.ts'
 import type { SimulatedMember } from './member-process.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import { Volume } from './volume.ts'
@@ -25,7 +25,7 @@ const refusals = [InvalidArgumentError, MemberTimeoutError, OutcomeUnknownError,
 export class Operator {
   readonly #world: World
   /** Hosts that are set up to found a second cluster. Each has its own history. */
-  readonly #strays: Host[] = []
+  readonly #strays: MemberHost[] = []
   readonly #moved = new Set<number>()
   /** A recovery drill: copies of all members, on a network of their own. */
   #drill: World | undefined
@@ -40,7 +40,7 @@ export class Operator {
     this.#world = world
     const ids = Array.from({ length: world.schedule.members }, (_, index) => index + 1)
     const founders = new Map(ids.map((id) => [id, addressOf(id)]))
-    for (const id of ids) world.hosts.set(id, new Host(world, id, addressOf(id), founders))
+    for (const id of ids) world.hosts.set(id, new MemberHost(world, id, addressOf(id), founders))
   }
 
   /** Whether the members may disagree about the membership, or one of them has the wrong volume. */
@@ -74,7 +74,7 @@ export class Operator {
     for (const host of this.#drill?.hosts.values() ?? []) host.retire()
   }
 
-  async perform(via: Host, action: OperatorAction): Promise<unknown> {
+  async perform(via: MemberHost, action: OperatorAction): Promise<unknown> {
     if (action.kind === 'transfer') return this.#ask(via, (member) => member.transferLeadership(action.id))
     // A member that joins later has no record by which it could recognize a wrong volume.
     if (this.#isSwappingVolumes || this.#hasUnlistedAddresses) return
@@ -107,7 +107,7 @@ export class Operator {
     this.#hasTidiedUp = true
   }
 
-  async #reconcile(leader: Host, { members, learners }: MemberStatus): Promise<boolean> {
+  async #reconcile(leader: MemberHost, { members, learners }: MemberStatus): Promise<boolean> {
     const { hosts } = this.#world
     for (const [id, address] of members) {
       const host = hosts.get(id)
@@ -128,17 +128,17 @@ export class Operator {
     return learners.length === 0 && hosts.size === members.size
   }
 
-  async #add(via: Host, { id, mistake }: Action<'add'>): Promise<void> {
+  async #add(via: MemberHost, { id, mistake }: Action<'add'>): Promise<void> {
     const world = this.#world
     const address = addressOf(id)
     const members = new Map([...world.hosts.values()].map((host) => [host.id, host.address]))
     if (mistake) world.report.operatorMistakes += 1
     if (mistake === 'wrong member list') {
       const founders = new Map(via.dice.pick([members, undefined])).set(id, address)
-      this.#strays.push(new Host(apartFrom(world), id, address, founders))
+      this.#strays.push(new MemberHost(apartFrom(world), id, address, founders))
     } else {
       // A member that dials the cluster would be found in spite of the mistake.
-      world.hosts.set(id, new Host(world, id, address, mistake ? new Map() : members))
+      world.hosts.set(id, new MemberHost(world, id, address, mistake ? new Map() : members))
     }
     await this.#change(via, {
       kind: 'add',
@@ -147,7 +147,7 @@ export class Operator {
     })
   }
 
-  async #addAgain(via: Host, { id }: Host): Promise<void> {
+  async #addAgain(via: MemberHost, { id }: MemberHost): Promise<void> {
     if (!via.status?.members.has(id)) return
     this.#world.report.operatorMistakes += 1
     if (await this.#change(via, { kind: 'add', id, address: 'another-host:7000' }))
@@ -155,7 +155,7 @@ export class Operator {
   }
 
   /** Restarts the member at its new address before or after the update. Returns whether it has moved. */
-  async #move(via: Host, host: Host): Promise<boolean> {
+  async #move(via: MemberHost, host: MemberHost): Promise<boolean> {
     const { id, address: previous } = host
     if (this.#moved.has(id)) return false
     this.#moved.add(id)
@@ -183,7 +183,7 @@ export class Operator {
     }
   }
 
-  async #remove(via: Host, host: Host): Promise<void> {
+  async #remove(via: MemberHost, host: MemberHost): Promise<void> {
     host.isLeaving = true
     if (!(await this.#change(via, { kind: 'remove', id: host.id }))) return
     if (host.dice.chance(0.5)) host.retire()
@@ -229,7 +229,7 @@ export class Operator {
   }
 
   /** Runs copies of all members until they have met. Returns their hosts, unless that takes too long. */
-  async #runDrill(): Promise<Host[] | undefined> {
+  async #runDrill(): Promise<MemberHost[] | undefined> {
     const world = this.#world
     const drill: World = {
       ...apartFrom(world),
@@ -239,7 +239,7 @@ export class Operator {
     }
     for (const [index, position] of world.history.positions) drill.history.positions.set(index, position)
     for (const { id, address, members, volume } of world.hosts.values()) {
-      const host = new Host(drill, id, address, members)
+      const host = new MemberHost(drill, id, address, members)
       host.mount(volume.copy())
       drill.hosts.set(id, host)
     }
@@ -268,7 +268,7 @@ export class Operator {
     return true
   }
 
-  async #mountWrong(host: Host, wrong: Volume, durationSteps: number): Promise<void> {
+  async #mountWrong(host: MemberHost, wrong: Volume, durationSteps: number): Promise<void> {
     const original = host.volume
     wrong.isWrong = true
     host.mount(wrong)
@@ -282,14 +282,14 @@ export class Operator {
     this.#isSwappingVolumes = false
   }
 
-  async #change(via: Host, change: Parameters<SimulatedMember['change']>[0]): Promise<boolean> {
+  async #change(via: MemberHost, change: Parameters<SimulatedMember['change']>[0]): Promise<boolean> {
     const isDone = await this.#ask(via, (member) => member.change(change))
     if (isDone) this.#world.report.membershipChanges += 1
     return isDone
   }
 
   /** Returns whether the request succeeded. */
-  async #ask({ process }: Host, request: (member: SimulatedMember) => Promise<void>): Promise<boolean> {
+  async #ask({ process }: MemberHost, request: (member: SimulatedMember) => Promise<void>): Promise<boolean> {
     if (!process?.serving) return false
     const outcome = await process.call("an operator's request", request(process.serving))
     if (outcome.kind !== 'threw') return outcome.kind === 'returned'

@@ -10,7 +10,7 @@ import type {
 } from '../replica/index.ts'
 import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
-import type { Host } from './host.ts'
+import type { MemberHost } from './member-host.ts'
 import { concatChunks, emptyPosition, TestedMachine } from './tested-machine.ts'
 import { epochMs, wrongClockMs } from './timeline.ts'
 
@@ -22,7 +22,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly nextDeadline?: () => number | null | undefined
   /** The position of the state, or `undefined` while it is changing or after a change has failed. */
   position: Position | undefined = emptyPosition
-  readonly #host: Host
+  readonly #host: MemberHost
   readonly #machine: TestedMachine
   readonly #source: string
   /** Cleared when the process dies, so that its leftover asynchronous calls are not recorded. */
@@ -31,7 +31,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly #state: { hasDiverged: boolean }
   #hasRestoreFailed = false
 
-  constructor(host: Host) {
+  constructor(host: MemberHost) {
     const { id, world, volume } = host
     this.#host = host
     this.#history = world.history

@@ -1,13 +1,13 @@
 /** The scenarios from which schedules are composed. Each adds one event, or a few that belong together. */
 import type { Dice } from './dice.ts'
 import {
+  type Ailment,
   type ClientRequest,
   type CrashEvent,
   crashSites,
   type FaultAction,
   type FaultEvent,
 } from './fault-schedule.ts'
-import type { Ailment } from './host.ts'
 
 /** A schedule under construction, at one step. */
 export interface Stage {

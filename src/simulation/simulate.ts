@@ -1,14 +1,7 @@
-/** Public API of `holdfast/simulation`. See `docs/simulation.md`. */
+/** Tests an application's state machine in simulated clusters. See `docs/simulation.md`. */
 import { randomInt } from 'node:crypto'
 import { createRandom } from '../../failpoints/index.ts'
-import {
-  checkIndex,
-  checkOptions,
-  checkPositive,
-  formatValue,
-  HoldfastError,
-  InvalidArgumentError,
-} from '../base/index.ts'
+import { checkFunction, checkIndex, checkOptions, checkPositive } from '../base/index.ts'
 import type { Protocol } from '../cluster/index.ts'
 import { resolveProtocol } from '../cluster/internal.ts'
 import type { Machine } from '../replica/index.ts'
@@ -16,13 +9,20 @@ import type { FaultSchedule } from './fault-schedule.ts'
 import { generateSchedule } from './generate-schedule.ts'
 import { isStateFrozen } from './reference.ts'
 import { faultScenarios, type SimulatedFault } from './scenarios.ts'
-import { shrinkEvents } from './shrink.ts'
-import { runSchedule, type ScheduleViolation } from './simulator.ts'
+import {
+  addReport,
+  checkSeedOptions,
+  minimize,
+  type SeedOptions,
+  SimulationError,
+  seedOptionNames,
+} from './seeds.ts'
+import { runSchedule } from './simulator.ts'
 import type { Application, MachineContext } from './tested-machine.ts'
-import { addReport, emptyReport, type SimulationReport } from './world.ts'
+import { emptyReport, type SimulationReport } from './world.ts'
 
 /** Options of {@link simulate}. */
-export interface SimulateOptions<C, M extends Machine<C, unknown>> {
+export interface SimulateOptions<C, M extends Machine<C, unknown>> extends SeedOptions<SimulatedFault> {
   /**
    * Creates a state machine. Called every time a member starts, and for the reference machine of each run.
    */
@@ -38,29 +38,6 @@ export interface SimulateOptions<C, M extends Machine<C, unknown>> {
   readonly protocol?: Protocol | undefined
   /** Number of founding members. Default: from 1 to 5, depending on the seed. */
   readonly members?: number | undefined
-  /** The faults that every run may include. Default: a different subset of all faults for each seed. */
-  readonly faults?: readonly SimulatedFault[] | undefined
-  /** Number of runs, each with its own seed. Default: 100. */
-  readonly seeds?: number | undefined
-  /** Seed of the first run, a non-negative integer. Later runs use consecutive seeds. Default: random. */
-  readonly seed?: number | undefined
-  /** Whether to minimize the trace of a failure, which repeats the run many times. Default: true. */
-  readonly shrink?: boolean | undefined
-}
-
-/** A simulation found a violation. The message includes a trace, and {@link seed} reproduces it. */
-export class SimulationError extends HoldfastError {
-  readonly code = 'HOLDFAST_SIMULATION'
-  readonly reason = 'other'
-  readonly seed: number
-
-  constructor(seed: number, { message, trace }: ScheduleViolation) {
-    super(
-      `Simulation failed with seed ${seed}: ${message}\n${trace && `Trace:\n${trace}\n`}` +
-        `To reproduce, pass \`seed: ${seed}\` to simulate()`,
-    )
-    this.seed = seed
-  }
 }
 
 /**
@@ -78,12 +55,13 @@ export async function simulate<C, M extends Machine<C, unknown>>(
   checkSimulateOptions(options)
   const { seeds = 100, seed: first = randomInt(2 ** 32), shrink = true } = options
   const application = options as Application
+  const run = (schedule: FaultSchedule) => runSchedule(schedule, application)
   const total = emptyReport()
   for (let seed = first; seed < first + seeds; seed++) {
     const schedule = generateSchedule(seed, options)
-    const { violation, report } = await runSchedule(schedule, application)
+    const { violation, report } = await run(schedule)
     if (violation)
-      throw new SimulationError(seed, shrink ? await minimize(schedule, application, violation) : violation)
+      throw new SimulationError(seed, shrink ? await minimize(schedule, violation, run) : violation)
     addReport(total, report)
   }
   const random = createRandom(first, 'frozen')
@@ -95,42 +73,11 @@ export async function simulate<C, M extends Machine<C, unknown>>(
 }
 
 function checkSimulateOptions<C, M extends Machine<C, unknown>>(options: SimulateOptions<C, M>): void {
-  checkOptions(options, [
-    'machine',
-    'commands',
-    'observe',
-    'protocol',
-    'members',
-    'faults',
-    'seeds',
-    'seed',
-    'shrink',
-  ])
-  const { machine, commands, observe = machine, members = 1, seeds = 1, seed = 0, faults = [] } = options
-  for (const [name, value] of Object.entries({ machine, commands, observe }))
-    if (typeof value !== 'function')
-      throw new InvalidArgumentError(name, `Invalid ${name}: expected a function, got ${formatValue(value)}`)
-  for (const [name, value] of Object.entries({ members, seeds })) checkPositive(name, value)
-  for (const [name, value] of Object.entries({ members, seeds, seed })) checkIndex(name, value)
+  checkOptions(options, ['machine', 'commands', 'observe', 'protocol', 'members', ...seedOptionNames])
+  const { machine, commands, observe = machine, members = 1 } = options
+  for (const [name, value] of Object.entries({ machine, commands, observe })) checkFunction(name, value)
+  checkPositive('members', members)
+  checkIndex('members', members)
   resolveProtocol(options.protocol)
-  const known = Object.keys(faultScenarios)
-  if (!Array.isArray(faults) || !faults.every((fault) => known.includes(fault)))
-    throw new InvalidArgumentError(
-      'faults',
-      `Invalid faults: expected an array with any of ${known.join(', ')}`,
-    )
-}
-
-async function minimize(
-  schedule: FaultSchedule,
-  application: Application,
-  original: ScheduleViolation,
-): Promise<ScheduleViolation> {
-  let smallest = original
-  await shrinkEvents(schedule.events, async (events) => {
-    const { violation } = await runSchedule({ ...schedule, events }, application)
-    smallest = violation ?? smallest
-    return violation !== undefined
-  })
-  return smallest
+  checkSeedOptions(options, Object.keys(faultScenarios))
 }

@@ -1,31 +1,54 @@
 /** A cluster on simulated hosts, which advances one step at a time and executes the events of a schedule. */
-import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { Clients } from './clients.ts'
+import { TimeSlice } from '../base/index.ts'
+import { Dice } from './dice.ts'
 import { type FaultEvent, formatEvent } from './fault-schedule.ts'
-import type { Host } from './host.ts'
-import { Operator } from './operator.ts'
-import { wrongClockMs } from './timeline.ts'
-import { storeDirectory } from './volume.ts'
-import { findLeader, hasStableMajority, type World } from './world.ts'
+import type { Environment, Host } from './host.ts'
+import { formatStep } from './timeline.ts'
+
+/** An event whose effect depends on the program that the hosts run. */
+export type OwnEvent = Exclude<
+  FaultEvent,
+  { kind: 'crash' | 'restart' | 'ailment' | 'clock' | 'isolate' | 'link' }
+>
 
 /** Thrown to end a run once its history has a violation. */
-export class RunAborted extends Error {}
+class RunAborted extends Error {}
+
+export const forever: number = Number.POSITIVE_INFINITY
 
 /** One minute of simulated time, which allows for many split elections. */
-const patienceSteps = 2400
+export const patienceSteps = 2400
 
-export class SimulatedCluster {
-  readonly world: World
-  readonly clients: Clients
-  readonly operator: Operator
-
+export abstract class SimulatedCluster<H extends Host, W extends Environment<H>> {
+  readonly world: W
+  readonly #noun: 'member' | 'node'
   readonly #trace: (readonly [step: number, event: FaultEvent | string])[] = []
 
-  constructor(world: World) {
+  constructor(world: W, noun: 'member' | 'node') {
     this.world = world
-    this.clients = new Clients(world)
-    this.operator = new Operator(world)
+    this.#noun = noun
+  }
+
+  /** The running leader with the highest term. */
+  abstract get leader(): H | undefined
+
+  protected abstract performOwn(host: H, event: OwnEvent): void
+
+  /** Executes the schedule and then `phases`, until the first violation. Retires all hosts afterward. */
+  async run(phases: () => Promise<void>): Promise<void> {
+    // Start from a known phase of the event loop.
+    await setImmediate()
+    const resumeSlicing = TimeSlice.suspend()
+    try {
+      await this.#injectFaults()
+      await phases()
+    } catch (error) {
+      if (!(error instanceof RunAborted)) throw error
+    } finally {
+      for (const host of this.world.hosts.values()) host.retire()
+      resumeSlicing()
+    }
   }
 
   /** Adds a line to the trace. */
@@ -35,19 +58,16 @@ export class SimulatedCluster {
 
   formatTrace(): string {
     return this.#trace
-      .map(
-        ([step, event]) =>
-          `${`${step}`.padStart(6)}  ${typeof event === 'string' ? event : formatEvent(event)}`,
+      .map(([step, event]) =>
+        formatStep(step, typeof event === 'string' ? event : formatEvent(event, this.#noun)),
       )
       .join('\n')
   }
 
   async step(): Promise<void> {
-    const { timeline, hosts, network, report, schedule, history } = this.world
+    const { timeline, network, report, schedule, history } = this.world
     await timeline.advance()
-    for (const host of hosts.values()) host.step()
-    this.operator.step()
-    if (this.operator.hasLateChange) this.clients.spawn(this.operator.tidyUp())
+    this.stepHosts()
     report.messages += network.step()
     for (let turn = 0; turn < schedule.turnsPerStep; turn++) await setImmediate()
 
@@ -57,82 +77,101 @@ export class SimulatedCluster {
   /** Advances until `isDone`. Reports `violation` if that takes longer than `maxSteps`. */
   async until(violation: string, isDone: () => boolean, maxSteps: number = patienceSteps): Promise<void> {
     const { history, hosts } = this.world
+    const formatHost = (host: H): string => `  ${this.#noun} ${host.id} is ${host.describe()}`
     for (let steps = 0; !isDone(); steps++) {
       if (steps === maxSteps) history.fail(`${violation}:\n${[...hosts.values()].map(formatHost).join('\n')}`)
       await this.step()
     }
   }
 
-  /** Advances until `work` is done. */
-  async finish(violation: string, work: Promise<unknown>): Promise<void> {
-    let isDone = false
-    this.clients.spawn(
-      work.then(() => {
-        isDone = true
-      }),
-    )
-    await this.until(violation, () => isDone)
-  }
-
   perform(event: FaultEvent): void {
-    const host = event.member === 'leader' ? findLeader(this.world) : this.world.hosts.get(event.member)
+    const host = event.member === 'leader' ? this.leader : this.world.hosts.get(event.member)
     if (host === undefined) return
-    this.note({ ...event, member: host.id })
-    this.clients.spawn(this.#performOn(host, event))
-  }
-
-  async #performOn(host: Host, event: FaultEvent): Promise<unknown> {
-    const { timeline, network, report } = this.world
+    const { timeline, network } = this.world
     const { id, process } = host
+    this.note({ ...event, member: id })
     switch (event.kind) {
-      case 'propose':
-        return this.clients.propose(host, event)
-      case 'read':
-        return this.clients.read(host)
-      case 'snapshot':
-        // Ignore the outcome, because a fatal error also stops the member and is checked on exit.
-        return process?.serving && process.call('a snapshot', process.serving.takeSnapshot())
-      case 'corrupt snapshot': {
-        const newest = process?.serving && process.store?.snapshots.list()[0]
-        const path = newest && resolve(storeDirectory, 'snapshots', newest.id, 'data')
-        if (path && host.volume.corrupt(path, host.dice)) report.corruptedSnapshots += 1
-        return
-      }
-      case 'bit rot':
-        return host.rot()
-      case 'divergence':
-        if (hasStableMajority(this.world) && process?.serving) process.machine?.diverge()
-        return
-      case 'wrong clock':
-        if (hasStableMajority(this.world) && host.skewMs < wrongClockMs / 2) host.skewMs += wrongClockMs
-        return
       case 'crash':
         if (event.site === undefined && event.diskCalls === 0) host.crash(event)
         else host.pendingCrash = event
-        return
+        break
       case 'restart':
-        return void process?.shutDown(event.durationSteps)
+        void process?.shutDown(event.durationSteps)
+        break
       case 'ailment': {
         const { ailment, durationSteps } = event
         if (ailment === 'pause')
           timeline.after(durationSteps, network.inject({ kind: 'delay', to: id, delaySteps: durationSteps }))
-        return host.afflict(ailment, durationSteps)
+        host.afflict(ailment, durationSteps)
+        break
       }
       case 'clock':
         host.skewMs += event.wallMs
-        return process?.rush(event.ticks)
+        process?.rush(event.ticks)
+        break
       case 'isolate':
-        return timeline.after(event.durationSteps, network.isolate(id))
+        timeline.after(event.durationSteps, network.isolate(id))
+        break
       case 'link':
-        return timeline.after(event.durationSteps, network.inject(event.fault))
+        timeline.after(event.durationSteps, network.inject(event.fault))
+        break
       default:
-        return this.operator.perform(host, event)
+        this.performOwn(host, event)
     }
   }
-}
 
-function formatHost({ id, status, process }: Host): string {
-  if (status === undefined) return `  member ${id} is ${process ? 'starting, failed or closing' : 'down'}`
-  const { role, term, applied, members, learners } = status
-  return `  member ${id} is a ${role} in term ${term} at index ${applied}, with members ${[...members.keys()].map((member) => (learners.includes(member) ? `(${member})` : member))}`
+  heal(): void {
+    this.world.network.heal()
+    for (const host of this.world.hosts.values()) host.heal()
+  }
+
+  /**
+   * Heals only a quorum, and returns it. Healing everything would hide the bugs that a restart or a returning
+   * member cures.
+   */
+  breakMinority(): H[] {
+    const { schedule, hosts, network } = this.world
+    const { seed, lastingFault, lastingDelaySteps } = schedule
+    const dice = new Dice(seed, 'minority')
+    const quorum = new Set(hosts.values())
+    this.note('the faults end')
+    this.heal()
+    while (quorum.size - 1 > hosts.size / 2) {
+      const host = dice.pick([this.leader, undefined]) ?? dice.pick([...quorum])
+      if (!quorum.delete(host)) continue
+      this.note(`${this.#noun} ${host.id} stays ${lastingFault}`)
+      this.#breakForGood(host)
+    }
+    if (lastingDelaySteps > 0) {
+      this.note(`every link keeps a delay of ${lastingDelaySteps} steps`)
+      network.inject({ kind: 'delay', delaySteps: lastingDelaySteps })
+    }
+    return [...quorum]
+  }
+
+  protected stepHosts(): void {
+    for (const host of this.world.hosts.values()) host.step()
+  }
+
+  async #injectFaults(): Promise<void> {
+    const { schedule, timeline } = this.world
+    this.note(`a cluster of ${schedule.members} starts`)
+    for (const event of schedule.events.filter(({ at }) => at < schedule.durationSteps)) {
+      while (timeline.step < event.at) await this.step()
+      this.perform(event)
+    }
+    while (timeline.step < schedule.durationSteps) await this.step()
+  }
+
+  #breakForGood(host: H): void {
+    const { network, schedule } = this.world
+    const faults = {
+      down: () => host.crash({ isPowerLost: true, durationSteps: forever }),
+      isolated: () => network.isolate(host.id),
+      'unable to send': () => network.inject({ kind: 'drop', from: host.id }),
+      'unable to receive': () => network.inject({ kind: 'drop', to: host.id }),
+      'stuck on a hung disk': () => host.afflict('hung disk', forever),
+    }
+    faults[schedule.lastingFault]()
+  }
 }

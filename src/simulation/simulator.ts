@@ -1,33 +1,28 @@
 /**
- * The phases of one run. Safety is checked throughout, and liveness once the faults have ended.
+ * The phases of one run of members. Safety is checked throughout, and liveness once the faults have ended.
  *
  * @see TigerBeetle 2023, Simulation Testing for Liveness
  */
-import { setImmediate } from 'node:timers/promises'
-import { messageOf, TimeSlice } from '../base/index.ts'
+import { messageOf } from '../base/index.ts'
 import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
 import { Dice } from './dice.ts'
 import { type ClientRequest, type FaultSchedule, formatRequest } from './fault-schedule.ts'
 import { History } from './history.ts'
-import type { Host } from './host.ts'
+import { MemberCluster } from './member-cluster.ts'
+import type { MemberHost } from './member-host.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import { compareWithReference } from './reference.ts'
-import { RunAborted, SimulatedCluster } from './simulated-cluster.ts'
+import type { ScheduleViolation } from './seeds.ts'
+import { forever } from './simulated-cluster.ts'
 import type { Application } from './tested-machine.ts'
 import { Timeline } from './timeline.ts'
 import { emptyReport, findLeader, isSteady, type SimulationReport, type World } from './world.ts'
-
-export interface ScheduleViolation {
-  readonly message: string
-  readonly trace: string
-}
 
 export interface ScheduleResult {
   readonly violation: ScheduleViolation | undefined
   readonly report: SimulationReport
 }
 
-const forever = Number.POSITIVE_INFINITY
 /** Time limit of a planned leadership transfer, which is below the shortest election timeout. */
 const maxHandoverSteps = 32
 /** Limit on a member's snapshots: two are retained, and two more may be awaiting removal. */
@@ -40,14 +35,13 @@ export async function runSchedule(
   schedule: FaultSchedule,
   application: Application,
 ): Promise<ScheduleResult> {
-  // Compiling takes real time, so finish it first. Then start from a known phase of the event loop.
+  // Compiling takes real time, so finish it first.
   await (schedule.tuning.protocol === 'raft' ? EtcdRaftFactory.preload() : loadOmniPaxos())
-  await setImmediate()
-  const [history, report, hosts] = [new History(), emptyReport(), new Map<number, Host>()]
+  const [history, report, hosts] = [new History(), emptyReport(), new Map<number, MemberHost>()]
   const engines = idleEngines ?? new Map()
   idleEngines = undefined
   const network = new MemoryNetwork({ manual: true })
-  const cluster = new SimulatedCluster({
+  const cluster = new MemberCluster({
     application,
     engines,
     schedule,
@@ -58,21 +52,17 @@ export async function runSchedule(
     network,
     timeline: new Timeline(),
   })
-  const resumeSlicing = TimeSlice.suspend()
   try {
-    await injectFaults(cluster)
-    await checkLiveness(cluster)
-    await restartLeader(cluster)
-    await shutDown(cluster)
-    await compareWithReference(application, history).catch((error) =>
-      history.fail(`the reference machine threw: ${messageOf(error)}`),
-    )
-  } catch (error) {
-    if (!(error instanceof RunAborted)) throw error
+    await cluster.run(async () => {
+      await checkLiveness(cluster)
+      await restartLeader(cluster)
+      await shutDown(cluster)
+      await compareWithReference(application, history).catch((error) =>
+        history.fail(`the reference machine threw: ${messageOf(error)}`),
+      )
+    })
   } finally {
-    for (const host of hosts.values()) host.retire()
     cluster.operator.stopStrays()
-    resumeSlicing()
     idleEngines = engines
   }
   report.commands = history.commands.length
@@ -80,17 +70,7 @@ export async function runSchedule(
   return { violation: message === undefined ? undefined : { message, trace: cluster.formatTrace() }, report }
 }
 
-async function injectFaults(cluster: SimulatedCluster): Promise<void> {
-  const { schedule, timeline } = cluster.world
-  cluster.note(`a cluster of ${schedule.members} starts`)
-  for (const event of schedule.events.filter(({ at }) => at < schedule.durationSteps)) {
-    while (timeline.step < event.at) await cluster.step()
-    cluster.perform(event)
-  }
-  while (timeline.step < schedule.durationSteps) await cluster.step()
-}
-
-async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
+async function checkLiveness(cluster: MemberCluster): Promise<void> {
   const { schedule, hosts, report } = cluster.world
   const { probes, removesHealthyMember, lastingFault } = schedule
   // Converge first if a majority might not be a quorum: during bootstrap, which needs every founder, or after
@@ -98,7 +78,7 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
   if (cluster.operator.hasIntervened || report.divergences > 0 || cluster.world.history.commands.length === 0)
     await converge(cluster, probes.settled)
   if (schedule.endsWithChange) await disturbChange(cluster)
-  const quorum = breakMinority(cluster)
+  const quorum = cluster.breakMinority()
   await probeQuorum(cluster, quorum, probes.degraded)
   if (quorum.length < hosts.size) {
     // A member with a hung disk looks healthy until a write is overdue.
@@ -108,7 +88,7 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
     // Followers can commit without their leader's disk, but only until its queue of unwritten entries is
     // full.
     await cluster.until('a broken member still leads', () =>
-      quorum.includes(findLeader(cluster.world) as Host),
+      quorum.includes(findLeader(cluster.world) as MemberHost),
     )
     report.livenessChecks += 1
   }
@@ -119,7 +99,7 @@ async function checkLiveness(cluster: SimulatedCluster): Promise<void> {
  * Aims a fault at a membership change, which is too brief for independent faults to hit often. An
  * acknowledged move must survive the loss of any minority, so the cluster then gets no time to settle.
  */
-async function disturbChange(cluster: SimulatedCluster): Promise<void> {
+async function disturbChange(cluster: MemberCluster): Promise<void> {
   const { schedule, hosts, timeline } = cluster.world
   const dice = new Dice(schedule.seed, 'last change')
   const leader = findLeader(cluster.world)
@@ -144,42 +124,16 @@ async function disturbChange(cluster: SimulatedCluster): Promise<void> {
   if (!hasMoved) await converge(cluster, schedule.probes.changed)
 }
 
-async function removeHealthyMember(cluster: SimulatedCluster, quorum: readonly Host[]): Promise<void> {
-  const [via, { id }] = quorum as [Host, Host]
+async function removeHealthyMember(cluster: MemberCluster, quorum: readonly MemberHost[]): Promise<void> {
+  const [via, { id }] = quorum as [MemberHost, MemberHost]
   cluster.note({ at: 0, member: via.id, kind: 'remove', id })
   cluster.world.report.operatorMistakes += 1
   await cluster.finish('the removal did not end', cluster.operator.perform(via, { kind: 'remove', id }))
 }
 
-function heal({ network, hosts }: World): void {
-  network.heal()
-  for (const host of hosts.values()) host.heal()
-}
-
-/** Heals only a quorum. Healing everything would hide the bugs that a restart or a returning member cures. */
-function breakMinority(cluster: SimulatedCluster): Host[] {
-  const { world } = cluster
-  const { seed, lastingFault, lastingDelaySteps } = world.schedule
-  const dice = new Dice(seed, 'minority')
-  const quorum = new Set(world.hosts.values())
-  cluster.note('the faults end')
-  heal(world)
-  while (quorum.size - 1 > world.hosts.size / 2) {
-    const host = dice.pick([findLeader(world), undefined]) ?? dice.pick([...quorum])
-    if (!quorum.delete(host)) continue
-    cluster.note(`member ${host.id} stays ${lastingFault}`)
-    breakForGood(host)
-  }
-  if (lastingDelaySteps > 0) {
-    cluster.note(`every link keeps a delay of ${lastingDelaySteps} steps`)
-    world.network.inject({ kind: 'delay', delaySteps: lastingDelaySteps })
-  }
-  return [...quorum]
-}
-
 async function probeQuorum(
-  cluster: SimulatedCluster,
-  quorum: readonly Host[],
+  cluster: MemberCluster,
+  quorum: readonly MemberHost[],
   probe: ClientRequest,
 ): Promise<void> {
   cluster.note(`the healthy members propose ${formatRequest(probe)}`)
@@ -187,22 +141,10 @@ async function probeQuorum(
   await cluster.finish('a healthy quorum did not serve a write and a read on each member', probes)
 }
 
-function breakForGood(host: Host): void {
-  const { network, schedule } = host.world
-  const faults = {
-    down: () => host.crash({ isPowerLost: true, durationSteps: forever }),
-    isolated: () => network.isolate(host.id),
-    'unable to send': () => network.inject({ kind: 'drop', from: host.id }),
-    'unable to receive': () => network.inject({ kind: 'drop', to: host.id }),
-    'stuck on a hung disk': () => host.afflict('hung disk', forever),
-  }
-  faults[schedule.lastingFault]()
-}
-
-async function converge(cluster: SimulatedCluster, probe: ClientRequest): Promise<void> {
+async function converge(cluster: MemberCluster, probe: ClientRequest): Promise<void> {
   const { world, clients } = cluster
   cluster.note(`all faults end, and every member proposes ${formatRequest(probe)}`)
-  heal(world)
+  cluster.heal()
   await cluster.until(
     'the cluster did not recover',
     () => clients.waiting === 0 && findLeader(world) !== undefined,
@@ -222,7 +164,7 @@ function hasConverged(world: World): boolean {
   )
 }
 
-function checkHousekeeping({ id, status, process, world }: Host): void {
+function checkHousekeeping({ id, status, process, world }: MemberHost): void {
   const snapshots = process?.store?.snapshots.list().length ?? 0
   if (snapshots > maxSnapshots) world.history.fail(`member ${id} keeps ${snapshots} snapshots`)
   if (status?.role !== 'leader') return
@@ -234,12 +176,12 @@ function checkHousekeeping({ id, status, process, world }: Host): void {
 }
 
 /** Ends every run with a planned restart, so that each one saves and recovers its final state. */
-async function restartLeader(cluster: SimulatedCluster): Promise<void> {
+async function restartLeader(cluster: MemberCluster): Promise<void> {
   const { world, clients } = cluster
   cluster.perform({ at: 0, member: 'leader', kind: 'snapshot' })
   await cluster.until('the snapshot did not finish', () => clients.waiting === 0 && hasConverged(world))
   for (const host of world.hosts.values()) checkHousekeeping(host)
-  const leader = findLeader(world) as Host
+  const leader = findLeader(world) as MemberHost
   cluster.perform({ at: 0, member: leader.id, kind: 'restart', durationSteps: 0 })
   if (world.hosts.size >= 3)
     await cluster.until(
@@ -251,7 +193,7 @@ async function restartLeader(cluster: SimulatedCluster): Promise<void> {
   for (const host of world.hosts.values()) checkHousekeeping(host)
 }
 
-async function shutDown(cluster: SimulatedCluster): Promise<void> {
+async function shutDown(cluster: MemberCluster): Promise<void> {
   const hosts = [...cluster.world.hosts.values()]
   await cluster.until('a member did not close', () => {
     for (const host of hosts) void host.process?.shutDown(forever)

@@ -11,6 +11,7 @@ import {
 } from '../replica/index.ts'
 import { type Leaves, toLeaves } from './difference.ts'
 import type { NumberedCommand } from './history.ts'
+import { createDate } from './process-globals.ts'
 
 /** The member id and storage location that a simulation passes to each state machine. */
 export interface MachineContext {
@@ -42,11 +43,7 @@ export class TestedMachine {
   constructor(application: Application, id: number, fileSystem: FileSystem, wallTime: () => number) {
     makeDirectoryDurable(new Path(stateDirectory, fileSystem))
     this.#application = application
-    this.#date = new Proxy(Date, {
-      get: (target, name) => (name === 'now' ? wallTime : Reflect.get(target, name)),
-      apply: (target) => new target(wallTime()).toString(),
-      construct: (target, values) => Reflect.construct(target, values.length > 0 ? values : [wallTime()]),
-    })
+    this.#date = createDate(wallTime)
     this.#original = this.withClock(() => application.machine({ id, fileSystem, directory: stateDirectory }))
     this.inner = toStateMachine(this.#original)
     this.codec = this.inner.codec ?? createCborCodec()

@@ -3,6 +3,7 @@ import { isThenable } from '../base/index.ts'
 
 export const stepMs = 25
 export const stepsPerTick = 4
+export const tickMs: number = stepMs * stepsPerTick
 export const epochMs: number = Date.UTC(2030, 0, 1)
 /** The error of a wrong clock. It exceeds any skew and the length of any run by far. */
 export const wrongClockMs: number = 365 * 86_400_000
@@ -47,4 +48,9 @@ export class Timeline {
     for (const action of this.#actions.get(this.step) ?? []) action()
     this.#actions.delete(this.step)
   }
+}
+
+/** Formats one line of a trace. */
+export function formatStep(step: number, text: string): string {
+  return `${`${step}`.padStart(6)}  ${text}`
 }

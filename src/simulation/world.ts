@@ -1,16 +1,16 @@
-/** The state that all parts of one run share. */
+/** The state that all parts of one run of members share. */
 import type { EtcdRaftFactory } from '../engines/index.ts'
-import type { FaultSchedule } from './fault-schedule.ts'
 import type { History } from './history.ts'
-import type { Host } from './host.ts'
-import type { MemoryNetwork } from './memory-network.ts'
+import type { Environment } from './host.ts'
+import type { MemberHost } from './member-host.ts'
 import type { Application } from './tested-machine.ts'
-import type { Timeline } from './timeline.ts'
 
 /** Event counters, which show how much a simulation has covered. */
 export interface SimulationReport {
   /** Messages and snapshot chunks delivered. */
   messages: number
+  /** Messages whose claims were checked against the sender's disk. */
+  claims: number
   /** Distinct commands applied. */
   commands: number
   /** Linearizable reads served. */
@@ -55,6 +55,7 @@ export interface SimulationReport {
 export function emptyReport(): SimulationReport {
   return {
     messages: 0,
+    claims: 0,
     commands: 0,
     reads: 0,
     overloads: 0,
@@ -79,28 +80,19 @@ export function emptyReport(): SimulationReport {
   }
 }
 
-export function addReport(total: SimulationReport, report: SimulationReport): void {
-  for (const name of Object.keys(total) as (keyof SimulationReport)[]) total[name] += report[name]
-}
-
-export interface World {
+export interface World extends Environment<MemberHost> {
   readonly application: Application
   /** Raft engine factories by member id. */
   readonly engines: Map<number, EtcdRaftFactory>
-  readonly schedule: FaultSchedule
-  readonly timeline: Timeline
-  readonly network: MemoryNetwork
   readonly history: History
   /** The entries that some member has durably stored as committed, by index. */
   readonly decided: Map<number, Uint8Array>
   readonly report: SimulationReport
-  /** The hosts that the operator has not retired, by member id. */
-  readonly hosts: Map<number, Host>
 }
 
 /** Returns the running leader with the highest term. */
-export function findLeader({ hosts }: World): Host | undefined {
-  const termOf = ({ process }: Host): number => process?.monitor.term ?? 0
+export function findLeader({ hosts }: World): MemberHost | undefined {
+  const termOf = ({ process }: MemberHost): number => process?.monitor.term ?? 0
   return [...hosts.values()]
     .filter(({ id, process }) => process?.serving && process.monitor.leader === id)
     .sort((a, b) => termOf(b) - termOf(a))[0]

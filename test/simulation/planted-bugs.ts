@@ -19,7 +19,7 @@ interface ClusterBug {
 const syncMachine = 'await callMachine(index, () => machine.disk?.sync())'
 const writeCheckpoint =
   "log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }], 'set_metadata')"
-const lostEntries = /diverged|stale read|stopped|was suspended|cannot start|both elected/
+const notDurable = /before (they were|that .* was) durable/
 
 export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'R2: a checkpoint is written before the machine is synced': {
@@ -40,7 +40,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
         "if (tornEnd > end) rewrite(sequence, segment, end, tornEnd); directory.join(segmentName(sequence)).withFile('write', (file) => file.flushSync())",
       ],
     ],
-    violation: lostEntries,
+    violation: notDurable,
     search: { faults: ['failing disk'] },
   },
   'a member ends on a failed write': {
@@ -62,8 +62,8 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'the log is acknowledged before an asynchronous write is durable': {
     edits: [['cluster/raft/log-writer.ts', 'await writing', '']],
-    violation: lostEntries,
-    search: { members: 3, faults: ['slow disk', 'hung disk', 'blackout', 'crash'], seed: 5 },
+    violation: notDurable,
+    search: { members: 3, faults: ['slow disk'] },
   },
   'the vote is not saved': {
     edits: [
@@ -73,8 +73,8 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
         '{ hardState: this.#hardState && { ...this.#hardState, votedFor: undefined },',
       ],
     ],
-    violation: /both elected|diverged/,
-    search: { members: 3, faults: ['disputed election'], seed: 8 },
+    violation: /granted its vote in term \d+ before that vote was durable/,
+    search: { members: 3, faults: [] },
   },
   'retransmitted entries are not deduplicated': {
     edits: [['replica/control-state.ts', "status === 'new'", 'true']],
@@ -95,13 +95,13 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'a Paxos promise is not flushed': {
     edits: [['paxos/operations.ts', "['setDecidedIdx',", "['setPromise', 'setDecidedIdx',"]],
-    violation: lostEntries,
-    search: { protocol: 'paxos', members: 3, faults: ['blackout', 'crash', 'partition'], seed: 120 },
+    violation: /before that promise was durable/,
+    search: { protocol: 'paxos', members: 3, faults: [] },
   },
   'Paxos messages are sent before the flush': {
     edits: [['cluster/paxos/step-loop.ts', 'const finish = ', 'this.#release(); const finish = ']],
-    violation: lostEntries,
-    search: { protocol: 'paxos', members: 3, faults: ['slow disk', 'hung disk', 'blackout', 'crash'] },
+    violation: notDurable,
+    search: { protocol: 'paxos', members: 3, faults: [] },
   },
   'a piece skips an entry': {
     edits: [

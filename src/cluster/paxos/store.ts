@@ -40,6 +40,11 @@ export class PaxosStore implements ProtocolStore {
     return this.#log.term
   }
 
+  /** The index at which the current configuration starts. */
+  get startIndex(): number {
+    return this.#log.startIndex
+  }
+
   found(): void {
     this.#log.begin(new Uint8Array(), { configId: this.#log.promise.configId + 1, n: 0 })
   }

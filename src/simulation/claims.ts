@@ -1,0 +1,259 @@
+/**
+ * Checks what a message claims about its sender against the disk that the worst power failure would leave.
+ *
+ * A crash exposes an early reply only if it falls between the reply and the flush, and if the peers then rely on
+ * what was lost. This check needs neither, so it fails at the first such reply.
+ */
+import { AssertionError } from 'node:assert'
+import { join } from 'node:path'
+import { inspect } from 'node:util'
+import { checkFields, checkIndex, checkObject, invalidArgument, type LogId } from '../base/index.ts'
+import { bytesCodec, type Codec } from '../codec/index.ts'
+import { SimulatedDisk } from '../disk/index.ts'
+import { type LogStore, openLogView, readCodecName } from '../log/index.ts'
+import { type Ballot, PaxosStorage } from '../paxos/index.ts'
+import { checkBallot, compareBallots, formatBallot, paxosMetaKeys } from '../paxos/internal.ts'
+import { RaftStorage, type ServerId, SnapshotStore } from '../raft/index.ts'
+import { raftMetaKeys } from '../raft/internal.ts'
+
+/**
+ * What a Raft message tells its recipient about the sender's durable state. If a later term is durable, the
+ * claim holds, because that term ends the vote and its leader may replace the entries.
+ */
+export interface RaftClaim {
+  /** The sender's current term. */
+  readonly term: number
+  /** The candidate for which the sender has voted in `term`. Compared with `votedFor` as a string. */
+  readonly vote?: ServerId | undefined
+  /** The index, or the index and term, through which the sender has the log. A snapshot may cover it. */
+  readonly entries?: number | LogId | undefined
+  /** The position of a snapshot that the sender has. A log that reaches this position also suffices. */
+  readonly snapshot?: number | LogId | undefined
+}
+
+/** What a Paxos message tells its recipient about the sender's durable state. A higher ballot also satisfies it. */
+export interface PaxosClaim {
+  /** The ballot that the sender has promised. */
+  readonly promise?: Ballot | undefined
+  /** The round in which the sender has accepted its log. */
+  readonly acceptedRound?: Ballot | undefined
+  /** The length of the log accepted in `acceptedRound`, including compacted entries and a stop sign. */
+  readonly entries?: number | undefined
+  /** The number of entries covered by a snapshot that the sender has. A log of that length also suffices. */
+  readonly snapshot?: number | undefined
+}
+
+export type Claim = RaftClaim | PaxosClaim
+
+/** A claim that a power failure would make false. */
+export interface Breach {
+  /** What the sender did, such as "granted its vote in term 5 before that vote was durable". */
+  readonly offense: string
+  /** The durable state. */
+  readonly onDisk: string
+}
+
+/**
+ * Asserts that `claim` would hold if `disk` lost power now, and with it every unflushed change. Call it
+ * wherever your test harness sends a message. It does not affect the disk or the open store.
+ *
+ * @param directory The directory that was passed to `RaftStorage.open` or `PaxosStorage.open`.
+ * @throws {AssertionError} If the claim would not hold. The message shows the durable state.
+ * @throws {InvalidArgumentError} If the claim is malformed, or does not match the store's protocol.
+ * @throws {LogNotFoundError} If `directory` has no store.
+ */
+export function assertDurable(disk: SimulatedDisk, directory: string, claim: RaftClaim | PaxosClaim): void {
+  if (!(disk instanceof SimulatedDisk)) throw invalidArgument('disk', 'a SimulatedDisk', disk)
+  checkObject('claim', claim, 'a claim such as { term, vote } or { promise }')
+  checkClaim(claim, 'term' in claim || 'vote' in claim ? 'raft' : 'paxos')
+  const breach = new DurableStore(disk, directory).findBreach(claim)
+  if (breach === undefined) return
+  const message = `The node in ${directory} ${formatBreach(claim, breach)}`
+  throw new AssertionError({ message, stackStartFn: assertDurable })
+}
+
+/** @param message The message that made the claim, formatted. */
+export function formatBreach(claim: Claim, { offense, onDisk }: Breach, message?: string): string {
+  const lines = [
+    ...(message === undefined ? [] : [`Message: ${message}`]),
+    `Claim:   ${formatClaim(claim)}`,
+    `On disk: ${onDisk}`,
+  ]
+  return [offense, ...lines].join('\n  ')
+}
+
+export function formatClaim(claim: Claim): string {
+  const fields = Object.entries(claim).filter(([, value]) => value !== undefined)
+  const position = (value: Partial<LogId>) =>
+    value.index === undefined ? value : { index: value.index, term: value.term }
+  return inspect(Object.fromEntries(fields.map(([name, value]) => [name, position(value)])), {
+    breakLength: Number.POSITIVE_INFINITY,
+  })
+}
+
+/** @throws {InvalidArgumentError} If `claim` is malformed or claims nothing. */
+export function checkClaim(claim: unknown, protocol: 'raft' | 'paxos'): asserts claim is Claim {
+  if (protocol === 'raft') checkRaftClaim(claim as RaftClaim)
+  else checkPaxosClaim(claim as PaxosClaim)
+}
+
+function checkRaftClaim(claim: RaftClaim): void {
+  checkFields('claim', claim, ['term', 'vote', 'entries', 'snapshot'])
+  checkIndex('claim.term', claim.term)
+  if (!['undefined', 'number', 'string'].includes(typeof claim.vote))
+    throw invalidArgument('claim.vote', 'the id of the candidate', claim.vote)
+  for (const name of ['entries', 'snapshot'] as const) {
+    const { [name]: position = 0 } = claim
+    if (typeof position !== 'object' || position === null) checkIndex(`claim.${name}`, position)
+    else for (const field of ['index', 'term'] as const) checkIndex(`claim.${name}.${field}`, position[field])
+  }
+}
+
+function checkPaxosClaim(claim: PaxosClaim): void {
+  checkFields('claim', claim, ['promise', 'acceptedRound', 'entries', 'snapshot'])
+  const { promise, acceptedRound, entries, snapshot } = claim
+  if (promise !== undefined) checkBallot('claim.promise', promise)
+  if (acceptedRound !== undefined || entries !== undefined) checkBallot('claim.acceptedRound', acceptedRound)
+  if (entries !== undefined) checkIndex('claim.entries', entries)
+  if (snapshot !== undefined) checkIndex('claim.snapshot', snapshot)
+  if ((promise ?? acceptedRound ?? snapshot) === undefined)
+    throw invalidArgument('claim', 'a promise, an accepted round or a snapshot', claim)
+}
+
+/** The durable part of a store on a running disk. It is read again only after a flush. */
+export class DurableStore {
+  readonly #disk: SimulatedDisk
+  readonly #directory: string
+  #flushes = -1
+  #state: DurableRaft | DurablePaxos | undefined
+
+  constructor(disk: SimulatedDisk, directory: string) {
+    this.#disk = disk
+    this.#directory = directory
+  }
+
+  /** @param claim A valid claim of the store's protocol. */
+  findBreach(claim: Claim): Breach | undefined {
+    if (this.#state === undefined || this.#flushes !== this.#disk.flushes) {
+      const fileSystem = this.#disk.crash({ unsynced: 'lost' })
+      const log = openLogView(this.#directory, { fileSystem })
+      const snapshots = SnapshotStore.view(join(this.#directory, 'snapshots'), { fileSystem })
+      this.#state = 'term' in claim ? new DurableRaft(log, snapshots) : new DurablePaxos(log, snapshots)
+      this.#flushes = this.#disk.flushes
+    }
+    const offense = this.#state.findOffense(claim as RaftClaim & PaxosClaim)
+    return offense === undefined ? undefined : { offense, onDisk: this.#state.describe() }
+  }
+}
+
+class DurableRaft {
+  readonly #storage: RaftStorage
+  readonly #term: number
+  readonly #vote: ServerId | undefined
+
+  constructor(log: LogStore, snapshots: SnapshotStore) {
+    this.#storage = new RaftStorage({ log, snapshots }, { codec: storedCodec(log, raftMetaKeys.codec) })
+    const { currentTerm = 0, votedFor } = this.#storage.hardState.load() ?? {}
+    this.#term = currentTerm
+    this.#vote = votedFor
+  }
+
+  findOffense({ term, vote, entries = 0, snapshot = 0 }: RaftClaim): string | undefined {
+    if (this.#term > term) return undefined
+    const durableVote = this.#term === term ? this.#vote : undefined
+    if (vote !== undefined && durableVote === undefined)
+      return `granted its vote in term ${term} before that vote was durable`
+    if (vote !== undefined && `${vote}` !== `${durableVote}`)
+      return `granted its vote in term ${term} to ${vote}, although it had voted for ${durableVote}`
+    if (this.#term < term) return `sent a message in term ${term} before that term was durable`
+    if (!this.#holds(snapshot))
+      return `acknowledged a snapshot at ${formatPosition(snapshot)} before that snapshot was durable`
+    if (!this.#holds(entries))
+      return `acknowledged the entries through ${formatPosition(entries)} before they were durable`
+    return undefined
+  }
+
+  describe(): string {
+    const { log, snapshots } = this.#storage
+    const [newest] = snapshots.usable()
+    return [
+      `term ${this.#term}`,
+      this.#vote === undefined ? 'no vote' : `a vote for ${this.#vote}`,
+      log.lastIndex === 0 ? 'no entries' : `a log through ${formatPosition(log.lastLogId)}`,
+      newest ? `a snapshot at ${formatPosition(newest)}` : 'no snapshot',
+    ].join(', ')
+  }
+
+  /** A usable snapshot counts even if the log does not reach it, because recovery completes its installation. */
+  #holds(position: number | LogId): boolean {
+    const { log, snapshots } = this.#storage
+    const index = typeof position === 'number' ? position : position.index
+    const isInLog =
+      typeof position === 'number'
+        ? index <= log.lastIndex
+        : index === 0 || ['same', 'purged'].includes(log.match(position).kind)
+    return isInLog || snapshots.usable().some((snapshot) => snapshot.index >= index)
+  }
+}
+
+class DurablePaxos {
+  readonly #storage: PaxosStorage<Uint8Array, Uint8Array>
+  readonly #snapshots: SnapshotStore
+
+  constructor(log: LogStore, snapshots: SnapshotStore) {
+    this.#storage = new PaxosStorage(log, {
+      entryCodec: storedCodec(log, paxosMetaKeys.entryCodec),
+      snapshotCodec: storedCodec(log, paxosMetaKeys.snapshotCodec),
+    })
+    this.#snapshots = snapshots
+  }
+
+  findOffense({ promise, acceptedRound, entries = 0, snapshot = 0 }: PaxosClaim): string | undefined {
+    const order = (durable: Ballot | undefined, claimed: Ballot): number =>
+      compareBallots(durable ?? noBallot, claimed)
+    if (promise && order(this.#storage.getPromise(), promise) < 0)
+      return `promised ballot (${formatBallot(promise)}) before that promise was durable`
+    if (snapshot > this.#length && snapshot > this.#snapshotIndex)
+      return `acknowledged a snapshot at index ${snapshot} before that snapshot was durable`
+    if (acceptedRound === undefined) return undefined
+    const roundOrder = order(this.#storage.getAcceptedRound(), acceptedRound)
+    const round = `round (${formatBallot(acceptedRound)})`
+    if (roundOrder < 0) return `accepted ${round} before that accepted round was durable`
+    if (roundOrder === 0 && entries > this.#length)
+      return `acknowledged ${entries} entries in ${round} before they were durable`
+    return undefined
+  }
+
+  describe(): string {
+    const [promise, round] = [this.#storage.getPromise(), this.#storage.getAcceptedRound()]
+    return [
+      promise ? `promise (${formatBallot(promise)})` : 'no promise',
+      round ? `accepted round (${formatBallot(round)})` : 'no accepted round',
+      `${this.#length} entries`,
+      this.#snapshotIndex > 0 ? `a snapshot at index ${this.#snapshotIndex}` : 'no snapshot',
+    ].join(', ')
+  }
+
+  get #length(): number {
+    return this.#storage.log.nextIndex + (this.#storage.getStopsign() ? 1 : 0)
+  }
+
+  get #snapshotIndex(): number {
+    const isInLog = this.#storage.getSnapshot() !== undefined
+    return Math.max(isInLog ? this.#storage.getCompactedIdx() : 0, this.#snapshots.list()[0]?.index ?? 0)
+  }
+}
+
+/** Engines report this ballot until they have stored one. */
+const noBallot: Ballot = { configId: 0, n: 0, priority: 0, pid: 0 }
+
+/** The check decodes no data, so it only has to present the name of the store's codec. */
+function storedCodec(log: LogStore, key: string): Codec<Uint8Array> {
+  return { ...bytesCodec, name: readCodecName(log, key) }
+}
+
+function formatPosition(position: number | LogId): string {
+  return typeof position === 'number'
+    ? `index ${position}`
+    : `index ${position.index} of term ${position.term}`
+}

@@ -1,0 +1,101 @@
+/** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
+import { decodeMessage, decodePacket, PaxosStore, type ProtocolStore } from '../cluster/internal.ts'
+import type { Ballot } from '../paxos/index.ts'
+import { DurableStore, formatBreach, type PaxosClaim, type RaftClaim } from './claims.ts'
+import type { MemberHost } from './member-host.ts'
+import { storeDirectory } from './volume.ts'
+
+/** Field numbers of `Message`, and values of `MessageType`, in etcd's `raft.proto`. */
+const raftFields = { type: 1, term: 4, index: 6, reject: 10 } as const
+const raftTypes = { append: 3, appendResponse: 4, voteResponse: 6, heartbeat: 8 } as const
+
+/** Variants of `PaxosMsg` in OmniPaxos. */
+const paxosTypes = { prepare: 1, promise: 2, accepted: 5 } as const
+
+export class MemberClaims {
+  readonly #host: MemberHost
+  readonly #durable: DurableStore
+  /** The Paxos packets that continue a fragment, and so do not start with the header of a message. */
+  readonly #continuations = new Set<string>()
+
+  constructor(host: MemberHost) {
+    this.#host = host
+    this.#durable = new DurableStore(host.volume.disk, storeDirectory)
+  }
+
+  check(to: number, bytes: Uint8Array, store: ProtocolStore): void {
+    const { id, world } = this.#host
+    const message = decodeMessage(bytes)
+    if (message?.kind !== 'engine') return
+    const claim =
+      store instanceof PaxosStore ? this.#paxosClaim(to, message.body, store) : raftClaim(to, message.body)
+    if (claim === undefined) return
+    world.report.claims += 1
+    const breach = this.#durable.findBreach(claim)
+    if (breach) world.history.fail(`member ${id} ${formatBreach(claim, breach, `to member ${to}`)}`)
+  }
+
+  /** OmniPaxos messages are encoded with postcard, which writes the fields in order as varints. */
+  #paxosClaim(to: number, body: Uint8Array, store: PaxosStore): PaxosClaim | undefined {
+    const packet = decodePacket(body)
+    if (packet?.kind !== 'paxos' && packet?.kind !== 'fragment') return undefined
+    const { configurationId, senderEpoch, receiverEpoch, sequence } = packet
+    const session = `${to} ${senderEpoch} ${receiverEpoch}`
+    if (packet.kind === 'fragment') this.#continuations.add(`${session} ${sequence + 1}`)
+    if (this.#continuations.has(`${session} ${sequence}`)) return undefined
+    const reader = new VarintReader(packet.payload)
+    const [_variant, _from, _to, type] = [reader.next(), reader.next(), reader.next(), reader.next()]
+    const readBallot = (): Ballot => {
+      const [_configId, n, priority, pid] = [reader.next(), reader.next(), reader.next(), reader.next()]
+      return { configId: configurationId, n, priority, pid }
+    }
+    // The engine counts from the start of its configuration.
+    const readIndex = (): number => store.startIndex + reader.next()
+    if (type === paxosTypes.prepare) return { promise: readBallot() }
+    if (type === paxosTypes.accepted) {
+      const round = readBallot()
+      return { promise: round, acceptedRound: round, entries: readIndex() }
+    }
+    if (type !== paxosTypes.promise) return undefined
+    const [promise, acceptedRound, _decided, entries] = [readBallot(), readBallot(), readIndex(), readIndex()]
+    return { promise, acceptedRound, entries }
+  }
+}
+
+/** A request for votes claims nothing, because a candidate counts its own vote only once that is durable. */
+function raftClaim(to: number, body: Uint8Array): RaftClaim | undefined {
+  const numbers = readProtobufNumbers(body)
+  const field = (name: keyof typeof raftFields): number => numbers.get(raftFields[name]) ?? 0
+  const [type, term, isGranted] = [field('type'), field('term'), field('reject') === 0]
+  if (type === raftTypes.voteResponse) return { term, vote: isGranted ? to : undefined }
+  if (type === raftTypes.appendResponse) return { term, entries: isGranted ? field('index') : undefined }
+  return type === raftTypes.append || type === raftTypes.heartbeat ? { term } : undefined
+}
+
+/** Returns the varint fields by number, and skips the length-delimited ones. `Message` has no others. */
+function readProtobufNumbers(bytes: Uint8Array): Map<number, number> {
+  const numbers = new Map<number, number>()
+  for (const reader = new VarintReader(bytes); reader.offset < bytes.length; ) {
+    const [tag, value] = [reader.next(), reader.next()]
+    if (tag % 8 === 0) numbers.set(tag / 8, value)
+    else reader.offset += value
+  }
+  return numbers
+}
+
+class VarintReader {
+  offset = 0
+  readonly #bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes
+  }
+
+  next(): number {
+    for (let value = 0, scale = 1; ; scale *= 128) {
+      const byte = this.#bytes[this.offset++] ?? 0
+      value += (byte % 128) * scale
+      if (byte < 128) return value
+    }
+  }
+}

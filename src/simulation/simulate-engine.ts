@@ -1,0 +1,191 @@
+/** Tests a user's consensus engine on Holdfast's storage. See `docs/embed.md`. */
+import { randomInt } from 'node:crypto'
+import { checkFunction, checkOptions, invalidArgument } from '../base/index.ts'
+import { resolveProtocol } from '../cluster/internal.ts'
+import type { Codec } from '../codec/index.ts'
+import { checkCodec } from '../log/index.ts'
+import type { PaxosStorage } from '../paxos/index.ts'
+import type { RaftStorage } from '../raft/index.ts'
+import type { PaxosClaim, RaftClaim } from './claims.ts'
+import { Dice } from './dice.ts'
+import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
+import { type EngineRun, runEngine } from './engine-cluster.ts'
+import { formatEvent, type NodeEvent } from './engine-history.ts'
+import type { Engine } from './engine-process.ts'
+import { type FaultEvent, type FaultSchedule, storageCrashSites } from './fault-schedule.ts'
+import { generateSchedule, selectSwarm } from './generate-schedule.ts'
+import { withReplacedGlobals } from './process-globals.ts'
+import {
+  addReport,
+  checkSeedOptions,
+  minimize,
+  type ScheduleViolation,
+  type SeedOptions,
+  SimulationError,
+  seedOptionNames,
+} from './seeds.ts'
+
+const engineFaults = [
+  'crash',
+  'crash in write',
+  'crash in install',
+  'blackout',
+  'restart',
+  'pause',
+  'clock',
+  'full disk',
+  'failing disk',
+  'slow disk',
+  'hung disk',
+  'bad link',
+  'slow links',
+  'partition',
+  'disputed election',
+  'overload',
+] as const
+
+/** The faults of `simulate` that need no state machine, membership change or operator. */
+export type EngineFault = (typeof engineFaults)[number]
+
+/** The options of {@link simulateEngine} that both protocols have. */
+export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<EngineFault> {
+  /**
+   * Starts a node from its store, at first and after every crash. It must not wait for its peers, which can
+   * reach it only afterward.
+   */
+  readonly start: (
+    context: EngineContext<Storage, Message>,
+  ) => EngineNode<Message> | Promise<EngineNode<Message>>
+  /** Returns what a message says is durable on its sender, or `undefined` if it says nothing about that. */
+  readonly claims: (
+    message: Message,
+    route: { readonly from: number; readonly to: number },
+  ) => Claim | undefined
+  /** Number of nodes, at least 2. Default: from 3 to 5, depending on the seed. */
+  readonly nodes?: number | undefined
+}
+
+/** Options of {@link simulateEngine} for an engine on `RaftStorage`. */
+export interface RaftEngineOptions<Message, T> extends EngineOptions<RaftStorage<T>, Message, RaftClaim> {
+  /** Default: `'raft'`. */
+  readonly protocol?: 'raft' | undefined
+  /** As in `RaftStorage.open`. */
+  readonly codec?: Codec<T> | undefined
+}
+
+/** Options of {@link simulateEngine} for an engine on `PaxosStorage`. */
+export interface PaxosEngineOptions<Message, T, S>
+  extends EngineOptions<PaxosStorage<T, S>, Message, PaxosClaim> {
+  readonly protocol: 'paxos'
+  /** As in `PaxosStorage.open`. */
+  readonly entryCodec?: Codec<T> | undefined
+  /** As in `PaxosStorage.open`. */
+  readonly snapshotCodec?: Codec<S> | undefined
+}
+
+const codecNames = { raft: ['codec'], paxos: ['entryCodec', 'snapshotCodec'] } as const
+
+const determinismAdvice =
+  'Take randomness from `random` or `Math.random` instead of `node:crypto`, keep no state between runs, import ' +
+  'modules before the simulation, and perform I/O only through `storage`, `fileSystem` and `send`'
+
+/**
+ * Runs clusters of your consensus engine on the real storage, with simulated disks, networks and clocks, while
+ * it injects faults. Each message's claim is checked as it is sent, against the disk as the worst power failure
+ * would leave it.
+ *
+ * Within the nodes, the global timers, clocks and `Math.random` are simulated. Other code is unaffected.
+ *
+ * @throws {SimulationError} If a claim is not durable, a term has two leaders, nodes apply different commands,
+ *   an acknowledged command is lost, a node stops on a healthy disk, or a healthy quorum makes no progress. Also
+ *   if a run checks no claim, elects no leader or is not deterministic.
+ * @throws {InvalidArgumentError} If an option is unknown or invalid.
+ */
+export async function simulateEngine<Message, T = Uint8Array>(
+  options: RaftEngineOptions<Message, T>,
+): Promise<EngineReport>
+export async function simulateEngine<Message, T, S = unknown>(
+  options: PaxosEngineOptions<Message, T, S>,
+): Promise<EngineReport>
+export async function simulateEngine(options: AnyOptions): Promise<EngineReport> {
+  const engine = toEngine(options)
+  const { seeds = 10, seed: first = randomInt(2 ** 32), shrink = true, faults = engineFaults } = options
+  const run = (schedule: FaultSchedule) => runEngine(schedule, engine, faults)
+  const total = emptyEngineReport()
+  await withReplacedGlobals(async () => {
+    for (let seed = first; seed < first + seeds; seed++) {
+      const schedule = generateEngineSchedule(seed, options)
+      const result = await run(schedule)
+      const { violation, report } = result
+      const divergence = seed === first || violation ? findDivergence(result, await run(schedule)) : undefined
+      if (divergence) throw new SimulationError(seed, divergence)
+      if (violation)
+        throw new SimulationError(seed, shrink ? await minimize(schedule, violation, run) : violation)
+      addReport(total, report)
+    }
+  })
+  return total
+}
+
+type AnyOptions = RaftEngineOptions<unknown, unknown> | PaxosEngineOptions<unknown, unknown, unknown>
+
+function toEngine(options: AnyOptions): Engine {
+  const protocol = resolveProtocol(options?.protocol)
+  checkOptions(options, ['protocol', 'start', 'claims', 'nodes', ...codecNames[protocol], ...seedOptionNames])
+  const { start, claims, nodes = 3 } = options
+  checkFunction('start', start)
+  checkFunction('claims', claims)
+  if (!Number.isSafeInteger(nodes) || nodes < 2)
+    throw invalidArgument('nodes', 'an integer of at least 2', nodes)
+  checkSeedOptions(options, engineFaults)
+  const codecs = Object.fromEntries(codecNames[protocol].map((name) => [name, Reflect.get(options, name)]))
+  for (const [name, codec] of Object.entries(codecs)) if (codec !== undefined) checkCodec(name, codec)
+  return { protocol, codecs, start: start as Engine['start'], claims }
+}
+
+/** Adapts a schedule for members: an engine serves no reads, and has only the failpoints of its store. */
+function generateEngineSchedule(seed: number, { nodes, faults }: AnyOptions): FaultSchedule {
+  const dice = new Dice(seed, 'engine')
+  const schedule = generateSchedule(seed, {
+    commands: () => undefined,
+    members: nodes ?? dice.pick([3, 3, 3, 4, 5]),
+    faults: faults ?? selectSwarm(dice, engineFaults),
+  })
+  const adapt = (event: FaultEvent): FaultEvent[] => {
+    if (event.kind === 'propose')
+      return [{ ...event, command: `command-${event.number}`, hasKey: false, abortSteps: undefined }]
+    if (event.kind === 'crash') return [{ ...event, site: event.site && storageCrashSites[event.site] }]
+    return event.kind === 'read' || event.kind === 'snapshot' ? [] : [event]
+  }
+  return {
+    ...schedule,
+    events: schedule.events.flatMap(adapt),
+    // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
+    lastingFault: dice.pick(['down', 'isolated']),
+    lastingDelaySteps: 0,
+    // Each check of a claim may read the last segment.
+    segmentBytes: 8192,
+  }
+}
+
+/** Compares two runs of one schedule. A violation in either is still reported, because it did happen. */
+function findDivergence(first: EngineRun, second: EngineRun): ScheduleViolation | undefined {
+  const isSame = (a: NodeEvent | undefined, b: NodeEvent | undefined): boolean =>
+    a?.step === b?.step && a?.id === b?.id && a?.text === b?.text
+  const longer = first.events.length > second.events.length ? first.events : second.events
+  const position = longer.findIndex((_, at) => !isSame(first.events[at], second.events[at]))
+  if (position < 0) return undefined
+  const difference = [first, second].map(({ events }) => {
+    const event = events[position]
+    return event ? formatEvent(event) : '        nothing more'
+  })
+  const message = [
+    'the engine is not deterministic, so a seed cannot reproduce its failures. Two runs first differed here:',
+    ...difference,
+    determinismAdvice,
+  ].join('\n')
+  const violation = first.violation ?? second.violation
+  return violation
+    ? { ...violation, message: `${violation.message}\nAlso, ${message}` }
+    : { message, trace: '' }
+}

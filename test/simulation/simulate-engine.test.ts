@@ -1,0 +1,196 @@
+/** Checks the reports and the advice of `simulateEngine`, and the environment in which it runs a node. */
+import { randomInt } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { InvalidArgumentError } from '../../src/index.ts'
+import { type RaftEngineOptions, SimulationError, simulateEngine } from '../../src/simulation/index.ts'
+import { engineBugs } from './engine-bugs.ts'
+import { smallPaxos } from './small-paxos.ts'
+import { type RaftMessage, smallRaft } from './small-raft.ts'
+
+type Options = RaftEngineOptions<RaftMessage, Uint8Array>
+
+const correct = smallRaft()
+const quick = { seed: 1, seeds: 1, nodes: 3, faults: [], shrink: false }
+const run = (options: Partial<Options>) => simulateEngine({ ...correct, ...quick, ...options })
+
+/** Runs `work` in the first start of node 1. */
+function inNode(work: (context: Parameters<Options['start']>[0]) => unknown) {
+  return run({
+    start(context) {
+      if (context.id === 1) void work(context)
+      return correct.start(context)
+    },
+  })
+}
+
+test('correct engines pass, even at the same time, and the globals are restored', async () => {
+  const globals = () => [setTimeout, setImmediate, Date, Date.now, Math.random, process.emit, performance.now]
+  const before = globals()
+  const options = { seed: 3, seeds: 1 }
+  const reports = await Promise.all([
+    simulateEngine({ ...correct, ...options }),
+    simulateEngine({ ...smallPaxos(), ...options }),
+  ])
+  for (const { snapshotClaims: _, crashesInWrites: __, ...counts } of reports)
+    expect(Object.entries(counts).filter(([, count]) => count === 0)).toEqual([])
+  expect(globals().filter((value, at) => value !== before[at])).toEqual([])
+})
+
+test.for(engineBugs.filter(({ isCertain }) => isCertain))('finds $name', async ({ simulate, violation }) => {
+  await expect(simulate({ seed: 1, seeds: 1, shrink: false })).rejects.toThrow(violation)
+})
+
+test('a failure shows the message, the claim, the disk, the last events, a short trace and the seed', async () => {
+  const error = await simulateEngine({ ...smallRaft('forgotten vote'), seed: 5 }).catch((caught) => caught)
+  expect(error).toBeInstanceOf(SimulationError)
+  expect(error.seed).toBe(5)
+  expect(error.message).toMatchInlineSnapshot(`
+    "Simulation failed with seed 5: node 1 granted its vote in term 1 before that vote was durable
+      Message: to node 4: { kind: 'vote', term: 1 }
+      Claim:   { term: 1, vote: 4 }
+      On disk: term 1, no vote, no entries, no snapshot
+    Last events of node 1:
+         1  node 1 starts
+        32  node 1 receives from node 4: { kind: 'request vote', term: 1, last: { index: 0, term: 0 } }
+        32  node 1 sends to node 4, claiming { term: 1, vote: 4 }: { kind: 'vote', term: 1 }
+    Trace:
+         0  a cluster of 4 starts
+    To reproduce, pass \`seed: 5\`"
+  `)
+})
+
+test('a run without claims fails with advice', async () => {
+  await expect(run({ claims: () => undefined })).rejects.toThrow(/no message claimed anything.*Make `claims`/)
+})
+
+test('a run without a leader fails with advice', async () => {
+  const start: Options['start'] = (context) => correct.start({ ...context, send: () => undefined })
+  await expect(run({ start })).rejects.toThrow(/no node became the leader.*`receive` and `send`/)
+})
+
+test('a run that is not deterministic fails with advice', async () => {
+  const start: Options['start'] = (context) =>
+    correct.start({ ...context, random: () => randomInt(1000) / 1000 })
+  await expect(run({ start })).rejects.toThrow(/not deterministic.*\n.*node \d.*\n.*\n.*`node:crypto`/)
+})
+
+test('a node that ignores a failed write for good is told what to do', async () => {
+  const start: Options['start'] = async (context) => {
+    let hasFailed = false
+    const guard = async (work: () => unknown) => {
+      try {
+        if (!hasFailed) await work()
+      } catch {
+        hasFailed = true
+      }
+    }
+    const { now, setTimer } = context.clock
+    const clock = { now, setTimer: (ms: number, callback: () => void) => setTimer(ms, () => guard(callback)) }
+    const node = await correct.start({ ...context, clock })
+    return { ...node, receive: (...message) => guard(() => node.receive(...message)) }
+  }
+  await expect(run({ start, faults: ['full disk'] })).rejects.toThrow(/did not apply.*Let that error escape/s)
+})
+
+test('each node has simulated timers and clocks, while other code keeps the real ones', async () => {
+  const seen: unknown[] = []
+  const outside = sleep(1).then(() => new Date().getFullYear())
+  const year = new Date().getFullYear()
+  await inNode(async () => {
+    const starts = [Date.now(), performance.now(), process.hrtime.bigint(), process.hrtime()] as const
+    const aborted = sleep(900, 'late', { signal: AbortSignal.timeout(100) }).catch(({ name }) => name)
+    let beats = 0
+    const interval = setInterval(() => ++beats === 3 && clearInterval(interval), 50).unref()
+    clearTimeout(setTimeout(() => beats++, 10))
+    await sleep(1000)
+    seen.push([
+      new Date().getTime() - starts[0],
+      performance.now() - starts[1],
+      process.hrtime.bigint() - starts[2],
+      process.hrtime(starts[3]),
+      await aborted,
+      beats,
+      Math.random(),
+    ])
+  })
+  expect(seen[0]).toEqual([1000, 1000, 1_000_000_000n, [1, 0], 'AbortError', 3, expect.any(Number)])
+  expect(seen[1]).toEqual(seen[0])
+  expect(await outside).toBe(year)
+})
+
+const fail = (): never => {
+  throw new Error('boom')
+}
+
+test.for(
+  Object.entries({
+    'a timer': () => setTimeout(fail, 100),
+    'an immediate': () => setImmediate(fail),
+    'the next tick': () => process.nextTick(fail),
+    'a microtask': () => queueMicrotask(fail),
+    'a promise': () => sleep(100).then(fail),
+  }),
+)('an error in %s ends only the simulated process', async ([, work]) => {
+  const error = await inNode(work).catch((caught) => caught)
+  expect(error.message).toMatch(/node 1 .* on a healthy disk: boom/)
+  expect(error.cause.message).toBe('boom')
+})
+
+test('process.exit ends only the simulated process', async () => {
+  await expect(inNode(() => setTimeout(() => process.exit(3), 100))).rejects.toThrow(
+    'process.exit(3) was called',
+  )
+})
+
+test('a node can send as soon as it is told that a link is up', async () => {
+  const greetings = new Set<string>()
+  await run({
+    async start(context) {
+      const node = await correct.start(context)
+      return {
+        ...node,
+        connected: (peer) => context.send(peer, { kind: 'rejected', term: -1, index: 0 }),
+        receive: (message, from) =>
+          message.term < 0 ? greetings.add(`${from}${context.id}`) : node.receive(message, from),
+      }
+    },
+  })
+  expect([...greetings].sort()).toEqual(['12', '13', '21', '23', '31', '32'])
+})
+
+const withNode = (changes: object): Partial<Options> => ({
+  start: async (context) => ({ ...(await correct.start(context)), ...changes }),
+})
+
+test.for<[string, Partial<Options>, RegExp]>([
+  ['a malformed claim', { claims: () => ({ index: 1 }) as never }, /Unknown field "index" in claim/],
+  ['a node without status', withNode({ status: undefined }), /Invalid node.status: expected a function/],
+  ['a malformed status', withNode({ status: () => ({ isLeader: false }) }), /Invalid status.applied/],
+  [
+    'a no-op among the commands',
+    withNode({ status: () => ({ isLeader: false, applied: [null] }) }),
+    /applied null, which was never proposed/,
+  ],
+  ['a broken propose', withNode({ propose: fail }), /It refused its last proposal: boom/],
+  [
+    'a recipient that is a string',
+    { start: (context) => correct.start({ ...context, send: (to, m) => context.send(`${to}` as never, m) }) },
+    /Invalid to: expected a number from 1 to 3, got "\d"/,
+  ],
+])('explains %s', async ([, options, advice]) => {
+  await expect(run(options)).rejects.toThrow(advice)
+})
+
+test.for([
+  { start: undefined },
+  { claims: 1 },
+  { nodes: 1 },
+  { seeds: 0 },
+  { faults: ['membership'] },
+  { protocol: 'zab' },
+  { codec: {} },
+  { entryCodec: undefined, members: 3 },
+])('refuses the options %j', async (options) => {
+  await expect(run(options as Partial<Options>)).rejects.toThrow(InvalidArgumentError)
+})

@@ -1,0 +1,8 @@
+import { simulateEngine } from 'holdfast/simulation'
+import { expect, test } from 'vitest'
+import { engine } from './simulated.mjs'
+
+test('the engine keeps its promises under crashes, partitions and failed writes', async () => {
+  const report = await simulateEngine(engine)
+  expect(report.snapshotClaims).toBeGreaterThan(0)
+})

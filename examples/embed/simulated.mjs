@@ -1,0 +1,19 @@
+import { createCborCodec } from 'holdfast'
+import { MessageType } from './engine.mjs'
+import { startNode } from './node.mjs'
+
+function crash(error) {
+  throw error
+}
+
+export const engine = {
+  codec: createCborCodec(),
+  start: (context) => startNode({ ...context, onFailed: crash, snapshotAfterEntries: 15 }),
+  claims({ type, term, from, to, reject, index, snapshot }) {
+    if (type === MessageType.MsgVote) return { term, vote: from }
+    if (type === MessageType.MsgVoteResp && !reject) return { term, vote: to }
+    if (type === MessageType.MsgAppResp && !reject) return { term, entries: index }
+    if (type === MessageType.MsgSnap) return { term, snapshot: snapshot.metadata }
+    return { term }
+  },
+}

@@ -55,12 +55,17 @@ function start(
   }
 
   async function reply(to: readonly number[], message: RaftMessage, entries: RaftEntry[] = []) {
-    const [first] = entries
-    const isEarly = bug === 'conflict acknowledged early' && first && log.match(first).kind === 'conflict'
+    const [only, ...others] = entries
+    // The bug is confined to replies that the durable term and the length of the old log would justify.
+    const isEarly =
+      bug === 'conflict acknowledged early' &&
+      only !== undefined &&
+      others.length === 0 &&
+      log.match(only).kind === 'conflict' &&
+      storage.hardState.load()?.currentTerm === term
     const hardState = { currentTerm: term, votedFor: bug === 'forgotten vote' ? undefined : votedFor }
     const saved = storage.save({ hardState, entries })
-    // The bug is confined to acknowledgements that the length of the old log would satisfy.
-    if (!isEarly || entries.length > 1) await saved
+    if (!isEarly) await saved
     for (const peer of to) send(peer, message)
   }
 

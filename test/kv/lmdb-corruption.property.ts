@@ -1,6 +1,7 @@
 /** After a bit flip in a stored key or value, every answer of an LMDB store is either right or an error. */
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CorruptionError } from '../../src/base/index.ts'
@@ -8,6 +9,7 @@ import { frameOverheadBytes } from '../../src/codec/index.ts'
 import { encodeExpiryKey } from '../../src/kv/core/expiry-key.ts'
 import { minPackedBytes } from '../../src/kv/core/packed-row.ts'
 import { type Command, type KeyValueStore, LmdbStateMachine } from '../../src/kv/index.ts'
+import { openLmdbState } from '../../src/kv/internal.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { fastDirectory } from './files/fixtures.ts'
 
@@ -138,4 +140,37 @@ test('a flipped bit in a key, a value or the expiry index never gives a wrong an
     { ...propertyParameters(40), examples },
     () => [...undetected],
   )
+})
+
+/** A damaged page number can lead to the previous copy of a page, whose rows all have valid checksums. */
+test('an outdated version of a row is neither sent in a snapshot nor passed by a scan', async () => {
+  const original = await createStore()
+  const intact = readFileSync(join(original, dataFile))
+  const directory = fastDirectory()
+  const storedRow = (file: Buffer, value: Buffer): Buffer => {
+    const from = file.indexOf(value)
+    return file.subarray(from - frameOverheadBytes - minPackedBytes, from + valueBytes)
+  }
+  const overwrite = fc.asyncProperty(fc.constantFrom(...rows), async (row) => {
+    const value = Buffer.alloc(valueBytes, 'new')
+    cpSync(original, directory, { recursive: true })
+    {
+      await using store = new LmdbStateMachine(directory)
+      await store.start()
+      await store.execute([{ kind: 'put', ...row, value }], { time: 0 })
+    }
+    const file = readFileSync(join(directory, dataFile))
+    storedRow(intact, row.value).copy(storedRow(file, value))
+    writeFileSync(join(directory, dataFile), file)
+
+    const state = openLmdbState(join(directory, dirname(dataFile)))
+    const errors = [...state.rows()].filter((found) => found instanceof CorruptionError)
+    state.close()
+    expect(errors).toMatchObject([{ message: expect.stringContaining('outdated version') }])
+    await using store = new LmdbStateMachine(directory)
+    await store.start()
+    expect(store.get(row.key)?.value).toEqual(new Uint8Array(row.value))
+    await expect(buffer((await store.snapshot()).data)).rejects.toThrow('outdated version of a row')
+  })
+  await fc.assert(overwrite, propertyParameters(5))
 })

@@ -42,7 +42,9 @@ function toStore(state: StateOnDisk, kind: string): Store {
       ...(applied.time > 0 && { clock: new Date(applied.time).toISOString() }),
       revision: applied.revision,
       storeId: storeId || undefined,
-      ...counts,
+      keys: counts.keys,
+      expiringKeys: counts.expiringKeys,
+      bytes: counts.bytes,
     }),
     *items(progress) {
       for (const row of state.rows()) {

@@ -6,15 +6,18 @@ export class RowCounter implements StoredCounts {
   keys: number
   expiringKeys: number
   bytes: number
+  versionSum: number
 
-  constructor({ keys, expiringKeys, bytes }: StoredCounts) {
+  constructor({ keys, expiringKeys, bytes, versionSum = 0 }: StoredCounts) {
     this.keys = keys
     this.expiringKeys = expiringKeys
     this.bytes = bytes
+    this.versionSum = versionSum
   }
 
   get counts(): StoredCounts {
-    return Object.freeze({ keys: this.keys, expiringKeys: this.expiringKeys, bytes: this.bytes })
+    const { keys, expiringKeys, bytes, versionSum } = this
+    return Object.freeze({ keys, expiringKeys, bytes, versionSum })
   }
 
   add(row: Row): void {
@@ -25,7 +28,20 @@ export class RowCounter implements StoredCounts {
     this.#change(row, -1)
   }
 
-  #change({ bytes, expireAt }: RowSummary, sign: 1 | -1): void {
+  /** Describes how these totals differ from the stored ones, if they do. */
+  findMismatch(stored: StoredCounts): string | undefined {
+    const [found, expected] = [this, stored].map(
+      ({ keys, expiringKeys, bytes }) => `${keys} rows (${expiringKeys} with a TTL) of ${bytes} bytes`,
+    )
+    if (found !== expected) return `the state has ${found}, expected ${expected}`
+    const { versionSum = this.versionSum } = stored
+    return versionSum === this.versionSum ? undefined : 'the state has an outdated version of a row'
+  }
+
+  #change({ bytes, expireAt, modRevision }: RowSummary, sign: 1 | -1): void {
+    // Large odd factors keep a change of one field from cancelling a change of the other.
+    const hash = Math.imul(modRevision, 0x9e3779b1) + Math.imul(expireAt ?? 0, 0x85ebca6b)
+    this.versionSum = (this.versionSum + sign * hash) >>> 0
     this.keys += sign
     this.bytes += sign * bytes
     if (expireAt !== undefined) this.expiringKeys += sign

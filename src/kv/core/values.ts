@@ -74,10 +74,11 @@ export interface RowSummary {
   /** Size of the key and value. */
   readonly bytes: number
   readonly expireAt: number | undefined
+  readonly modRevision: number
 }
 
-export function summarizeRow({ key, value, expireAt }: Row): RowSummary {
-  return { bytes: key.length + value.length, expireAt }
+export function summarizeRow({ key, value, expireAt, modRevision }: Row): RowSummary {
+  return { bytes: key.length + value.length, expireAt, modRevision }
 }
 
 /** Totals over all stored rows, including expired rows that await garbage collection. */
@@ -87,6 +88,11 @@ export interface StoredCounts {
   readonly expiringKeys: number
   /** Total size of keys and values. */
   readonly bytes: number
+  /**
+   * Sum of a hash of each row's revision and expiry time, modulo 2^32. It exposes an outdated version of a row,
+   * whose own checksum is valid. A state that is verified as a whole when it is loaded has none.
+   */
+  readonly versionSum?: number | undefined
 }
 
 export const emptyCounts: StoredCounts = Object.freeze({ keys: 0, expiringKeys: 0, bytes: 0 })

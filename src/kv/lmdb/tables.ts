@@ -19,11 +19,11 @@ import type { ExpiryRange, RowLimit, RowRange } from '../backend.ts'
 import { decodeExpiryKey, encodeExpiryKey } from '../core/expiry-key.ts'
 import { maxKeyBytes } from '../core/limits.ts'
 import { minPackedBytes, viewPackedRow } from '../core/packed-row.ts'
-import { countsBytes, decodeCounts } from '../core/row-counter.ts'
+import { RowCounter } from '../core/row-counter.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../core/values.ts'
-import { appliedBytes, copyRow, decodeApplied, keyAfter } from '../core/values.ts'
+import { copyRow, emptyCounts, keyAfter } from '../core/values.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
-import { formatVersion, noValue, stateMetaKeys } from './records.ts'
+import { decodeAppliedRecord, formatVersion, noValue, stateMetaKeys } from './records.ts'
 
 /** Bounds of a range that contains every valid key. */
 const lowest = new Uint8Array(1)
@@ -69,14 +69,20 @@ export class LmdbTables {
 
   /** Yields all rows in key order. For an unreadable row, yields the error and continues if possible. */
   *scanRows(): Generator<Row | CorruptionError, void, undefined> {
+    const totals = new RowCounter(emptyCounts)
     let rows = 0
     try {
       for (const entry of this.rows.entriesFrom(lowest, false)) {
+        const row = this.#rowOrError(entry)
         rows += 1
-        yield this.#rowOrError(entry)
+        if (!(row instanceof CorruptionError)) totals.add(row)
+        yield row
       }
-      const { keys } = this.applied().counts
-      if (rows !== keys) yield this.#corrupt(`the state has ${rows} rows, expected ${keys}`)
+      const { counts } = this.applied()
+      // An unreadable row has been reported, and would spoil every total but this one.
+      const mismatch = totals.keys === rows ? totals.findMismatch(counts) : undefined
+      if (rows !== counts.keys) yield this.#corrupt(`the state has ${rows} rows, expected ${counts.keys}`)
+      else if (mismatch !== undefined) yield this.#corrupt(mismatch)
     } catch (error) {
       yield this.#corruptionOrThrow(error)
     }
@@ -109,9 +115,9 @@ export class LmdbTables {
    * @throws {CorruptionError} If the record is missing or corrupt.
    */
   applied(): { readonly applied: AppliedState; readonly counts: StoredCounts } {
-    const stored = this.#meta(stateMetaKeys.applied)
-    if (stored?.length !== appliedBytes + countsBytes) throw this.#corrupt('the applied index is missing')
-    return { applied: decodeApplied(stored), counts: decodeCounts(stored.subarray(appliedBytes)) }
+    const record = decodeAppliedRecord(this.#meta(stateMetaKeys.applied) ?? noValue)
+    if (record === undefined) throw this.#corrupt('the applied index is missing')
+    return record
   }
 
   /** @throws {FormatVersionError} If the state has an unsupported format version. */

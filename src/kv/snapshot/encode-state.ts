@@ -39,7 +39,7 @@ let spareBuffer: GrowingBuffer | undefined
  *
  * @param log The store's name in errors.
  * @param state Must not change during encoding.
- * @throws {CorruptionError} Before the footer, if a row is corrupt, out of order, lost or in excess.
+ * @throws {CorruptionError} Before the footer, if a row is corrupt, out of order, outdated, lost or in excess.
  */
 export async function* encodeState(
   log: string,
@@ -97,7 +97,7 @@ function forEachRow(
   }
 }
 
-/** Checks what the checksum of a row cannot show: that the rows are in order, and that all are there. */
+/** Checks what the checksum of a row cannot show: that the rows are in order, current and complete. */
 class RowVerifier {
   readonly #log: string
   readonly #totals = new RowCounter(emptyCounts)
@@ -115,11 +115,8 @@ class RowVerifier {
   }
 
   checkTotals(expected: StoredCounts): void {
-    const [found, stored] = [this.#totals, expected].map(
-      ({ keys, expiringKeys, bytes }) => `${keys} rows (${expiringKeys} with a TTL) of ${bytes} bytes`,
-    )
-    if (found !== stored)
-      throw new CorruptionError({ log: this.#log }, `the state has ${found}, expected ${stored}`)
+    const mismatch = this.#totals.findMismatch(expected)
+    if (mismatch !== undefined) throw new CorruptionError({ log: this.#log }, mismatch)
   }
 }
 

@@ -33,8 +33,6 @@ const retainedSnapshots = 2
 const maxRetryMs = 60_000
 /** The largest share by which a replica shortens its compaction interval. */
 const maxStagger = 0.25
-/** Time after which an unread image is released, because it keeps the machine from reclaiming space. */
-const maxPinnedIdleMs = 30_000
 
 export interface CompactorDeps {
   readonly appliedIndex: () => number
@@ -127,7 +125,7 @@ export class Compactor {
   /** Retries a failed compaction, and releases the images that no peer reads. */
   tick(control: ControlState): void {
     if (this.#hasCompactionFailed) this.runIfDue(control)
-    for (const pin of this.#pins) if (pin.idleMs >= maxPinnedIdleMs) void this.#unpin(pin)
+    for (const pin of this.#pins) if (pin.isUnused) void this.#unpin(pin)
   }
 
   /** Makes the applied state available to {@link newestOutgoing}, if possible without writing it. */

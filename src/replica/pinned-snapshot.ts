@@ -1,5 +1,5 @@
 /**
- * A snapshot that is sent directly from a machine's repeatable image, and so needs no disk space. One pass
+ * A snapshot that is sent directly from a machine's repeatable image, and so is never written. One pass
  * over the image finds its size and SHA-256. A transfer can then be verified and resumed like that of a file.
  */
 import { createHash } from 'node:crypto'
@@ -22,6 +22,12 @@ const maxChunkBytes = 1024 * 1024
  */
 const minOfferMs = 60_000
 const offeredPasses = 10
+/**
+ * While an image is pinned, every write of the machine may need new space. So it waits only briefly for a transfer
+ * to start or resume, and longer only for a peer that holds up one in progress.
+ */
+const maxIdleMs = 3000
+const maxStalledMs = 30_000
 
 export interface PinnedSnapshotDeps {
   /** Returns monotonic time in milliseconds. */
@@ -39,6 +45,7 @@ export class PinnedSnapshot {
   readonly #reads = new Set<Promise<unknown>>()
   #offer: { readonly outgoing: OutgoingSnapshot; readonly endsAt: number } | undefined
   #readAt: number
+  #transfers = 0
   #releasing: Promise<void> | undefined
 
   constructor(meta: SnapshotMeta, image: MachineSnapshot, deps: PinnedSnapshotDeps) {
@@ -58,9 +65,10 @@ export class PinnedSnapshot {
     return this.#releasing !== undefined
   }
 
-  /** The time for which nobody has read from the image. */
-  get idleMs(): number {
-    return this.#reads.size > 0 ? 0 : this.#deps.now() - this.#readAt
+  /** Whether nobody has read from the image for so long that it should be released. */
+  get isUnused(): boolean {
+    const limitMs = this.#transfers > 0 || this.#offer === undefined ? maxStalledMs : maxIdleMs
+    return this.#reads.size === 0 && this.#deps.now() - this.#readAt >= limitMs
   }
 
   /** Reads the entire image, so that corruption is found before any of it is sent. */
@@ -93,6 +101,7 @@ export class PinnedSnapshot {
     let bytes = 0
     const differs = (): Error =>
       new MachineSnapshotError(this.#meta.index, new Error('a repeatable image has yielded different bytes'))
+    this.#transfers += 1
     try {
       for await (const chunk of this.#chunks()) {
         hash.update(chunk)
@@ -108,6 +117,9 @@ export class PinnedSnapshot {
     } catch (error) {
       if (!this.isReleased) this.#deps.onError(error)
       throw error
+    } finally {
+      this.#transfers -= 1
+      this.#readAt = this.#deps.now()
     }
   }
 

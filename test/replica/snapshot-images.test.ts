@@ -48,13 +48,16 @@ test('sends a point-in-time image that was never written, and can resume', async
   expect([incoming.offset, follower.machine.commands, storage.snapshots.list()]).toEqual([5, ['a'], []])
 })
 
-test('releases an image that nobody has read for 30 seconds', async () => {
+test('keeps an image for a stalled transfer, and releases it three seconds after the last one', async () => {
   const { replica, advance, machine, outgoing, logDisk } = await pinned()
+  advance(2000)
+  const chunks = outgoing.read(0)[Symbol.asyncIterator]()
+  await chunks.next()
   advance(20_000)
-  await buffer(outgoing.read(0))
-  advance(20_000)
+  expect((await chunks.next()).done).toBe(true)
+  advance(2000)
   expect(replica.sendSnapshot()).toBe(outgoing)
-  advance(10_000)
+  advance(1000)
   await logDisk.idle()
   expect([replica.sendSnapshot(), machine.pins]).toEqual([undefined, 0])
   await expect(buffer(outgoing.read(0))).rejects.toMatchObject({ kind: 'closed' })
@@ -62,10 +65,10 @@ test('releases an image that nobody has read for 30 seconds', async () => {
 
 test('a peer that keeps retrying does not keep an image pinned', async () => {
   const { replica, advance, machine, logDisk } = await pinned()
-  for (let seconds = 0; seconds < 100; seconds += 10) {
+  for (let seconds = 0; seconds < 100; seconds += 2) {
     const outgoing = replica.sendSnapshot()
     if (outgoing) await buffer(outgoing.read(0))
-    advance(10_000)
+    advance(2000)
   }
   await logDisk.idle()
   expect(machine.pins).toBe(0)

@@ -113,10 +113,12 @@ export class MemoryTransport implements Transport {
   /** Dials the peers that are not connected. */
   reconnect(): void {
     this.dropBrokenConnections()
-    for (const id of this.#addresses.keys()) {
-      const peer = this.#listenerOf(id)
-      if (peer === undefined || peer.#subscribers.get(this.self.id) === this) continue
-      if (!this.#handshake(peer)) continue
+    for (const [id, { address }] of this.#addresses) {
+      const peer = this.#wires.listenerAt(address)
+      if (peer === undefined || peer.self.id === this.self.id) continue
+      if (peer.#subscribers.get(this.self.id) === this) continue
+      // Another member refuses the connection, but has been greeted.
+      if (!this.#handshake(peer) || peer.self.id !== id) continue
       peer.#subscribers.set(this.self.id, this)
       peer.#receiver.connected?.(this.self.id)
       this.#receiver.connected?.(id)

@@ -14,18 +14,26 @@ import type { TransportMember } from './transport.ts'
  * @throws {Error} If the peer is rejected. The message is also sent to the peer.
  */
 export function checkGreeting(hello: Hello, socket: Socket, self: TransportMember): string {
-  const { cluster, from, to, address } = hello
+  const { cluster, from, address } = hello
   if (cluster !== self.cluster)
     throw new Error(
       `cluster name mismatch: expected ${formatValue(self.cluster)}, got ${formatValue(cluster)}`,
     )
-  if (to !== self.id)
-    throw new Error(`a connection for member ${to} reached member ${self.id}. Check the member addresses`)
-  if (from === self.id) throw new Error(`both ends are member ${from}. Check for a duplicate member id`)
+  if (from === self.id) {
+    // A member that has moved to a peer's old address dials itself.
+    checkRecipient(hello, self)
+    throw new Error(`both ends are member ${from}. Check for a duplicate member id`)
+  }
   if (address === undefined) throw new Error(`member ${from} has no address`)
   checkAdvertisedAddress(address)
   checkCertificate(from, socket, address)
   return address
+}
+
+/** @throws {Error} If the peer has dialed another member. The message is also sent to the peer. */
+export function checkRecipient({ to }: Hello, self: TransportMember): void {
+  if (to !== self.id)
+    throw new Error(`a connection for member ${to} reached member ${self.id}. Check the member addresses`)
 }
 
 /**

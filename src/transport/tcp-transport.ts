@@ -12,7 +12,7 @@ import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkOptions, InvalidArgumentError, messageOf } from '../base/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
-import { checkGreeting, checkProcess } from './admission.ts'
+import { checkGreeting, checkProcess, checkRecipient } from './admission.ts'
 import { dial, subscribeToPeer } from './dial.ts'
 import { maxMessageBytes, readFrames, toFrame } from './frames.ts'
 import { encodeHandshake, type Hello, maxHandshakeBytes, parseReply, readHello } from './handshake.ts'
@@ -220,7 +220,9 @@ class SocketTransport implements TcpTransport {
     const address = checkGreeting(hello, socket, this.#self)
     const listener = this.#listener
     if (listener === undefined) throw new Error('the member is shutting down')
+    // Even a peer that meant another member tells where it is. Members that have traded addresses need that.
     this.#receiver.greeted(hello.from, address)
+    checkRecipient(hello, this.#self)
     const peer = this.#peers.get(hello.from)
     if (peer === undefined)
       throw new Error('the member is shutting down, or has too many peers outside its membership')

@@ -34,6 +34,15 @@ forEachProtocol((protocol, test) => {
     expect(await cluster.write(2)).toBe(1)
   })
 
+  test("three members move to each other's addresses", async () => {
+    const cluster = await TestCluster.start(protocol, 1, 2, 3)
+    await cluster.ready()
+    for (const id of [1, 2, 3]) cluster.node(id).crash()
+    for (const id of [1, 2, 3]) await cluster.node(id).start({ address: `${(id % 3) + 1}` })
+    await meetAll(cluster, [1, 2, 3])
+    expect(await cluster.write(2)).toBe(1)
+  })
+
   test('a cluster of two records a move once it has found the member', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2)
     await cluster.ready()

@@ -7,7 +7,14 @@
 import { AssertionError } from 'node:assert'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
-import { checkFields, checkIndex, checkObject, invalidArgument, type LogId } from '../base/index.ts'
+import {
+  CorruptionError,
+  checkFields,
+  checkIndex,
+  checkObject,
+  invalidArgument,
+  type LogId,
+} from '../base/index.ts'
 import { bytesCodec, type Codec } from '../codec/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
 import { type LogStore, openLogView, readCodecName } from '../log/index.ts'
@@ -134,6 +141,18 @@ export class DurableStore {
 
   /** @param claim A valid claim of the store's protocol. */
   findBreach(claim: Claim): Breach | undefined {
+    try {
+      return this.#findBreach(claim)
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+      return {
+        offense: 'sent a message although a power failure would corrupt its store',
+        onDisk: error.message,
+      }
+    }
+  }
+
+  #findBreach(claim: Claim): Breach | undefined {
     if (this.#state === undefined || this.#flushes !== this.#disk.flushes) {
       const fileSystem = this.#disk.crash({ unsynced: 'lost' })
       const log = openLogView(this.#directory, { fileSystem })

@@ -1,8 +1,8 @@
 /** The bugs of the small engines, and how `simulateEngine` must report them. */
 import {
+  type EngineFault,
   type EngineReport,
   type SeedOptions,
-  type EngineFault,
   simulateEngine,
 } from '../../src/simulation/index.ts'
 import { type PaxosBug, smallPaxos } from './small-paxos.ts'

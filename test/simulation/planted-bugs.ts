@@ -40,7 +40,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
         "if (tornEnd > end) rewrite(sequence, segment, end, tornEnd); directory.join(segmentName(sequence)).withFile('write', (file) => file.flushSync())",
       ],
     ],
-    violation: notDurable,
+    violation: /power failure would corrupt|before (they were|that .* was) durable/,
     search: { faults: ['failing disk'] },
   },
   'a member ends on a failed write': {

@@ -105,7 +105,7 @@ test('each node has simulated timers and clocks, while other code keeps the real
     clearTimeout(setTimeout(() => beats++, 10))
     await sleep(1000)
     seen.push([
-      new Date().getTime() - starts[0],
+      Date.parse(new Date().toISOString()) - starts[0],
       performance.now() - starts[1],
       process.hrtime.bigint() - starts[2],
       process.hrtime(starts[3]),

@@ -4,5 +4,5 @@ import { engine } from './simulated.mjs'
 
 test('the engine keeps its promises under crashes, partitions and failed writes', async () => {
   const report = await simulateEngine(engine)
-  expect(report.snapshotClaims).toBeGreaterThan(0)
+  expect(Math.min(report.voteClaims, report.entryClaims, report.snapshotClaims)).toBeGreaterThan(0)
 })

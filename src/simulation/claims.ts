@@ -42,7 +42,7 @@ export interface RaftClaim {
 export interface PaxosClaim {
   /** The ballot that the sender has promised. */
   readonly promise?: Ballot | undefined
-  /** The round in which the sender has accepted its log. */
+  /** The round in which the sender has accepted its log. With a `promise`, it must not hide a later round. */
   readonly acceptedRound?: Ballot | undefined
   /** The length of the log accepted in `acceptedRound`, including compacted entries and a stop sign. */
   readonly entries?: number | undefined
@@ -72,7 +72,8 @@ export interface Breach {
 export function assertDurable(disk: SimulatedDisk, directory: string, claim: RaftClaim | PaxosClaim): void {
   if (!(disk instanceof SimulatedDisk)) throw invalidArgument('disk', 'a SimulatedDisk', disk)
   checkObject('claim', claim, 'a claim such as { term, vote } or { promise }')
-  checkClaim(claim, 'term' in claim || 'vote' in claim ? 'raft' : 'paxos')
+  const isPaxos = !('term' in claim) && ['promise', 'acceptedRound', 'snapshot'].some((name) => name in claim)
+  checkClaim(claim, isPaxos ? 'paxos' : 'raft')
   const breach = new DurableStore(disk, directory).findBreach(claim)
   if (breach === undefined) return
   const message = `The node in ${directory} ${formatBreach(claim, breach)}`
@@ -129,40 +130,56 @@ function checkPaxosClaim(claim: PaxosClaim): void {
 
 /** The durable part of a store on a running disk. It is read again only after a flush. */
 export class DurableStore {
-  readonly #disk: SimulatedDisk
+  readonly disk: SimulatedDisk
   readonly #directory: string
-  #flushes = -1
-  #state: DurableRaft | DurablePaxos | undefined
+  #view: DurableView | undefined
 
   constructor(disk: SimulatedDisk, directory: string) {
-    this.#disk = disk
+    this.disk = disk
     this.#directory = directory
   }
 
-  /** @param claim A valid claim of the store's protocol. */
-  findBreach(claim: Claim): Breach | undefined {
+  /**
+   * @param claim A valid claim of the store's protocol.
+   * @param open The sender's open store, which tells which entries a Paxos claim stands for.
+   */
+  findBreach(claim: Claim, open?: PaxosStorage<unknown>): Breach | undefined {
     try {
-      return this.#findBreach(claim)
+      const view = this.#read()
+      view.state ??= 'term' in claim ? new DurableRaft(view) : new DurablePaxos(view)
+      const offense = view.state.findOffense(claim as RaftClaim & PaxosClaim, open)
+      return offense === undefined ? undefined : { offense, onDisk: view.state.describe() }
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error
-      return {
-        offense: 'sent a message although a power failure would corrupt its store',
-        onDisk: error.message,
-      }
+      const offense = 'sent a message although a power failure would corrupt its store'
+      return { offense, onDisk: error.message }
     }
   }
 
-  #findBreach(claim: Claim): Breach | undefined {
-    if (this.#state === undefined || this.#flushes !== this.#disk.flushes) {
-      const fileSystem = this.#disk.crash({ unsynced: 'lost' })
-      const log = openLogView(this.#directory, { fileSystem })
-      const snapshots = SnapshotStore.view(join(this.#directory, 'snapshots'), { fileSystem })
-      this.#state = 'term' in claim ? new DurableRaft(log, snapshots) : new DurablePaxos(log, snapshots)
-      this.#flushes = this.#disk.flushes
-    }
-    const offense = this.#state.findOffense(claim as RaftClaim & PaxosClaim)
-    return offense === undefined ? undefined : { offense, onDisk: this.#state.describe() }
+  /** Returns whether the log has these bytes at `index`, or has been compacted beyond it. */
+  hasEntry(index: number, bytes: Uint8Array): boolean {
+    const { log, snapshots } = this.#read()
+    const isCovered = (): boolean => snapshots.list().some((snapshot) => snapshot.index >= index)
+    return index < log.firstIndex || isSame(log.get(index), bytes) || isCovered()
   }
+
+  #read(): DurableView {
+    const { flushes } = this.disk
+    if (this.#view?.flushes === flushes) return this.#view
+    const fileSystem = this.disk.crash({ unsynced: 'lost' })
+    const log = openLogView(this.#directory, { fileSystem })
+    const snapshots = SnapshotStore.view(join(this.#directory, 'snapshots'), { fileSystem })
+    this.#view = { flushes, log, snapshots }
+    return this.#view
+  }
+}
+
+/** Nothing has to be closed, because the view is on a disk of its own. */
+interface DurableView {
+  readonly flushes: number
+  readonly log: LogStore
+  readonly snapshots: SnapshotStore
+  state?: DurableRaft | DurablePaxos
 }
 
 class DurableRaft {
@@ -170,7 +187,7 @@ class DurableRaft {
   readonly #term: number
   readonly #vote: ServerId | undefined
 
-  constructor(log: LogStore, snapshots: SnapshotStore) {
+  constructor({ log, snapshots }: DurableView) {
     this.#storage = new RaftStorage({ log, snapshots }, { codec: storedCodec(log, raftMetaKeys.codec) })
     const { currentTerm = 0, votedFor } = this.#storage.hardState.load() ?? {}
     this.#term = currentTerm
@@ -211,7 +228,10 @@ class DurableRaft {
       typeof position === 'number'
         ? index <= log.lastIndex
         : index === 0 || ['same', 'purged'].includes(log.match(position).kind)
-    return isInLog || snapshots.usable().some((snapshot) => snapshot.index >= index)
+    const covers = (snapshot: LogId): boolean =>
+      snapshot.index > index ||
+      (snapshot.index === index && (typeof position === 'number' || position.term === snapshot.term))
+    return isInLog || snapshots.usable().some(covers)
   }
 }
 
@@ -219,7 +239,7 @@ class DurablePaxos {
   readonly #storage: PaxosStorage<Uint8Array, Uint8Array>
   readonly #snapshots: SnapshotStore
 
-  constructor(log: LogStore, snapshots: SnapshotStore) {
+  constructor({ log, snapshots }: DurableView) {
     this.#storage = new PaxosStorage(log, {
       entryCodec: storedCodec(log, paxosMetaKeys.entryCodec),
       snapshotCodec: storedCodec(log, paxosMetaKeys.snapshotCodec),
@@ -227,7 +247,10 @@ class DurablePaxos {
     this.#snapshots = snapshots
   }
 
-  findOffense({ promise, acceptedRound, entries = 0, snapshot = 0 }: PaxosClaim): string | undefined {
+  findOffense(
+    { promise, acceptedRound, entries = 0, snapshot = 0 }: PaxosClaim,
+    open?: PaxosStorage<unknown>,
+  ): string | undefined {
     const order = (durable: Ballot | undefined, claimed: Ballot): number =>
       compareBallots(durable ?? noBallot, claimed)
     if (promise && order(this.#storage.getPromise(), promise) < 0)
@@ -238,7 +261,13 @@ class DurablePaxos {
     const roundOrder = order(this.#storage.getAcceptedRound(), acceptedRound)
     const round = `round (${formatBallot(acceptedRound)})`
     if (roundOrder < 0) return `accepted ${round} before that accepted round was durable`
-    if (roundOrder === 0 && entries > this.#length)
+    // A round at or above the promise may have been accepted after the message was created.
+    if (roundOrder > 0 && promise && order(this.#storage.getAcceptedRound(), promise) < 0)
+      return `reported ${round} with its promise, although it had accepted a later one`
+    if (roundOrder > 0) return undefined
+    const isReplaced =
+      open && order(open.getAcceptedRound(), acceptedRound) === 0 && this.#differs(open, entries)
+    if (entries > this.#length || isReplaced)
       return `acknowledged ${entries} entries in ${round} before they were durable`
     return undefined
   }
@@ -251,6 +280,15 @@ class DurablePaxos {
       `${this.#length} entries`,
       this.#snapshotIndex > 0 ? `a snapshot at index ${this.#snapshotIndex}` : 'no snapshot',
     ].join(', ')
+  }
+
+  /** Returns whether the open store has replaced any of the first `count` entries. */
+  #differs(open: PaxosStorage<unknown>, count: number): boolean {
+    const { log } = this.#storage
+    const from = Math.max(this.#storage.getDecidedIdx(), log.firstIndex, open.log.firstIndex)
+    for (let index = from; index < Math.min(count, log.nextIndex, open.log.nextIndex); index++)
+      if (!isSame(log.get(index), open.log.get(index))) return true
+    return false
   }
 
   get #length(): number {
@@ -269,6 +307,10 @@ const noBallot: Ballot = { configId: 0, n: 0, priority: 0, pid: 0 }
 /** The check decodes no data, so it only has to present the name of the store's codec. */
 function storedCodec(log: LogStore, key: string): Codec<Uint8Array> {
   return { ...bytesCodec, name: readCodecName(log, key) }
+}
+
+function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+  return a === undefined || b === undefined ? a === b : Buffer.compare(a, b) === 0
 }
 
 function formatPosition(position: number | LogId): string {

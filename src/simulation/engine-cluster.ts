@@ -1,13 +1,13 @@
 /**
- * The phases of one run of a user's engine. After the random faults, every run aims a few more at the paths
- * that chance reaches only in some seeds: catching up from a snapshot, failed writes, and a total power failure.
+ * The phases of one run of a user's engine. After the random faults, every run aims a few more at the paths that
+ * chance reaches only in some seeds.
  */
 import { compareBallots } from '../paxos/internal.ts'
 import { Dice } from './dice.ts'
 import { type EngineReport, emptyEngineReport } from './engine.ts'
-import { EngineHistory, type NodeEvent } from './engine-history.ts'
+import { EngineHistory, type NodeEvent, nameCommand } from './engine-history.ts'
 import { type Engine, EngineHost, type EngineWorld } from './engine-process.ts'
-import type { FaultSchedule } from './fault-schedule.ts'
+import type { Ailment, FaultEvent, FaultSchedule } from './fault-schedule.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import type { SimulatedFault } from './scenarios.ts'
 import type { ScheduleViolation } from './seeds.ts'
@@ -50,13 +50,22 @@ export async function runEngine(
     hosts: new Map(),
   })
   await cluster.run(async () => {
-    const disturbances: SimulatedFault[] = ['partition', 'crash']
-    const canLoseNodes = schedule.members > 2 && disturbances.some((fault) => faults.includes(fault))
-    if (canLoseNodes) await cluster.commit('a healthy quorum', cluster.breakMinority())
+    // Most runs let the cluster form first, however long its elections take.
+    if (new Dice(schedule.seed, 'warm-up').chance(0.7))
+      await cluster.commit('the new cluster', [...cluster.world.hosts.values()])
+    await cluster.injectFaults()
+    const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
+    if (canLose(schedule.lastingFault === 'down' ? 'crash' : 'partition'))
+      await cluster.commit('a healthy quorum', cluster.breakMinority())
     await cluster.converge()
-    if (canLoseNodes) await leaveBehind(cluster)
+    if (canLose('partition')) {
+      await leaveBehind(cluster)
+      await splitOffLeader(cluster, faults)
+      await returnOldLeader(cluster, faults)
+    }
+    const roles = faults.includes('partition') ? ['follower', 'leader', 'voter'] : ['follower', 'leader']
     for (const fault of ['full disk', 'failing disk'] as const)
-      if (faults.includes(fault)) await failWrites(cluster, fault)
+      if (faults.includes(fault)) for (const role of roles) await failWrite(cluster, fault, role)
     if (faults.includes('blackout')) await blackOut(cluster)
     // Commands that were acknowledged during the last phase need a later one to show that they survived.
     await cluster.converge()
@@ -71,42 +80,71 @@ export async function runEngine(
 }
 
 async function leaveBehind(cluster: EngineCluster): Promise<void> {
-  const { hosts, network } = cluster.world
   const follower = cluster.pickFollower()
-  cluster.note(`node ${follower.id} is isolated while the others commit ${missedCommands} commands`)
-  network.isolate(follower.id)
-  const others = [...hosts.values()].filter((host) => host !== follower)
+  const others = [...cluster.world.hosts.values()].filter((host) => host !== follower)
+  cluster.isolate(follower)
+  cluster.note(`the others commit ${missedCommands} commands`)
   await cluster.commit('a healthy quorum', others, missedCommands)
   await cluster.converge()
 }
 
-/** Fails the writes of a follower, those of the leader, and then those of a voter or candidate. */
-async function failWrites(cluster: EngineCluster, ailment: 'full disk' | 'failing disk'): Promise<void> {
-  for (const role of ['follower', 'leader', 'voter']) {
-    const { leader } = cluster
-    const victim = (role === 'leader' ? leader : undefined) ?? cluster.pickFollower()
-    if (role === 'voter' && leader) {
-      cluster.note(`node ${leader.id} is isolated`)
-      cluster.world.network.isolate(leader.id)
-    }
-    cluster.note(`node ${victim.id} has a ${ailment} until a write fails`)
-    victim.afflict(ailment, forever)
-    const { diskErrors } = victim
-    // A voter may have no reason to write, so this does not wait for long.
-    for (let step = 0; step < 200 && victim.diskErrors === diskErrors; step++) {
-      if (role !== 'voter' && step % 2 === 0) cluster.proposeToLeaders()
-      await cluster.step()
-    }
-    await cluster.converge()
+/** The largest group without a majority gets the leader, clients and a candidate. It must achieve nothing. */
+async function splitOffLeader(cluster: EngineCluster, faults: readonly SimulatedFault[]): Promise<void> {
+  const { hosts, network } = cluster.world
+  const leaderFirst = [...new Set([cluster.leader?.id ?? 1, ...hosts.keys()])]
+  const [minority, others] = [leaderFirst.slice(0, hosts.size >> 1), leaderFirst.slice(hosts.size >> 1)]
+  cluster.note(`node ${minority.join(' and ')} is cut off from the others`)
+  network.partition(minority, others)
+  if (faults.includes('bad link')) {
+    cluster.note('every message is repeated')
+    network.inject({ kind: 'duplicate' })
   }
+  await cluster.proposeFor(6)
+  await cluster.wait(6)
+  const candidate = minority[1]
+  if (candidate !== undefined && faults.includes('clock')) await cluster.urge(candidate)
+  await cluster.converge()
+}
+
+/** A deposed leader returns with the longest log, which lacks a committed command, and campaigns first. */
+async function returnOldLeader(cluster: EngineCluster, faults: readonly SimulatedFault[]): Promise<void> {
+  const { hosts } = cluster.world
+  const { leader: deposed } = cluster
+  if (deposed === undefined) return
+  cluster.isolate(deposed)
+  await cluster.proposeFor(8)
+  const others = [...hosts.values()].filter((host) => host !== deposed)
+  await cluster.commit('a healthy quorum', others)
+  const successor = others.find(({ status }) => status?.isLeader)
+  cluster.note(`node ${deposed.id} is reconnected`)
+  cluster.heal()
+  if (successor) cluster.isolate(successor)
+  await cluster.wait(4)
+  if (faults.includes('clock')) await cluster.urge(deposed.id)
+  const remaining = [...hosts.values()].filter((host) => host !== successor)
+  await cluster.commit('a healthy quorum', remaining)
+  await cluster.converge()
+}
+
+/** A voter is a follower whose leader is isolated. */
+async function failWrite(cluster: EngineCluster, ailment: Ailment, role: string): Promise<void> {
+  const { leader } = cluster
+  const victim = (role === 'leader' ? leader : undefined) ?? cluster.pickFollower()
+  if (role === 'voter' && leader) cluster.isolate(leader)
+  cluster.note(`node ${victim.id} has a ${ailment} until a write fails`)
+  victim.afflict(ailment, forever)
+  const { diskErrors } = victim
+  // A voter may have no reason to write, so this does not wait for long.
+  for (let step = 0; step < 200 && victim.diskErrors === diskErrors; step++) {
+    if (role !== 'voter' && step % 2 === 0) cluster.proposeToLeaders()
+    await cluster.step()
+  }
+  await cluster.converge()
 }
 
 async function blackOut(cluster: EngineCluster): Promise<void> {
+  await cluster.proposeFor(4)
   cluster.note('all nodes lose power while commands are in flight')
-  for (let step = 0; step < 4; step++) {
-    cluster.proposeToLeaders()
-    await cluster.step()
-  }
   for (const host of cluster.world.hosts.values()) host.crash({ isPowerLost: true, durationSteps: 0 })
   await cluster.converge()
 }
@@ -140,10 +178,35 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   proposeToLeaders(): string[] {
     const leaders = [...this.world.hosts.values()].filter(({ status }) => status?.isLeader)
     return leaders.map(({ process }) => {
-      const command = `probe-${++this.#probes}`
+      const command = nameCommand('probe', ++this.#probes)
       process?.propose(command)
       return command
     })
+  }
+
+  async proposeFor(steps: number): Promise<void> {
+    for (let step = 0; step < steps; step++) {
+      this.proposeToLeaders()
+      await this.step()
+    }
+  }
+
+  async wait(steps: number): Promise<void> {
+    for (let step = 0; step < steps; step++) await this.step()
+  }
+
+  /** Isolates a node until the next healing. */
+  isolate({ id }: EngineHost): void {
+    this.note(`node ${id} is isolated`)
+    this.world.network.isolate(id)
+  }
+
+  /** Makes a node campaign a few times before the others would, by running its clock ahead. */
+  async urge(id: number): Promise<void> {
+    for (const ticks of [20, 40, 200]) {
+      this.perform({ at: 0, member: id, kind: 'clock', ticks, wallMs: 0 })
+      await this.wait(6)
+    }
   }
 
   /** Ends all faults, and waits until every node has applied a new command. */
@@ -162,10 +225,12 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     const hasApplied = ({ status }: EngineHost): boolean =>
       status !== undefined && status.applied.filter((command) => proposed.has(command)).length >= count
     const limit = `within ${(patienceSteps * stepMs) / 1000} simulated seconds`
-    await this.until(`${subject} did not apply new commands on each node ${limit}`, () => {
+    const violation = (): string =>
+      history.leaders.size === 0
+        ? `no node became the leader ${limit}. ${noLeaderAdvice}. At the end`
+        : `${subject} did not apply new commands on each node ${limit}`
+    await this.until(violation, () => {
       const steps = timeline.step - start
-      if (steps === patienceSteps && history.leaders.size === 0)
-        history.fail(`no node became the leader ${limit}. ${noLeaderAdvice}`)
       if (proposed.size < count || steps % retrySteps === 0)
         for (const command of this.proposeToLeaders()) proposed.add(command)
       return hosts.every(hasApplied)
@@ -174,8 +239,13 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   }
 
   /** A follower's client goes to the leader, but a deposed leader that does not know it keeps its clients. */
+  override perform(event: FaultEvent): void {
+    const isMisdirected =
+      event.kind === 'propose' && !this.world.hosts.get(event.member as number)?.status?.isLeader
+    super.perform(isMisdirected ? { ...event, member: 'leader' } : event)
+  }
+
   protected override performOwn(host: EngineHost, event: OwnEvent): void {
-    if (event.kind === 'propose')
-      (host.status?.isLeader ? host : this.leader)?.process?.propose(event.command as string)
+    if (event.kind === 'propose') host.process?.propose(event.command as string)
   }
 }

@@ -17,6 +17,8 @@ export interface NodeEvent {
 
 const shownEvents = 10
 const maxDetailLength = 160
+/** Far above what a step needs, and low enough to be reached before the memory is exhausted. */
+const maxEventsPerStep = 5000
 
 export class EngineHistory {
   readonly events: NodeEvent[] = []
@@ -32,7 +34,7 @@ export class EngineHistory {
   readonly #timeline: Timeline
   readonly #proposed = new Set<string>()
   /** The node that first applied each of {@link applied}. */
-  readonly #witnesses: number[] = []
+  readonly #witnesses = new Map<string, number>()
 
   constructor(timeline: Timeline) {
     this.#timeline = timeline
@@ -53,7 +55,13 @@ export class EngineHistory {
   }
 
   record(id: number, text: string, detail?: Uint8Array | string): void {
-    this.events.push({ step: this.#timeline.step, id, text, detail })
+    const { step } = this.#timeline
+    this.events.push({ step, id, text, detail })
+    if (this.events.at(-maxEventsPerStep)?.step === step)
+      this.blame(
+        id,
+        `is part of a message storm: one step had ${maxEventsPerStep} events. Check for a loop of replies`,
+      )
   }
 
   recordProposal(id: number, command: string): void {
@@ -61,16 +69,24 @@ export class EngineHistory {
     this.record(id, `is asked to propose ${command}`)
   }
 
-  recordLeader(id: number, term: number | Ballot): void {
+  isApplied(command: string): boolean {
+    return this.#witnesses.has(command)
+  }
+
+  /** Returns whether the term had no leader before. */
+  recordLeader(id: number, term: number | Ballot): boolean {
     const name = formatTerm(term)
     const other = this.leaders.get(name)
-    if (other === id) return
+    if (other === id) return false
     this.record(id, `leads in ${name}`)
     if (other === undefined) this.leaders.set(name, id)
     else this.blame(id, `became the leader in ${name}, in which node ${other} was already elected`)
+    return other === undefined
   }
 
-  recordApplied(id: number, commands: readonly string[]): void {
+  /** Returns the last of `commands`, if no node had applied it before. */
+  recordApplied(id: number, commands: readonly string[]): string | undefined {
+    let newest: string | undefined
     for (let position = 0; position < commands.length && this.failure === undefined; position++) {
       const command = commands[position] as string
       const agreed = this.applied[position]
@@ -81,25 +97,27 @@ export class EngineHistory {
           `applied ${formatValue(command)}, which was never proposed. \`applied\` must list only the strings ` +
             'that were passed to `propose`, without no-op entries',
         )
+      else if (commands.indexOf(command) < position) this.blame(id, `applied ${command} twice`)
       else if (agreed !== undefined)
         this.blame(
           id,
-          `applied ${command} as command number ${position + 1}, where node ${this.#witnesses[position]} had ` +
+          `applied ${command} as command number ${position + 1}, where node ${this.#witnesses.get(agreed)} had ` +
             `applied ${agreed}. The engine has lost a committed entry, or \`applied\` omits the snapshot`,
         )
       else {
+        newest = command
         this.applied.push(command)
-        this.#witnesses.push(id)
+        this.#witnesses.set(command, id)
         this.record(id, `applies ${command}`)
       }
     }
+    return newest
   }
 
   /** Checks acknowledgements that precede a command which has since been applied. */
   checkSurvival(acknowledged: readonly (readonly [command: string, id: number])[]): void {
-    const applied = new Set(this.applied)
     for (const [command, id] of acknowledged)
-      if (!applied.has(command))
+      if (!this.isApplied(command))
         this.fail(
           `node ${id} acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
             'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
@@ -120,4 +138,9 @@ export function formatMessage(bytes: Uint8Array, maxLength: number): string {
 export function formatEvent({ step, id, text, detail }: NodeEvent): string {
   const suffix = detail instanceof Uint8Array ? formatMessage(detail, maxDetailLength) : detail
   return formatStep(step, `node ${id} ${text}${suffix === undefined ? '' : `: ${suffix}`}`)
+}
+
+/** Returns a unique command. Its fixed width keeps it from being a part of another. */
+export function nameCommand(prefix: string, number: number): string {
+  return `${prefix}-${`${number}`.padStart(5, '0')}`
 }

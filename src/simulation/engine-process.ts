@@ -6,20 +6,21 @@ import {
   checkIndex,
   checkObject,
   findStorageFailure,
-  HoldfastError,
   invalidArgument,
   isThenable,
   messageOf,
+  reasonOf,
 } from '../base/index.ts'
 import type { DiskCall, DiskFault } from '../disk/index.ts'
 import { PaxosStorage } from '../paxos/index.ts'
 import { checkBallot } from '../paxos/internal.ts'
 import { RaftStorage } from '../raft/index.ts'
 import type { Transport } from '../transport/index.ts'
-import { type Claim, checkClaim, DurableStore, formatBreach, formatClaim, type RaftClaim } from './claims.ts'
+import { checkClaim, DurableStore, formatClaim } from './claims.ts'
 import { Dice } from './dice.ts'
+import { DurabilityMonitor } from './durability-monitor.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
-import { type EngineHistory, formatMessage, formatTerm } from './engine-history.ts'
+import { type EngineHistory, formatTerm } from './engine-history.ts'
 import { storageCrashSites } from './fault-schedule.ts'
 import { type Environment, Host, type HostProcess, restartSteps } from './host.ts'
 import { type ProcessGlobals, runWithGlobals, toDelayMs } from './process-globals.ts'
@@ -42,14 +43,23 @@ export interface EngineWorld extends Environment<EngineHost> {
   readonly report: EngineReport
 }
 
-const maxMessageLength = 600
-
 export class EngineHost extends Host<EngineWorld, EngineProcess> {
-  /** The claim with the most entries in the latest term. It must hold for as long as that term lasts. */
-  longestClaim: RaftClaim | undefined
+  readonly monitor: DurabilityMonitor = new DurabilityMonitor(this)
   diskErrors = 0
   /** Why the last proposal was refused, unless a later one was not. */
   refusal: string | undefined
+  #durable: DurableStore | undefined
+
+  get durable(): DurableStore {
+    const { disk } = this.volume
+    if (this.#durable?.disk !== disk) this.#durable = new DurableStore(disk, storeDirectory)
+    return this.#durable
+  }
+
+  /** The open store, unless a disk error may have poisoned it. */
+  get storage(): Storage | undefined {
+    return this.process?.hasSeenDiskError ? undefined : this.process?.storage
+  }
 
   /** The node's status in the last step, or `undefined` unless it is running. */
   get status(): EngineStatus | undefined {
@@ -75,20 +85,19 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
 
 export class EngineProcess implements HostProcess {
   status: EngineStatus | undefined
+  storage: Storage | undefined
   hasSeenDiskError = false
   readonly #host: EngineHost
   readonly #transport: Transport
   readonly #globals: ProcessGlobals
-  readonly #durable: DurableStore
-  #storage: Storage | undefined
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
+  #appliedCount = 0
 
   constructor(host: EngineHost) {
     const { disk } = host.volume
     this.#host = host
     this.#transport = host.world.network.transport()
-    this.#durable = new DurableStore(disk, storeDirectory)
     this.#globals = {
       // Each process has a new disk, so its timers end with it.
       clock: {
@@ -114,7 +123,7 @@ export class EngineProcess implements HostProcess {
     world.history.record(id, 'starts')
     try {
       const storage = this.#openStorage()
-      this.#storage = storage
+      this.storage = storage
       const send = (to: number, message: unknown): void => this.#send(to, message)
       const node = await runWithGlobals(this.#globals, () =>
         world.engine.start({ id, ids, storage, fileSystem, clock, random, send }),
@@ -159,10 +168,11 @@ export class EngineProcess implements HostProcess {
         const result = this.#node?.propose(command)
         if (!isThenable(result)) return
         await result
-        if (this.#isAlive) history.acknowledged.set(command, host.id)
+        if (!this.#isAlive) return
+        history.acknowledged.set(command, host.id)
+        if (!history.isApplied(command)) host.monitor.checkCommit('acknowledged', command)
       } catch (error) {
-        // An error of the store is not a refusal.
-        if (error instanceof HoldfastError || findStorageFailure(error)) throw error
+        if (isStoreError(error) || isMistake(error)) throw error
         host.refusal = messageOf(error)
       }
     })
@@ -176,7 +186,7 @@ export class EngineProcess implements HostProcess {
     this.#call(async () => {
       await node.close?.()
       if (!this.#isAlive) return
-      this.#storage?.close()
+      this.storage?.close()
       if (!this.#isAlive) return
       this.#host.afflict('down', durationSteps)
       this.#host.halt(this.#host.dice.chance(0.5))
@@ -245,14 +255,14 @@ export class EngineProcess implements HostProcess {
 
   #send(to: number, message: unknown): void {
     const { id, world } = this.#host
-    if (!this.#isAlive) return
+    if (!this.#isAlive || world.history.failure !== undefined) return
     try {
       if (!world.hosts.has(to)) throw invalidArgument('to', `a number from 1 to ${world.hosts.size}`, to)
       const bytes = serialize(message)
       const claim = world.engine.claims(message, { from: id, to }) ?? undefined
       if (claim !== undefined) checkClaim(claim, world.engine.protocol)
       world.history.record(id, `sends to node ${to}${claim ? `, claiming ${formatClaim(claim)}` : ''}`, bytes)
-      if (claim !== undefined) this.#checkClaim(claim, to, bytes)
+      if (claim !== undefined) this.#host.monitor.checkSend(claim, to, bytes)
       if (to === id) world.timeline.after(1, () => this.#receive(id, bytes))
       else this.#transport.send(to, bytes)
     } catch (error) {
@@ -261,47 +271,8 @@ export class EngineProcess implements HostProcess {
     }
   }
 
-  #checkClaim(claim: Claim, to: number, bytes: Uint8Array): void {
-    const { id, world } = this.#host
-    countClaim(world.report, claim)
-    const complete = 'term' in claim ? this.#withEntryTerms(claim, to) : claim
-    const breach = this.#durable.findBreach(complete)
-    if (breach) {
-      const message = `to node ${to}: ${formatMessage(bytes, maxMessageLength)}`
-      world.history.blame(id, formatBreach(complete, breach, message))
-    } else if ('term' in complete) this.#checkEarlierClaim(complete)
-  }
-
-  /** An index alone would be satisfied by a conflicting entry. The leader's log tells which one it stands for. */
-  #withEntryTerms(claim: RaftClaim, to: number): RaftClaim {
-    const { hosts, history } = this.#host.world
-    const leader = hosts.get(to)?.process
-    if (leader === undefined || leader.hasSeenDiskError || history.leaders.get(formatTerm(claim.term)) !== to)
-      return claim
-    const { log, hardState } = leader.#storage as RaftStorage<unknown>
-    if (leader.#node === undefined || hardState.load()?.currentTerm !== claim.term) return claim
-    const complete = (index: RaftClaim['entries']) =>
-      typeof index === 'number' && log.purgeBoundary.index <= index && index <= log.lastIndex
-        ? { index, term: log.term(index) }
-        : index
-    return { ...claim, entries: complete(claim.entries), snapshot: complete(claim.snapshot) }
-  }
-
-  /** The leader keeps counting an acknowledgement, so a delayed message must not make the node truncate its log. */
-  #checkEarlierClaim(claim: RaftClaim): void {
-    const host = this.#host
-    const earlier = host.longestClaim
-    const breach = earlier && this.#durable.findBreach(earlier)
-    const offense = 'removed entries that it had acknowledged earlier in the same term'
-    if (breach) host.world.history.blame(host.id, formatBreach(earlier, { ...breach, offense }))
-    const lengthOf = ({ entries = 0 }: RaftClaim): number =>
-      typeof entries === 'number' ? entries : entries.index
-    if (earlier === undefined || (claim.term - earlier.term || lengthOf(claim) - lengthOf(earlier)) > 0)
-      host.longestClaim = { term: claim.term, entries: claim.entries }
-  }
-
   #observe(): void {
-    const { id, world } = this.#host
+    const { id, world, monitor } = this.#host
     const status = this.#node?.status()
     if (this.#node === undefined || !this.#isAlive) return
     checkObject('status', status, '{ isLeader, term, applied }')
@@ -311,9 +282,13 @@ export class EngineProcess implements HostProcess {
     if (isLeader) {
       if (typeof term === 'object') checkBallot('status.term', term)
       else checkIndex('status.term', term)
-      world.history.recordLeader(id, term)
+      if (world.history.recordLeader(id, term) && typeof term === 'number') monitor.checkElection(term)
     }
-    world.history.recordApplied(id, applied)
+    if (applied.length < this.#appliedCount)
+      world.history.blame(id, `went back from ${this.#appliedCount} to ${applied.length} applied commands`)
+    this.#appliedCount = applied.length
+    const newest = world.history.recordApplied(id, applied)
+    if (newest !== undefined) monitor.checkCommit('applied', newest)
     this.status = { isLeader, term, applied }
   }
 
@@ -333,18 +308,22 @@ export class EngineProcess implements HostProcess {
     const { history } = host.world
     if (!this.#isAlive) return
     const verb = this.status ? 'stopped' : 'cannot start or close'
-    if (!this.hasSeenDiskError)
-      history.blame(host.id, `${verb} on a healthy disk: ${messageOf(error)}`, error)
+    const context = this.hasSeenDiskError ? 'while it handled a disk error' : 'on a healthy disk'
+    if (!this.hasSeenDiskError || isMistake(error))
+      history.blame(host.id, `${verb} ${context}: ${messageOf(error)}`, error)
     history.record(host.id, 'stops', messageOf(error))
     host.afflict('down', restartSteps)
     host.halt(false)
   }
 }
 
-function countClaim(report: EngineReport, claim: Claim): void {
-  const [vote, round] = 'term' in claim ? [claim.vote] : [claim.promise, claim.acceptedRound]
-  report.claims += 1
-  if (vote !== undefined) report.voteClaims += 1
-  if ((claim.entries ?? round) !== undefined) report.entryClaims += 1
-  if (claim.snapshot !== undefined) report.snapshotClaims += 1
+/** Such an error is never a refusal, or a reaction to a failed write. */
+function isMistake(error: unknown): boolean {
+  return error instanceof TypeError || error instanceof ReferenceError
+}
+
+function isStoreError(error: unknown): boolean {
+  return (
+    findStorageFailure(error) !== undefined || ['invalid', 'poisoned', 'corrupt'].includes(reasonOf(error))
+  )
 }

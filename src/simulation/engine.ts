@@ -50,7 +50,7 @@ export interface EngineStatus {
   readonly isLeader: boolean
   /** The term or ballot in which the node leads. Ignored unless it does. */
   readonly term: number | Ballot | undefined
-  /** All commands that the node has applied, in order, including those that it restored from a snapshot. */
+  /** All commands that the node has applied, in order, including those that it restored from a snapshot. It never shrinks. */
   readonly applied: readonly string[]
 }
 

@@ -31,7 +31,7 @@ export class MemberClaims {
       store instanceof PaxosStore ? this.#paxosClaim(to, message.body, store) : raftClaim(to, message.body)
     if (claim === undefined) return
     world.report.claims += 1
-    const breach = this.#durable.findBreach(claim)
+    const breach = this.#durable.findBreach(claim, store instanceof PaxosStore ? store.storage : undefined)
     if (breach) world.history.fail(`member ${id} ${formatBreach(claim, breach, `to member ${to}`)}`)
   }
 

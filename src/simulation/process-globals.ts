@@ -5,7 +5,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { syncBuiltinESMExports } from 'node:module'
-import timers from 'node:timers'
+import timers, { type TimerOptions } from 'node:timers'
 import timerPromises from 'node:timers/promises'
 import type { Clock } from '../files/index.ts'
 
@@ -24,6 +24,8 @@ type Callback = (...values: unknown[]) => unknown
 const current = new AsyncLocalStorage<ProcessGlobals>()
 /** Number of simulations in progress. */
 let users = 0
+/** The simulated timers that have been converted to numbers. */
+const timersById = new Map<number, Timeout>()
 const restorers: (() => void)[] = []
 
 /** Runs `work`, and everything that it starts, as code of the process. */
@@ -43,6 +45,7 @@ export async function withReplacedGlobals<T>(simulation: () => Promise<T>): Prom
       for (const restore of restorers.splice(0).reverse()) restore()
       syncBuiltinESMExports()
       current.disable()
+      timersById.clear()
     }
   }
 }
@@ -61,6 +64,11 @@ function replaceGlobals(): void {
   for (const target of [globalThis, timers]) replaceTimers(target)
   redirect(timerPromises, 'setTimeout', sleep)
   redirect(timerPromises, 'setInterval', repeat)
+  redirect(timerPromises, 'setImmediate', nextTurn)
+  redirect(timerPromises.scheduler, 'wait', (globals, delayMs: number, options?: TimerOptions) =>
+    sleep(globals, delayMs, undefined, options),
+  )
+  redirect(timerPromises.scheduler, 'yield', nextTurn)
   redirect(AbortSignal, 'timeout', ({ clock }, delayMs: number) => {
     const controller = new AbortController()
     clock.setTimer(delayMs, () =>
@@ -71,6 +79,7 @@ function replaceGlobals(): void {
   redirect(Math, 'random', ({ random }) => random())
   redirect(Date, 'now', ({ wallTime }) => wallTime())
   replace(globalThis, 'Date', createDate(Date.now))
+  replace(Date.prototype, 'constructor', Date)
   redirect(performance, 'now', ({ clock }) => clock.now())
   redirect(process.hrtime, 'bigint', ({ clock }) => BigInt(Math.round(clock.now() * 1e6)))
   redirect(process, 'hrtime', ({ clock }, [seconds, nanoseconds] = [0, 0]) => {
@@ -82,26 +91,15 @@ function replaceGlobals(): void {
     exit(error)
     throw error
   })
-  // Node reports the errors of these callbacks outside their asynchronous context.
-  for (const [target, name] of [
-    [globalThis, 'queueMicrotask'],
-    [process, 'nextTick'],
-  ] as const) {
-    const schedule = Reflect.get(target, name) as Callback
-    redirect(target, name, ({ exit }, callback: Callback, ...values: unknown[]) =>
-      schedule(() => {
-        try {
-          callback(...values)
-        } catch (error) {
-          exit(error)
-        }
-      }),
-    )
-  }
+  // Node reports the error of a microtask outside its asynchronous context.
+  const { queueMicrotask } = globalThis
+  redirect(globalThis, 'queueMicrotask', ({ call }, callback: Callback) =>
+    queueMicrotask(() => call(callback)),
+  )
   // A listener would not do, because the test runner's listeners would also receive the error.
   const emit = process.emit.bind(process) as Callback
   redirect(process, 'emit', ({ exit }, event: string, ...values: unknown[]) => {
-    if (event === 'unhandledRejection') exit(values[0])
+    if (event === 'unhandledRejection' || event === 'uncaughtException') exit(values[0])
     else if (event !== 'rejectionHandled') return emit(event, ...values)
     return true
   })
@@ -115,12 +113,14 @@ function replaceTimers(target: typeof timers | typeof globalThis): void {
       target,
       name,
       ({ clock }, callback: Callback, delayMs: number, ...values: unknown[]) =>
-        new Timeout(clock, () => callback(...values), delayMs, name === 'setInterval'),
+        new Timeout(clock, (timer) => callback.apply(timer, values), delayMs, name === 'setInterval'),
     )
   for (const name of ['clearTimeout', 'clearInterval'])
-    redirect(target, name, (_, timer?: NodeJS.Timeout) =>
-      timer instanceof Timeout ? void timer.close() : clearTimeout(timer),
-    )
+    redirect(target, name, (_, handle?: NodeJS.Timeout | number | string) => {
+      const timer = typeof handle === 'object' ? handle : (timersById.get(Number(handle)) ?? handle)
+      if (timer instanceof Timeout) timer.close()
+      else clearTimeout(timer)
+    })
   // Immediates stay real, but a loop of them must end with its process.
   redirect(target, 'setImmediate', ({ call }, callback: Callback, ...values: unknown[]) =>
     setImmediate(() => call(() => callback(...values))),
@@ -154,7 +154,7 @@ function sleep(
   { clock }: ProcessGlobals,
   delayMs: number,
   value?: unknown,
-  { signal }: { readonly signal?: AbortSignal } = {},
+  { signal }: TimerOptions = {},
 ): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const abort = (): void => {
@@ -168,6 +168,11 @@ function sleep(
       resolve(value)
     })
   })
+}
+
+/** Unlike the original, this never resolves once the process has ended. */
+function nextTurn(_: ProcessGlobals, value?: unknown): Promise<unknown> {
+  return new Promise((resolve) => setImmediate(resolve, value))
 }
 
 async function* repeat(...values: Parameters<typeof sleep>): AsyncGenerator<unknown> {
@@ -184,14 +189,15 @@ export function toDelayMs(delayMs: unknown): number {
 class Timeout {
   readonly #start: () => () => void
   #cancel: () => void
+  #id: number | undefined
   #isClosed = false
   #hasRef = true
 
-  constructor(clock: Clock, callback: () => unknown, delayMs: number, isRepeated: boolean) {
+  constructor(clock: Clock, callback: (timer: Timeout) => unknown, delayMs: number, isRepeated: boolean) {
     this.#start = () =>
       clock.setTimer(delayMs, () => {
         if (isRepeated) this.refresh()
-        callback()
+        callback(this)
       })
     this.#cancel = this.#start()
   }
@@ -206,6 +212,17 @@ class Timeout {
     this.#isClosed = true
     this.#cancel()
     return this
+  }
+
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  [Symbol.toPrimitive](): number {
+    // Far above the ids of real timers.
+    this.#id ??= 2 ** 40 + timersById.size
+    timersById.set(this.#id, this)
+    return this.#id
   }
 
   ref(): this {

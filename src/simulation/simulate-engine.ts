@@ -10,7 +10,7 @@ import type { PaxosClaim, RaftClaim } from './claims.ts'
 import { Dice } from './dice.ts'
 import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
 import { type EngineRun, runEngine } from './engine-cluster.ts'
-import { formatEvent, type NodeEvent } from './engine-history.ts'
+import { formatEvent, type NodeEvent, nameCommand } from './engine-history.ts'
 import type { Engine } from './engine-process.ts'
 import { type FaultEvent, type FaultSchedule, storageCrashSites } from './fault-schedule.ts'
 import { generateSchedule, selectSwarm } from './generate-schedule.ts'
@@ -96,7 +96,8 @@ const determinismAdvice =
  *
  * Within the nodes, the global timers, clocks and `Math.random` are simulated. Other code is unaffected.
  *
- * @throws {SimulationError} If a claim is not durable, a term has two leaders, nodes apply different commands,
+ * @throws {SimulationError} If a claim is not durable, a leader or a commit lacks a majority, a term has two leaders,
+ *   nodes apply different commands,
  *   an acknowledged command is lost, a node stops on a healthy disk, or a healthy quorum makes no progress. Also
  *   if a run checks no claim, elects no leader or is not deterministic.
  * @throws {InvalidArgumentError} If an option is unknown or invalid.
@@ -104,7 +105,7 @@ const determinismAdvice =
 export async function simulateEngine<Message, T = Uint8Array>(
   options: RaftEngineOptions<Message, T>,
 ): Promise<EngineReport>
-export async function simulateEngine<Message, T, S = unknown>(
+export async function simulateEngine<Message, T = unknown, S = unknown>(
   options: PaxosEngineOptions<Message, T, S>,
 ): Promise<EngineReport>
 export async function simulateEngine(options: AnyOptions): Promise<EngineReport> {
@@ -153,15 +154,20 @@ function generateEngineSchedule(seed: number, { nodes, faults }: AnyOptions): Fa
   })
   const adapt = (event: FaultEvent): FaultEvent[] => {
     if (event.kind === 'propose')
-      return [{ ...event, command: `command-${event.number}`, hasKey: false, abortSteps: undefined }]
+      return [
+        { ...event, command: nameCommand('command', event.number), hasKey: false, abortSteps: undefined },
+      ]
     if (event.kind === 'crash') return [{ ...event, site: event.site && storageCrashSites[event.site] }]
     return event.kind === 'read' || event.kind === 'snapshot' ? [] : [event]
   }
+  const lasting = (['down', 'isolated'] as const).filter(
+    (fault) => faults?.includes(fault === 'down' ? 'crash' : 'partition') ?? true,
+  )
   return {
     ...schedule,
     events: schedule.events.flatMap(adapt),
     // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
-    lastingFault: dice.pick(['down', 'isolated']),
+    lastingFault: dice.pick(lasting) ?? 'down',
     lastingDelaySteps: 0,
     // Each check of a claim may read the last segment.
     segmentBytes: 8192,

@@ -35,13 +35,13 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
 
   protected abstract performOwn(host: H, event: OwnEvent): void
 
-  /** Executes the schedule and then `phases`, until the first violation. Retires all hosts afterward. */
+  /** Executes `phases` until the first violation. Retires all hosts afterward. */
   async run(phases: () => Promise<void>): Promise<void> {
     // Start from a known phase of the event loop.
     await setImmediate()
     const resumeSlicing = TimeSlice.suspend()
     try {
-      await this.#injectFaults()
+      this.note(`a cluster of ${this.world.schedule.members} starts`)
       await phases()
     } catch (error) {
       if (!(error instanceof RunAborted)) throw error
@@ -75,13 +75,31 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
   }
 
   /** Advances until `isDone`. Reports `violation` if that takes longer than `maxSteps`. */
-  async until(violation: string, isDone: () => boolean, maxSteps: number = patienceSteps): Promise<void> {
+  async until(
+    violation: string | (() => string),
+    isDone: () => boolean,
+    maxSteps: number = patienceSteps,
+  ): Promise<void> {
     const { history, hosts } = this.world
     const formatHost = (host: H): string => `  ${this.#noun} ${host.id} is ${host.describe()}`
     for (let steps = 0; !isDone(); steps++) {
-      if (steps === maxSteps) history.fail(`${violation}:\n${[...hosts.values()].map(formatHost).join('\n')}`)
+      if (steps === maxSteps) {
+        const text = typeof violation === 'string' ? violation : violation()
+        history.fail(`${text}:\n${[...hosts.values()].map(formatHost).join('\n')}`)
+      }
       await this.step()
     }
+  }
+
+  /** Executes the events of the schedule, whose steps count from now. */
+  async injectFaults(): Promise<void> {
+    const { schedule, timeline } = this.world
+    const start = timeline.step
+    for (const event of schedule.events.filter(({ at }) => at < schedule.durationSteps)) {
+      while (timeline.step < start + event.at) await this.step()
+      this.perform(event)
+    }
+    while (timeline.step < start + schedule.durationSteps) await this.step()
   }
 
   perform(event: FaultEvent): void {
@@ -151,16 +169,6 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
 
   protected stepHosts(): void {
     for (const host of this.world.hosts.values()) host.step()
-  }
-
-  async #injectFaults(): Promise<void> {
-    const { schedule, timeline } = this.world
-    this.note(`a cluster of ${schedule.members} starts`)
-    for (const event of schedule.events.filter(({ at }) => at < schedule.durationSteps)) {
-      while (timeline.step < event.at) await this.step()
-      this.perform(event)
-    }
-    while (timeline.step < schedule.durationSteps) await this.step()
   }
 
   #breakForGood(host: H): void {

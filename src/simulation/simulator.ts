@@ -54,6 +54,7 @@ export async function runSchedule(
   })
   try {
     await cluster.run(async () => {
+      await cluster.injectFaults()
       await checkLiveness(cluster)
       await restartLeader(cluster)
       await shutDown(cluster)

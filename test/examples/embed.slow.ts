@@ -48,17 +48,22 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
   'swallows a write error': [
     persist,
     `${persist}.catch(() => {})`,
-    /before (they were|that \w+ was) durable/,
+    /before (they were|that \w+ was) durable|while it was durable on/,
   ],
   'purges before the snapshot': [
     "await writeSnapshot(next, 'create')",
     "storage.log.purge({ index, term }); await writeSnapshot(next, 'create')",
     /stopped on a healthy disk: Cannot purge/,
   ],
+  'does not wait for its own flush as the leader': [
+    persist,
+    `const saved = persist(ready, received); if (!isLeader()) await saved`,
+    /while it was durable on|before that term was durable/,
+  ],
   'does not load a received snapshot': [
     '[received, [...received.data],',
     '[received, commands,',
-    /where node \d had applied/,
+    /where node \d had applied|did not apply/,
   ],
 }
 

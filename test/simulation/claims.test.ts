@@ -77,6 +77,7 @@ describe('Raft', () => {
     expect(claiming({ term: 4, snapshot: 9 })).toThrow('no snapshot')
     await publish(9, 4)
     claiming({ term: 4, snapshot: { index: 9, term: 4 }, entries: 9 })()
+    expect(claiming({ term: 4, snapshot: { index: 9, term: 3 } })).toThrow('before that snapshot was durable')
   })
 })
 
@@ -127,8 +128,9 @@ describe('Paxos', () => {
   })
 
   test.for([
-    [{}, 'expected a promise'],
-    [{ entries: 1 }, 'claim.acceptedRound'],
+    [{ promise: undefined }, 'expected a promise'],
+    [{ promise: ballot(1), entries: 1 }, 'claim.acceptedRound'],
+    [{ entries: 1 }, 'claim.term'],
     [{ promise: 3 }, 'claim.promise'],
     [{ vote: 1 }, 'claim.term'],
     [{ term: 1, index: 1 }, 'Unknown field "index"'],

@@ -1,6 +1,6 @@
 /** Checks the reports and the advice of `simulateEngine`, and the environment in which it runs a node. */
 import { randomInt } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, scheduler, setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/index.ts'
 import { type RaftEngineOptions, SimulationError, simulateEngine } from '../../src/simulation/index.ts'
@@ -95,7 +95,7 @@ test('a node that ignores a failed write for good is told what to do', async () 
 
 test('each node has simulated timers and clocks, while other code keeps the real ones', async () => {
   const seen: unknown[] = []
-  const outside = sleep(1).then(() => new Date().getFullYear())
+  const outside = sleep(1).then(() => new Date().constructor === Date && new Date().getFullYear())
   const year = new Date().getFullYear()
   await inNode(async () => {
     const starts = [Date.now(), performance.now(), process.hrtime.bigint(), process.hrtime()] as const
@@ -103,7 +103,9 @@ test('each node has simulated timers and clocks, while other code keeps the real
     let beats = 0
     const interval = setInterval(() => ++beats === 3 && clearInterval(interval), 50).unref()
     clearTimeout(setTimeout(() => beats++, 10))
-    await sleep(1000)
+    clearTimeout(Number(setTimeout(() => beats++, 10)))
+    await sleep(500)
+    await scheduler.wait(500)
     seen.push([
       Date.parse(new Date().toISOString()) - starts[0],
       performance.now() - starts[1],
@@ -117,6 +119,16 @@ test('each node has simulated timers and clocks, while other code keeps the real
   expect(seen[0]).toEqual([1000, 1000, 1_000_000_000n, [1, 0], 'AbortError', 3, expect.any(Number)])
   expect(seen[1]).toEqual(seen[0])
   expect(await outside).toBe(year)
+})
+
+test('a loop of immediates ends with its node', async () => {
+  let turns = 0
+  await inNode(async () => {
+    for (; ; turns++) await nextTurn()
+  })
+  const atEnd = turns
+  for (let turn = 0; turn < 3; turn++) await nextTurn()
+  expect([atEnd > 0, turns]).toEqual([true, atEnd])
 })
 
 const fail = (): never => {
@@ -163,6 +175,13 @@ const withNode = (changes: object): Partial<Options> => ({
   start: async (context) => ({ ...(await correct.start(context)), ...changes }),
 })
 
+const withApplied = (change: (applied: readonly string[]) => string[]): Partial<Options> => ({
+  async start(context) {
+    const node = await correct.start(context)
+    return { ...node, status: () => ({ ...node.status(), applied: change(node.status().applied) }) }
+  },
+})
+
 test.for<[string, Partial<Options>, RegExp]>([
   ['a malformed claim', { claims: () => ({ index: 1 }) as never }, /Unknown field "index" in claim/],
   ['a node without status', withNode({ status: undefined }), /Invalid node.status: expected a function/],
@@ -172,7 +191,22 @@ test.for<[string, Partial<Options>, RegExp]>([
     withNode({ status: () => ({ isLeader: false, applied: [null] }) }),
     /applied null, which was never proposed/,
   ],
-  ['a broken propose', withNode({ propose: fail }), /It refused its last proposal: boom/],
+  ['constant refusals', withNode({ propose: fail }), /It refused its last proposal: boom/],
+  ['a mistake in propose', withNode({ propose: () => BigInt(null as never) }), /stopped on a healthy disk/],
+  ['a start that waits', { start: () => new Promise(() => undefined) }, /waiting for `start`/],
+  ['a command that is applied twice', withApplied((list) => list.flatMap((one) => [one, one])), /\d twice/],
+  ['a state that shrinks', withApplied((list) => list.slice(0, list.length % 5)), /went back from \d to/],
+  [
+    'a message storm',
+    {
+      claims: () => undefined,
+      start: async (context) => ({
+        ...(await correct.start(context)),
+        receive: (message) => context.ids.map((id) => context.send(id, message)),
+      }),
+    },
+    /message storm/,
+  ],
   [
     'a recipient that is a string',
     { start: (context) => correct.start({ ...context, send: (to, m) => context.send(`${to}` as never, m) }) },

@@ -10,8 +10,10 @@ export type PaxosBug =
   | 'unsynced promise'
   | 'early accept'
   | 'forgotten accepted round'
+  | 'accepted round not loaded'
+  | 'late replacement'
   | 'swallowed error'
-  | 'ignored promises'
+  | 'longest log wins'
 
 type Promised = { kind: 'promise'; ballot: Ballot; round: Ballot; log: string[] }
 type Message =
@@ -43,7 +45,7 @@ function start(
   const applied = storage.getEntries(0, storage.getDecidedIdx())
   const waiting = new Map<string, () => void>()
   let promise = storage.getPromise() ?? none
-  let round = storage.getAcceptedRound() ?? none
+  let round = (bug === 'accepted round not loaded' ? undefined : storage.getAcceptedRound()) ?? none
   let campaign: { ballot: Ballot; promises: Map<number, Promised> } | undefined
   let reign: { ballot: Ballot; log: string[]; lengths: Map<number, number> } | undefined
   const election = setTimeout(() => void prepare(), 600 + 900 * Math.random())
@@ -83,8 +85,11 @@ function start(
 
   function onPromise(message: Promised, from: number): void {
     if (campaign === undefined || campaign.promises.set(from, message).size < quorum) return
-    const promises = bug === 'ignored promises' ? [message] : [...campaign.promises.values()]
-    const [best] = promises.sort((a, b) => compareBallots(b.round, a.round) || b.log.length - a.log.length)
+    const byRound = (a: Promised, b: Promised) =>
+      bug === 'longest log wins' ? 0 : compareBallots(b.round, a.round)
+    const [best] = [...campaign.promises.values()].sort(
+      (a, b) => byRound(a, b) || b.log.length - a.log.length,
+    )
     reign = { ballot: campaign.ballot, log: best?.log ?? [], lengths: new Map() }
     campaign = undefined
   }
@@ -111,8 +116,16 @@ function start(
       if (message.kind === 'promise') onPromise(message, from)
       if (message.kind === 'accepted')
         reign?.lengths.set(from, Math.max(message.length, reign.lengths.get(from) ?? 0))
-      if (message.kind === 'accept')
-        void write(() => accept(ballot, message.log, message.decided), [from], bug === 'early accept')
+      if (message.kind === 'accept') {
+        // The round is durable, and the stale entries on the disk are as many as the new ones.
+        const isLate = bug === 'late replacement' && message.log.length <= storage.getLogLen()
+        if (isLate && compareBallots(ballot, round) > 0) {
+          raisePromise(ballot)
+          storage.setAcceptedRound(ballot)
+        }
+        const isEarly = bug === 'early accept' || (isLate && compareBallots(ballot, round) > 0)
+        void write(() => accept(ballot, message.log, message.decided), [from], isEarly)
+      }
       if (message.kind !== 'prepare') return
       const answer = (): Message => {
         raisePromise(ballot)

@@ -8,6 +8,7 @@ export type RaftBug =
   | 'conflict acknowledged early'
   | 'election without a quorum'
   | 'commit without a quorum'
+  | 'longest log wins'
   | 'early acknowledgement to the client'
 
 type Append = { kind: 'append'; previous: LogId; entries: RaftEntry[]; commit: number }
@@ -123,7 +124,8 @@ function start(
         peer.next = Math.max(peer.match, Math.min(message.index, peer.next - 1)) + 1
       if (message.kind === 'vote' && (votes?.add(from).size ?? 0) >= quorum) lead()
       if (message.kind !== 'request vote' || (votedFor ?? from) !== from) return
-      if ((message.last.term - log.lastLogId.term || message.last.index - log.lastIndex) < 0) return
+      const termOrder = bug === 'longest log wins' ? 0 : message.last.term - log.lastLogId.term
+      if ((termOrder || message.last.index - log.lastIndex) < 0) return
       votedFor = from
       postponeElection()
       await reply([from], { kind: 'vote', term })

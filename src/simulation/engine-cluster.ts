@@ -62,6 +62,7 @@ export async function runEngine(
       await leaveBehind(cluster)
       await splitOffLeader(cluster, faults)
       await returnOldLeader(cluster, faults)
+      if (faults.includes('hung disk')) await stallLeader(cluster)
     }
     const roles = faults.includes('partition') ? ['follower', 'leader', 'voter'] : ['follower', 'leader']
     for (const fault of ['full disk', 'failing disk'] as const)
@@ -126,10 +127,26 @@ async function returnOldLeader(cluster: EngineCluster, faults: readonly Simulate
   await cluster.converge()
 }
 
+/** With a bare quorum, a leader that counts itself before its flush commits what too few nodes have. */
+async function stallLeader(cluster: EngineCluster): Promise<void> {
+  const { hosts } = cluster.world
+  const { leader } = cluster
+  if (leader === undefined) return
+  await cluster.settle(leader)
+  const followers = [...hosts.values()].filter((host) => host !== leader)
+  for (const follower of followers.slice(hosts.size >> 1)) cluster.isolate(follower)
+  cluster.note(`node ${leader.id} has a hung disk`)
+  leader.afflict('hung disk', forever)
+  await cluster.proposeFor(1)
+  await cluster.wait(retrySteps)
+  await cluster.converge()
+}
+
 /** A voter is a follower whose leader is isolated. */
 async function failWrite(cluster: EngineCluster, ailment: Ailment, role: string): Promise<void> {
   const { leader } = cluster
   const victim = (role === 'leader' ? leader : undefined) ?? cluster.pickFollower()
+  await cluster.settle(victim)
   if (role === 'voter' && leader) cluster.isolate(leader)
   cluster.note(`node ${victim.id} has a ${ailment} until a write fails`)
   victim.afflict(ailment, forever)
@@ -193,6 +210,14 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
 
   async wait(steps: number): Promise<void> {
     for (let step = 0; step < steps; step++) await this.step()
+  }
+
+  /** Lets a node finish the writes that no message depends on, so that the next fault hits one that matters. */
+  async settle({ volume }: EngineHost): Promise<void> {
+    for (let rounds = 0, flushes = -1; rounds < 5 && flushes !== volume.disk.flushes; rounds++) {
+      flushes = volume.disk.flushes
+      await this.wait(retrySteps)
+    }
   }
 
   /** Isolates a node until the next healing. */

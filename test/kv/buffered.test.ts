@@ -235,7 +235,7 @@ test('merges buffered and on-disk rows at any page size', () => {
           const row = createRow(key, 'new')
           const at = keyToString(row.key)
           changes.add(at, {
-            before: merged.has(at) ? { bytes: 4, expireAt: undefined } : undefined,
+            before: merged.has(at) ? { bytes: 4, expireAt: undefined, modRevision: 1 } : undefined,
             after: exists ? row : undefined,
           })
           if (exists) merged.set(at, row)

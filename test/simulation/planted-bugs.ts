@@ -8,7 +8,7 @@ interface ClusterBug {
   readonly violation: RegExp
   /** Options of `scripts/simulate`. They only shorten the search, which continues through later seeds. */
   readonly search: {
-    readonly faults: readonly SimulatedFault[]
+    readonly faults?: readonly SimulatedFault[]
     readonly protocol?: Protocol
     readonly machine?: 'disk' | 'kv'
     readonly members?: number
@@ -177,6 +177,11 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     edits: [['cluster/running-member.ts', 'await this.#drain()', ';']],
     violation: /without handing over/,
     search: { members: 3, faults: [] },
+  },
+  'a Paxos successor ignores a leader with which it is not synchronized yet': {
+    edits: [['cluster/paxos/step-loop.ts', '(leader ?? from)', 'leader']],
+    violation: /without handing over/,
+    search: { protocol: 'paxos', machine: 'kv', seed: 501_188 },
   },
   'a corrupt snapshot is sent forever': {
     edits: [['replica/compactor.ts', '!this.#settings.snapshots.isKnownCorrupt(id)', 'true']],

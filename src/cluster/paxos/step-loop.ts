@@ -339,8 +339,9 @@ export class StepLoop implements Driver {
     if (message.kind === 'piece' && !this.#configuration)
       this.#copier.receivePiece(message.piece, message.position)
     if (message.kind === 'wait') this.#copier.receiveWait(from)
+    // The request of a leader that has just been elected can overtake its synchronization.
     if (message.kind === 'campaign' && this.#configuration)
-      this.#mustCampaign ||= from === leader && message.term === term
+      this.#mustCampaign ||= from === (leader ?? from) && message.term === term
   }
 
   /**

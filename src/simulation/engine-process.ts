@@ -180,13 +180,16 @@ export class EngineProcess implements HostProcess {
 
   async shutDown(durationSteps: number): Promise<void> {
     const node = this.#node
+    const { storage } = this
     if (node === undefined) return
     this.#node = undefined
+    // The checks must not read it any more, because the node may close it itself.
+    this.storage = undefined
     this.status = undefined
     this.#call(async () => {
       await node.close?.()
       if (!this.#isAlive) return
-      this.storage?.close()
+      storage?.close()
       if (!this.#isAlive) return
       this.#host.afflict('down', durationSteps)
       this.#host.halt(this.#host.dice.chance(0.5))

@@ -62,7 +62,7 @@ export class DurabilityMonitor {
         if (!(error instanceof LogNotFoundError)) throw error
       }
     }
-    const nodes = ids.length === 0 ? 'no node' : `only node ${ids.join(' and ')}`
+    const nodes = ids.length === 0 ? 'no node' : `only node ${ids.join(' and node ')}`
     world.history.blame(id, `${offense} ${nodes}, but a majority is ${quorum} of ${world.hosts.size}`)
   }
 

@@ -94,7 +94,7 @@ async function splitOffLeader(cluster: EngineCluster, faults: readonly Simulated
   const { hosts, network } = cluster.world
   const leaderFirst = [...new Set([cluster.leader?.id ?? 1, ...hosts.keys()])]
   const [minority, others] = [leaderFirst.slice(0, hosts.size >> 1), leaderFirst.slice(hosts.size >> 1)]
-  cluster.note(`node ${minority.join(' and ')} is cut off from the others`)
+  cluster.note(`the network splits into ${minority.join(', ')} and ${others.join(', ')}`)
   network.partition(minority, others)
   if (faults.includes('bad link')) {
     cluster.note('every message is repeated')

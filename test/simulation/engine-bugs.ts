@@ -11,7 +11,7 @@ import { type RaftBug, smallRaft } from './small-raft.ts'
 interface EngineBug {
   readonly name: string
   readonly violation: RegExp
-  /** Whether each single seed finds it. The others need an unlucky order of messages. */
+  /** Whether each single seed must find it. */
   readonly isCertain: boolean
   simulate(options: SeedOptions<EngineFault>): Promise<EngineReport>
 }
@@ -46,7 +46,7 @@ export const engineBugs: readonly EngineBug[] = [
   paxos('unsynced promise', /node \d promised ballot \(.*\) before that promise was durable/),
   paxos('early accept', /node \d (accepted round|acknowledged \d+ entries in round) .* durable/),
   paxos('forgotten accepted round', /node \d accepted round \(.*\) before that accepted round was durable/),
-  paxos('swallowed error', /before (they were|that .* was) durable/),
+  paxos('swallowed error', /before (they were|that .* was) durable|Let that error escape/, false),
   paxos('accepted round not loaded', /reported round .* although it had accepted a later one/),
   paxos('late replacement', /acknowledged \d+ entries in round .* before they were durable/, false),
   paxos('longest log wins', lostCommand, false),

@@ -1,7 +1,7 @@
 // Runs three member processes of one library, and measures a load on them.
 import { execFileSync, fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -87,14 +87,21 @@ export class Cluster {
     throw new Error('The members did not converge')
   }
 
-  /** Returns the rate, latencies in ms, and the CPU in µs per operation and MiB of all three processes. */
+  /**
+   * Returns the rate and the latencies in ms, and for all three processes the CPU in µs per operation, the memory
+   * in MiB, and the bytes that they have written and logged.
+   */
   async measure(seconds) {
     const before = await this.settled()
+    const writtenBefore = this.#writtenBytes()
     const result = await this.#members[before.findIndex(({ leads }) => leads)].ask({ ...this.#load, seconds })
     const after = await this.settled()
     if (this.#load.kind === 'put') this.#checkApplied(result, after[0].applied)
     const cpu = sum(after.map((status, at) => status.cpu - before[at].cpu)) / result.ops
-    return { ...result, rate: result.ops / result.seconds, cpu, memory: this.#residentMebibytes() }
+    const written = this.#writtenBytes() - writtenBefore
+    const logged = this.#load.kind === 'put' ? this.#members.length * result.ops * this.#load.bytes : 0
+    const memory = this.#residentMebibytes()
+    return { ...result, rate: result.ops / result.seconds, cpu, memory, written, logged }
   }
 
   async stop() {
@@ -108,6 +115,13 @@ export class Cluster {
     this.#puts = { ops, failed }
     if (applied < ops || applied > ops + failed)
       throw new Error(`${ops} puts were acknowledged and ${failed} failed, but ${applied} were applied`)
+  }
+
+  /** Counts whole pages, as the disk receives them. Only Linux reports this. */
+  #writtenBytes() {
+    if (process.platform !== 'linux') return Number.NaN
+    const counters = this.#members.map(({ pid }) => readFileSync(`/proc/${pid}/io`, 'utf8'))
+    return sum(counters.map((text) => Number(/^write_bytes: (\d+)/m.exec(text)[1])))
   }
 
   #residentMebibytes() {

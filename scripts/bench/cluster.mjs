@@ -22,9 +22,9 @@ export const libraries = {
   dragonboat: 'dragonboat',
   paxos: 'Holdfast Paxos',
 }
-/** Paxos runs only these loads, which keeps a full run under four minutes. */
+/** Paxos runs only these loads, which shortens a full run. */
 const paxosLoads = ['put-1', 'put-64', 'put-1000', 'read-64']
-const warmRounds = 3
+const rounds = 3
 const roundSeconds = 1
 
 /** Returns the command that starts a member, building it if necessary. */
@@ -42,50 +42,68 @@ function programOf(library) {
   return [program]
 }
 
-/** Measures new clusters in turns, so that a change in the machine's speed affects all of them. */
-async function measureLoad(root, programs, load, warmUpSeconds) {
+/** Measures the clusters in turns, so that a change in the machine's speed affects all of them. */
+async function measureInTurns(runs, phase) {
+  for (let round = 0; round < rounds; round++)
+    for (const turn of runs.keys()) {
+      const run = runs[(turn + round) % runs.length]
+      run[phase].push(await run.cluster.measure(roundSeconds))
+    }
+}
+
+async function measureLoad(root, programs, load, { warmUpSeconds, steadySeconds }) {
   const ports = await freePorts(3 * programs.length)
   const runs = programs.map(({ name, program }) => ({
     name,
     cluster: new Cluster(root, program, ports.splice(0, 3), load),
+    between: [],
     warm: [],
+    steady: [],
   }))
   try {
     for (const { cluster } of runs) await cluster.settled()
     for (const run of runs) run.cold = await run.cluster.measure(roundSeconds)
-    for (const { cluster } of runs) await cluster.measure(warmUpSeconds)
-    for (let round = 0; round < warmRounds; round++)
-      for (const turn of runs.keys()) {
-        const { cluster, warm } = runs[(turn + round) % runs.length]
-        warm.push(await cluster.measure(roundSeconds))
-      }
+    for (const run of runs) run.between.push(await run.cluster.measure(warmUpSeconds))
+    await measureInTurns(runs, 'warm')
+    // Take turns here too, so that no cluster is idle for long before it is measured.
+    const remainingSeconds = steadySeconds - (1 + rounds) * roundSeconds - warmUpSeconds
+    for (let round = 0; round < rounds && remainingSeconds > 0; round++)
+      for (const run of runs) run.between.push(await run.cluster.measure(remainingSeconds / rounds))
+    await measureInTurns(runs, 'steady')
     return runs
   } finally {
     await Promise.all(runs.map(({ cluster }) => cluster.stop()))
   }
 }
 
-function warmFigure({ warm }, field, quantile = 0.5) {
-  const samples = warm.map((result) => result[field])
+function figure(results, field, quantile = 0.5) {
+  const samples = results.map((result) => result[field])
   return quantileOf(samples, quantile)
 }
 
+const total = (results, field) => results.reduce((sum, result) => sum + result[field], 0)
+
 const columns = {
-  'Warm ops/s (range)': (run) => {
-    const [median, low, high] = [0.5, 0, 1].map((at) => formatFigure(warmFigure(run, 'rate', at)))
+  'Steady ops/s (range)': ({ steady }) => {
+    const [median, low, high] = [0.5, 0, 1].map((at) => formatFigure(figure(steady, 'rate', at)))
     return `${median} (${low}–${high})`
   },
-  'p50 ms': (run) => formatFigure(warmFigure(run, 'p50')),
-  'p99 ms': (run) => formatFigure(warmFigure(run, 'p99')),
-  'CPU µs/op': (run) => formatFigure(warmFigure(run, 'cpu')),
-  'Memory MiB': (run) => formatFigure(warmFigure(run, 'memory')),
+  'p50 ms': ({ steady }) => formatFigure(figure(steady, 'p50')),
+  'p99 ms': ({ steady }) => formatFigure(figure(steady, 'p99')),
+  'CPU µs/op': ({ steady }) => formatFigure(figure(steady, 'cpu')),
+  'Memory MiB': ({ steady }) => formatFigure(figure(steady, 'memory')),
+  'Written per logged byte': ({ steady }) => {
+    const ratio = total(steady, 'written') / total(steady, 'logged')
+    return Number.isFinite(ratio) ? formatFigure(ratio) : ''
+  },
+  'Warm ops/s': ({ warm }) => formatFigure(figure(warm, 'rate')),
   'Cold ops/s': ({ cold }) => formatFigure(cold.rate),
   'Cold CPU µs/op': ({ cold }) => formatFigure(cold.cpu),
-  Failed: ({ cold, warm }) => warm.reduce((sum, { failed }) => sum + failed, cold.failed),
+  Failed: ({ cold, between, warm, steady }) => total([cold, ...between, ...warm, ...steady], 'failed'),
 }
 
-/** Prints a Markdown table, and returns an SVG chart of the warm rates. */
-export async function benchCluster(root, { loadNames, libraryNames, warmUpSeconds, print }) {
+/** Prints a Markdown table, and returns an SVG chart of the steady rates. */
+export async function benchCluster(root, { loadNames, libraryNames, print, ...durations }) {
   const programs = libraryNames.map((library) => ({ name: libraries[library], program: programOf(library) }))
   const row = (cells) => print(`| ${cells.join(' | ')} |`)
   const headings = ['Load', 'Library', ...Object.keys(columns)]
@@ -95,13 +113,14 @@ export async function benchCluster(root, { loadNames, libraryNames, warmUpSecond
   for (const loadName of loadNames) {
     const load = loads[loadName]
     const selected = programs.filter(({ name }) => name !== libraries.paxos || paxosLoads.includes(loadName))
-    const runs = await measureLoad(root, selected, load, warmUpSeconds)
+    const runs = await measureLoad(root, selected, load, durations)
     for (const run of runs) row([load.title, run.name, ...Object.values(columns).map((cell) => cell(run))])
-    const bars = runs.map((run) => ({ label: run.name, value: warmFigure(run, 'rate') }))
+    const bars = runs.map((run) => ({ label: run.name, value: figure(run.steady, 'rate') }))
     panels.push({ title: load.title, bars })
   }
   print(
-    `\nWarm figures are medians of ${warmRounds} rounds of ${roundSeconds} s, after a warm-up of ${warmUpSeconds} s.`,
+    `\nFigures are medians of ${rounds} rounds of ${roundSeconds} s. The warm ones follow a warm-up of ` +
+      `${durations.warmUpSeconds} s, and the steady ones ${durations.steadySeconds} s of load.`,
   )
-  return barChart('Operations per second on three members, warm. Each load has its own scale.', panels)
+  return barChart('Operations per second on three members, steady. Each load has its own scale.', panels)
 }

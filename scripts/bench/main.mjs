@@ -13,6 +13,7 @@ import { parseArgs } from 'node:util'
 import { openLog } from '../../dist/src/index.js'
 import { benchCatchUp } from './catch-up.mjs'
 import { benchCluster, libraries, loads } from './cluster.mjs'
+import { benchFootprint } from './footprint.mjs'
 import { benchLargeState } from './large-state.mjs'
 import { benchNode } from './node.mjs'
 import { installPeers, openPeers, peers, programPeer } from './peers.mjs'
@@ -31,11 +32,12 @@ const { values: options } = parseArgs({
     part: {
       type: 'string',
       multiple: true,
-      default: ['commits', 'group', 'server', 'length', 'node', 'state', 'catch-up', 'cluster'],
+      default: ['commits', 'group', 'server', 'length', 'footprint', 'node', 'state', 'catch-up', 'cluster'],
     },
     load: { type: 'string', multiple: true, default: Object.keys(loads) },
     library: { type: 'string', multiple: true, default: Object.keys(libraries) },
     'warm-up': { type: 'string', default: '2' },
+    steady: { type: 'string', default: '15' },
     write: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
@@ -49,11 +51,12 @@ if (options.help) {
   --entries N          entries in the long log (default 10,000,000, which takes 2.6 GB)
   --peer NAME=PROGRAM  compare with an external program: see programPeer in scripts/bench/peers.mjs
   --mebibytes N        size of the state that is transferred, and of the log that is copied (default 1,024, which takes 8 GB on disk)
-  --part NAME          commits, group, server, length, node, state, catch-up or cluster; repeatable (default: all)
+  --part NAME          commits, group, server, length, footprint, node, state, catch-up or cluster; repeatable (default: all)
   --load NAME          cluster: ${Object.keys(loads).join(', ')}; repeatable
   --library NAME       cluster: ${Object.keys(libraries).join(', ')}; repeatable
   --warm-up N          cluster: seconds of load between the cold and the warm rounds (default 2)
-  --write              put the commits, catch-up and cluster results in docs/benchmarks.md and the README
+  --steady N           cluster: seconds of load before the steady rounds (default 15)
+  --write              put the commits, footprint, catch-up and cluster results in docs/benchmarks.md and the README
 `)
   process.exit()
 }
@@ -283,9 +286,11 @@ try {
       loadNames: options.load,
       libraryNames: options.library,
       warmUpSeconds: Number(options['warm-up']),
+      steadySeconds: Number(options.steady),
       print,
     })
-  const parts = { commits, group, server, length, node, state, 'catch-up': catchUp, cluster }
+  const footprint = () => benchFootprint(root, { print })
+  const parts = { commits, group, server, length, footprint, node, state, 'catch-up': catchUp, cluster }
   for (const part of options.part) {
     printed.length = 0
     const chart = await parts[part]()

@@ -1,0 +1,67 @@
+// Measures what a log costs apart from its entries: extra writes while it is busy, and memory once it is idle.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { openLog } from '../../dist/src/index.js'
+
+const mebibyte = 2 ** 20
+const entryBytes = 16 * 1024
+const batch = [{ kind: 'append', entries: Array.from({ length: 8 }, () => Buffer.alloc(entryBytes, 1)) }]
+const idleLogs = 200
+const idleSeconds = 40
+
+const writtenBytes = () => Number(/^write_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'utf8'))[1])
+
+async function append(log, bytes) {
+  for (const end = log.nextIndex + bytes / entryBytes; log.nextIndex < end; ) await log.write(batch)
+}
+
+/** Trims as a member does: every 64 MiB, up to where the log ended the last time. */
+async function measureWrites(directory) {
+  const log = openLog(directory, { create: true })
+  const runCycles = async (count) => {
+    for (let cycle = 0; cycle < count; cycle++) {
+      const upTo = log.nextIndex
+      await append(log, 64 * mebibyte)
+      await log.write([{ kind: 'trim', upTo }])
+    }
+  }
+  await runCycles(3)
+  const [written, index] = [writtenBytes(), log.nextIndex]
+  await runCycles(6)
+  const ratio = (writtenBytes() - written) / ((log.nextIndex - index) * entryBytes)
+  log.close()
+  return ratio
+}
+
+/** Returns the growth of the process in MiB. Nothing forces a garbage collection. */
+async function measureIdleMemory(root) {
+  const before = process.memoryUsage()
+  const logs = []
+  while (logs.length < idleLogs) {
+    const log = openLog(join(root, `idle-${logs.length}`), { create: true })
+    await append(log, 10 * mebibyte)
+    await log.write([{ kind: 'trim', upTo: log.nextIndex }])
+    logs.push(log)
+  }
+  await sleep(idleSeconds * 1000)
+  const after = process.memoryUsage()
+  for (const log of logs) log.close()
+  return ['arrayBuffers', 'rss'].map((field) =>
+    Math.max(0, Math.round((after[field] - before[field]) / mebibyte)),
+  )
+}
+
+export async function benchFootprint(root, { print }) {
+  if (process.platform === 'linux') {
+    const ratio = await measureWrites(join(root, 'trimmed'))
+    print(
+      `A log that is trimmed every 64 MiB writes ${ratio.toFixed(2)} bytes per logged byte (target: 1.1).`,
+    )
+  } else print('Only Linux reports the bytes that a process writes.')
+  const [buffers, resident] = await measureIdleMemory(root)
+  print(
+    `${idleLogs} logs that were busy hold ${buffers} MiB of buffers after ${idleSeconds} idle seconds, ` +
+      `and the process has grown by ${resident} MiB.`,
+  )
+}

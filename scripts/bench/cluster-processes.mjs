@@ -1,11 +1,12 @@
 // Runs three member processes of one library, and measures a load on them.
 import { execFileSync, fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { writtenBytes } from './written-bytes.mjs'
 
 const timeoutMs = 60_000
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0)
@@ -93,12 +94,12 @@ export class Cluster {
    */
   async measure(seconds) {
     const before = await this.settled()
-    const writtenBefore = this.#writtenBytes()
+    const writtenBefore = writtenBytes(this.#directory)
     const result = await this.#members[before.findIndex(({ leads }) => leads)].ask({ ...this.#load, seconds })
     const after = await this.settled()
     if (this.#load.kind === 'put') this.#checkApplied(result, after[0].applied)
     const cpu = sum(after.map((status, at) => status.cpu - before[at].cpu)) / result.ops
-    const written = this.#writtenBytes() - writtenBefore
+    const written = writtenBytes(this.#directory) - writtenBefore
     const logged = this.#load.kind === 'put' ? this.#members.length * result.ops * this.#load.bytes : 0
     const memory = this.#residentMebibytes()
     return { ...result, rate: result.ops / result.seconds, cpu, memory, written, logged }
@@ -115,13 +116,6 @@ export class Cluster {
     this.#puts = { ops, failed }
     if (applied < ops || applied > ops + failed)
       throw new Error(`${ops} puts were acknowledged and ${failed} failed, but ${applied} were applied`)
-  }
-
-  /** Counts whole pages, as the disk receives them. Only Linux reports this. */
-  #writtenBytes() {
-    if (process.platform !== 'linux') return Number.NaN
-    const counters = this.#members.map(({ pid }) => readFileSync(`/proc/${pid}/io`, 'utf8'))
-    return sum(counters.map((text) => Number(/^write_bytes: (\d+)/m.exec(text)[1])))
   }
 
   #residentMebibytes() {

@@ -1,16 +1,14 @@
 // Measures what a log costs apart from its entries: extra writes while it is busy, and memory once it is idle.
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openLog } from '../../dist/src/index.js'
+import { writtenBytes } from './written-bytes.mjs'
 
 const mebibyte = 2 ** 20
 const entryBytes = 16 * 1024
 const batch = [{ kind: 'append', entries: Array.from({ length: 8 }, () => Buffer.alloc(entryBytes, 1)) }]
 const idleLogs = 200
 const idleSeconds = 40
-
-const writtenBytes = () => Number(/^write_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'utf8'))[1])
 
 async function append(log, bytes) {
   for (const end = log.nextIndex + bytes / entryBytes; log.nextIndex < end; ) await log.write(batch)
@@ -27,9 +25,9 @@ async function measureWrites(directory) {
     }
   }
   await runCycles(3)
-  const [written, index] = [writtenBytes(), log.nextIndex]
+  const [written, index] = [writtenBytes(directory), log.nextIndex]
   await runCycles(6)
-  const ratio = (writtenBytes() - written) / ((log.nextIndex - index) * entryBytes)
+  const ratio = (writtenBytes(directory) - written) / ((log.nextIndex - index) * entryBytes)
   log.close()
   return ratio
 }
@@ -53,12 +51,12 @@ async function measureIdleMemory(root) {
 }
 
 export async function benchFootprint(root, { print }) {
-  if (process.platform === 'linux') {
-    const ratio = await measureWrites(join(root, 'trimmed'))
+  const ratio = await measureWrites(join(root, 'trimmed'))
+  if (Number.isNaN(ratio)) print('The system does not report how many bytes this disk writes.')
+  else
     print(
       `A log that is trimmed every 64 MiB writes ${ratio.toFixed(2)} bytes per logged byte (target: 1.1).`,
     )
-  } else print('Only Linux reports the bytes that a process writes.')
   const [buffers, resident] = await measureIdleMemory(root)
   print(
     `${idleLogs} logs that were busy hold ${buffers} MiB of buffers after ${idleSeconds} idle seconds, ` +

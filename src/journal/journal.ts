@@ -7,6 +7,9 @@
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
  *
+ * A new file must be filled with zeros first, which writes every byte twice. So obsolete segments are kept as
+ * spares, and later segments overwrite them. See `record.ts` for why their old records are never read.
+ *
  * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
  * range, and none that already has the value being written.
  */
@@ -27,7 +30,7 @@ import {
   wrapSegment,
 } from './record.ts'
 import { defaultReserveBytes, type WritePriority } from './reserve.ts'
-import { SegmentAllocator, type SegmentRequest } from './segment-allocator.ts'
+import { SegmentAllocator, type SegmentRequest, type SpareSegment } from './segment-allocator.ts'
 import { roundUpToPage, SegmentFile } from './segment-file.ts'
 import {
   encodeIdentity,
@@ -58,6 +61,8 @@ interface JournalOptions {
   readonly segmentBytes: number | undefined
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentCheckpoint: () => Uint8Array
+  /** Called when an idle journal frees its buffers. The store must let go of the results of `read`. */
+  readonly onIdle?: () => void
   readonly failpoints: FailpointRegistry | undefined
   readonly sites: JournalSites
 }
@@ -95,8 +100,9 @@ interface OpenSegment {
   /** Absent until the file has been allocated. */
   file: SegmentFile | undefined
   readonly fileBytes: number
-  /** In-memory copy of the file, valid below `end`. */
-  readonly image: SegmentBytes
+  /** In-memory copy of the file, valid in `[imageFrom, end)`. Empty while the journal is idle. */
+  image: SegmentBytes
+  imageFrom: number
   end: number
   durableEnd: number
 }
@@ -109,6 +115,14 @@ const linkCheckIntervalMs = 100
 
 /** Space kept in every segment for the close marker and the seal. */
 const trailerBytes = 2 * recordHeaderBytes
+
+/** The limit on spare segments, unless the journal has more live ones. */
+const minSpareLimit = 32
+
+/** A journal frees its buffers after one such interval without a commit. */
+const idleCheckMs = 2000
+/** Spare segments cost more to replace than buffers, so they outlast this many intervals. */
+const idleChecksForSpares = 15
 
 export class Journal {
   readonly #options: JournalOptions
@@ -137,7 +151,12 @@ export class Journal {
   readonly #obsolete: number[]
   /** Obsolete segments whose disposal failed. It is retried when space is needed. */
   readonly #undisposed: number[] = []
+  /** Obsolete segments that are kept for recycling. They keep their names until then. */
+  readonly #spares: SpareSegment[] = []
   #linksCheckedAtMs = Number.NEGATIVE_INFINITY
+  /** The number of idle checks since the last record was added. */
+  #idleChecks = 0
+  #cancelIdleCheck: (() => void) | undefined
   #hasCloseMarker: boolean
   #isInCommit = false
   #isEnded = false
@@ -165,7 +184,7 @@ export class Journal {
     this.#hasCloseMarker = found.durableBefore + recordHeaderBytes === end
     this.#obsolete = older.filter((number) => !needed.has(number))
     const file = new SegmentFile(directory.join(segmentName(sequence)))
-    this.#tail = { sequence, file, fileBytes: image.bytes.length, image, end, durableEnd: end }
+    this.#tail = { sequence, file, fileBytes: image.bytes.length, image, imageFrom: 0, end, durableEnd: end }
     this.#open = [this.#tail]
     try {
       this.#allocator = new SegmentAllocator({
@@ -178,6 +197,7 @@ export class Journal {
             segmentBytes ?? defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
             roundUpToPage(3 * this.#checkpointBytes),
           ),
+        recycle: () => this.#recycle(),
         reclaim: () => this.#reclaim(),
         onFlushFailure: (cause) => this.fail(cause),
       })
@@ -192,6 +212,7 @@ export class Journal {
     }
     this.#durableEnd = new DurableEndRecorder(lock, this.#clock)
     this.#durableEnd.advance(sequence, end)
+    this.#scheduleIdleCheck()
     this.#cleanUp()
   }
 
@@ -213,9 +234,10 @@ export class Journal {
     return this.#segments.reduce((sum, { end }) => sum + end, 0)
   }
 
-  /** Total size of all files, including preallocated ones. */
+  /** Total size of all files, including preallocated and spare ones. */
   get fileBytes(): number {
-    return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, this.#allocator.totalBytes)
+    const unusedBytes = this.#allocator.totalBytes + this.#spares.reduce((sum, { bytes }) => sum + bytes, 0)
+    return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, unusedBytes)
   }
 
   /** The space available for a checkpoint and a commit on a full disk. */
@@ -270,7 +292,8 @@ export class Journal {
    * record is durable after the next flush.
    */
   add(bodyBytes: number, role: RecordRole, fill: (image: SegmentBytes, at: number) => void): number {
-    const { image, end: offset, durableEnd, fileBytes } = this.#tail
+    const { end: offset, durableEnd, fileBytes } = this.#tail
+    const image = writableImage(this.#tail)
     assert(!this.#isEnded, 'the journal is open')
     assert(offset + recordBytes(bodyBytes) + recordHeaderBytes <= fileBytes, 'the record and a seal fit')
     fill(image, offset + recordHeaderBytes)
@@ -278,6 +301,8 @@ export class Journal {
     this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role, startsCommit })
     this.#isInCommit = role === 'part'
     this.#hasCloseMarker = false
+    this.#idleChecks = 0
+    this.#scheduleIdleCheck()
     return offset
   }
 
@@ -371,15 +396,19 @@ export class Journal {
   }
 
   /**
-   * Returns at least `[from, to)` of a segment, unless its file is truncated. Valid until the next rotation.
+   * Returns at least `[from, to)` of a segment, unless it ends earlier. Valid until the next rotation.
    */
   read(sequence: number, from: number, to: number): SegmentBytes {
-    if (this.#missing.includes(sequence)) throw segmentCorruption(this.#options.log, sequence, 'is missing')
+    const { directory, log } = this.#options
+    if (this.#missing.includes(sequence)) throw segmentCorruption(log, sequence, 'is missing')
     const open = this.#open.find((segment) => segment.sequence === sequence)
-    return (
-      open?.image ??
-      readSegmentRange(this.#options.directory, { journalId: this.#journalId, sequence, from, to })
-    )
+    if (open !== undefined && from >= open.imageFrom) return open.image
+    const storedTo = Math.min(to, open?.imageFrom ?? to)
+    const stored = readSegmentRange(directory, { journalId: this.#journalId, sequence, from, to: storedTo })
+    if (open === undefined || storedTo === to) return stored
+    // The records that were added after an idle period may not be in the file yet.
+    const recent = open.image.bytes.subarray(storedTo, Math.min(to, open.end))
+    return wrapSegment(Buffer.concat([stored.bytes, recent]), stored.seed, from)
   }
 
   /** Returns the offset after the last commit of a live segment. */
@@ -399,6 +428,7 @@ export class Journal {
         this.flushSync()
       }
       this.#options.lock.recordDurableEndSync([this.#tail.sequence, this.#tail.end])
+      this.#giveUpSpares()
       this.#reclaim()
     } finally {
       this.#end()
@@ -508,7 +538,8 @@ export class Journal {
     encodeSegmentHeader(buffer, header)
     this.#sealed.set(this.sequence, previous)
     const image = wrapSegment(buffer, segmentSeed(header))
-    this.#tail = { sequence: header.sequence, file, fileBytes, image, end: segmentHeaderBytes, durableEnd: 0 }
+    const { sequence } = header
+    this.#tail = { sequence, file, fileBytes, image, imageFrom: 0, end: segmentHeaderBytes, durableEnd: 0 }
     this.#open.push(this.#tail)
     this.add(segmentCheckpoint.length, 'last', (_, at) => buffer.set(segmentCheckpoint, at))
     if (file !== undefined) this.#allocator.prepare()
@@ -613,14 +644,70 @@ export class Journal {
   #cleanUp(): void {
     if (this.#inFlight !== undefined || !this.#isWritable) return
     while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
-    const sequence = this.#obsolete.pop()
-    if (sequence !== undefined) this.#dispose(sequence)
+    for (let sequence = this.#obsolete.pop(); sequence !== undefined; sequence = this.#obsolete.pop()) {
+      if (this.#keepAsSpare(sequence)) continue
+      this.#dispose(sequence)
+      break
+    }
     // One per tick, so that a large purge does not block the event loop.
     if (this.#obsolete.length > 0) setImmediate(() => this.#cleanUp())
     else this.#allocator.prepare()
   }
 
+  #scheduleIdleCheck(): void {
+    this.#cancelIdleCheck ??= this.#clock.setTimer(idleCheckMs, () => this.#checkIdleness())
+  }
+
+  /** Gives back the memory and the disk space that only a busy journal needs. */
+  #checkIdleness(): void {
+    this.#cancelIdleCheck = undefined
+    if (!this.#isWritable) return
+    this.#idleChecks += 1
+    // The first check after a commit ends the interval in which it was made.
+    const isIdle = this.#idleChecks > 1 && this.isDurable && this.#open.length === 1 && !this.#inFlight
+    if (isIdle) this.#freeBuffers()
+    if (this.#idleChecks > idleChecksForSpares || !this.#canAffordSpares) {
+      this.#giveUpSpares()
+      this.#cleanUp()
+    }
+    if (!isIdle || this.#spares.length > 0) this.#scheduleIdleCheck()
+  }
+
+  #freeBuffers(): void {
+    const tail = this.#tail
+    tail.image = wrapSegment(Buffer.alloc(0), tail.image.seed)
+    tail.imageFrom = tail.end
+    this.#spareBuffer = undefined
+    this.#options.onIdle?.()
+  }
+
+  #keepAsSpare(sequence: number): boolean {
+    const count = this.#spares.length + 1
+    if (count > Math.max(minSpareLimit, this.#sealed.size) || this.#idleChecks > idleChecksForSpares)
+      return false
+    const spare = this.#tryTo(() => this.#allocator.canSpare(count) && this.#allocator.asSpare(sequence))
+    if (!spare) return false
+    this.#spares.push(spare)
+    this.#scheduleIdleCheck()
+    return true
+  }
+
+  #recycle(): void {
+    while (this.#spares.length > 0 && !this.#allocator.hasNext && this.#isWritable)
+      this.#dispose((this.#spares.pop() as SpareSegment).sequence)
+  }
+
+  get #canAffordSpares(): boolean {
+    const count = this.#spares.length
+    return count === 0 || this.#tryTo(() => this.#allocator.canSpare(count)) === true
+  }
+
+  #giveUpSpares(): void {
+    for (const { sequence } of this.#spares.splice(0)) this.#obsolete.push(sequence)
+  }
+
   #reclaim(): void {
+    if (!this.#canAffordSpares) this.#giveUpSpares()
     for (const sequence of [...this.#obsolete.splice(0), ...this.#undisposed.splice(0)]) {
       if (this.#open.some((segment) => segment.sequence === sequence)) this.#obsolete.push(sequence)
       else this.#dispose(sequence)
@@ -630,7 +717,9 @@ export class Journal {
   /**
    * Records that a durable successor exists, so that recovery notices its loss. The seal need not be durable.
    */
-  #seal({ file, image, end: offset, durableEnd }: OpenSegment): void {
+  #seal(segment: OpenSegment): void {
+    const { file, end: offset, durableEnd } = segment
+    const image = writableImage(segment)
     assert(file !== undefined && durableEnd === offset, 'a segment is durable before it is sealed')
     const end = sealRecord(image, {
       offset,
@@ -675,6 +764,7 @@ export class Journal {
     this.#isEnded = true
     this.#allocator.close()
     this.#durableEnd.stop()
+    this.#cancelIdleCheck?.()
     this.#takeWaiting().fail(new Error('the journal was closed without a flush'))
     if (this.#inFlight === undefined || this.#isHeld) this.#closeFiles()
     // After a failure the write in flight may change the file, so the lock is kept until it completes.
@@ -690,4 +780,11 @@ export class Journal {
     for (const { file } of this.#open) file?.close()
     this.#options.lock.release()
   }
+}
+
+/** Allocates the image again after an idle period. The part before `imageFrom` is never touched. */
+function writableImage(segment: OpenSegment): SegmentBytes {
+  const { image, fileBytes } = segment
+  if (image.bytes.length === 0) segment.image = wrapSegment(Buffer.allocUnsafeSlow(fileBytes), image.seed)
+  return segment.image
 }

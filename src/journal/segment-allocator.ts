@@ -20,7 +20,9 @@ interface AllocatorOptions {
   readonly reserveBytes: number
   /** Returns the size for the next segment. */
   readonly fileBytes: () => number
-  /** Disposes of all obsolete segments now, because their space is needed. */
+  /** Disposes of spare segments until one of them has become the next file. */
+  readonly recycle: () => void
+  /** Disposes of the obsolete segments now, because their space is needed. */
   readonly reclaim: () => void
   readonly onFlushFailure: (cause: unknown) => void
 }
@@ -30,6 +32,11 @@ export interface SegmentRequest {
   /** At least `minBytes`. A smaller file is used only if no other can be allocated. */
   readonly preferredBytes: number
   readonly priority: WritePriority
+}
+
+export interface SpareSegment {
+  readonly sequence: number
+  readonly bytes: number
 }
 
 /** A file that already has the name of the next segment. */
@@ -42,6 +49,8 @@ interface NextFile {
 
 /** With free space for this many segments, deletion can be left to the thread pool. */
 const ampleSegments = 16
+/** Spare segments never occupy more than this share of the free space. */
+const maxSpareShare = 1 / 8
 
 export class SegmentAllocator {
   readonly reserve: Reserve
@@ -67,11 +76,30 @@ export class SegmentAllocator {
     return (this.#next?.bytes ?? 0) + this.reserve.totalBytes
   }
 
-  /** Allocates the next file in the background. After a failure, {@link take} tries again. */
+  get hasNext(): boolean {
+    return this.#next !== undefined
+  }
+
+  /** Returns whether the disk can afford to keep `count` obsolete segments for recycling. */
+  canSpare(count: number): boolean {
+    if (this.#lastAllocation === 'failed' || !this.reserve.admits('normal')) return false
+    const { directory, fileBytes } = this.#options
+    return count * fileBytes() <= maxSpareShare * directory.space().freeBytes
+  }
+
+  /** Describes an obsolete segment if it has the right size for a later file, but is not needed yet. */
+  asSpare(sequence: number): SpareSegment | undefined {
+    const { directory, fileBytes } = this.#options
+    const bytes = directory.join(segmentName(sequence)).stat()?.size
+    return this.#nextBytes() > 0 && bytes === fileBytes() ? { sequence, bytes } : undefined
+  }
+
+  /** Recycles the next file, or allocates it in the background. After a failure, {@link take} tries again. */
   prepare(): void {
     // An incomplete reserve has first claim on free space.
     if (this.#next || this.#filling || this.#isClosed || !this.reserve.admits('normal')) return
     bestEffort(() => {
+      if (this.#nextBytes() === 0) this.#options.recycle()
       if (this.#nextBytes() === 0) this.#fill(this.#options.fileBytes(), false).catch(() => undefined)
     })
   }
@@ -102,6 +130,7 @@ export class SegmentAllocator {
   /** Allocates the file of segment `sequence` off the event loop, unless it is taken meanwhile. */
   async makeReady(sequence: number, bytes: number): Promise<void> {
     while (sequence === this.#nextSequence && !this.#isClosed && !this.isReady(bytes)) {
+      if (this.#nextBytes() === 0) this.#options.recycle()
       if (this.#nextBytes() === bytes) await this.#flushName(this.#next as NextFile)
       else if (this.#filling !== undefined) await this.#filling.done
       else
@@ -116,6 +145,7 @@ export class SegmentAllocator {
   }
 
   prepareSync(minBytes = 1): void {
+    if (this.#nextBytes() === 0) this.#options.recycle()
     if (this.#nextBytes() < minBytes) this.#options.reclaim()
     if (this.#nextBytes() >= minBytes) return
     this.#allocateSync(Math.max(minBytes, this.#options.fileBytes()))
@@ -139,6 +169,7 @@ export class SegmentAllocator {
   /** Opens the file of segment `sequence`, whose size is already fixed. Blocks unless it is ready. */
   takeExactly(sequence: number, bytes: number): SegmentFile {
     assert(sequence === this.#nextSequence, 'segment files are opened in order')
+    if (this.#nextBytes() === 0) this.#options.recycle()
     if (this.#nextBytes() !== bytes) this.#allocateSync(bytes)
     try {
       if (!this.#next?.isNameDurable) flushDirectorySync(this.#options.directory)

@@ -108,6 +108,7 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       allowMissingSegments: options.allowMissingSegments,
       segmentBytes,
       segmentCheckpoint: () => content.encodeCheckpoint(),
+      onIdle: () => content.resetReadCursor(),
       failpoints,
       sites: journalLogSites,
     })

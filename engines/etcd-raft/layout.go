@@ -10,19 +10,29 @@ import (
 )
 
 // writer encodes data for the host. Every number, including counts and lengths, is a little-endian float64.
-// Byte strings and lists are length-prefixed.
+// Lists are length-prefixed.
 type writer []byte
 
 func (w *writer) number(value uint64) {
 	*w = binary.LittleEndian.AppendUint64(*w, math.Float64bits(float64(value)))
 }
 
-func (w *writer) bytes(value []byte) {
-	w.number(uint64(len(value)))
-	*w = append(*w, value...)
+func (w *writer) boolean(value bool) {
+	if value {
+		w.number(1)
+	} else {
+		w.number(0)
+	}
 }
 
-// ready encodes rd in the order that readReady in src/engines/etcd-raft.ts decodes it:
+func (w *writer) numbers(values []uint64) {
+	w.number(uint64(len(values)))
+	for _, value := range values {
+		w.number(value)
+	}
+}
+
+// ready encodes rd in the order that #readReady in src/engines/etcd-raft.ts decodes it:
 //   - leader, term and role
 //   - hard state: 0 if unchanged, or 1 followed by term, vote and commit index
 //   - snapshot index and term
@@ -51,7 +61,7 @@ func (w *writer) ready(rd raft.Ready) {
 	w.entries(rd.Entries)
 
 	var immediate, afterSave []*pb.Message
-	needsSaveAck, due := uint64(0), deferred
+	needsSaveAck, due := false, deferred
 	deferred = map[uint64]*pb.Message{}
 	for _, message := range rd.Messages {
 		switch message.GetTo() {
@@ -64,10 +74,14 @@ func (w *writer) ready(rd raft.Ready) {
 					afterSave = append(afterSave, response)
 				}
 			}
-			saving, needsSaveAck = append(saving, local), 1
+			saving, needsSaveAck = append(saving, local), true
 		case raft.LocalApplyThread:
 			applying = append(applying, message.GetResponses())
 		default:
+			// A message is always from the peer that sent it. The host repeats a request that is not forwarded.
+			if message.GetFrom() != id {
+				continue
+			}
 			if isCommitOnly(message) {
 				deferred[message.GetTo()] = message
 				continue
@@ -84,7 +98,7 @@ func (w *writer) ready(rd raft.Ready) {
 	}
 	w.messages(immediate)
 	w.messages(afterSave)
-	w.number(needsSaveAck)
+	w.boolean(needsSaveAck)
 	committed := uint64(0)
 	if count := len(rd.CommittedEntries); count > 0 {
 		committed = rd.CommittedEntries[count-1].GetIndex()
@@ -93,24 +107,72 @@ func (w *writer) ready(rd raft.Ready) {
 	w.number(uint64(len(rd.ReadStates)))
 	for _, state := range rd.ReadStates {
 		w.number(state.Index)
-		w.number((&reader{state.RequestCtx}).number())
+		w.number(binary.LittleEndian.Uint64(state.RequestCtx))
 	}
-	w.number(uint64(min(len(deferred), 1)))
+	w.boolean(len(deferred) > 0)
 	// Update the cache last, because the messages may alias cached entries that the update overwrites.
 	logStorage.updateCache(rd.Snapshot, rd.Entries)
 }
 
-// messages encodes each message as its recipient, its snapshot index (or 0) and its protobuf bytes.
+// messages encodes each message as its recipient and the fields of RaftMessage in src/engines/raft-message.ts.
+// In place of the entries, it gives their number and the term of the last one.
 func (w *writer) messages(messages []*pb.Message) {
 	w.number(uint64(len(messages)))
 	for _, message := range messages {
-		encoded, err := proto.Marshal(message)
-		if err != nil {
-			panic(err)
+		index, logTerm, snapshot := message.GetIndex(), message.GetLogTerm(), message.GetSnapshot().GetMetadata()
+		if message.GetType() == pb.MsgSnap {
+			index, logTerm = snapshot.GetIndex(), snapshot.GetTerm()
 		}
 		w.number(message.GetTo())
-		w.number(message.GetSnapshot().GetMetadata().GetIndex())
-		w.bytes(encoded)
+		w.number(uint64(message.GetType()))
+		w.number(message.GetTerm())
+		w.number(logTerm)
+		w.number(index)
+		w.number(message.GetCommit())
+		w.boolean(message.GetReject())
+		w.number(message.GetRejectHint())
+		w.number(contextOf(message))
+		count, lastTerm := 0, uint64(0)
+		if entries := message.GetEntries(); message.GetType() == pb.MsgApp && len(entries) > 0 {
+			count, lastTerm = len(entries), entries[len(entries)-1].GetTerm()
+		}
+		w.number(uint64(count))
+		w.number(lastTerm)
+		if message.GetType() == pb.MsgSnap {
+			w.numbers(snapshot.GetConfState().GetVoters())
+			w.numbers(snapshot.GetConfState().GetLearners())
+		}
+	}
+}
+
+// transferContext is how the library marks an election that a leader has asked for.
+const transferContext = "CampaignTransfer"
+
+// contextOf returns the context of a message as a number, which is 0 if it has none.
+func contextOf(message *pb.Message) uint64 {
+	switch kind, context := message.GetType(), message.GetContext(); {
+	case kind == pb.MsgReadIndex || kind == pb.MsgReadIndexResp:
+		return binary.LittleEndian.Uint64(message.GetEntries()[0].GetData())
+	case len(context) == 0:
+		return 0
+	case string(context) == transferContext:
+		return 1
+	default:
+		// The library numbers the heartbeats that confirm reads.
+		return binary.LittleEndian.Uint64(context)
+	}
+}
+
+// setContext reverses contextOf.
+func setContext(message *pb.Message, context uint64) {
+	switch kind := message.GetType(); {
+	case kind == pb.MsgReadIndex || kind == pb.MsgReadIndexResp:
+		message.Entries = []*pb.Entry{{Data: binary.LittleEndian.AppendUint64(nil, context)}}
+	case context == 0:
+	case kind == pb.MsgVote || kind == pb.MsgPreVote:
+		message.Context = []byte(transferContext)
+	default:
+		message.Context = binary.LittleEndian.AppendUint64(nil, context)
 	}
 }
 
@@ -118,42 +180,75 @@ func isCommitOnly(message *pb.Message) bool {
 	return message.GetType() == pb.MsgApp && len(message.GetEntries()) == 0
 }
 
+// entries encodes each entry as its index, its term, whether it changes the membership, and its handle.
 func (w *writer) entries(entries []*pb.Entry) {
 	w.number(uint64(len(entries)))
 	for _, entry := range entries {
 		w.number(entry.GetIndex())
 		w.number(entry.GetTerm())
-		w.number(uint64(entry.GetType()))
-		w.bytes(payload(entry))
+		w.boolean(entry.GetType() == pb.EntryConfChange)
+		w.number(handleOf(entry))
 	}
 }
 
-// payload returns the bytes that the host proposed. The library needs a membership change wrapped in a
-// ConfChange, but only the host interprets it, so the log stores it unwrapped.
-func payload(entry *pb.Entry) []byte {
-	if entry.GetType() != pb.EntryConfChange {
-		return entry.GetData()
+// The bytes of an entry stay in the host. The library gets a placeholder that consists of the host's handle for
+// them, and one byte of padding for every placeholderScale bytes, by which the library does its flow control.
+const (
+	placeholderScale = 256
+	handleBytes      = 4
+)
+
+// placeholder returns the data that the library keeps for an entry of size bytes.
+func placeholder(isConfig bool, handle, size uint64) []byte {
+	if size == 0 && !isConfig {
+		return nil
 	}
-	change := &pb.ConfChange{}
-	if err := proto.Unmarshal(entry.GetData(), change); err != nil {
+	data := make([]byte, handleBytes+size/placeholderScale)
+	binary.LittleEndian.PutUint32(data, uint32(handle))
+	if !isConfig {
+		return data
+	}
+	// The library needs a ConfChange, although only the host interprets a membership change.
+	wrapped, err := proto.Marshal(&pb.ConfChange{Context: data})
+	if err != nil {
 		panic(err)
 	}
-	return change.GetContext()
+	return wrapped
 }
 
-// entry decodes a stored entry and reverses payload.
-func (r *reader) entry() *pb.Entry {
-	entry := &pb.Entry{
-		Index: new(r.number()), Term: new(r.number()), Type: pb.EntryType(r.number()).Enum(), Data: r.bytes(),
-	}
+// handleOf returns the handle in an entry's placeholder, or 0 for an empty entry.
+func handleOf(entry *pb.Entry) uint64 {
+	data := entry.GetData()
 	if entry.GetType() == pb.EntryConfChange {
-		wrapped, err := proto.Marshal(&pb.ConfChange{Context: entry.Data})
-		if err != nil {
+		change := &pb.ConfChange{}
+		if err := proto.Unmarshal(data, change); err != nil {
 			panic(err)
 		}
-		entry.Data = wrapped
+		data = change.GetContext()
 	}
-	return entry
+	if len(data) == 0 {
+		return 0
+	}
+	return uint64(binary.LittleEndian.Uint32(data))
+}
+
+func entryType(isConfig bool) *pb.EntryType {
+	if isConfig {
+		return pb.EntryConfChange.Enum()
+	}
+	return pb.EntryNormal.Enum()
+}
+
+// entries decodes consecutive entries that start at index first. Each consists of its term, whether it changes the
+// membership, its handle and its size.
+func (r *reader) entries(first uint64) (entries []*pb.Entry) {
+	for index := first; len(r.rest) > 0; index++ {
+		term, isConfig, handle, size := r.number(), r.number() == 1, r.number(), r.number()
+		entries = append(entries, &pb.Entry{
+			Index: new(index), Term: &term, Type: entryType(isConfig), Data: placeholder(isConfig, handle, size),
+		})
+	}
+	return entries
 }
 
 // members decodes a list of voter ids and a list of learner ids.
@@ -174,11 +269,4 @@ func (r *reader) number() uint64 {
 	value := math.Float64frombits(binary.LittleEndian.Uint64(r.rest))
 	r.rest = r.rest[8:]
 	return uint64(value)
-}
-
-func (r *reader) bytes() []byte {
-	length := r.number()
-	value := r.rest[:length:length]
-	r.rest = r.rest[length:]
-	return value
 }

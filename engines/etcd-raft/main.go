@@ -3,11 +3,11 @@
 // The host provides the clock, storage and network. It calls the exported functions, then collects the
 // resulting work with ready. The node uses AsyncStorageWrites, which separates messages that can be sent
 // immediately from those that must wait for a durable write. Numbers cross the boundary as float64, which is
-// exact below 2^53. See layout.go for the encoding of structured data.
+// exact below 2^53. The bytes of entries never cross it. See layout.go for the encoding of structured data.
 package main
 
 import (
-	"bytes"
+	"encoding/binary"
 	"io"
 	"log"
 	"runtime"
@@ -17,16 +17,15 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
-	"google.golang.org/protobuf/proto"
 )
 
+// The library counts the bytes of placeholders.
 const (
-	maxMessageBytes     = 1 << 20
+	maxMessageBytes     = (1 << 20) / placeholderScale
 	maxInflightMessages = 256
-	maxInflightBytes    = 8 << 20
-	maxUncommittedBytes = 32 << 20
-	// WebAssembly memory never shrinks, so collect more often as the heap approaches this size.
-	softMemoryLimitBytes = 80 << 20
+	maxInflightBytes    = (8 << 20) / placeholderScale
+	maxUncommittedBytes = (32 << 20) / placeholderScale
+	maxApplyingBytes    = (8 << 20) / placeholderScale
 )
 
 var (
@@ -72,8 +71,7 @@ func growHeap(size uint32) {
 //go:wasmexport start
 func start(self, applied, term, vote, commit float64, electionTicks int32) {
 	// Collect less often: the module has no background threads, so collection delays the host's calls.
-	debug.SetGCPercent(400)
-	debug.SetMemoryLimit(softMemoryLimitBytes)
+	debug.SetGCPercent(200)
 	raft.SetLogger(&raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)})
 	id = uint64(self)
 	store := &storage{
@@ -86,7 +84,7 @@ func start(self, applied, term, vote, commit float64, electionTicks int32) {
 		ElectionTick: int(electionTicks), HeartbeatTick: 1, CheckQuorum: true, PreVote: true,
 		StepDownOnRemoval: true, MaxSizePerMsg: maxMessageBytes, MaxInflightMsgs: maxInflightMessages,
 		MaxUncommittedEntriesSize: maxUncommittedBytes, MaxInflightBytes: maxInflightBytes,
-		DisableProposalForwarding: true,
+		MaxCommittedSizePerReady: maxApplyingBytes, DisableProposalForwarding: true,
 	})
 	if err != nil {
 		panic(err)
@@ -103,38 +101,41 @@ func tick() {
 //go:wasmexport campaign
 func campaign() { _ = node.Campaign() }
 
-// propose appends the input as one entry. It returns false if the entry was dropped, because this node is not
+// propose appends one entry of size bytes. It returns false if the entry was dropped, because this node is not
 // the leader or too much data is uncommitted.
 //
 //go:wasmexport propose
-func propose(isConfig bool) bool {
-	if isConfig {
-		return node.ProposeConfChange(&pb.ConfChange{Context: input}) == nil
-	}
-	return node.Propose(bytes.Clone(input)) == nil
+func propose(isConfig bool, handle, size float64) bool {
+	entry := &pb.Entry{Type: entryType(isConfig), Data: placeholder(isConfig, uint64(handle), uint64(size))}
+	return node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(id), Entries: []*pb.Entry{entry}}) == nil
 }
 
-// step processes the peer message in the input. It returns false if the message is malformed, is a
-// proposal or local message, or names a different sender.
+// step processes a peer's message, which the host has validated. If hasInput is set, the input holds the entries of
+// an append, or the members of a snapshot.
 //
 //go:wasmexport step
-func step(from float64) bool {
-	message := &pb.Message{}
-	if proto.Unmarshal(input, message) != nil || message.GetFrom() != uint64(from) ||
-		raft.IsLocalMsg(message.GetType()) || message.GetType() == pb.MsgProp {
-		return false
+func step(from float64, kind int32, term, logTerm, index, commit float64, isRejected bool, rejectHint, context float64, hasInput bool) {
+	message := &pb.Message{
+		Type: pb.MessageType(kind).Enum(), From: number(from), To: new(id), Term: number(term),
+		LogTerm: number(logTerm), Index: number(index), Commit: number(commit),
+		Reject: &isRejected, RejectHint: number(rejectHint),
+	}
+	setContext(message, uint64(context))
+	if message.GetType() == pb.MsgSnap {
+		message.Snapshot = &pb.Snapshot{Metadata: &pb.SnapshotMetadata{
+			Index: message.Index, Term: message.LogTerm, ConfState: (&reader{input}).members(),
+		}}
+	} else if hasInput {
+		message.Entries = (&reader{input}).entries(uint64(index) + 1)
 	}
 	_ = node.Step(message)
-	return true
 }
 
 // readIndex requests a read index. The resulting read state carries the same context.
 //
 //go:wasmexport readIndex
 func readIndex(context float64) {
-	var request writer
-	request.number(uint64(context))
-	node.ReadIndex(request)
+	node.ReadIndex(binary.LittleEndian.AppendUint64(nil, uint64(context)))
 }
 
 // learnCommit raises the commit index to an entry that is known to be committed, if the log contains it. The

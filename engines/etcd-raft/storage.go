@@ -51,8 +51,10 @@ type storage struct {
 var logStorage *storage
 
 const (
-	maxCachedBytes     = 8 << 20
-	entryOverheadBytes = 1 << 10
+	maxCachedBytes     = 1 << 20
+	entryOverheadBytes = 256
+	// minEntryBytes is about what the library counts for a small entry, including its index and term.
+	minEntryBytes = 16
 )
 
 func (s *storage) updateCache(snapshot *pb.Snapshot, entries []*pb.Entry) {
@@ -99,12 +101,8 @@ func (s *storage) Entries(low, high, maxBytes uint64) ([]*pb.Entry, error) {
 	if len(s.cached) > 0 && low >= s.cached[0].GetIndex() {
 		return limitSize(s.cached[s.cacheOffset(low):s.cacheOffset(high)], maxBytes), nil
 	}
-	reply, err := take(hostEntries(float64(low), float64(high), float64(maxBytes)))
-	var entries []*pb.Entry
-	for len(reply.rest) > 0 {
-		entries = append(entries, reply.entry())
-	}
-	return entries, err
+	reply, err := take(hostEntries(float64(low), float64(min(high, low+maxBytes/minEntryBytes+1)), float64(maxBytes)*placeholderScale))
+	return reply.entries(low), err
 }
 
 func (s *storage) Term(index uint64) (uint64, error) {
@@ -133,12 +131,12 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	return &pb.Snapshot{Metadata: metadata}, nil
 }
 
-// limitSize returns the longest prefix with at most maxBytes of data, but always includes the first entry.
+// limitSize returns the longest prefix with at most maxBytes, but always includes the first entry.
 // It is a copy, because the library may hold it after the cache has shrunk.
 func limitSize(entries []*pb.Entry, maxBytes uint64) []*pb.Entry {
 	size := uint64(0)
 	for i, entry := range entries {
-		size += uint64(len(entry.GetData()))
+		size += uint64(max(len(entry.GetData()), minEntryBytes))
 		if i > 0 && size > maxBytes {
 			return slices.Clone(entries[:i])
 		}

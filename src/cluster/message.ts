@@ -14,20 +14,16 @@ export interface ReceivedMessage {
   readonly body: Buffer
 }
 
-export function encodeMessage({
-  kind,
-  runId,
-  body,
-}: {
-  kind: MessageKind
-  runId: number
-  body: Uint8Array
-}): Uint8Array {
-  const message = Buffer.allocUnsafe(headerBytes + body.length)
-  message[0] = messageKinds.indexOf(kind)
-  message.writeUIntBE(runId, 1, runIdBytes)
-  message.set(body, headerBytes)
-  return message
+/** Returns the bytes that precede the body. */
+export function encodeMessageHeader(kind: MessageKind, runId: number): Uint8Array {
+  const header = Buffer.allocUnsafe(headerBytes)
+  header[0] = messageKinds.indexOf(kind)
+  header.writeUIntBE(runId, 1, runIdBytes)
+  return header
+}
+
+export function encodeMessage(message: { kind: MessageKind; runId: number; body: Uint8Array }): Uint8Array {
+  return Buffer.concat([encodeMessageHeader(message.kind, message.runId), message.body])
 }
 
 /** Returns `undefined` if the header is incomplete. The body is a view of `bytes`. */

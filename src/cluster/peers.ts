@@ -9,7 +9,13 @@ import { AddressBook } from './address-book.ts'
 import { Bootstrap } from './bootstrap.ts'
 import type { PeerContext } from './member-context.ts'
 import { hasQuorum } from './membership.ts'
-import { decodeMessage, encodeMessage, type MessageKind, type ReceivedMessage } from './message.ts'
+import {
+  decodeMessage,
+  encodeMessage,
+  encodeMessageHeader,
+  type MessageKind,
+  type ReceivedMessage,
+} from './message.ts'
 import { checkPeer } from './peer-check.ts'
 import { PeerRecords } from './peer-records.ts'
 import { decodePeerReport, encodePeerReport, type PeerReport, reportVersions } from './peer-report.ts'
@@ -100,8 +106,16 @@ export class Peers {
     return (id) => this.isAvailable(id) && (this.#contacts.get(id)?.pong ?? 0) > ping
   }
 
+  /** Sends a message if the peer is admitted. The body is not copied, so it must never change. */
   send(to: number, kind: MessageKind, body: Uint8Array): void {
-    if (this.#contacts.has(to)) this.#context.transport.send(to, this.frame(kind, body))
+    this.multicast([to], kind, [body])
+  }
+
+  /** Sends like {@link send}, to several peers and with a body in chunks. */
+  multicast(to: readonly number[], kind: MessageKind, body: readonly Uint8Array[]): void {
+    const { transport, identity } = this.#context
+    const admitted = to.filter((id) => this.#contacts.has(id))
+    if (admitted.length > 0) transport.send(admitted, [encodeMessageHeader(kind, identity.runId), ...body])
   }
 
   frame(kind: MessageKind, body: Uint8Array): Uint8Array {
@@ -166,7 +180,7 @@ export class Peers {
       ...reportVersions,
       ...identity.run,
     })
-    transport.send(to, this.frame('report', report))
+    transport.send([to], [this.frame('report', report)])
   }
 
   #standingOf(id: number): PeerReport['standing'] {

@@ -35,11 +35,20 @@ export function encodeFrame(key: Uint8Array, payload: Uint8Array): Uint8Array {
 /**
  * Turns the range [`start`, `end`) of `buffer` into a frame by filling in its header. The payload must
  * already be at `start` + {@link frameOverheadBytes}.
+ *
+ * @param rest The remainder of the payload, if it continues outside `buffer`.
  */
-export function encodeFrameInPlace(key: Uint8Array, buffer: Uint8Array, start: number, end: number): void {
+export function encodeFrameInPlace(
+  key: Uint8Array,
+  buffer: Uint8Array,
+  start: number,
+  end: number,
+  rest: readonly Uint8Array[] = [],
+): void {
   buffer[start] = frameVersion
-  const payload = buffer.subarray(start + frameOverheadBytes, end)
-  writeU32(buffer, start + 1, checksum(frameVersion, key, payload))
+  let computed = checksum(frameVersion, key, buffer.subarray(start + frameOverheadBytes, end))
+  for (const chunk of rest) computed = crc32(chunk, computed)
+  writeU32(buffer, start + 1, computed)
 }
 
 /** Validates a frame stored under `key` and returns a copy of its payload, or an error. Never throws. */

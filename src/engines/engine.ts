@@ -3,7 +3,7 @@
  * of work, and the caller persists state, sends messages, applies entries and drives the clock.
  */
 import type { LogId } from '../base/index.ts'
-import type { RaftSave } from '../raft/index.ts'
+import type { RaftEntry, RaftSave } from '../raft/index.ts'
 
 export const roles = ['follower', 'candidate', 'leader', 'precandidate'] as const
 
@@ -21,6 +21,9 @@ export interface EngineMembers {
 /**
  * Once a method throws {@link EngineFailedError}, all later calls throw it too. Discard the engine and start
  * a new one from the store.
+ *
+ * The engine copies no entry. It takes ownership of the buffers passed to it, and shares them with its results,
+ * so nobody may change them afterward.
  */
 export interface ConsensusEngine {
   /** Advances the logical clock by one tick. */
@@ -33,8 +36,14 @@ export interface ConsensusEngine {
    * @returns `false` if it was dropped, because this member is not the leader or too much is uncommitted.
    */
   propose(data: Uint8Array, kind: 'command' | 'config'): boolean
-  /** Processes a message from a peer. Returns `false` if it is malformed or its sender is not `from`. */
-  step(from: number, message: Uint8Array): boolean
+  /**
+   * Processes a message from a peer.
+   *
+   * @param snapshot The snapshot that was received with the message, if any.
+   * @returns `false`, without any effect, if the message is malformed or refers to something that this member
+   *   has never sent or received.
+   */
+  step(from: number, message: Uint8Array, snapshot?: LogId): boolean
   /** Requests a {@link ReadState}. The request may be lost, in which case retry with a new context. */
   readIndex(context: number): void
   /** Returns the next batch of work, if any. The caller must process every batch completely and in order. */
@@ -43,8 +52,13 @@ export interface ConsensusEngine {
   saved(): void
   /** Applies a committed membership change. Must be called before {@link applied} acknowledges its entry. */
   changeMember(id: number, kind: (typeof memberChangeKinds)[number]): void
-  /** Acknowledges that the oldest outstanding {@link Ready.committed} batch has been applied. */
-  applied(): void
+  /**
+   * Returns a prefix of the entries in `[from, to)`, of about `maxBytes` at most, or `undefined` if the first is
+   * only in the store.
+   */
+  entriesInMemory(from: number, to: number, maxBytes: number): readonly RaftEntry[] | undefined
+  /** Acknowledges that the oldest outstanding {@link Ready.committed} batch, which ends at `index`, is applied. */
+  applied(index: number): void
   /** Reports that the entry `id` is committed. Has no effect on a leader, or if the log lacks that entry. */
   learnCommit(id: LogId): void
   /** Reports that messages to member `id` cannot be delivered. */
@@ -79,10 +93,11 @@ export interface Ready {
 }
 
 export interface EngineMessage {
-  readonly to: number
+  /** The recipients, each of which gets the same bytes. */
+  readonly to: readonly number[]
   /** Index of the snapshot to transfer with this message, or 0 for none. */
   readonly snapshot: number
-  readonly data: Uint8Array
+  readonly chunks: readonly Uint8Array[]
 }
 
 /** Response to a ReadIndex request. The read is linearizable once `index` has been applied. */

@@ -1,7 +1,11 @@
 /**
  * A {@link ConsensusEngine} backed by etcd's raft library, compiled to WebAssembly from `engines/etcd-raft`.
+ *
+ * The library knows only the index, the term and the size of an entry. The data stays here, and is attached to
+ * each save and each message on its way out.
  */
 
+import assert from 'node:assert/strict'
 import { randomFillSync } from 'node:crypto'
 import { CompactedError, EngineFailedError, type LogId, UnavailableError } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
@@ -15,6 +19,14 @@ import {
   roles,
 } from './engine.ts'
 import { loadEngine } from './load-engine.ts'
+import {
+  decodeRaftMessage,
+  encodeRaftMessage,
+  type RaftMessage,
+  raftMessageTypes,
+  toEntry,
+} from './raft-message.ts'
+import { RecentEntries } from './recent-entries.ts'
 import { Wasi, type WasmMemory } from './wasi.ts'
 
 export interface EtcdRaftOptions {
@@ -47,7 +59,7 @@ export async function startEtcdRaft(options: EtcdRaftOptions): Promise<Consensus
  * Preallocated heap, sized for a busy leader. Each growth of WebAssembly memory triggers a full V8 garbage
  * collection. Without preallocation, that happens several times a second for the first minute.
  */
-const heapBytes = 64 * 1024 * 1024
+const heapBytes = 12 * 1024 * 1024
 
 /**
  * Reuses one WebAssembly instance across restarts, which are frequent in simulations. Restoring an instance's
@@ -108,8 +120,19 @@ interface Exports {
   ): void
   tick(): void
   campaign(): void
-  propose(isConfig: number): number
-  step(from: number): number
+  propose(isConfig: number, handle: number, size: number): number
+  step(
+    from: number,
+    type: number,
+    term: number,
+    logTerm: number,
+    index: number,
+    commit: number,
+    isRejected: number,
+    rejectHint: number,
+    context: number,
+    hasInput: number,
+  ): void
   readIndex(context: number): void
   learnCommit(index: number, term: number): void
   unreachable(member: number): void
@@ -149,7 +172,9 @@ class Host {
         term: (index: number) => withErrorCodes(() => this.options.storage.term(index)),
         entries: (low: number, high: number, maxBytes: number) =>
           withErrorCodes(() =>
-            this.#setResult(this.options.storage.entries(low, high, maxBytes).flatMap(entryFields)),
+            this.#setResult(
+              this.options.storage.entries(low, high, maxBytes).flatMap((entry) => entryFields(entry, 0)),
+            ),
           ),
         snapshot: () =>
           withErrorCodes(() => {
@@ -171,7 +196,7 @@ class Host {
     return reason ? new Error(reason.trim(), { cause: error }) : error
   }
 
-  #setResult(fields: readonly (number | Uint8Array)[]): number {
+  #setResult(fields: readonly number[]): number {
     this.#result = encodeFields(fields)
     return this.#result.length
   }
@@ -189,12 +214,31 @@ function withErrorCodes(query: () => number): number {
 
 class EtcdRaft implements ConsensusEngine {
   readonly #host: Host
+  readonly #id: number
+  readonly #recent: RecentEntries
+  /**
+   * The data that was proposed or received since the last Ready, which lists the entries that the library has
+   * accepted. A handle is a position in this list.
+   */
+  readonly #offered: Uint8Array[] = [noData]
+  /** The term and the last index as of the last Ready. Every message that was sent or acknowledged is within them. */
+  #term: number
+  #lastIndex: number
+  /** An index that the log reaches, whichever of the appends since the last Ready have truncated it. */
+  #certainIndex: number
+  /** The context of the last heartbeat that asked to confirm a read. */
+  #lastHeartbeat = { term: 0, context: 0 }
   #failure: EngineFailedError | undefined
 
   constructor(host: Host, { id, storage, applied, electionTicks }: EtcdRaftOptions) {
     this.#host = host
     const { hardState, confState } = storage.initialState()
     const { term, vote, commit } = hardState
+    this.#id = id
+    this.#recent = new RecentEntries(storage)
+    this.#term = term
+    this.#lastIndex = storage.lastIndex()
+    this.#certainIndex = this.#lastIndex
     this.#callWith(encodeFields(memberFields(confState)), (exports) =>
       exports.start(id, applied, term, Number(vote), commit, electionTicks),
     )
@@ -209,11 +253,35 @@ class EtcdRaft implements ConsensusEngine {
   }
 
   propose(data: Uint8Array, kind: 'command' | 'config'): boolean {
-    return this.#callWith(data, (exports) => exports.propose(Number(kind === 'config'))) !== 0
+    const handle = this.#offer(data)
+    return this.#call((exports) => exports.propose(Number(kind === 'config'), handle, data.length)) !== 0
   }
 
-  step(from: number, message: Uint8Array): boolean {
-    return this.#callWith(message, (exports) => exports.step(from)) !== 0
+  step(from: number, bytes: Uint8Array, snapshot?: LogId): boolean {
+    const message = decodeRaftMessage(bytes)
+    if (message === undefined || from === this.#id || !this.#isPlausible(message, snapshot)) return false
+    const { type, term, logTerm, index, commit, isRejected, rejectHint, context, entries, members } = message
+    const input = members ? memberFields(members) : []
+    for (const entry of entries) input.push(...entryFields(entry, this.#offer(entry.data)))
+    const hasInput = input.length > 0
+    if (hasInput && term >= this.#term)
+      this.#certainIndex = Math.min(this.#certainIndex, index + entries.length)
+    const step = (exports: Exports): void =>
+      exports.step(
+        from,
+        type,
+        term,
+        logTerm,
+        index,
+        commit,
+        Number(isRejected),
+        rejectHint,
+        context,
+        Number(hasInput),
+      )
+    if (hasInput) this.#callWith(encodeFields(input), step)
+    else this.#call(step)
+    return true
   }
 
   readIndex(context: number): void {
@@ -244,13 +312,22 @@ class EtcdRaft implements ConsensusEngine {
     this.#call((exports) => exports.changeMember(id, memberChangeKinds.indexOf(kind)))
   }
 
-  applied(): void {
+  entriesInMemory(from: number, to: number, maxBytes: number): readonly RaftEntry[] | undefined {
+    const entries = this.#recent.slice(from, to, maxBytes)
+    return entries.length > 0 ? entries : undefined
+  }
+
+  applied(index: number): void {
     this.#call((exports) => exports.applied())
+    this.#recent.release(index)
   }
 
   ready(): Ready | undefined {
     const pointer = this.#call((exports) => exports.ready())
-    return pointer === 0 ? undefined : readReady(this.#read(pointer))
+    const ready = pointer === 0 ? undefined : this.#call(() => this.#readReady(this.#read(pointer)))
+    this.#offered.length = 1
+    this.#certainIndex = this.#lastIndex
+    return ready
   }
 
   progress(): ReadonlyMap<number, number> {
@@ -258,6 +335,97 @@ class EtcdRaft implements ConsensusEngine {
     const progress = new Map<number, number>()
     while (!reader.isAtEnd) progress.set(reader.number(), reader.number())
     return progress
+  }
+
+  #offer(data: Uint8Array): number {
+    return this.#offered.push(data) - 1
+  }
+
+  /** The library trusts its peers, and panics if one refers to something that does not exist. */
+  #isPlausible(message: RaftMessage, snapshot: LogId | undefined): boolean {
+    const { type, term, logTerm, index, commit, isRejected, context } = message
+    if (type === raftMessageTypes.snapshot || snapshot !== undefined)
+      return type === raftMessageTypes.snapshot && index === snapshot?.index && logTerm === snapshot.term
+    // A leader counts only entries that this member has acknowledged. An outdated one is told the new term.
+    if (type === raftMessageTypes.heartbeat) return term < this.#term || commit <= this.#certainIndex
+    if (type === raftMessageTypes.appendResponse) return isRejected || index <= this.#lastIndex
+    if (type === raftMessageTypes.heartbeatResponse)
+      return context <= (term === this.#lastHeartbeat.term ? this.#lastHeartbeat.context : 0)
+    return true
+  }
+
+  #readReady(reader: FieldReader): Ready {
+    const leader = reader.number() || undefined
+    const term = reader.number()
+    const role = roles[reader.number()] ?? 'follower'
+    const [hardState] = reader.list(() => ({
+      currentTerm: reader.number(),
+      votedFor: reader.number() || undefined,
+      commit: reader.number(),
+    }))
+    const snapshotId = { index: reader.number(), term: reader.number() }
+    const snapshot = snapshotId.index === 0 ? undefined : snapshotId
+    const entries = reader.list(() =>
+      toEntry(reader.number(), reader.number(), reader.number() === 1, this.#take(reader.number())),
+    )
+    if (snapshot !== undefined) this.#recent.clear()
+    this.#recent.append(entries)
+    this.#term = term
+    this.#lastIndex = (entries.at(-1) ?? snapshot)?.index ?? this.#lastIndex
+    return {
+      leader,
+      term,
+      role,
+      save: { hardState, snapshot, entries },
+      messages: this.#readMessages(reader),
+      messagesWhenSaved: this.#readMessages(reader),
+      needsSaveAck: reader.number() === 1,
+      committed: reader.number(),
+      reads: reader.list(() => ({ index: reader.number(), context: reader.number() })),
+      hasDeferredMessages: reader.number() === 1,
+    }
+  }
+
+  #take(handle: number): Uint8Array {
+    return this.#offered[handle] ?? assert.fail('an entry is listed in the first Ready after it was offered')
+  }
+
+  /** Merges the copies of a broadcast, so that they are encoded and framed once. */
+  #readMessages(reader: FieldReader): EngineMessage[] {
+    const messages: (EngineMessage & { readonly to: number[] })[] = []
+    let previous: MessageOutline | undefined
+    for (let left = reader.number(); left > 0; left--) {
+      const to = reader.number()
+      const outline = readOutline(reader)
+      if (previous !== undefined && isSameMessage(previous, outline)) {
+        messages.at(-1)?.to.push(to)
+        continue
+      }
+      const { type, term, index, context, members } = outline
+      if (type === raftMessageTypes.heartbeat && context > 0) this.#lastHeartbeat = { term, context }
+      previous = this.#attachEntries(outline) ? outline : undefined
+      if (previous)
+        messages.push({ to: [to], snapshot: members ? index : 0, chunks: encodeRaftMessage(outline) })
+    }
+    return messages
+  }
+
+  /**
+   * Returns false if the entries were purged or replaced after the library created the message, which is then
+   * dropped. If the last one has the expected term, so have the others (Ongaro 2014, section 3.5).
+   */
+  #attachEntries(outline: MessageOutline): boolean {
+    const { index, count, lastTerm } = outline
+    if (count === 0) return true
+    if (index + count > this.#lastIndex) return false
+    try {
+      outline.entries = this.#recent.read(index + 1, index + 1 + count)
+    } catch (error) {
+      // A snapshot that is not saved yet has replaced the log if the store does not reach that far.
+      if (error instanceof CompactedError || error instanceof UnavailableError) return false
+      throw error
+    }
+    return outline.entries.length === count && outline.entries[count - 1]?.term === lastTerm
   }
 
   #read(pointer: number): FieldReader {
@@ -287,49 +455,52 @@ class EtcdRaft implements ConsensusEngine {
   }
 }
 
-function readReady(reader: FieldReader): Ready {
-  const leader = reader.number() || undefined
-  const term = reader.number()
-  const role = roles[reader.number()] ?? 'follower'
-  const [hardState] = reader.list(() => ({
-    currentTerm: reader.number(),
-    votedFor: reader.number() || undefined,
-    commit: reader.number(),
-  }))
-  const snapshot = { index: reader.number(), term: reader.number() }
-  const entries = reader.list(() => readEntry(reader))
+const noData = new Uint8Array()
+
+/** A message as the library describes it, before its entries are attached. */
+interface MessageOutline extends RaftMessage {
+  readonly count: number
+  readonly lastTerm: number
+  entries: readonly RaftEntry[]
+}
+
+function readOutline(reader: FieldReader): MessageOutline {
+  const type = reader.number()
+  const readIds = (): number[] => reader.list(() => reader.number())
   return {
-    leader,
-    term,
-    role,
-    save: { hardState, snapshot: snapshot.index === 0 ? undefined : snapshot, entries },
-    messages: reader.list(() => readMessage(reader)),
-    messagesWhenSaved: reader.list(() => readMessage(reader)),
-    needsSaveAck: reader.number() === 1,
-    committed: reader.number(),
-    reads: reader.list(() => ({ index: reader.number(), context: reader.number() })),
-    hasDeferredMessages: reader.number() === 1,
+    type,
+    term: reader.number(),
+    logTerm: reader.number(),
+    index: reader.number(),
+    commit: reader.number(),
+    isRejected: reader.number() === 1,
+    rejectHint: reader.number(),
+    context: reader.number(),
+    count: reader.number(),
+    lastTerm: reader.number(),
+    members: type === raftMessageTypes.snapshot ? { voters: readIds(), learners: readIds() } : undefined,
+    entries: [],
   }
 }
 
-function readMessage(reader: FieldReader): EngineMessage {
-  return { to: reader.number(), snapshot: reader.number(), data: reader.bytes() }
-}
-
-/**
- * Decodes an entry. In etcd, type 0 is a normal entry (empty for a new leader's no-op), and types 1 and 2 are
- * membership changes.
- */
-function readEntry(reader: FieldReader): RaftEntry {
-  const [index, term, type, data] = [reader.number(), reader.number(), reader.number(), reader.bytes()]
-  if (type === 0) return { index, term, kind: data.length === 0 ? 'noop' : 'command', data }
-  return { index, term, kind: 'config', tag: type - 1, data }
+/** Only appends and heartbeats are worth merging. They have no other fields than these. */
+function isSameMessage(a: MessageOutline, b: MessageOutline): boolean {
+  return (
+    (a.type === raftMessageTypes.append || a.type === raftMessageTypes.heartbeat) &&
+    a.type === b.type &&
+    a.term === b.term &&
+    a.index === b.index &&
+    a.count === b.count &&
+    a.commit === b.commit &&
+    a.context === b.context
+  )
 }
 
 function memberFields({ voters, learners }: EngineMembers): number[] {
   return [voters.length, ...voters, learners.length, ...learners]
 }
 
-function entryFields({ index, term, kind, tag = 0, data }: RaftEntry): (number | Uint8Array)[] {
-  return [index, term, kind === 'config' ? tag + 1 : 0, data]
+/** A stored entry needs no handle, because it is never saved again. */
+function entryFields({ term, kind, data }: RaftEntry, handle: number): number[] {
+  return [term, Number(kind === 'config'), handle, data.length]
 }

@@ -2,3 +2,4 @@
 export * from './engine.ts'
 export { EtcdRaftFactory, type EtcdRaftOptions, startEtcdRaft } from './etcd-raft.ts'
 export { loadOmniPaxos, type OmniPaxos, type OmniPaxosOptions, type StartOmniPaxos } from './omnipaxos.ts'
+export { decodeRaftMessage, raftMessageTypes } from './raft-message.ts'

@@ -267,7 +267,7 @@ export class EngineProcess implements HostProcess {
       world.history.record(id, `sends to node ${to}${claim ? `, claiming ${formatClaim(claim)}` : ''}`, bytes)
       if (claim !== undefined) this.#host.monitor.checkSend(claim, to, bytes)
       if (to === id) world.timeline.after(1, () => this.#receive(id, bytes))
-      else this.#transport.send(to, bytes)
+      else this.#transport.send([to], [bytes])
     } catch (error) {
       // The engine might swallow the error.
       world.history.blame(id, `could not send a message: ${messageOf(error)}`, error)

@@ -1,6 +1,6 @@
 /** Observes the log of one run of a member, and checks that copying and trimming lose no entry. */
-import { PaxosStore, type ProtocolStore } from '../cluster/internal.ts'
-import type { ReplicaEntry } from '../replica/index.ts'
+import { PaxosStore, type ProtocolStore, RaftStore } from '../cluster/internal.ts'
+import { type ReplicaEntry, raftLog } from '../replica/index.ts'
 import type { MemberHost } from './member-host.ts'
 
 export class LogMonitor {
@@ -72,9 +72,10 @@ export class LogMonitor {
     }
   }
 
-  /** Returns the retained entries in `(after, through]`. */
+  /** Returns the retained entries in `(after, through]`, from the store and not from the engine's memory. */
   #read(after: number, through: number): readonly ReplicaEntry[] {
-    const log = this.#store.replicaLog
+    const store = this.#store
+    const log = store instanceof RaftStore ? raftLog(store.storage) : store.replicaLog
     const from = Math.max(after, log.purgeBoundary.index) + 1
     return from > through ? [] : log.entries(from, through + 1, Number.MAX_SAFE_INTEGER)
   }

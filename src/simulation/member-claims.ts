@@ -1,13 +1,11 @@
 /** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
+import assert from 'node:assert/strict'
 import { decodeMessage, decodePacket, PaxosStore, type ProtocolStore } from '../cluster/internal.ts'
+import { decodeRaftMessage, raftMessageTypes } from '../engines/index.ts'
 import type { Ballot } from '../paxos/index.ts'
 import { DurableStore, formatBreach, type PaxosClaim, type RaftClaim } from './claims.ts'
 import type { MemberHost } from './member-host.ts'
 import { storeDirectory } from './volume.ts'
-
-/** Field numbers of `Message`, and values of `MessageType`, in etcd's `raft.proto`. */
-const raftFields = { type: 1, term: 4, index: 6, reject: 10 } as const
-const raftTypes = { append: 3, appendResponse: 4, voteResponse: 6, heartbeat: 8 } as const
 
 /** Variants of `PaxosMsg` in OmniPaxos. */
 const paxosTypes = { prepare: 1, promise: 2, accepted: 5 } as const
@@ -64,27 +62,14 @@ export class MemberClaims {
 
 /** A request for votes claims nothing, because a candidate counts its own vote only once that is durable. */
 function raftClaim(to: number, body: Uint8Array): RaftClaim | undefined {
-  const numbers = readProtobufNumbers(body)
-  const field = (name: keyof typeof raftFields): number => numbers.get(raftFields[name]) ?? 0
-  const [type, term, isGranted] = [field('type'), field('term'), field('reject') === 0]
-  if (type === raftTypes.voteResponse) return { term, vote: isGranted ? to : undefined }
-  if (type === raftTypes.appendResponse) return { term, entries: isGranted ? field('index') : undefined }
-  return type === raftTypes.append || type === raftTypes.heartbeat ? { term } : undefined
-}
-
-/** Returns the varint fields by number, and skips the length-delimited ones. `Message` has no others. */
-function readProtobufNumbers(bytes: Uint8Array): Map<number, number> {
-  const numbers = new Map<number, number>()
-  for (const reader = new VarintReader(bytes); reader.offset < bytes.length; ) {
-    const [tag, value] = [reader.next(), reader.next()]
-    if (tag % 8 === 0) numbers.set(tag / 8, value)
-    else reader.offset += value
-  }
-  return numbers
+  const { type, term, index, isRejected } = decodeRaftMessage(body) ?? assert.fail('a message is well-formed')
+  if (type === raftMessageTypes.voteResponse) return { term, vote: isRejected ? undefined : to }
+  if (type === raftMessageTypes.appendResponse) return { term, entries: isRejected ? undefined : index }
+  return type === raftMessageTypes.append || type === raftMessageTypes.heartbeat ? { term } : undefined
 }
 
 class VarintReader {
-  offset = 0
+  #offset = 0
   readonly #bytes: Uint8Array
 
   constructor(bytes: Uint8Array) {
@@ -93,7 +78,7 @@ class VarintReader {
 
   next(): number {
     for (let value = 0, scale = 1; ; scale *= 128) {
-      const byte = this.#bytes[this.offset++] ?? 0
+      const byte = this.#bytes[this.#offset++] ?? 0
       value += (byte % 128) * scale
       if (byte < 128) return value
     }

@@ -85,10 +85,11 @@ export class MemberProcess implements HostProcess {
       this.#isAlive ? start(self, receiver) : Promise.reject(new Error('The process has died'))
     const claims = new MemberClaims(host)
     const send = this.#transport.send.bind(this.#transport)
-    this.#transport.send = (to, message) => {
+    this.#transport.send = (to, chunks) => {
       // A flipped bit may have destroyed what was durable.
-      if (this.#isAlive && this.store && !host.volume.hasRotted) claims.check(to, message, this.store)
-      send(to, message)
+      if (this.#isAlive && this.store && !host.volume.hasRotted)
+        for (const id of to) claims.check(id, Buffer.concat(chunks), this.store)
+      send(to, chunks)
     }
     // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)

@@ -57,15 +57,16 @@ export class MemoryTransport implements Transport {
     this.#wires.wake()
   }
 
-  send(to: number, message: Uint8Array): void {
-    const peer = this.#subscribers.get(to)
-    if (peer === undefined || !this.#feeds(peer)) return
-    const bytes = Buffer.from(message)
-    this.#wires.carry(this.self.id, to, () => {
-      if (peer.#isClosed || peer.#addresses.get(this.self.id)?.address !== this.self.address) return
-      // Copy again, because the receiver owns each copy of a duplicated message.
-      peer.#receiver.message(this.self.id, Buffer.from(bytes))
-    })
+  send(to: readonly number[], chunks: readonly Uint8Array[]): void {
+    for (const id of to) {
+      const peer = this.#subscribers.get(id)
+      if (peer === undefined || !this.#feeds(peer)) continue
+      this.#wires.carry(this.self.id, id, () => {
+        if (peer.#isClosed || peer.#addresses.get(this.self.id)?.address !== this.self.address) return
+        // Copy only now, as a congested socket would, so that a sender that changes its chunks is found out.
+        peer.#receiver.message(this.self.id, Buffer.concat(chunks))
+      })
+    }
   }
 
   async sendSnapshot(

@@ -10,8 +10,8 @@ import type { TlsIdentity } from './tls-identity.ts'
 
 /** Idle time after which a connection is considered dead. Peers send a keepalive every second. */
 const idleTimeoutMs = 5000
-/** Size of the read buffer, equal to Node's default for sockets. */
-const readBytes = 64 * 1024
+/** Size of the read buffer. It holds a full batch of proposals. */
+const readBytes = 256 * 1024
 
 export interface Connection {
   readonly socket: Socket
@@ -59,8 +59,7 @@ export async function subscribeToPeer(
   const buffer = Buffer.allocUnsafe(readBytes)
   const onRead = (bytes: number): boolean => {
     try {
-      // Copy the bytes, because the next read reuses the buffer.
-      parser.add(Buffer.from(buffer.subarray(0, bytes)))
+      parser.add(buffer, bytes)
       for (let frame = parser.next(); frame !== undefined; frame = parser.next()) onFrame(frame)
     } catch (error) {
       socket.destroy(error as Error)

@@ -11,6 +11,9 @@ import {
 
 const lengthBytes = 4
 const noKey = new Uint8Array()
+const blankHeader = new Uint8Array(lengthBytes + frameOverheadBytes)
+/** Copying a smaller part costs less than a separate write. */
+const minSharedBytes = 4096
 
 /** Maximum size of a message between members. */
 export const maxMessageBytes: number = 64 * 1024 * 1024
@@ -20,36 +23,66 @@ export const keepaliveFrame: Uint8Array = toFrame(noKey)
 
 /** Frames `payload` for a socket. The bytes are copied. */
 export function toFrame(payload: Uint8Array): Uint8Array {
-  const frame = Buffer.allocUnsafe(lengthBytes + frameOverheadBytes + payload.length)
-  frame.set(payload, lengthBytes + frameOverheadBytes)
-  writeU32(frame, 0, frame.length - lengthBytes)
-  encodeFrameInPlace(noKey, frame, lengthBytes, frame.length)
-  return frame
+  return Buffer.concat(toSharedFrame([payload]).chunks)
+}
+
+/** A frame that any number of sockets can send. */
+export interface SharedFrame {
+  readonly chunks: readonly Uint8Array[]
+  readonly payloadBytes: number
+}
+
+/** Frames a payload that consists of `parts`. The large ones are not copied, so they must never change. */
+export function toSharedFrame(parts: readonly Uint8Array[]): SharedFrame {
+  const chunks: Uint8Array[] = []
+  let small: Uint8Array[] = [blankHeader]
+  let payloadBytes = 0
+  for (const part of parts) {
+    payloadBytes += part.length
+    if (part.length < minSharedBytes) {
+      small.push(part)
+      continue
+    }
+    if (small.length > 0) chunks.push(Buffer.concat(small))
+    chunks.push(part)
+    small = []
+  }
+  if (small.length > 0) chunks.push(Buffer.concat(small))
+  const first = chunks[0] as Uint8Array
+  writeU32(first, 0, frameOverheadBytes + payloadBytes)
+  encodeFrameInPlace(noKey, first, lengthBytes, first.length, chunks.slice(1))
+  return { chunks, payloadBytes }
 }
 
 /**
- * Splits a byte stream into payloads, which may be views of the input chunks. Oversized frames are rejected
- * before they are buffered. The caller may change `limit.maxPayloadBytes` between frames.
+ * Splits a byte stream into payloads. It copies each frame once, into a buffer that the receiver then owns.
+ * Oversized frames are rejected before they are buffered. The caller may change `limit.maxPayloadBytes` between
+ * frames.
  */
 export class FrameParser {
   readonly #limit: { readonly maxPayloadBytes: number }
-  /** Input that {@link next} has not consumed yet. */
-  #chunks: Uint8Array[] = []
-  #bytes = 0
-  #wantedBytes = lengthBytes
+  readonly #length = Buffer.alloc(lengthBytes)
+  /** The buffer that is being filled: the length, and then the frame. */
+  #target = this.#length
+  #filledBytes = 0
+  #input: Buffer = Buffer.alloc(0)
+  #inputAt = 0
+  #inputEnd = 0
 
   constructor(limit: { readonly maxPayloadBytes: number }) {
     this.#limit = limit
   }
 
-  /** Whether unconsumed input remains. Once {@link next} returns `undefined`, that is an incomplete frame. */
+  /** Whether the input so far ends inside a frame. Valid once {@link next} has returned `undefined`. */
   get hasPartialFrame(): boolean {
-    return this.#bytes > 0
+    return this.#target !== this.#length || this.#filledBytes > 0
   }
 
-  add(chunk: Uint8Array): void {
-    this.#chunks.push(chunk)
-    this.#bytes += chunk.length
+  /** Borrows the first `bytes` of `chunk`, until {@link next} returns `undefined`. */
+  add(chunk: Buffer, bytes: number = chunk.length): void {
+    this.#input = chunk
+    this.#inputAt = 0
+    this.#inputEnd = bytes
   }
 
   /**
@@ -58,17 +91,20 @@ export class FrameParser {
    * @throws {Error} If the frame is corrupt or too large.
    */
   next(): Uint8Array | undefined {
-    while (this.#bytes >= this.#wantedBytes) {
-      const bytes = this.#chunks.length === 1 ? (this.#chunks[0] as Uint8Array) : Buffer.concat(this.#chunks)
-      this.#chunks = [bytes]
-      const end = lengthBytes + checkLength(readU32(bytes, 0), this.#limit.maxPayloadBytes)
-      this.#wantedBytes = end
-      if (bytes.length < end) break
-      const { payload, error } = decodeFrameInPlace(noKey, bytes.subarray(lengthBytes, end))
+    while (this.#inputAt < this.#inputEnd) {
+      const target = this.#target
+      const copied = this.#input.copy(target, this.#filledBytes, this.#inputAt, this.#inputEnd)
+      this.#inputAt += copied
+      this.#filledBytes += copied
+      if (this.#filledBytes < target.length) break
+      this.#filledBytes = 0
+      if (target === this.#length) {
+        this.#target = Buffer.allocUnsafe(checkLength(readU32(target, 0), this.#limit.maxPayloadBytes))
+        continue
+      }
+      this.#target = this.#length
+      const { payload, error } = decodeFrameInPlace(noKey, target)
       if (error !== undefined) throw new Error(`invalid frame: ${formatFrameError(error)}`)
-      this.#chunks = end < bytes.length ? [bytes.subarray(end)] : []
-      this.#bytes -= end
-      this.#wantedBytes = lengthBytes
       if (payload.length > 0) return payload
     }
     return undefined
@@ -87,7 +123,7 @@ export async function* readFrames(
   // The loop below rethrows socket errors. This listener prevents an uncaught exception after the loop ends.
   socket.on('error', () => {})
   const parser = new FrameParser(limit)
-  for await (const chunk of socket as AsyncIterable<Uint8Array>) {
+  for await (const chunk of socket as AsyncIterable<Buffer>) {
     parser.add(chunk)
     for (let payload = parser.next(); payload !== undefined; payload = parser.next()) yield payload
   }

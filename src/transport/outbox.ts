@@ -1,14 +1,15 @@
 /** Bounded queue of outgoing messages for one peer. Drops the oldest messages when full. */
 import type { Socket } from 'node:net'
-import { keepaliveFrame, toFrame } from './frames.ts'
+import { type SharedFrame, toSharedFrame } from './frames.ts'
 
 const maxFrames = 4096
 const maxBytes = 64 * 1024 * 1024
 const keepaliveIntervalMs = 1000
+const keepaliveFrame = toSharedFrame([])
 
 export class Outbox {
   #socket: Socket | undefined
-  #frames: Uint8Array[] = []
+  #frames: SharedFrame[] = []
   #bytes = 0
   #isFlushScheduled = false
 
@@ -29,11 +30,11 @@ export class Outbox {
   }
 
   /**
-   * Queues `message` to be written on `process.nextTick`, or once the socket drains. Drops it if there is no
+   * Queues `frame` to be written on `process.nextTick`, or once the socket drains. Drops it if there is no
    * connection.
    */
-  send(message: Uint8Array): void {
-    if (this.#socket !== undefined) this.#enqueue(toFrame(message))
+  send(frame: SharedFrame): void {
+    if (this.#socket !== undefined) this.#enqueue(frame)
   }
 
   close(): void {
@@ -45,9 +46,9 @@ export class Outbox {
     this.#bytes = 0
   }
 
-  #enqueue(frame: Uint8Array): void {
+  #enqueue(frame: SharedFrame): void {
     this.#frames.push(frame)
-    this.#bytes += frame.length
+    this.#bytes += frame.payloadBytes
     while (this.#frames.length > maxFrames || (this.#bytes > maxBytes && this.#frames.length > 1))
       this.#dequeue()
     if (this.#isFlushScheduled) return
@@ -58,9 +59,9 @@ export class Outbox {
     })
   }
 
-  #dequeue(): Uint8Array | undefined {
-    const frame = this.#frames.shift()
-    this.#bytes -= frame?.length ?? 0
+  #dequeue(): SharedFrame {
+    const frame = this.#frames.shift() ?? keepaliveFrame
+    this.#bytes -= frame.payloadBytes
     return frame
   }
 
@@ -68,7 +69,7 @@ export class Outbox {
     const socket = this.#socket
     socket?.cork()
     while (socket?.writableNeedDrain === false && this.#frames.length > 0)
-      socket.write(this.#dequeue() ?? keepaliveFrame)
+      for (const chunk of this.#dequeue().chunks) socket.write(chunk)
     socket?.uncork()
   }
 }

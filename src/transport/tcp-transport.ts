@@ -14,7 +14,7 @@ import { checkOptions, InvalidArgumentError, messageOf } from '../base/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
 import { checkGreeting, checkProcess, checkRecipient } from './admission.ts'
 import { dial, subscribeToPeer } from './dial.ts'
-import { maxMessageBytes, readFrames, toFrame } from './frames.ts'
+import { maxMessageBytes, readFrames, toFrame, toSharedFrame } from './frames.ts'
 import { encodeHandshake, type Hello, maxHandshakeBytes, parseReply, readHello } from './handshake.ts'
 import { Listener } from './listener.ts'
 import { Peer } from './peer.ts'
@@ -107,9 +107,12 @@ class SocketTransport implements TcpTransport {
     for (const [id, { address }] of peers) if (!this.#peers.has(id)) this.#add(id, address)
   }
 
-  send(to: number, message: Uint8Array): void {
-    if (message.length <= maxMessageBytes) this.#peers.get(to)?.outbox.send(message)
-    else this.#warnings.warn(`Dropped a message to member ${to}: it exceeds ${maxMessageBytes} bytes`)
+  send(to: readonly number[], chunks: readonly Uint8Array[]): void {
+    const frame = toSharedFrame(chunks)
+    for (const id of to) {
+      if (frame.payloadBytes <= maxMessageBytes) this.#peers.get(id)?.outbox.send(frame)
+      else this.#warnings.warn(`Dropped a message to member ${id}: it exceeds ${maxMessageBytes} bytes`)
+    }
   }
 
   async sendSnapshot(

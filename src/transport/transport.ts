@@ -20,8 +20,14 @@ export interface Transport {
   setPeers(peers: ReadonlyMap<number, PeerAddress>): void
   /** Throws `InvalidArgumentError` if no peer could connect to `address`. Default: any string is valid. */
   checkAddress?(address: string): void
-  /** Queues or drops a message. Never blocks or throws. */
-  send(to: number, message: Uint8Array): void
+  /**
+   * Queues or drops a message for each of the members `to`. Never blocks or throws.
+   *
+   * @param chunks The message in parts, which {@link TransportReceiver.message} receives joined, in a buffer of its
+   *   own. They never change, so the transport may keep them. They are shared with the log, so it must not change
+   *   them or hand them to a receiver.
+   */
+  send(to: readonly number[], chunks: readonly Uint8Array[]): void
   /**
    * Transfers a snapshot. Resolves when the receiver has all of it, and rejects if the transfer fails.
    *

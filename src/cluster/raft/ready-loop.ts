@@ -90,11 +90,11 @@ export class ReadyLoop implements Driver {
       this.#engine.step(from, body)
   }
 
-  receiveSnapshot(from: number, incoming: IncomingSnapshot, message: Uint8Array): IncomingSnapshot {
+  receiveSnapshot(from: number, incoming: IncomingSnapshot & LogId, message: Uint8Array): IncomingSnapshot {
     const finish = async (): Promise<void> => {
       await incoming.finish()
       this.#context.input(() => {
-        this.#engine.step(from, message)
+        this.#engine.step(from, message, incoming)
         // Check now whether the engine adopted the snapshot's membership, before another change is applied.
         this.process()
       })
@@ -138,7 +138,7 @@ export class ReadyLoop implements Driver {
     const { replica, view } = this.#context
     while ((this.#unapplied[0] ?? Number.POSITIVE_INFINITY) <= replica.applied.index) {
       this.#engineApplied = this.#unapplied.shift() as number
-      this.#engine.applied()
+      this.#engine.applied(this.#engineApplied)
     }
     this.#forwarding.submit()
     if (view.leader !== undefined && !this.#isCommitIndexStale) this.#deps.reads.requestReadIndex()
@@ -205,13 +205,13 @@ export class ReadyLoop implements Driver {
   }
 
   #send(messages: readonly EngineMessage[]): void {
-    for (const message of messages) {
-      if (message.snapshot === 0) this.#deps.peers.send(message.to, 'engine', message.data)
-      else void this.#sendSnapshot(message)
+    for (const { to, snapshot, chunks } of messages) {
+      if (snapshot === 0) this.#deps.peers.multicast(to, 'engine', chunks)
+      else for (const peer of to) void this.#sendSnapshot(peer, snapshot, Buffer.concat(chunks))
     }
   }
 
-  async #sendSnapshot({ to, snapshot: index, data }: EngineMessage): Promise<void> {
+  async #sendSnapshot(to: number, index: number, data: Uint8Array): Promise<void> {
     const snapshot = this.#outgoing
     const isReceived =
       snapshot?.info.index === index && (await this.#deps.catchUp.sendSnapshot(to, snapshot, data))

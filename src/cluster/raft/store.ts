@@ -1,7 +1,7 @@
 /** The store of a Raft member. */
 import { type LogId, UnavailableError } from '../../base/index.ts'
 import { encodeFields, FieldReader } from '../../codec/index.ts'
-import { type EngineMembers, startEtcdRaft } from '../../engines/index.ts'
+import { type ConsensusEngine, type EngineMembers, startEtcdRaft } from '../../engines/index.ts'
 import type { LogStore } from '../../log/index.ts'
 import { asEtcdRaftStorage, RaftStorage } from '../../raft/index.ts'
 import { type Replica, type ReplicaLog, raftLog, type SnapshotStore } from '../../replica/index.ts'
@@ -18,12 +18,16 @@ export class RaftStore implements ProtocolStore {
   readonly logStore: LogStore
   readonly snapshots: SnapshotStore
   readonly replicaLog: ReplicaLog
+  #engine: ConsensusEngine | undefined
 
   constructor(directory: string, settings: StoreSettings) {
     this.storage = RaftStorage.open(directory, settings)
     this.logStore = this.storage.logStore
     this.snapshots = this.storage.snapshots
-    this.replicaLog = raftLog(this.storage)
+    const stored = raftLog(this.storage)
+    const entries: ReplicaLog['entries'] = (from, to, maxBytes) =>
+      this.#engine?.entriesInMemory(from, to, maxBytes) ?? stored.entries(from, to, maxBytes)
+    this.replicaLog = Object.assign(raftLog(this.storage), { entries })
   }
 
   get term(): number {
@@ -88,6 +92,7 @@ export class RaftStore implements ProtocolStore {
         for (const offset of bytes.keys()) bytes[offset] = runtime.random() % 256
       },
     })
+    this.#engine = engine
     return (context, parts) => {
       const writer = new LogWriter({
         storage,

@@ -33,6 +33,8 @@ const bigintTags: readonly number[] = [2, 3]
 /** `false`, `true`, `null`, `undefined`, and floats of two, four and eight bytes. */
 const simpleValues: readonly number[] = [20, 21, 22, 23, 25, 26, 27]
 
+const maxShortTextBytes = 64
+
 /** Byte offsets of a text string: its header, its content, and its end. */
 export interface TextItem {
   readonly header: number
@@ -45,64 +47,70 @@ export interface TextItem {
  * @param bomTexts Receives every text string that starts with U+FEFF.
  */
 export function findCborError(bytes: Uint8Array, bomTexts?: TextItem[]): string | undefined {
-  // The number of items remaining at each nesting level.
-  const stack: number[] = [1]
+  // Every command passes through this loop on every member, so it allocates nothing for an item.
+  /** The number of items remaining at the current nesting level, and at each of the enclosing ones. */
+  let remaining = 1
+  const enclosing: number[] = []
   let offset = 0
   /** The tag that applies to the next item. */
   let tag: number | undefined
-  while (stack.length > 0) {
-    const remaining = stack[stack.length - 1] ?? 0
+  while (remaining > 0 || enclosing.length > 0) {
     if (remaining === 0) {
-      stack.pop()
+      remaining = enclosing.pop() as number
       continue
     }
-    stack[stack.length - 1] = remaining - 1
+    remaining -= 1
 
-    const header = readItemHeader(bytes, offset)
-    if (typeof header === 'string') return header
-    const { major, argument, headerBytes } = header
-    const error = findTagError(tag, header, offset)
-    if (error !== undefined) return error
-    tag = major === majorTypes.tag ? argument : undefined
-    offset += headerBytes
+    const header = offset
+    if (header >= bytes.length) return `unexpected end of input after ${header} bytes`
+    const major = (bytes[header] as number) >> 5
+    const info = (bytes[header] as number) & 0x1f
+    // 28 to 30 are reserved. 31 starts or ends an indefinite-length item, which the encoder never produces.
+    if (info > 27 || (major === majorTypes.simple && !simpleValues.includes(info)))
+      return `unsupported item header at byte ${header}`
+    const argumentBytes = info < 24 ? 0 : 1 << (info - 24)
+    offset += 1 + argumentBytes
+    if (offset > bytes.length) return `truncated item header at byte ${header}`
+    const argument = info < 24 ? info : readArgument(bytes, header + 1, argumentBytes)
+    if (tag !== undefined || major === majorTypes.tag) {
+      const error = findTagError(tag, major, argument, header)
+      if (error !== undefined) return error
+      tag = major === majorTypes.tag ? argument : undefined
+    }
+
     const left = bytes.length - offset
     if (major === majorTypes.bytes || major === majorTypes.text) {
       if (argument > left)
         return `string at byte ${offset} declares ${argument} bytes, but only ${left} remain`
-      if (major === majorTypes.text && !isUtf8(bytes.subarray(offset, offset + argument)))
-        return `text at byte ${offset} is not valid UTF-8`
-      if (major === majorTypes.text && argument >= 3 && startsWithBom(bytes, offset))
-        bomTexts?.push({ header: offset - headerBytes, start: offset, end: offset + argument })
+      if (major === majorTypes.text && !isShortAscii(bytes, offset, argument)) {
+        if (!isUtf8(bytes.subarray(offset, offset + argument))) return `text at byte ${offset} is not valid UTF-8`
+        if (argument >= 3 && startsWithBom(bytes, offset))
+          bomTexts?.push({ header, start: offset, end: offset + argument })
+      }
       offset += argument
-    } else if (major === majorTypes.array || major === majorTypes.map) {
-      const items = major === majorTypes.map ? argument * 2 : argument
-      if (items > left)
+    } else if (major === majorTypes.array || major === majorTypes.map || major === majorTypes.tag) {
+      const items = major === majorTypes.tag ? 1 : major === majorTypes.map ? argument * 2 : argument
+      if (major !== majorTypes.tag && items > left)
         return `collection at byte ${offset} declares ${items} items, but only ${left} bytes remain`
-      stack.push(items)
-    } else if (major === majorTypes.tag) {
-      stack.push(1)
+      if (enclosing.push(remaining) > cborLimits.depth) return `nesting deeper than ${cborLimits.depth}`
+      remaining = items
     }
-    // The first stack entry represents the top-level value and does not count as nesting.
-    if (stack.length > cborLimits.depth + 1) return `nesting deeper than ${cborLimits.depth}`
   }
   return offset === bytes.length ? undefined : `${bytes.length - offset} trailing bytes after the value`
+}
+
+/** Recognizes most property names, for which a call into Node would cost more than this loop. */
+function isShortAscii(bytes: Uint8Array, offset: number, length: number): boolean {
+  if (length > maxShortTextBytes) return false
+  for (let at = offset; at < offset + length; at++) if ((bytes[at] as number) > 0x7f) return false
+  return true
 }
 
 function startsWithBom(bytes: Uint8Array, offset: number): boolean {
   return bytes[offset] === 0xef && bytes[offset + 1] === 0xbb && bytes[offset + 2] === 0xbf
 }
 
-interface ItemHeader {
-  readonly major: number
-  readonly argument: number
-  readonly headerBytes: number
-}
-
-function findTagError(
-  tag: number | undefined,
-  { major, argument }: ItemHeader,
-  offset: number,
-): string | undefined {
+function findTagError(tag: number | undefined, major: number, argument: number, offset: number): string | undefined {
   if (major === majorTypes.tag && !tagContentTypes.has(argument))
     return `unsupported tag ${argument} at byte ${offset}`
   if (tag === undefined) return undefined
@@ -110,21 +118,6 @@ function findTagError(
   if (bigintTags.includes(tag) && argument > cborLimits.bigintBytes)
     return `bigint of ${argument} bytes at byte ${offset} exceeds the limit of ${cborLimits.bigintBytes}`
   return undefined
-}
-
-function readItemHeader(bytes: Uint8Array, offset: number): ItemHeader | string {
-  const initial = bytes[offset]
-  if (initial === undefined) return `unexpected end of input after ${offset} bytes`
-  const major = initial >> 5
-  const info = initial & 0x1f
-  if (major === majorTypes.simple && !simpleValues.includes(info))
-    return `unsupported item header at byte ${offset}`
-  if (info < 24) return { major, argument: info, headerBytes: 1 }
-  // 28 to 30 are reserved. 31 starts or ends an indefinite-length item, which the encoder never produces.
-  if (info > 27) return `unsupported item header at byte ${offset}`
-  const argumentBytes = 1 << (info - 24)
-  if (offset + 1 + argumentBytes > bytes.length) return `truncated item header at byte ${offset}`
-  return { major, argument: readArgument(bytes, offset + 1, argumentBytes), headerBytes: 1 + argumentBytes }
 }
 
 function readArgument(bytes: Uint8Array, offset: number, argumentBytes: number): number {

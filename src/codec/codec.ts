@@ -36,6 +36,15 @@ export interface Codec<T> {
  * input is exactly one supported value.
  */
 export function createCborCodec<T>(): Codec<T> {
+  const codec = createTransientCborCodec<T>()
+  return { ...codec, encode: (value) => new Uint8Array(codec.encode(value)) }
+}
+
+/**
+ * Like {@link createCborCodec}, for results that are copied soon. They are views of the encoder's buffer, which it
+ * fills once from start to end, so they never change but keep other values in memory.
+ */
+export function createTransientCborCodec<T>(): Codec<T> {
   const encoder = new Encoder({ useRecords: false })
   const decoder = new Decoder({ useRecords: false })
 
@@ -58,8 +67,8 @@ export function createCborCodec<T>(): Codec<T> {
     encode: (value) => {
       const found = findUnencodable(value)
       if (found !== undefined) throw new Error(`Cannot encode ${found} as CBOR`)
-      // Copy the result, because the encoder reuses its buffer.
-      const bytes = new Uint8Array(encoder.encode(value))
+      const bytes = encoder.encode(value)
+      // A getter or an iterator can show the encoder another value. Committing that would stop every member.
       assertValidCbor(bytes)
       return bytes
     },

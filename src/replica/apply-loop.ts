@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { notify, reportFailure, SnapshotError } from '../base/index.ts'
 import type { SnapshotInfo } from '../snapshots/index.ts'
 import { Checksums, type StateChecksum } from './checksums.ts'
+import { CommandCopier } from './command-copier.ts'
 import { callMachine } from './compactor.ts'
 import type { ControlState, EntryEffect } from './control-state.ts'
 import { isRecoverable } from './errors.ts'
@@ -42,6 +43,7 @@ export class ApplyLoop {
   readonly #settings: ReplicaSettings
   readonly #deps: ApplyLoopDeps
   readonly #checksums: Checksums
+  readonly #copier = new CommandCopier()
   readonly #tasks: Job[] = []
   #reads: (Job & { readonly index: number })[] = []
   #control: ControlState
@@ -239,8 +241,7 @@ export class ApplyLoop {
       envelope.proposals.forEach(({ payload }, offset) => {
         const revision = revisions[offset]
         if (!revision) return
-        // Copy the payload, so that a retained command does not keep its entire entry in memory.
-        const command = this.#settings.codec.decode(new Uint8Array(payload))
+        const command = this.#settings.codec.decode(this.#copier.copy(payload))
         commands.push({ command, index, term, time, revision, version })
       })
     }

@@ -136,16 +136,16 @@ export function decodeEnvelope(bytes: Uint8Array, log: string, index?: number): 
   const found = bytes[0] ?? 0
   if (found > formatVersion) throw new FormatVersionError(log, found, formatVersion, subject())
   if (found === 0 || bytes.length < offsets.proposals) throw malformed()
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const { buffer: memory, byteOffset } = bytes
   const proposals: EncodedProposal[] = []
   for (let offset: number = offsets.proposals; offset < bytes.length; ) {
     if (offset + 4 > bytes.length) throw malformed()
     const prefix = readU32(bytes, offset)
     const start = offset + 4 + (prefix < keyFlag ? 0 : keyDigestBytes)
-    const key = prefix < keyFlag ? undefined : buffer.toString('latin1', offset + 4, start)
+    const key = prefix < keyFlag ? undefined : Buffer.from(memory, byteOffset, bytes.length).toString('latin1', offset + 4, start)
     offset = start + (prefix % keyFlag)
     if (offset > bytes.length) throw malformed()
-    proposals.push({ key, payload: bytes.subarray(start, offset) })
+    proposals.push({ key, payload: new Uint8Array(memory, byteOffset + start, offset - start) })
   }
   const isConfig = bytes[offsets.isConfig] === 1
   const jump = bytes[offsets.isConfig] === jumpKind ? proposals.pop()?.payload : undefined

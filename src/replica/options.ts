@@ -12,7 +12,7 @@ import {
   type StoreObserver,
   silentObserver,
 } from '../base/index.ts'
-import { type Codec, createCborCodec } from '../codec/index.ts'
+import { type Codec, createTransientCborCodec } from '../codec/index.ts'
 import type { SnapshotStore } from '../snapshots/index.ts'
 import type { MembershipReducer, ReplicaMembership } from './control-state.ts'
 import type { ReplicaLog } from './replica-log.ts'
@@ -171,7 +171,7 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
   checkObject('snapshots', snapshots, 'a SnapshotStore')
   checkIndex('id', id)
   const machine = toStateMachine(options.machine)
-  const { version = 1, minVersion = 1, codec = createCborCodec() } = machine
+  const { version = 1, minVersion = 1, codec = createTransientCborCodec() } = machine
   if (version > minVersion && (options.id === undefined || options.memberIds === undefined))
     throw new InvalidArgumentError(
       'memberIds',

@@ -109,11 +109,9 @@ export class Proposals {
       const [ackedBelow = 0] = this.#sent.keys()
       const proposals = batch.kind === 'barrier' ? [] : batch.waiters
       const isConfig = batch.kind === 'config'
-      if (
-        !send(
-          encodeEnvelope({ ...batch.id, member, minVersion, maxVersion, ackedBelow, isConfig, proposals }),
-        )
-      ) {
+      // Spread last, because V8 is very slow to add properties to an object that begins with a spread.
+      const entry = encodeEnvelope({ member, minVersion, maxVersion, ackedBelow, isConfig, proposals, ...batch.id })
+      if (!send(entry)) {
         if (previousId === undefined) this.#markUnsent(batch)
         return
       }

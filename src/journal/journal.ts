@@ -20,6 +20,7 @@ import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } fro
 import { Batch } from './batch.ts'
 import { DurableEndRecorder } from './durable-end.ts'
 import { encodeSegmentCheckpoint, type FoundJournal, type SealedSegment } from './find-journal.ts'
+import { freeBuffer } from './free-buffer.ts'
 import { readSegmentRange } from './read-segment.ts'
 import {
   type RecordRole,
@@ -61,7 +62,7 @@ interface JournalOptions {
   readonly segmentBytes: number | undefined
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentCheckpoint: () => Uint8Array
-  /** Called when an idle journal frees its buffers. The store must let go of the results of `read`. */
+  /** Called before an idle journal frees its buffers. The store must let go of the results of `read`. */
   readonly onIdle?: () => void
   readonly failpoints: FailpointRegistry | undefined
   readonly sites: JournalSites
@@ -396,7 +397,8 @@ export class Journal {
   }
 
   /**
-   * Returns at least `[from, to)` of a segment, unless it ends earlier. Valid until the next rotation.
+   * Returns at least `[from, to)` of a segment, unless it ends earlier. Valid until the next rotation, or until
+   * the journal is idle.
    */
   read(sequence: number, from: number, to: number): SegmentBytes {
     const { directory, log } = this.#options
@@ -675,10 +677,12 @@ export class Journal {
 
   #freeBuffers(): void {
     const tail = this.#tail
+    this.#options.onIdle?.()
+    freeBuffer(tail.image.bytes)
+    freeBuffer(this.#spareBuffer)
     tail.image = wrapSegment(Buffer.alloc(0), tail.image.seed)
     tail.imageFrom = tail.end
     this.#spareBuffer = undefined
-    this.#options.onIdle?.()
   }
 
   #keepAsSpare(sequence: number): boolean {

@@ -1,5 +1,7 @@
 /** Tests how much a log with the default options allocates and reads. */
-import { expect, onTestFinished, test } from 'vitest'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { listSegments, segmentName } from '../../src/journal/index.ts'
@@ -105,4 +107,69 @@ test.each([
     expect(bytesRead()).toBeLessThan(maxBytes)
     log.close()
   }
+})
+
+/** Appends 1 MiB, and trims what the previous call appended. */
+async function appendAndTrim(log: LogStore, method: 'commit' | 'write'): Promise<void> {
+  const upTo = log.nextIndex
+  for (let count = 0; count < 128; count++)
+    await log[method]([{ kind: 'append', entries: [entry(0, 8 * kibibyte)] }])
+  await log[method]([{ kind: 'trim', upTo }])
+}
+
+test.each(['commit', 'write'] as const)(
+  'a log that is trimmed steadily writes each byte once: %s',
+  async (method) => {
+    const disk = new SimulatedDisk()
+    const log = open(disk, 64 * kibibyte)
+    for (let cycle = 0; cycle < 3; cycle++) await appendAndTrim(log, method)
+    let bytes = 0
+    disk.onCall = ({ syscall, range }) => {
+      if (syscall === 'write' && range !== undefined) bytes += range.to - range.from
+      return undefined
+    }
+    for (let cycle = 0; cycle < 4; cycle++) await appendAndTrim(log, method)
+    expect(bytes / (4 * mebibyte)).toBeGreaterThan(1)
+    expect(bytes / (4 * mebibyte)).toBeLessThan(1.1)
+  },
+)
+
+test.each([
+  ['is idle', (disk: SimulatedDisk) => disk.advanceTime(35_000)],
+  ['is closed', (_: SimulatedDisk, log: LogStore) => log.close()],
+  [
+    'is short of space',
+    (disk: SimulatedDisk) => {
+      disk.capacityBytes = 0
+      disk.advanceTime(2000)
+    },
+  ],
+])('a log deletes its spare segments when it %s', async (_, act) => {
+  const disk = new SimulatedDisk()
+  const log = open(disk, 64 * kibibyte)
+  await appendAndTrim(log, 'write')
+  await log.write([{ kind: 'trim', upTo: log.nextIndex }])
+  await disk.idle()
+  expect(log.stats().sizeBytes).toBeGreaterThan(mebibyte)
+  act(disk, log)
+  await vi.waitFor(() => expect(listSegments(new Path('/log', disk))).toHaveLength(2))
+})
+
+test('an idle log frees its buffers without a garbage collection, and stays usable', async () => {
+  setFlagsFromString('--expose-gc')
+  const collectGarbage: () => void = runInNewContext('gc')
+  const disk = new SimulatedDisk()
+  const log = open(disk, 4 * mebibyte)
+  for (let count = 0; count < 9; count++) append(log, mebibyte)
+  // The read cursor refers to the buffer of the last segment.
+  log.get(8)
+  await disk.idle()
+  // Leave no garbage whose collection could be mistaken for the result.
+  collectGarbage()
+  collectGarbage()
+  const before = process.memoryUsage().arrayBuffers
+  disk.advanceTime(4000)
+  expect(before - process.memoryUsage().arrayBuffers).toBeGreaterThan(7.5 * mebibyte)
+  append(log, 100)
+  expect(Buffer.concat(log.read(8, 10)).equals(Buffer.concat([entry(8, mebibyte), entry(9, 100)]))).toBe(true)
 })

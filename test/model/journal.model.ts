@@ -15,10 +15,12 @@ import {
 } from '../../src/index.ts'
 import {
   type JournalRecord,
+  listSegments,
   recordHeaderBytes,
   salvageJournal,
   segmentName,
 } from '../../src/journal/index.ts'
+import { loadSegment } from '../../src/journal/read-segment.ts'
 import { openCorruptLog } from '../../src/log/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { thrownBy } from '../thrown-by.ts'
@@ -39,12 +41,27 @@ function readIfIntact(log: LogStore, index: number): string | undefined {
     throw error
   }
 }
+/** Until its first write, a recycled file has the header of its earlier segment. */
+const hasRecycledFile = (directory: Path): boolean =>
+  listSegments(directory).some(
+    (sequence) => (loadSegment(directory, 'log', sequence).header?.sequence ?? sequence) < sequence,
+  )
 const segmentSize = fc.constantFrom(4096, 16_384, 65_536)
 const steps = <T>(step: fc.Arbitrary<T>, maxLength: number) => fc.array(step, { maxLength, size: 'max' })
 
 test('a read returns the latest write, regardless of earlier reads', () => {
   const step = fc.record({
-    kind: fc.constantFrom('append', 'append', 'truncate', 'replace', 'trim', 'seek', 'readOn', 'readOn'),
+    kind: fc.constantFrom(
+      'append',
+      'append',
+      'truncate',
+      'replace',
+      'trim',
+      'seek',
+      'readOn',
+      'readOn',
+      'idle',
+    ),
     count: fc.integer({ min: 1, max: 3 }),
   })
   const property = fc.property(
@@ -59,6 +76,7 @@ test('a read returns the latest write, regardless of earlier reads', () => {
       for (const [at, { kind, count }] of history.entries()) {
         const back = Math.max(log.firstIndex, model.length - count)
         if (kind === 'trim') log.commit([{ kind, upTo: Math.min(back, log.firstIndex + 1) }])
+        else if (kind === 'idle') disk.advanceTime(5000)
         else if (kind === 'seek' || kind === 'readOn') {
           if (kind === 'seek' || position < log.firstIndex || position > model.length) position = back
           const expected = model.slice(position, position + count)
@@ -397,6 +415,75 @@ test('disk usage is proportional to the data, however much metadata there is', (
     },
   )
   fc.assert(property, propertyParameters(30))
+})
+
+// Commits of one size line up with the records that a recycled file still holds, which makes those plausible.
+test('a recycled segment yields none of its old records', async () => {
+  const step = fc.record({
+    kind: fc.constantFrom(
+      'commit',
+      'commit',
+      'write',
+      'write',
+      'write',
+      'trim',
+      'trim',
+      'idle',
+      'crash',
+      'kill',
+    ),
+    count: fc.integer({ min: 1, max: 40 }),
+  })
+  const reached = new Set<string>()
+  const property = fc.asyncProperty(fc.nat(), steps(step, 40), async (seed, history) => {
+    let disk = new SimulatedDisk({ seed })
+    const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
+    let log = open()
+    const model: string[] = []
+    const nextEntry = (at: number): LogOp[] => {
+      model.push(`${at}.${model.length}`)
+      return [{ kind: 'append', entries: [Buffer.from(`${model.at(-1)}`.padEnd(468))] }]
+    }
+    const expectModel = (reader: LogStore): void =>
+      expect(Array.from(reader.entries(), ({ value }) => textOf([value]))).toEqual(
+        model.slice(reader.firstIndex),
+      )
+    for (const [at, { kind, count }] of history.entries()) {
+      if (kind === 'commit') for (let added = 0; added < count; added++) log.commit(nextEntry(at))
+      if (kind === 'trim')
+        await log.write([{ kind, upTo: Math.max(log.firstIndex, model.length - (count % 8)) }])
+      if (kind === 'idle') disk.advanceTime(count * 1000)
+      if (kind === 'write') {
+        const writes = Array.from({ length: count }, () => log.write(nextEntry(at)))
+        // These entries are not in the files yet.
+        expectModel(log)
+        await Promise.all(writes)
+      }
+      if (kind === 'crash' || kind === 'kill') {
+        const [running, acknowledged] = [disk, model.length]
+        let calls = 0
+        running.onCall = () => {
+          if (calls++ === count) disk = running[kind]()
+          return undefined
+        }
+        await Promise.all(Array.from({ length: 20 }, () => log.write(nextEntry(at))))
+        running.onCall = undefined
+        if (disk === running) disk = running[kind]()
+        log.simulateCrash()
+        if (hasRecycledFile(new Path('/log', disk))) reached.add('a crash with a recycled file')
+        using salvaged = openCorruptLog(new Path('/log', disk)).view
+        log = open()
+        expect(log.nextIndex).toBeGreaterThanOrEqual(acknowledged)
+        model.splice(log.nextIndex)
+        expect(salvaged.nextIndex).toBe(model.length)
+      }
+      expectModel(log)
+    }
+    log.close()
+  })
+  await assertReaching(property, propertyParameters(40), () =>
+    reached.size > 0 ? [] : ['a crash with a recycled file'],
+  )
 })
 
 // Records of exactly one sector line up with discarded ones, and survive a crash independently.

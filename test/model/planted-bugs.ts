@@ -24,6 +24,7 @@ const fullDisk = ['journal', 'a full disk never blocks'] as const
 const copied = ['copies', 'opening makes'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
+const recycled = ['journal', 'a recycled segment'] as const
 const backup = ['tools', 'a backup of busy nodes'] as const
 const interrupted = ['tools', 'is interrupted'] as const
 const opens = ['tools', 'verify passes exactly'] as const
@@ -250,6 +251,25 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'journal/stabilize-tail.ts',
     'segment, durableBefore, tornEnd)',
     'segment, end, tornEnd)',
+  ],
+  'all segments share a seed': [
+    recycled,
+    'journal/segment-header.ts',
+    'return crc32(bytes, crc32(journalId))',
+    'return crc32(journalId)',
+  ],
+  'the read cursor outlives its buffer': [
+    reads,
+    'log/journal/open-log.ts',
+    'onIdle: () => content.resetReadCursor(),',
+    '',
+  ],
+  'a freed image is read': [recycled, 'journal/journal.ts', 'tail.imageFrom = tail.end', ''],
+  'unwritten records are read from the file': [
+    recycled,
+    'journal/journal.ts',
+    'Math.min(to, open?.imageFrom ?? to)',
+    'to',
   ],
   'torn records not erased': [discarded, 'journal/stabilize-tail.ts', 'tornEnd > end', 'false'],
   'torn next segment not erased': [discarded, 'journal/stabilize-tail.ts', 'nextTornEnd > 0', 'false'],

@@ -7,7 +7,7 @@ import type { StateChecksum } from '../replica/index.ts'
 import type { Clock, Protocol } from './member-tuning.ts'
 
 /** The newest and oldest versions of the member protocol that this release supports. */
-export const reportVersions = { version: 2, minVersion: 2 } as const
+export const reportVersions = { version: 3, minVersion: 3 } as const
 
 /** One run of a member, from a start to the next stop. */
 export interface MemberRun {

@@ -83,7 +83,8 @@ export function findCborError(bytes: Uint8Array, bomTexts?: TextItem[]): string 
       if (argument > left)
         return `string at byte ${offset} declares ${argument} bytes, but only ${left} remain`
       if (major === majorTypes.text && !isShortAscii(bytes, offset, argument)) {
-        if (!isUtf8(bytes.subarray(offset, offset + argument))) return `text at byte ${offset} is not valid UTF-8`
+        if (!isUtf8(bytes.subarray(offset, offset + argument)))
+          return `text at byte ${offset} is not valid UTF-8`
         if (argument >= 3 && startsWithBom(bytes, offset))
           bomTexts?.push({ header, start: offset, end: offset + argument })
       }
@@ -110,7 +111,12 @@ function startsWithBom(bytes: Uint8Array, offset: number): boolean {
   return bytes[offset] === 0xef && bytes[offset + 1] === 0xbb && bytes[offset + 2] === 0xbf
 }
 
-function findTagError(tag: number | undefined, major: number, argument: number, offset: number): string | undefined {
+function findTagError(
+  tag: number | undefined,
+  major: number,
+  argument: number,
+  offset: number,
+): string | undefined {
   if (major === majorTypes.tag && !tagContentTypes.has(argument))
     return `unsupported tag ${argument} at byte ${offset}`
   if (tag === undefined) return undefined

@@ -10,6 +10,9 @@ type Operation = PaxosOp<Uint8Array, unknown>
 export interface EngineMemory {
   copy(address: number, length: number): Uint8Array
   setInput(bytes: Uint8Array): void
+  /** Returns a handle by which the engine refers to `entry`, until it releases it. */
+  lend(entry: Uint8Array): number
+  entryOf(handle: number): Uint8Array
 }
 
 export const stopSignCodec: Codec<StopSign> = createCborCodec()
@@ -32,6 +35,7 @@ const fields: readonly ((storage: Storage, baseIndex: number) => number | undefi
   (storage) => storage.getPromise()?.pid,
   (storage) => storage.getAcceptedRound()?.n,
   (storage) => storage.getAcceptedRound()?.pid,
+  (storage) => Number(storage.getStopsign() !== undefined),
 ]
 
 /** WebAssembly passes 32-bit integers as signed, so they are converted with `>>> 0`. */
@@ -48,12 +52,13 @@ export function storageImports(
     const kind = operationKinds[code] ?? assert.fail(`unknown storage operation ${code}`)
     if (kind === 'appendEntries') return { kind, entries }
     if (kind === 'appendOnPrefix') return { kind, from: toIndex(value), entries }
-    if (kind === 'setStopsign') return { kind, stopsign: entries[0] && stopSignCodec.decode(entries[0]) }
+    if (kind === 'setStopsign') return { kind, stopsign: entries[0] && decodeStopSign(entries[0]) }
     if (kind === 'setDecidedIdx') return { kind, index: toIndex(value) }
     return { kind, ballot: { configId, n: value >>> 0, priority: 0, pid } }
   }
   return {
-    stage_bytes: (address: number, length: number) => values.push(memory.copy(address, length)),
+    stage_entry: (handle: number) => values.push(memory.entryOf(handle)),
+    stage_stop_sign: (address: number, length: number) => values.push(memory.copy(address, length)),
     stage: (code: number, value: number, pid: number) =>
       staged.push(toOperation(code, value, pid, values.splice(0))),
     write_staged: () => write(storage, staged.splice(0)),
@@ -61,8 +66,10 @@ export function storageImports(
     read_entry(index: number) {
       const [entry] = storage.getEntries(toIndex(index), toIndex(index) + 1)
       // The engine would take a missing entry for an empty suffix.
-      memory.setInput(entry ?? assert.fail(`the engine needs entry ${toIndex(index)}, which is trimmed`))
+      return memory.lend(entry ?? assert.fail(`the engine needs entry ${toIndex(index)}, which is trimmed`))
     },
+    is_stop_sign: (address: number, length: number) =>
+      decodeStopSign(memory.copy(address, length)) !== undefined,
     read_stop_sign() {
       const stopSign = storage.getStopsign()
       if (stopSign !== undefined) memory.setInput(stopSignCodec.encode(stopSign))
@@ -79,4 +86,19 @@ function write(storage: Storage, operations: readonly Operation[]): void {
   else if (only?.kind === 'setPromise') storage.setPromise(only.ballot)
   else if (only?.kind === 'setStopsign') storage.setStopsign(only.stopsign)
   else storage.writeAtomically(operations)
+}
+
+/** Returns `undefined` unless `bytes` is a stop sign with a membership entry, as a member proposes it. */
+function decodeStopSign(bytes: Uint8Array): StopSign | undefined {
+  try {
+    const { nextConfig, metadata } = stopSignCodec.decode(bytes)
+    const { configurationId, nodes } = nextConfig
+    const isValid =
+      metadata instanceof Uint8Array &&
+      Array.isArray(nodes) &&
+      [configurationId, ...nodes].every((number) => Number.isSafeInteger(number) && number >= 0)
+    return isValid ? { nextConfig: { configurationId, nodes }, metadata } : undefined
+  } catch {
+    return undefined
+  }
 }

@@ -1,5 +1,12 @@
-/** OmniPaxos, compiled to WebAssembly from `engines/omnipaxos`. */
+/**
+ * OmniPaxos, compiled to WebAssembly from `engines/omnipaxos`.
+ *
+ * The bytes of entries stay here. A message consists of a u32 length, the engine's own encoding of that length, and
+ * then the entries that it lists.
+ */
+import assert from 'node:assert/strict'
 import { EngineFailedError } from '../base/index.ts'
+import { readU32, writeU32 } from '../codec/index.ts'
 import type { PaxosStorage, StopSign } from '../paxos/index.ts'
 import { type CreateInstance, loadEngine } from './load-engine.ts'
 import { type EngineMemory, stopSignCodec, storageImports } from './omnipaxos-storage.ts'
@@ -27,12 +34,15 @@ export interface OmniPaxosOptions {
    * Receives a message, to be sent once all earlier writes are durable. Except for heartbeats, messages must
    * arrive in order and exactly once, or else both nodes must call {@link OmniPaxos.sessionChanged}.
    */
-  readonly send: (to: number, message: Uint8Array, isHeartbeat: boolean) => void
+  readonly send: (to: number, chunks: readonly Uint8Array[], isHeartbeat: boolean) => void
 }
 
 /**
  * A node in one configuration. It writes to its storage itself, but leaves trimming to its host. Discard it if
  * any method throws.
+ *
+ * It copies no entry. It takes ownership of the buffers passed to it, and shares them with the messages that it
+ * sends, so nobody may change them afterward.
  */
 export interface OmniPaxos {
   /** Returns the ID of the leader with which this node is synchronized. */
@@ -43,7 +53,7 @@ export interface OmniPaxos {
   campaign(): void
   /** Reports that the session with a peer has ended or begun. */
   sessionChanged(peer: number): void
-  /** Returns false if the message is malformed. */
+  /** Returns false, without any effect, if the message is malformed or does not fit this node's log. */
   receive(from: number, message: Uint8Array): boolean
   /** Appends an entry on the leader. Returns false after a stop sign. */
   append(entry: Uint8Array): boolean
@@ -52,6 +62,10 @@ export interface OmniPaxos {
 }
 
 export type StartOmniPaxos = (options: OmniPaxosOptions) => OmniPaxos
+
+const lengthBytes = 4
+const maxHandle = 2 ** 30
+const noBytes = new Uint8Array()
 
 /** Exports of `lib.rs`. Booleans are 0 or 1. */
 interface Exports {
@@ -63,7 +77,7 @@ interface Exports {
   tick(): void
   reconnected(pid: number): void
   receive(from: number): number
-  append(): number
+  append(handle: number): number
   reconfigure(): number
 }
 
@@ -79,14 +93,43 @@ function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniP
   // Pids are positions in `nodes`, because OmniPaxos allocates a slot for every pid up to the highest.
   const pidOf = (node: number): number => nodes.indexOf(node) + 1
   const view = (address: number, length: number) => new Uint8Array(wasm.memory.buffer, address >>> 0, length)
+  const entries = new Map<number, Uint8Array>()
+  let lastHandle = 0
+  /** The entries of the message that the engine is encoding, and the unread rest of the one that it is decoding. */
+  const attached: Uint8Array[] = []
+  let unread: Uint8Array = noBytes
   const memory: EngineMemory = {
+    lend(entry) {
+      do lastHandle = (lastHandle % maxHandle) + 1
+      while (entries.has(lastHandle))
+      entries.set(lastHandle, entry)
+      return lastHandle
+    },
+    entryOf: (handle) => entries.get(handle) ?? assert.fail('the engine uses only the handles that it holds'),
     copy: (address, length) => Buffer.from(view(address, length)),
     setInput: (bytes) => view(wasm.reserve(bytes.length), bytes.length).set(bytes),
   }
   const host = {
     ...storageImports(storage, configurationId, baseIndex, memory),
-    send: (pid: number, isHeartbeat: number, address: number, length: number) =>
-      send(nodes[pid - 1] ?? 0, memory.copy(address, length), isHeartbeat === 1),
+    send(pid: number, isHeartbeat: number, address: number, length: number) {
+      const head = Buffer.allocUnsafe(lengthBytes + length)
+      writeU32(head, 0, length)
+      head.set(view(address, length), lengthBytes)
+      send(nodes[pid - 1] ?? 0, [head, ...attached.splice(0)], isHeartbeat === 1)
+    },
+    attach(handle: number) {
+      const entry = memory.entryOf(handle)
+      attached.push(entry)
+      return entry.length
+    },
+    detach(length: number) {
+      if (length >>> 0 > unread.length) return 0
+      const entry = unread.subarray(0, length)
+      unread = unread.subarray(length)
+      return memory.lend(entry)
+    },
+    has_attachments: () => unread.length > 0,
+    release: (handle: number) => entries.delete(handle),
     admit: (pid: number, decidedIndex: number) =>
       admit(nodes[pid - 1] ?? 0, baseIndex + (decidedIndex >>> 0)),
     panicked(address: number, length: number) {
@@ -104,8 +147,15 @@ function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniP
     tick: () => wasm.tick(),
     campaign: () => wasm.campaign(),
     sessionChanged: (peer) => wasm.reconnected(pidOf(peer)),
-    receive: (from, message) => withInput(message).receive(pidOf(from)) === 1,
-    append: (entry) => withInput(entry).append() === 1,
+    receive(from, message) {
+      const headEnd = lengthBytes + readU32(message, 0)
+      if (headEnd > message.length || pidOf(from) === 0 || from === id) return false
+      unread = message.subarray(headEnd)
+      const isAccepted = withInput(message.subarray(lengthBytes, headEnd)).receive(pidOf(from)) === 1
+      unread = noBytes
+      return isAccepted
+    },
+    append: (entry) => wasm.append(memory.lend(entry)) === 1,
     reconfigure: (stopSign) => withInput(stopSignCodec.encode(stopSign)).reconfigure() === 1,
   }
 }

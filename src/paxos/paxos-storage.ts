@@ -456,7 +456,9 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   #encodeEntry(entry: T, position: number): Uint8Array {
-    return new Uint8Array(this.#entryCodec.encode(entry, () => `entries[${position}]`))
+    const bytes = this.#entryCodec.encode(entry, () => `entries[${position}]`)
+    // A codec may reuse its buffer for the next entry. The entry's own bytes last until the log has copied them.
+    return bytes === entry ? bytes : new Uint8Array(bytes)
   }
 
   #encodeSnapshot(snapshot: S): Uint8Array {

@@ -142,7 +142,10 @@ export function decodeEnvelope(bytes: Uint8Array, log: string, index?: number): 
     if (offset + 4 > bytes.length) throw malformed()
     const prefix = readU32(bytes, offset)
     const start = offset + 4 + (prefix < keyFlag ? 0 : keyDigestBytes)
-    const key = prefix < keyFlag ? undefined : Buffer.from(memory, byteOffset, bytes.length).toString('latin1', offset + 4, start)
+    const key =
+      prefix < keyFlag
+        ? undefined
+        : Buffer.from(memory, byteOffset, bytes.length).toString('latin1', offset + 4, start)
     offset = start + (prefix % keyFlag)
     if (offset > bytes.length) throw malformed()
     proposals.push({ key, payload: new Uint8Array(memory, byteOffset + start, offset - start) })

@@ -110,7 +110,15 @@ export class Proposals {
       const proposals = batch.kind === 'barrier' ? [] : batch.waiters
       const isConfig = batch.kind === 'config'
       // Spread last, because V8 is very slow to add properties to an object that begins with a spread.
-      const entry = encodeEnvelope({ member, minVersion, maxVersion, ackedBelow, isConfig, proposals, ...batch.id })
+      const entry = encodeEnvelope({
+        member,
+        minVersion,
+        maxVersion,
+        ackedBelow,
+        isConfig,
+        proposals,
+        ...batch.id,
+      })
       if (!send(entry)) {
         if (previousId === undefined) this.#markUnsent(batch)
         return

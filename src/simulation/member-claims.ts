@@ -7,6 +7,8 @@ import { DurableStore, formatBreach, type PaxosClaim, type RaftClaim } from './c
 import type { MemberHost } from './member-host.ts'
 import { storeDirectory } from './volume.ts'
 
+/** The length that precedes the engine's own encoding of a message. */
+const paxosLengthBytes = 4
 /** Variants of `PaxosMsg` in OmniPaxos. */
 const paxosTypes = { prepare: 1, promise: 2, accepted: 5 } as const
 
@@ -41,7 +43,7 @@ export class MemberClaims {
     const session = `${to} ${senderEpoch} ${receiverEpoch}`
     if (packet.kind === 'fragment') this.#continuations.add(`${session} ${sequence + 1}`)
     if (this.#continuations.has(`${session} ${sequence}`)) return undefined
-    const reader = new VarintReader(packet.payload)
+    const reader = new VarintReader(packet.payload.subarray(paxosLengthBytes))
     const [_variant, _from, _to, type] = [reader.next(), reader.next(), reader.next(), reader.next()]
     const readBallot = (): Ballot => {
       const [_configId, n, priority, pid] = [reader.next(), reader.next(), reader.next(), reader.next()]

@@ -1,10 +1,13 @@
 //! An OmniPaxos node compiled to WebAssembly. The host provides storage and reliable FIFO sessions.
 
+mod command;
 mod host;
 mod storage;
+mod validate;
 
 use std::cell::RefCell;
 
+use command::Command;
 use omnipaxos::{
     ClusterConfig, OmniPaxos, ServerConfig,
     ballot_leader_election::Ballot,
@@ -13,21 +16,12 @@ use omnipaxos::{
         ballot_leader_election::{HeartbeatMsg, HeartbeatReply},
         sequence_paxos::{PaxosMsg, Promise},
     },
-    storage::{Entry, NoSnapshot},
     util::LogSync,
 };
-use serde::{Deserialize, Serialize};
 use storage::{Field, HostStorage, read};
+use validate::Receiver;
 
 const MAX_EXCLUDED_ROUNDS: u32 = 4;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Command(#[serde(with = "serde_bytes")] Vec<u8>);
-
-impl Entry for Command {
-    // With snapshots enabled, `sync_log` in OmniPaxos 0.2.4 loses decided entries.
-    type Snapshot = NoSnapshot;
-}
 
 struct Node {
     paxos: OmniPaxos<Command, HostStorage>,
@@ -98,10 +92,10 @@ extern "C" fn reconnected(pid: u32) {
     with_node(|node| node.paxos.reconnected(pid.into()));
 }
 
-/// Appends the entry in the input buffer. Returns false after a stop sign.
+/// Appends an entry, and takes over its handle. Returns false after a stop sign.
 #[unsafe(no_mangle)]
-extern "C" fn append() -> bool {
-    with_node(|node| node.paxos.append(Command(host::take_input())).is_ok())
+extern "C" fn append(entry: u32) -> bool {
+    with_node(|node| node.paxos.append(Command::new(entry)).is_ok())
 }
 
 /// Appends the host's stop sign from the input buffer. It travels as metadata, next to a placeholder
@@ -133,7 +127,11 @@ extern "C" fn leader() -> u32 {
 #[unsafe(no_mangle)]
 extern "C" fn receive(from: u32) -> bool {
     let message = match postcard::take_from_bytes::<Message<Command>>(&host::take_input()) {
-        Ok((message, [])) if message.get_sender() == u64::from(from) => message,
+        Ok((message, []))
+            if message.get_sender() == u64::from(from) && !host::has_attachments() =>
+        {
+            message
+        }
         _ => return false,
     };
     with_node(|node| message.get_receiver() == node.paxos.get_pid() && node.receive(message))
@@ -147,9 +145,23 @@ impl Node {
 
     fn receive(&mut self, mut message: Message<Command>) -> bool {
         let from = message.get_sender() as u32;
+        if let Message::SequencePaxos(message) = &mut message {
+            match &mut message.msg {
+                PaxosMsg::AcceptSync(accept) => align_sync(&mut accept.log_sync),
+                PaxosMsg::Promise(promise) => promise.log_sync.iter_mut().for_each(align_sync),
+                _ => (),
+            }
+        }
+        let receiver = Receiver {
+            cluster: &self.cluster,
+            promise: self.paxos.get_promise(),
+            is_synchronized: self.leader().is_some(),
+        };
+        if !receiver.accepts(&message) {
+            return false;
+        }
         match &mut message {
             Message::SequencePaxos(message) => match &mut message.msg {
-                PaxosMsg::AcceptSync(accept) => align_sync(&mut accept.log_sync),
                 PaxosMsg::Prepare(prepare) if !host::admit(from, prepare.decided_idx) => {
                     return true;
                 }
@@ -157,10 +169,6 @@ impl Node {
                     return true;
                 }
                 PaxosMsg::Promise(promise) => self.align_promise(promise),
-                // No correct peer sends these: the host forwards proposals and compacts by itself.
-                PaxosMsg::ProposalForward(_)
-                | PaxosMsg::ForwardStopSign(_)
-                | PaxosMsg::Compaction(_) => return false,
                 _ => (),
             },
             Message::BLE(message) => {
@@ -177,7 +185,6 @@ impl Node {
     /// follower may since have copied and decided far more. With an accepted round that matches no other, it
     /// is synchronized from its decided index instead, which is always correct.
     fn align_promise(&self, promise: &mut Promise<Command>) {
-        promise.log_sync.iter_mut().for_each(align_sync);
         if self.leader().is_some() {
             promise.n_accepted = Ballot::with(u32::MAX, u32::MAX, 0, 0);
         }

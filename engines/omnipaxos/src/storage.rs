@@ -7,7 +7,7 @@ use omnipaxos::{
     storage::{NoSnapshot, StopSign, Storage, StorageOp, StorageResult},
 };
 
-use crate::{Command, host};
+use crate::{command::Command, host};
 
 /// Must match `operationKinds` in `omnipaxos-storage.ts`.
 enum Operation {
@@ -27,25 +27,25 @@ pub enum Field {
     PromisePid,
     AcceptedNumber,
     AcceptedPid,
+    /// 1 if a stop sign is stored, or else 0.
+    StopSigns,
 }
 
 pub fn read(field: Field) -> usize {
     host::read_number(field as u32)
 }
 
-pub struct HostStorage(pub ClusterConfig);
-
-impl HostStorage {
-    /// A stored ballot with pid 0 only marks the start of a configuration.
-    fn ballot(&self, number: Field, pid: Field) -> Option<Ballot> {
-        let (n, pid) = (read(number) as u32, read(pid) as u64);
-        (pid != 0).then(|| Ballot::with(self.0.configuration_id, n, 0, pid))
-    }
+/// A stored ballot with pid 0 only marks the start of a configuration.
+pub fn read_ballot(cluster: &ClusterConfig, number: Field, pid: Field) -> Option<Ballot> {
+    let (n, pid) = (read(number) as u32, read(pid) as u64);
+    (pid != 0).then(|| Ballot::with(cluster.configuration_id, n, 0, pid))
 }
 
+pub struct HostStorage(pub ClusterConfig);
+
 fn stage_entries(entries: &[Command]) {
-    for Command(bytes) in entries {
-        host::stage_bytes(bytes.as_ptr(), bytes.len());
+    for entry in entries {
+        host::stage_entry(entry.handle());
     }
 }
 
@@ -65,7 +65,7 @@ fn stage(operation: StorageOp<Command>) {
         StorageOp::SetDecidedIndex(index) => (Operation::SetDecidedIdx, index, 0),
         StorageOp::SetStopsign(stop_sign) => {
             if let Some(bytes) = stop_sign.and_then(|sign| sign.metadata) {
-                host::stage_bytes(bytes.as_ptr(), bytes.len());
+                host::stage_stop_sign(bytes.as_ptr(), bytes.len());
             }
             (Operation::SetStopsign, 0, 0)
         }
@@ -117,10 +117,18 @@ impl Storage<Command> for HostStorage {
         self.write_atomically(vec![StorageOp::SetSnapshot(snapshot)])
     }
     fn get_promise(&self) -> StorageResult<Option<Ballot>> {
-        Ok(self.ballot(Field::PromiseNumber, Field::PromisePid))
+        Ok(read_ballot(
+            &self.0,
+            Field::PromiseNumber,
+            Field::PromisePid,
+        ))
     }
     fn get_accepted_round(&self) -> StorageResult<Option<Ballot>> {
-        Ok(self.ballot(Field::AcceptedNumber, Field::AcceptedPid))
+        Ok(read_ballot(
+            &self.0,
+            Field::AcceptedNumber,
+            Field::AcceptedPid,
+        ))
     }
     fn get_decided_idx(&self) -> StorageResult<usize> {
         Ok(read(Field::DecidedIndex))
@@ -132,11 +140,9 @@ impl Storage<Command> for HostStorage {
         Ok(read(Field::NextIndex))
     }
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Command>> {
-        let read_entry = |index| {
-            host::read_entry(index);
-            Command(host::take_input())
-        };
-        Ok((from..to).map(read_entry).collect())
+        Ok((from..to)
+            .map(|index| Command::new(host::read_entry(index)))
+            .collect())
     }
     fn get_suffix(&self, from: usize) -> StorageResult<Vec<Command>> {
         self.get_entries(from, read(Field::NextIndex))

@@ -56,11 +56,11 @@ export class Configuration {
       storage: log.storage,
       baseIndex: log.startIndex,
       roundTicks: Math.max(Math.round(roundTimeouts * electionTicks), 2),
-      send: (to, payload, isHeartbeat) => {
+      send: (to, chunks, isHeartbeat) => {
         const link = this.#links.get(to)
         // Heartbeats bypass the queue, so that a synchronization does not cause an election.
-        if (isHeartbeat) link?.transmit({ kind: 'heartbeat', payload })
-        else link?.send('paxos', payload)
+        if (isHeartbeat) link?.transmit({ kind: 'heartbeat', chunks })
+        else link?.send('paxos', chunks)
       },
       admit: (peer, decidedIndex) => this.#admit(peer, decidedIndex),
     })
@@ -114,7 +114,7 @@ export class Configuration {
   #admit(peer: number, decidedIndex: number): boolean {
     const isAdmitted = this.#deps.log.isWithinReach(decidedIndex, this.#deps.maxSyncBytes)
     if (isAdmitted) this.#admittedIndex = Math.min(this.#admittedIndex, decidedIndex)
-    else this.#links.get(peer)?.send('behind', new Uint8Array())
+    else this.#links.get(peer)?.send('behind', [])
     return isAdmitted
   }
 

@@ -26,8 +26,12 @@ export interface LinkDeps {
   readonly onSessionChanged: () => void
 }
 
+interface Fragment extends Required<Pick<PacketInit, 'kind' | 'sequence' | 'chunks'>> {
+  readonly bytes: number
+}
+
 class Session {
-  readonly unacknowledged = new Map<number, Pick<Packet, 'kind' | 'sequence' | 'payload'>>()
+  readonly unacknowledged = new Map<number, Fragment>()
   readonly outOfOrder = new Map<number, Packet>()
   readonly fragments: Uint8Array[] = []
   /** The highest sequence number at each stage. */
@@ -56,21 +60,20 @@ export class SessionLink {
     return this.#session !== undefined
   }
 
-  /** Queues a message in the current session, or drops it if there is none. */
-  send(kind: 'paxos' | 'behind', message: Uint8Array): void {
+  /** Queues a message in the current session, or drops it if there is none. Its chunks must never change. */
+  send(kind: 'paxos' | 'behind', message: readonly Uint8Array[]): void {
     const session = this.#session
     if (session === undefined) return
-    for (let end = fragmentBytes; end - fragmentBytes < Math.max(message.length, 1); end += fragmentBytes) {
+    const fragments = split(message)
+    let messageBytes = 0
+    for (const [position, { chunks, bytes }] of fragments.entries()) {
       const sequence = ++session.queued
-      const payload = message.subarray(end - fragmentBytes, end)
-      session.unacknowledged.set(sequence, {
-        kind: end < message.length ? 'fragment' : kind,
-        sequence,
-        payload,
-      })
+      const isLast = position === fragments.length - 1
+      session.unacknowledged.set(sequence, { kind: isLast ? kind : 'fragment', sequence, chunks, bytes })
+      messageBytes += bytes
     }
-    session.backlogBytes += message.length
-    session.largestBytes = Math.max(session.largestBytes, message.length)
+    session.backlogBytes += messageBytes
+    session.largestBytes = Math.max(session.largestBytes, messageBytes)
     this.#fillWindow(session)
   }
 
@@ -130,7 +133,7 @@ export class SessionLink {
   #acknowledge(session: Session, sequence: number): void {
     while (session.acknowledged < Math.min(sequence, session.sent)) {
       session.acknowledged += 1
-      session.backlogBytes -= session.unacknowledged.get(session.acknowledged)?.payload.length ?? 0
+      session.backlogBytes -= session.unacknowledged.get(session.acknowledged)?.bytes ?? 0
       session.unacknowledged.delete(session.acknowledged)
       session.stalledTicks = 0
     }
@@ -162,4 +165,23 @@ export class SessionLink {
       if (next.kind !== 'fragment') this.#deps.deliver(next.kind, Buffer.concat(fragments.splice(0)))
     }
   }
+}
+
+/** Divides a message into at least one fragment, without copying it. */
+function split(message: readonly Uint8Array[]): Pick<Fragment, 'chunks' | 'bytes'>[] {
+  let last = { chunks: [] as Uint8Array[], bytes: 0 }
+  const fragments = [last]
+  for (const chunk of message) {
+    for (let at = 0; at < chunk.length; ) {
+      if (last.bytes === fragmentBytes) {
+        last = { chunks: [], bytes: 0 }
+        fragments.push(last)
+      }
+      const part = chunk.subarray(at, at + fragmentBytes - last.bytes)
+      last.chunks.push(part)
+      last.bytes += part.length
+      at += part.length
+    }
+  }
+  return fragments
 }

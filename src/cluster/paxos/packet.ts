@@ -14,15 +14,18 @@ export interface Packet extends Readonly<Record<(typeof fields)[number], number>
   readonly payload: Uint8Array
 }
 
-/** A packet whose omitted fields are 0 or empty. */
-export type PacketInit = Pick<Packet, 'kind'> & Partial<Packet>
+/** An outgoing packet. Omitted fields are 0 or empty. */
+export interface PacketInit extends Pick<Packet, 'kind'>, Partial<Omit<Packet, 'kind' | 'payload'>> {
+  /** The payload in parts. */
+  readonly chunks?: readonly Uint8Array[]
+}
 
-export function encodePacket(packet: PacketInit): Uint8Array {
-  const bytes = Buffer.allocUnsafe(headerBytes + (packet.payload?.length ?? 0))
-  bytes[0] = kinds.indexOf(packet.kind)
-  for (const [position, field] of fields.entries()) writeU64(bytes, 1 + 8 * position, packet[field] ?? 0)
-  if (packet.payload) bytes.set(packet.payload, headerBytes)
-  return bytes
+/** Returns the header, followed by the chunks of the payload, which are not copied. */
+export function encodePacket(packet: PacketInit): Uint8Array[] {
+  const header = Buffer.allocUnsafe(headerBytes)
+  header[0] = kinds.indexOf(packet.kind)
+  for (const [position, field] of fields.entries()) writeU64(header, 1 + 8 * position, packet[field] ?? 0)
+  return [header, ...(packet.chunks ?? [])]
 }
 
 /** Returns `undefined` if the header is malformed. The payload is a view of `bytes`. */

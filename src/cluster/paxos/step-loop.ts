@@ -47,7 +47,7 @@ export class StepLoop implements Driver {
   readonly #inbox: (ReceivedMessage & { readonly from: number })[] = []
   readonly #held: { readonly to: number; readonly packet: PacketInit }[] = []
   /** The last status packet that was sent to each peer. */
-  readonly #keepalives = new Map<number, Uint8Array>()
+  readonly #keepalives = new Map<number, readonly Uint8Array[]>()
   #inboxBytes = 0
   /** Absent while copying. */
   #configuration: Configuration | undefined
@@ -306,11 +306,11 @@ export class StepLoop implements Driver {
     assert(this.#durable.decidedIndex >= previous.decidedIndex, 'the decided index never decreases')
     this.#context.replica.committed(this.#durable.decidedIndex)
     for (const { to, packet } of this.#held.splice(0)) {
-      const bytes = encodePacket(packet)
-      if (packet.kind === 'status') this.#keepalives.set(to, bytes)
+      const chunks = encodePacket(packet)
+      if (packet.kind === 'status') this.#keepalives.set(to, chunks)
       // The peer needs this member's position in order to copy from it.
       if (packet.kind === 'behind') this.#announce([to])
-      this.#deps.peers.send(to, 'engine', bytes)
+      this.#deps.peers.multicast([to], 'engine', chunks)
     }
     if (this.#durable.configurationId !== previous.configurationId) this.#announce()
   }
@@ -351,7 +351,7 @@ export class StepLoop implements Driver {
   #keepSessionsAlive(): void {
     const maxTicks = maxKeepaliveTimeouts * this.#context.electionTicks
     if (this.#configuration === undefined || this.#dueTicks === 0 || this.#dueTicks > maxTicks) return
-    for (const [to, bytes] of this.#keepalives) this.#deps.peers.send(to, 'engine', bytes)
+    for (const [to, chunks] of this.#keepalives) this.#deps.peers.multicast([to], 'engine', chunks)
   }
 
   /** Promoting a voter changes nothing, but it takes a stop sign. If that fails, a later tick retries it. */

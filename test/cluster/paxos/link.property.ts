@@ -23,7 +23,7 @@ class Endpoint {
     this.link = new SessionLink({
       nextEpoch: () => ++this.#epoch,
       maxSilentTicks: 20,
-      transmit: (packet) => this.wire.push(decodePacket(encodePacket(packet)) as Packet),
+      transmit: (packet) => this.wire.push(decodePacket(Buffer.concat(encodePacket(packet))) as Packet),
       onSessionChanged: () => {
         this.#session += 1
         this.sent = 0
@@ -42,7 +42,8 @@ class Endpoint {
   }
 
   send(bytes: number): void {
-    this.link.send('paxos', Buffer.from(JSON.stringify([this.#session, this.sent++, bytes]).padEnd(bytes)))
+    const message = Buffer.from(JSON.stringify([this.#session, this.sent++, bytes]).padEnd(bytes))
+    this.link.send('paxos', [message.subarray(0, 5), message.subarray(5, 40_000), message.subarray(40_000)])
   }
 }
 

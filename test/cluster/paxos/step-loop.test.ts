@@ -92,7 +92,7 @@ test('starts a new session after a malformed engine message, so that nothing is 
     epochs.add(packet.receiverEpoch)
     if (isCorrupted) return body
     isCorrupted = true
-    return encodePacket({ ...packet, payload: Uint8Array.of(0xff) })
+    return Buffer.concat(encodePacket({ ...packet, chunks: [Uint8Array.of(0xff)] }))
   })
   expect(await cluster.write(follower.id)).toBe(2)
   expect([epochs.size, follower.count('failed'), follower.failure]).toEqual([2, 0, undefined])
@@ -117,7 +117,7 @@ test('ignores malformed packets and control messages from an admitted peer', asy
     { kind: 'piece', position, piece: { from: 2, entries: ['text'] } },
     { kind: 'snapshot', origin: {} },
   ]
-  const packet = encodePacket({ kind: 'status', configurationId: 1 })
+  const packet = Buffer.concat(encodePacket({ kind: 'status', configurationId: 1 }))
   const messages: [MessageKind, Uint8Array][] = [
     ['engine', new Uint8Array()],
     ['engine', packet.subarray(0, 20)],

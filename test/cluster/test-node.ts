@@ -91,11 +91,31 @@ export class TestNode {
   intercept(filter: (message: ReceivedMessage, to: number) => Uint8Array | undefined): void {
     const transport = this.#transport ?? assert.fail(`member ${this.id} is down`)
     const send = transport.send.bind(transport)
-    transport.send = (to, bytes) => {
-      const message = decodeMessage(bytes)
-      assert(message?.kind !== undefined, 'a member sends well-formed messages')
-      const body = filter(message, to)
-      if (body) send(to, encodeMessage({ kind: message.kind, runId: message.runId, body }))
+    transport.send = (recipients, chunks) => {
+      for (const to of recipients) {
+        const message = decodeMessage(Buffer.concat(chunks))
+        assert(message?.kind !== undefined, 'a member sends well-formed messages')
+        const body = filter(message, to)
+        if (body) send([to], [encodeMessage({ kind: message.kind, runId: message.runId, body })])
+      }
+    }
+  }
+
+  /** Keeps the messages to `peer` without copying them, as a congested socket does. Returns a function that sends them. */
+  holdMessages(peer: number): () => void {
+    const transport = this.#transport ?? assert.fail(`member ${this.id} is down`)
+    const send = transport.send.bind(transport)
+    const held: (readonly Uint8Array[])[] = []
+    transport.send = (to, chunks) => {
+      if (to.includes(peer)) held.push(chunks)
+      send(
+        to.filter((id) => id !== peer),
+        chunks,
+      )
+    }
+    return () => {
+      transport.send = send
+      for (const chunks of held) send([peer], chunks)
     }
   }
 

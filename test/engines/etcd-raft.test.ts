@@ -1,87 +1,12 @@
 /** Tests etcd's raft library on `RaftStorage` with a minimal Ready loop. */
 import { expect } from 'vitest'
 import { EngineFailedError } from '../../src/base/index.ts'
-import { type ConsensusEngine, startEtcdRaft } from '../../src/engines/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
-import { asEtcdRaftStorage, MemorySnapshotStore, RaftStorage } from '../../src/raft/index.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import { decodeRaftMessage, raftMessageTypes } from '../../src/engines/index.ts'
 import { engineTest } from './engine-test.ts'
-
-const text = (data: Uint8Array): string => Buffer.from(data).toString()
-
-class Node {
-  readonly id: number
-  readonly engine: ConsensusEngine
-  readonly storage: RaftStorage
-  readonly applied: string[] = []
-  readonly reads: number[] = []
-  leader: number | undefined
-  #appliedIndex = 0
-
-  private constructor(id: number, engine: ConsensusEngine, storage: RaftStorage) {
-    this.id = id
-    this.engine = engine
-    this.storage = storage
-  }
-
-  static async start(id: number, members: readonly number[]): Promise<Node> {
-    const storage = new RaftStorage({ log: new MemoryLog(), snapshots: new MemorySnapshotStore() })
-    const adapter = asEtcdRaftStorage(storage, await storage.recover(), {
-      confState: () => ({ voters: members, learners: [] }),
-    })
-    const random = new SeededRandom(id)
-    const fillRandom = (bytes: Uint8Array): void => {
-      for (const at of bytes.keys()) bytes[at] = random.integer(0, 255)
-    }
-    const engine = await startEtcdRaft({
-      id,
-      storage: adapter,
-      applied: 0,
-      electionTicks: 10,
-      fillRandom,
-      now: () => 0,
-    })
-    return new Node(id, engine, storage)
-  }
-
-  /** Processes all Ready batches and returns the outgoing messages. */
-  work(): { from: number; to: number; data: Uint8Array }[] {
-    const sent: { from: number; to: number; data: Uint8Array }[] = []
-    for (let ready = this.engine.ready(); ready !== undefined; ready = this.engine.ready()) {
-      this.leader = ready.leader
-      this.storage.saveSync(ready.save)
-      if (ready.needsSaveAck) this.engine.saved()
-      if (ready.committed > 0) this.#apply(ready.committed)
-      this.reads.push(...ready.reads.map(({ context }) => context))
-      for (const { to, data } of [...ready.messages, ...ready.messagesWhenSaved])
-        sent.push({ from: this.id, to, data })
-    }
-    return sent
-  }
-
-  #apply(index: number): void {
-    for (const { kind, data } of this.storage.log.entries(this.#appliedIndex + 1, index + 1))
-      if (kind === 'command') this.applied.push(text(data))
-    this.#appliedIndex = index
-    this.engine.applied()
-  }
-}
-
-async function startNodes(...ids: readonly number[]): Promise<Node[]> {
-  return await Promise.all(ids.map((id) => Node.start(id, ids)))
-}
-
-/** Delivers messages until there are none. */
-function settle(nodes: readonly Node[]): void {
-  for (;;) {
-    const sent = nodes.flatMap((node) => node.work())
-    if (sent.length === 0) return
-    for (const { from, to, data } of sent) nodes.find(({ id }) => id === to)?.engine.step(from, data)
-  }
-}
+import { type RaftNode, settle, startRaftNodes } from './nodes.ts'
 
 engineTest('a single node elects itself and commits', async () => {
-  const [node] = (await startNodes(1)) as [Node]
+  const [node] = (await startRaftNodes(1)) as [RaftNode]
   expect(node.engine.propose(Buffer.from('too early'), 'command')).toBe(false)
   node.engine.campaign()
   settle([node])
@@ -92,7 +17,7 @@ engineTest('a single node elects itself and commits', async () => {
 })
 
 engineTest('three nodes elect a leader and apply the same entries in the same order', async () => {
-  const nodes = await startNodes(1, 2, 3)
+  const nodes = await startRaftNodes(1, 2, 3)
   while (nodes.some(({ leader }) => leader === undefined)) {
     for (const { engine } of nodes) engine.tick()
     settle(nodes)
@@ -113,7 +38,7 @@ engineTest('three nodes elect a leader and apply the same entries in the same or
 engineTest(
   'piggybacks the commit index on the next append, or sends it alone in the next Ready',
   async () => {
-    const [leader, follower] = (await startNodes(1, 2)) as [Node, Node]
+    const [leader, follower] = (await startRaftNodes(1, 2)) as [RaftNode, RaftNode]
     leader.engine.campaign()
     settle([leader, follower])
     const commit = (value: string): void => {
@@ -126,14 +51,14 @@ engineTest(
         hasDeferredMessages: true,
       })
       leader.engine.saved()
-      leader.engine.applied()
+      leader.engine.applied(leader.storage.log.lastIndex)
     }
     commit('a')
-    expect(leader.engine.ready()).toMatchObject({ messages: [{ to: 2 }], hasDeferredMessages: false })
+    expect(leader.engine.ready()).toMatchObject({ messages: [{ to: [2] }], hasDeferredMessages: false })
     commit('b')
     leader.engine.propose(Buffer.from('c'), 'command')
     expect(leader.engine.ready()).toMatchObject({
-      messages: [{ to: 2 }],
+      messages: [{ to: [2] }],
       needsSaveAck: true,
       hasDeferredMessages: false,
     })
@@ -141,13 +66,67 @@ engineTest(
 )
 
 engineTest('rejects invalid messages, and fails permanently after a storage error', async () => {
-  const [node, other] = (await startNodes(1, 2)) as [Node, Node]
+  const [node, other] = (await startRaftNodes(1, 2)) as [RaftNode, RaftNode]
   expect(node.engine.step(2, Buffer.from('garbage'))).toBe(false)
   other.engine.campaign()
   const [message] = other.work()
-  expect(node.engine.step(3, message?.data as Uint8Array)).toBe(false)
+  expect(node.engine.step(1, message?.data as Uint8Array)).toBe(false)
   node.storage.close()
   const failure = (): void => void node.engine.step(2, message?.data as Uint8Array)
   expect(failure).toThrow(EngineFailedError)
   expect(failure).toThrow(/closed/)
+})
+
+engineTest('saves and sends the proposed bytes themselves, in one message for all followers', async () => {
+  const nodes = await startRaftNodes(1, 2, 3)
+  const { engine } = nodes[0] as RaftNode
+  engine.campaign()
+  settle(nodes)
+  const data = Buffer.alloc(100_000)
+  engine.propose(data, 'command')
+  const { save, messages } = engine.ready() ?? expect.unreachable()
+  expect(save.entries?.[0]?.data).toBe(data)
+  expect(messages.map(({ to }) => to)).toEqual([[2, 3]])
+  expect(messages[0]?.chunks.at(-1)).toBe(data)
+})
+
+engineTest('sends nothing for a proposal that a new leader replaces before the next Ready', async () => {
+  const nodes = await startRaftNodes(1, 2, 3)
+  const [first, second, third] = nodes as [RaftNode, RaftNode, RaftNode]
+  first.engine.campaign()
+  settle(nodes)
+  // The second node takes over, and the first hears only its first append.
+  first.engine.transferLeader(2)
+  for (const { data } of first.work()) second.receive(1, data)
+  for (const { to, data } of second.work()) if (to === 3) third.receive(2, data)
+  for (const { data } of third.work()) second.receive(3, data)
+  const appends = second.work().filter(({ to }) => to === 1)
+  // The transfer times out, so that the first accepts proposals again.
+  for (let tick = 0; tick < 10; tick++) first.engine.tick()
+  first.work()
+  expect(first.propose(Buffer.from('lost'))).toBe(true)
+  for (const { data } of appends) first.receive(2, data)
+  expect(first.work().map(({ data }) => decodeRaftMessage(data)?.type)).toEqual([
+    raftMessageTypes.appendResponse,
+  ])
+  expect(first.storage.log.entries(2, 3)).toMatchObject([{ term: 2, kind: 'noop' }])
+})
+
+engineTest('applies a backlog that exceeds its memory limit', async () => {
+  const nodes = await startRaftNodes(1, 2)
+  const [leader, follower] = nodes as [RaftNode, RaftNode]
+  leader.engine.campaign()
+  settle(nodes)
+  const values = Array.from({ length: 3000 }, (_, at) => `${at}`)
+  for (const value of values) {
+    leader.propose(Buffer.from(value))
+    leader.work()
+  }
+  expect(leader.engine.entriesInMemory(2, 3, 1)).toBeUndefined()
+  while (follower.applied.length < values.length) {
+    leader.engine.tick()
+    settle(nodes)
+  }
+  expect([leader.applied, follower.applied]).toEqual([values, values])
+  expect(leader.engine.entriesInMemory(3001, 3002, 1)).toBeUndefined()
 })

@@ -11,6 +11,7 @@ import { decodeMessage } from '../../src/cluster/message.ts'
 import { decodeControl } from '../../src/cluster/paxos/control.ts'
 import { decodePacket } from '../../src/cluster/paxos/packet.ts'
 import { decodePeerReport } from '../../src/cluster/peer-report.ts'
+import { decodeRaftMessage } from '../../src/engines/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb/index.ts'
 import { decodeEnvelope } from '../../src/replica/envelope.ts'
@@ -37,6 +38,8 @@ function extract(fixture: string, name: string): string {
   return join(root, name)
 }
 
+const asBuffer = (_: string, value: unknown) =>
+  value instanceof Uint8Array ? Buffer.from(value).toJSON() : value
 const frames = (bytes: Buffer) => readFrames(Readable.from([bytes]), { maxPayloadBytes: 4096 })
 const decoders: Record<string, (bytes: Buffer) => unknown> = {
   hello: (bytes) => readHello(frames(bytes)),
@@ -44,6 +47,7 @@ const decoders: Record<string, (bytes: Buffer) => unknown> = {
   report: decodePeerReport,
   message: decodeMessage,
   packet: decodePacket,
+  raft: decodeRaftMessage,
   control: decodeControl,
   envelope: (bytes) => decodeEnvelope(bytes, 'log'),
 }
@@ -144,7 +148,7 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
     expect(new Set(samples.map(({ format }) => format))).toEqual(new Set(Object.keys(decoders)))
     for (const { format, hex, value } of samples) {
       const decoded = await decoders[format]?.(Buffer.from(hex, 'hex'))
-      expect(JSON.parse(JSON.stringify(decoded ?? null)), format).toMatchObject(value)
+      expect(JSON.parse(JSON.stringify(decoded ?? null, asBuffer)), format).toMatchObject(value)
     }
   })
 })

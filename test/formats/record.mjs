@@ -12,6 +12,7 @@ import { encodeMessage } from '../../dist/src/cluster/message.js'
 import { encodeControl } from '../../dist/src/cluster/paxos/control.js'
 import { encodePacket } from '../../dist/src/cluster/paxos/packet.js'
 import { encodePeerReport, reportVersions } from '../../dist/src/cluster/peer-report.js'
+import { encodeRaftMessage, raftMessageTypes } from '../../dist/src/engines/raft-message.js'
 import { openLog } from '../../dist/src/index.js'
 import { openLmdbLog } from '../../dist/src/log/lmdb/index.js'
 import { encodeEnvelope, stampEnvelope } from '../../dist/src/replica/envelope.js'
@@ -112,7 +113,17 @@ function recordWire() {
     add('message', { kind, runId: 2 ** 40 + 1, body: payload }, encodeMessage)
   const packet = numbered('configurationId senderEpoch receiverEpoch sequence acknowledged')
   for (const kind of ['status', 'heartbeat', 'fragment', 'paxos', 'behind'])
-    add('packet', { kind, ...packet, payload }, encodePacket)
+    add('packet', { kind, ...packet, payload }, (value) =>
+      Buffer.concat(encodePacket({ ...value, chunks: [payload] })),
+    )
+  const raft = { ...numbered('logTerm index commit rejectHint context'), term: 9, isRejected: true }
+  const entries = [{ index: 3, term: 8, kind: 'config', data: payload }]
+  const members = { voters: [1, 2], learners: [3] }
+  for (const message of [
+    { type: raftMessageTypes.append, ...raft, entries },
+    { type: raftMessageTypes.snapshot, ...raft, entries: [], members },
+  ])
+    add('raft', message, (value) => Buffer.concat(encodeRaftMessage(value)))
   const position = { ...numbered('configurationId firstIndex decidedIndex term'), isLeader: true }
   const ballot = numbered('configId n priority pid')
   for (const control of [

@@ -38,7 +38,7 @@ async function connect(manual = true) {
   }
   const workingLinks = (): string => {
     step()
-    for (const transport of transports) for (const to of ids) transport.send(to, Buffer.of())
+    for (const transport of transports) for (const to of ids) transport.send([to], [Buffer.of()])
     return step()
   }
   step()

@@ -4,7 +4,7 @@ import { Readable } from 'node:stream'
 import fc from 'fast-check'
 import { onTestFinished, test } from 'vitest'
 import { dial, subscribeToPeer } from '../../src/transport/dial.ts'
-import { readFrames, toFrame } from '../../src/transport/frames.ts'
+import { FrameParser, readFrames, toFrame, toSharedFrame } from '../../src/transport/frames.ts'
 import { parseReply } from '../../src/transport/handshake.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { expectToReach, freeAddress, recordedWarnings, startMember } from './transports.ts'
@@ -43,6 +43,31 @@ test('frames round-trip regardless of chunk boundaries', () =>
     }),
     propertyParameters(300),
   ))
+
+test('a message in parts arrives joined, although the receiver reuses its read buffer', () => {
+  const parts = fc.array(fc.constantFrom(0, 1, 100, 4095, 4096, 20_000), { minLength: 1, maxLength: 6 })
+  const property = fc.property(
+    fc.array(parts, { maxLength: 4 }),
+    fc.integer({ min: 3, max: 30_000 }),
+    (sizes, readBytes) => {
+      const messages = sizes.map((lengths) =>
+        lengths.map((length, at) => Buffer.alloc(length, `${at} ${length},`)),
+      )
+      const stream = Buffer.concat(messages.flatMap((message) => toSharedFrame(message).chunks))
+      const parser = new FrameParser({ maxPayloadBytes: 200_000 })
+      const buffer = Buffer.alloc(readBytes)
+      const received: Uint8Array[] = []
+      for (let at = 0; at < stream.length; at += readBytes) {
+        parser.add(buffer, stream.copy(buffer, 0, at))
+        for (let payload = parser.next(); payload !== undefined; payload = parser.next())
+          received.push(payload)
+      }
+      const expected = messages.map((message) => Buffer.concat(message)).filter(({ length }) => length > 0)
+      assert.deepEqual(received, expected)
+    },
+  )
+  fc.assert(property, propertyParameters(100))
+})
 
 test('a truncated or corrupt stream yields only the frames before the fault', () =>
   fc.assert(

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
-import { readFrames } from '../../src/transport/frames.ts'
+import { readFrames, toSharedFrame } from '../../src/transport/frames.ts'
 import { Outbox } from '../../src/transport/outbox.ts'
 
 test('drops the oldest messages for a slow peer and delivers the rest in order', async () => {
@@ -9,7 +9,7 @@ test('drops the oldest messages for a slow peer and delivers the rest in order',
   const outbox = new Outbox()
   outbox.connect(socket as unknown as Socket)
   const count = 10_000
-  for (let at = 0; at < count; at++) outbox.send(Buffer.from(`${at}`))
+  for (let at = 0; at < count; at++) outbox.send(toSharedFrame([Buffer.from(`${at}`)]))
   const received: number[] = []
   for await (const message of readFrames(socket, { maxPayloadBytes: 10 })) {
     received.push(Number(Buffer.from(message)))

@@ -79,7 +79,7 @@ test('applies backpressure to a snapshot transfer without blocking messages', as
     }),
   )
   await eventually(() => expect(write).toHaveBeenCalled())
-  for (let at = 0; at < 1000; at++) sender.transport.send(2, Buffer.from(`${at}`))
+  for (let at = 0; at < 1000; at++) sender.transport.send([2], [Buffer.from(`${at}`)])
   await eventually(() => expect(receiver.received).toContain('1: 999'))
   // The sender reads only enough to fill the socket buffers, not the entire 100 MiB.
   expect(readBytes).toBeLessThan(data.length / 4)

@@ -39,7 +39,7 @@ test.for(['plain TCP', 'TLS'])(
     await expectToReach(member2, member1, 1)
     member2.received.length = 0
     const texts = Array.from({ length: 1000 }, (_, at) => `${at}`)
-    for (const text of texts) member1.transport.send(2, Buffer.from(text))
+    for (const text of texts) member1.transport.send([2], [Buffer.from(text)])
     await eventually(() => expect(member2.received).toContain('1: 999'))
     expect(member2.received.filter((text) => text !== '1: hello')).toEqual(texts.map((text) => `1: ${text}`))
   },
@@ -127,7 +127,7 @@ test('rejects a second process with the same member id and stays connected to th
   const second = await startMember({ id: 2, members, address: await freeAddress() })
   await eventually(() => expect(warnings.join()).toContain('Check for a duplicate member id'))
   await expectToReach(member1, member2, 2)
-  second.transport.send(1, Buffer.from('my vote'))
+  second.transport.send([1], [Buffer.from('my vote')])
   await expectToReach(member2, member1, 1)
   expect(member1.received).not.toContain('2: my vote')
   expect(second.received).toEqual([])
@@ -141,7 +141,7 @@ test('reports where a peer claims to be, and dials it there only when told to', 
   const moved = await startMember({ id: 2, members, address })
   await expectToReach(member1, moved, 2)
   expect(member1.greetings[0]).toBe(`2 at ${address}`)
-  moved.transport.send(1, Buffer.from('too early'))
+  moved.transport.send([1], [Buffer.from('too early')])
   member1.transport.setPeers(peersOf(1, new Map([[2, address]])))
   await expectToReach(moved, member1, 1)
   expect(member1.received).not.toContain('2: too early')

@@ -85,7 +85,7 @@ export function eventually(check: () => void): Promise<void> {
 export async function expectToReach(from: TestMember, to: TestMember, id: number): Promise<void> {
   const before = to.received.length
   await eventually(() => {
-    from.transport.send(id, Buffer.from('hello'))
+    from.transport.send([id], [Buffer.from('hello')])
     if (to.received.length === before) throw new Error(`member ${id} received no message`)
   })
 }

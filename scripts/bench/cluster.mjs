@@ -23,7 +23,7 @@ export const libraries = {
   paxos: 'Holdfast Paxos',
 }
 /** Paxos runs only these loads, which shortens a full run. */
-const paxosLoads = ['put-1', 'put-64', 'put-1000', 'read-64']
+const paxosLoads = ['put-1', 'put-64', 'put-1000', 'read-64', 'put-64k']
 const rounds = 3
 const roundSeconds = 1
 

@@ -76,9 +76,6 @@ export class RunningMember<C, R> implements TransportReceiver {
   readonly #tasks: LeaderTasks
   #markReleased!: () => void
   #isScheduled = false
-  #isHastened = false
-  /** Whether a call of `setImmediate` is outstanding. It serves all requests until it runs. */
-  #hasImmediate = false
   #stopped: MemberClosedError | MemberFailedError | undefined
   #closing: Promise<void> | undefined
 
@@ -146,7 +143,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     const { replica, isClosing } = this.#context
     if (isClosing) return Promise.reject(this.#closedError())
     // With no other proposal pending there is little to batch, so do not wait for setImmediate.
-    if (replica.pendingBytes === 0) this.#hasten()
+    if (replica.pendingBytes === 0) process.nextTick(() => this.#processIfScheduled())
     return replica.propose(command, options) as Promise<R>
   }
 
@@ -213,8 +210,6 @@ export class RunningMember<C, R> implements TransportReceiver {
       else if (message?.kind === 'repair') this.#answerRepair(from, message.body)
       else if (message) this.#driver.receive(from, message)
     })
-    // One read delivers all that a peer has sent, so there is little more to batch.
-    this.#hasten()
   }
 
   greeted(id: number, address: string): void {
@@ -448,24 +443,9 @@ export class RunningMember<C, R> implements TransportReceiver {
   }
 
   #schedule(): void {
-    if (this.#stopped) return
+    if (this.#isScheduled || this.#stopped) return
     this.#isScheduled = true
-    if (this.#hasImmediate) return
-    this.#hasImmediate = true
-    setImmediate(() => {
-      this.#hasImmediate = false
-      this.#processIfScheduled()
-    })
-  }
-
-  /** Does the scheduled work when the current callback returns, instead of later in the event loop. */
-  #hasten(): void {
-    if (this.#isHastened) return
-    this.#isHastened = true
-    process.nextTick(() => {
-      this.#isHastened = false
-      this.#processIfScheduled()
-    })
+    setImmediate(() => this.#processIfScheduled())
   }
 
   #processIfScheduled(): void {

@@ -9,8 +9,6 @@ import type { RaftSave, RaftStorage } from '../../raft/index.ts'
 
 const maxSyncWriteBytes = 256 * 1024
 const slowWriteMs = 2
-/** Without the commit index, a write is a plain append, which is cheaper to plan and to encode. */
-const commitIndexIntervalMs = 100
 
 type Changes = RaftSave<Uint8Array>
 type Done = () => void | Promise<void>
@@ -28,7 +26,6 @@ export class LogWriter {
   readonly #options: LogWriterOptions
   /** Latest hard state from the engine. Its commit index may not be durable yet. */
   #hardState: Changes['hardState']
-  #commitIndexDueAt = 0
   #startedWrites = 0
   #completedWrites = 0
   /** Number of saves that wait for an asynchronous write. */
@@ -132,9 +129,6 @@ export class LogWriter {
       (hardState.currentTerm === stored?.currentTerm && hardState.votedFor === stored.votedFor)
     this.#hardState = hardState ?? this.#hardState
     if (isVoteSame && snapshot === undefined && entries?.length === 0) return undefined
-    const now = this.#options.now()
-    if (isVoteSame && snapshot === undefined && now < this.#commitIndexDueAt) return { entries }
-    this.#commitIndexDueAt = now + commitIndexIntervalMs
     return { hardState: this.#hardState, snapshot, entries }
   }
 }

@@ -8,6 +8,8 @@ export class LogMonitor {
   readonly #store: ProtocolStore
   #checkedIndex = 0
   #purgedIndex: number
+  /** The end of a Raft log when its membership changes were last counted. */
+  #lastIndex = 0
   /** The undecided entries of a Paxos log at the last check, and the round in which it had accepted them. */
   #accepted: { readonly round: string; readonly entries: readonly ReplicaEntry[] } | undefined
 
@@ -22,6 +24,7 @@ export class LogMonitor {
     this.#checkCommitted()
     this.#checkTrim()
     if (this.#store instanceof PaxosStore) this.#checkAccepted(this.#store)
+    if (this.#store instanceof RaftStore) this.#checkChanges(this.#store)
   }
 
   /** All members must commit the same bytes at each index, even if a state machine would not notice. */
@@ -70,6 +73,21 @@ export class LogMonitor {
       if (index > replicaLog.lastIndex)
         world.history.fail(`member ${id} dropped entry ${index}, which it had accepted and which is decided`)
     }
+  }
+
+  /** After a restart, a member must be at most one change behind its log, or two leaders could be elected. */
+  #checkChanges({ storage, replicaLog }: RaftStore): void {
+    const { id, world } = this.#host
+    const { committedIndex, lastIndex } = replicaLog
+    if (lastIndex === this.#lastIndex || lastIndex - committedIndex < 2) return
+    this.#lastIndex = lastIndex
+    const changes = storage.log
+      .entries(committedIndex + 1, lastIndex + 1)
+      .filter(({ kind }) => kind === 'config')
+    if (changes.length > 1)
+      world.history.fail(
+        `member ${id} stored a membership change before it had saved that the previous one is committed`,
+      )
   }
 
   /** Returns the retained entries in `(after, through]`, from the store and not from the engine's memory. */

@@ -52,6 +52,15 @@ test('save() turns asynchronous after a slow write, and synchronous again after 
   expect(saveSync).toHaveBeenCalledTimes(3)
 })
 
+test('save() stores a new commit index with the next entries, however soon they follow', async () => {
+  const writer = new WriterFixture()
+  for (const index of [1, 2, 3]) {
+    await writer.save()
+    await writer.commit()
+    expect(writer.storage.hardState.load()?.commit ?? 0).toBe(index - 1)
+  }
+})
+
 test('save() performs a large write asynchronously', async () => {
   const writer = new WriterFixture()
   const saveSync = vi.spyOn(writer.storage, 'saveSync')

@@ -64,13 +64,13 @@ test.each([
 ] as const)('can %s every second message', async (kind, expected) => {
   const { network, sender, step } = await connect()
   network.inject({ kind, from: 1, every: 2 })
-  for (const text of 'abc') sender.send(2, Buffer.from(text))
+  for (const text of 'abc') sender.send([2], [Buffer.from(text)])
   expect([step(), step()]).toEqual(expected)
 })
 
 test('delivers unaided, resumes a snapshot at the offset, and fails it on a cut link', async () => {
   const { network, sender, received } = await connect(false)
-  sender.send(2, Buffer.from('a'))
+  sender.send([2], [Buffer.from('a')])
   await vi.waitUntil(() => received.length > 0, { timeout: 60_000 })
   const transfer = (halfway?: () => void) =>
     sender.sendSnapshot(2, Buffer.of(), 3, async function* (from) {

@@ -76,6 +76,17 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /granted its vote in term \d+ before that vote was durable/,
     search: { members: 3, faults: [] },
   },
+  'entries are saved without the commit index': {
+    edits: [
+      [
+        'cluster/raft/log-writer.ts',
+        'return { hardState: this.#hardState,',
+        'return { hardState: isVoteSame ? undefined : this.#hardState,',
+      ],
+    ],
+    violation: /before it had saved that the previous one is committed/,
+    search: { members: 3, faults: ['membership', 'slow machine'] },
+  },
   'retransmitted entries are not deduplicated': {
     edits: [['replica/control-state.ts', "status === 'new'", 'true']],
     violation: /applied command \d+ twice/,

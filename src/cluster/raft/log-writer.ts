@@ -121,6 +121,9 @@ export class LogWriter {
   /**
    * Returns the changes to write, or `undefined` if at most the commit index changed. Raft recovers the
    * commit index after a crash, so it can wait for the next write instead of costing a flush.
+   *
+   * It must not wait longer. A member that stores a second membership change must know, even after a crash, that
+   * the first is committed. Otherwise it could campaign among voters that share no quorum with the current ones.
    */
   #changesToWrite({ hardState, snapshot, entries }: Changes): Changes | undefined {
     const stored = this.#options.storage.hardState.load()

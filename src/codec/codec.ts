@@ -40,10 +40,7 @@ export function createCborCodec<T>(): Codec<T> {
   return { ...codec, encode: (value) => new Uint8Array(codec.encode(value)) }
 }
 
-/**
- * Like {@link createCborCodec}, for results that are copied soon. They are views of the encoder's buffer, which it
- * fills once from start to end, so they never change but keep other values in memory.
- */
+/** Like {@link createCborCodec}, but `encode` returns a view of a buffer that cbor-x shares. Copy it at once. */
 export function createTransientCborCodec<T>(): Codec<T> {
   const encoder = new Encoder({ useRecords: false })
   const decoder = new Decoder({ useRecords: false })

@@ -1,6 +1,8 @@
 /** The duties of a replica during one term as leader: assigning time and versions, and dropping retries. */
+import { CorruptionError, messageOf } from '../base/index.ts'
+import { CommandCopier } from './command-copier.ts'
 import type { ControlState } from './control-state.ts'
-import { decodeEnvelope, type EnvelopeId, stampEnvelope } from './envelope.ts'
+import { decodeEnvelope, type Envelope, type EnvelopeId, stampEnvelope } from './envelope.ts'
 import type { ReplicaSettings } from './options.ts'
 import { announcedVersion, classifyEntry } from './sessions.ts'
 
@@ -13,9 +15,12 @@ export type AppendEntry = (entry: Uint8Array, change: Uint8Array | undefined) =>
 
 export class Leadership {
   readonly #settings: ReplicaSettings
+  /** The session of this replica's own proposals. */
+  readonly #session: number
   readonly #wallTime: () => number
   /** The end of the log at the election. The control state is stale until it has been applied. */
   readonly #inheritedIndex: number
+  readonly #copier = new CommandCopier()
   /** Entries appended in this term and not yet applied. */
   readonly #inFlight = new Set<string>()
   /**
@@ -23,8 +28,9 @@ export class Leadership {
    */
   #offsetMs: number
 
-  constructor(settings: ReplicaSettings, control: ControlState, wallTime: () => number) {
+  constructor(settings: ReplicaSettings, control: ControlState, session: number, wallTime: () => number) {
     this.#settings = settings
+    this.#session = session
     this.#wallTime = wallTime
     this.#inheritedIndex = settings.log.lastIndex
     this.#offsetMs = lastLoggedTime(settings, control) - settings.runtime.now()
@@ -53,6 +59,7 @@ export class Leadership {
     const envelope = decodeEnvelope(entry, this.#settings.name)
     const key = flightKey(envelope)
     if (this.#inFlight.has(key) || classifyEntry(control.sessions, envelope) === 'duplicate') return true
+    if (envelope.session !== this.#session && !envelope.isConfig) this.#checkCommands(envelope)
     stampEnvelope(entry, { time: this.time(control), agreedVersion: this.nextVersion(control) })
     // Allow retries of membership changes, because engines silently drop one while another is pending.
     if (envelope.isConfig) return append(entry, envelope.proposals[0]?.payload)
@@ -63,6 +70,17 @@ export class Leadership {
 
   applied(id: EnvelopeId): void {
     this.#inFlight.delete(flightKey(id))
+  }
+
+  /** A committed command that cannot be decoded would stop every member, at every start. */
+  #checkCommands({ member, proposals }: Envelope): void {
+    const { codec, name } = this.#settings
+    try {
+      for (const { payload } of proposals) codec.decode(this.#copier.copy(payload))
+    } catch (cause) {
+      const detail = `a command from member ${member} cannot be decoded: ${messageOf(cause)}`
+      throw new CorruptionError({ log: name }, detail, { cause })
+    }
   }
 }
 

@@ -56,6 +56,10 @@ export class Proposals {
     this.#onDue = onDue
   }
 
+  get session(): number {
+    return this.#session
+  }
+
   get pendingBytes(): number {
     return this.#bytes
   }

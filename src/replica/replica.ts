@@ -260,7 +260,7 @@ export class Replica<C, R> {
    * Stamps `entry` in place with the leader's time and passes it to `append`, unless it is a retransmission.
    *
    * @returns False if this replica is not the leader or `append` declined.
-   * @throws {CorruptionError} If the entry is malformed. The replica remains usable.
+   * @throws {CorruptionError} If the entry is malformed, or a peer's command cannot be decoded. The replica remains usable.
    * @throws {FormatVersionError} If a newer version of Holdfast created it. The replica remains usable.
    */
   admit(entry: Uint8Array, append: AppendEntry): boolean {
@@ -272,7 +272,7 @@ export class Replica<C, R> {
   leaderChanged(isSelf: boolean): void {
     this.#assertOpen()
     this.#leadership = isSelf
-      ? new Leadership(this.#settings, this.#loop.control, () => this.#wallTime())
+      ? new Leadership(this.#settings, this.#loop.control, this.#proposals.session, () => this.#wallTime())
       : undefined
     this.#proposals.resend()
   }
@@ -438,14 +438,14 @@ export class Replica<C, R> {
   }
 
   #encode(command: C): Uint8Array {
-    const { codec, machine } = this.#settings
+    const { codec } = this.#settings
     try {
       const payload = codec.encode(command)
       if (!(payload instanceof Uint8Array)) throw new TypeError('the codec must return a Uint8Array')
       if (payload.length > maxCommandBytes)
         throw new RangeError(`it has ${payload.length} bytes, but the limit is ${maxCommandBytes}`)
-      // A custom codec may return the caller's buffer or reuse its own.
-      return machine.codec ? Buffer.from(payload) : payload
+      // A codec may return the caller's buffer or reuse its own.
+      return Buffer.from(payload)
     } catch (cause) {
       throw new InvalidArgumentError('command', `Cannot propose this command: ${messageOf(cause)}`, { cause })
     }

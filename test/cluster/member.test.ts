@@ -245,6 +245,7 @@ forEachProtocol((protocol, test) => {
 
   test.for<[string, (entry: Uint8Array) => Uint8Array]>([
     ['proposal', (entry) => entry.subarray(0, -1)],
+    ['command', (entry) => Buffer.from(entry).fill(0xff, entry.length - 1)],
     ['membership change', toInvalidChange],
   ])('the leader drops a malformed %s, and accepts the retransmission', async ([, corrupt]) => {
     const cluster = await TestCluster.start(protocol, 1, 2)

@@ -66,6 +66,14 @@ func growHeap(size uint32) {
 	runtime.GC()
 }
 
+// stackAddress changes whenever the runtime has moved the stack in order to grow or shrink it.
+//
+//go:wasmexport stackAddress
+func stackAddress() uint32 {
+	var local byte
+	return uint32(uintptr(unsafe.Pointer(&local)))
+}
+
 // start creates the node from the stored state. The input lists the members as of the applied index.
 //
 //go:wasmexport start

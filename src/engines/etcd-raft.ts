@@ -66,7 +66,7 @@ const heapBytes = 12 * 1024 * 1024
  * initial memory is about ten times faster than creating a new instance.
  */
 export class EtcdRaftFactory {
-  #cached: { readonly host: Host; readonly memory: Uint8Array } | undefined
+  #cached: CachedInstance | undefined
 
   /** Compiles the module, after which {@link start} no longer waits for real I/O. */
   static async preload(): Promise<void> {
@@ -75,14 +75,14 @@ export class EtcdRaftFactory {
 
   /** Starts a node like {@link startEtcdRaft}. The previously returned engine must no longer be used. */
   async start(options: EtcdRaftOptions): Promise<ConsensusEngine> {
-    const bytes = this.#cached?.host.memory.buffer.byteLength ?? 0
-    if (this.#cached === undefined || this.#cached.host.hasFailed || bytes > maxReusedMemoryBytes) {
+    if (this.#cached === undefined || !isReusable(this.#cached)) {
       // Use a fixed seed and clock, so that the initial memory does not depend on the first caller.
       const host = await instantiate(
         { ...options, fillRandom: (seed) => void seed.fill(1), now: () => 0 },
         sparePages,
       )
-      this.#cached = { host, memory: new Uint8Array(host.memory.buffer).slice() }
+      const stackAddress = host.exports.stackAddress()
+      this.#cached = { host, memory: new Uint8Array(host.memory.buffer).slice(), stackAddress }
     }
     const { host, memory } = this.#cached
     host.options = options
@@ -90,6 +90,19 @@ export class EtcdRaftFactory {
     new Uint8Array(host.memory.buffer).set(memory)
     return new EtcdRaft(host, options)
   }
+}
+
+interface CachedInstance {
+  readonly host: Host
+  /** The state after initialization. */
+  readonly memory: Uint8Array
+  readonly stackAddress: number
+}
+
+/** The stack pointer is not part of the memory, so it matches the initial memory only if the stack has not moved. */
+function isReusable({ host, stackAddress }: CachedInstance): boolean {
+  if (host.hasFailed || host.memory.buffer.byteLength > maxReusedMemoryBytes) return false
+  return host.exports.stackAddress() === stackAddress
 }
 
 /** Memory size above which an instance is replaced. The Go runtime grows the memory after every reset. */
@@ -115,6 +128,7 @@ interface Exports {
   _initialize(): void
   reserve(bytes: number): number
   growHeap(bytes: number): void
+  stackAddress(): number
   start(
     ...numbers: [self: number, applied: number, term: number, vote: number, commit: number, ticks: number]
   ): void

@@ -260,7 +260,7 @@ export class Replica<C, R> {
    * Stamps `entry` in place with the leader's time and passes it to `append`, unless it is a retransmission.
    *
    * @returns False if this replica is not the leader or `append` declined.
-   * @throws {CorruptionError} If the entry is malformed, or a peer's command cannot be decoded. The replica remains usable.
+   * @throws {CorruptionError} If the entry or a peer's command in it is malformed. The replica remains usable.
    * @throws {FormatVersionError} If a newer version of Holdfast created it. The replica remains usable.
    */
   admit(entry: Uint8Array, append: AppendEntry): boolean {

@@ -82,7 +82,7 @@ export class SegmentAllocator {
 
   /** Returns whether the disk can afford to keep `count` obsolete segments for recycling. */
   canSpare(count: number): boolean {
-    if (this.#lastAllocation === 'failed' || !this.reserve.admits('normal')) return false
+    if (this.#isShortOfSpace) return false
     const { directory, fileBytes } = this.#options
     return count * fileBytes() <= maxSpareShare * directory.space().freeBytes
   }
@@ -99,14 +99,14 @@ export class SegmentAllocator {
     // An incomplete reserve has first claim on free space.
     if (this.#next || this.#filling || this.#isClosed || !this.reserve.admits('normal')) return
     bestEffort(() => {
-      if (this.#nextBytes() === 0) this.#options.recycle()
-      if (this.#nextBytes() === 0) this.#fill(this.#options.fileBytes(), false).catch(() => undefined)
+      if (this.#nextOrRecycledBytes() === 0)
+        this.#fill(this.#options.fileBytes(), false).catch(() => undefined)
     })
   }
 
   /** Returns whether `bytes` can be allocated with room to spare, and the reserve is complete. */
   hasAmpleSpace(bytes: number): boolean {
-    if (this.#lastAllocation === 'failed' || !this.reserve.admits('normal')) return false
+    if (this.#isShortOfSpace) return false
     const { directory, fileBytes } = this.#options
     return directory.space().freeBytes >= 2 * (bytes + fileBytes())
   }
@@ -130,8 +130,7 @@ export class SegmentAllocator {
   /** Allocates the file of segment `sequence` off the event loop, unless it is taken meanwhile. */
   async makeReady(sequence: number, bytes: number): Promise<void> {
     while (sequence === this.#nextSequence && !this.#isClosed && !this.isReady(bytes)) {
-      if (this.#nextBytes() === 0) this.#options.recycle()
-      if (this.#nextBytes() === bytes) await this.#flushName(this.#next as NextFile)
+      if (this.#nextOrRecycledBytes() === bytes) await this.#flushName(this.#next as NextFile)
       else if (this.#filling !== undefined) await this.#filling.done
       else
         await this.#fill(bytes, true).catch((error) => {
@@ -145,8 +144,7 @@ export class SegmentAllocator {
   }
 
   prepareSync(minBytes = 1): void {
-    if (this.#nextBytes() === 0) this.#options.recycle()
-    if (this.#nextBytes() < minBytes) this.#options.reclaim()
+    if (this.#nextOrRecycledBytes() < minBytes) this.#options.reclaim()
     if (this.#nextBytes() >= minBytes) return
     this.#allocateSync(Math.max(minBytes, this.#options.fileBytes()))
   }
@@ -169,8 +167,7 @@ export class SegmentAllocator {
   /** Opens the file of segment `sequence`, whose size is already fixed. Blocks unless it is ready. */
   takeExactly(sequence: number, bytes: number): SegmentFile {
     assert(sequence === this.#nextSequence, 'segment files are opened in order')
-    if (this.#nextBytes() === 0) this.#options.recycle()
-    if (this.#nextBytes() !== bytes) this.#allocateSync(bytes)
+    if (this.#nextOrRecycledBytes() !== bytes) this.#allocateSync(bytes)
     try {
       if (!this.#next?.isNameDurable) flushDirectorySync(this.#options.directory)
     } catch (error) {
@@ -224,6 +221,11 @@ export class SegmentAllocator {
     bestEffort(() => this.#filling?.path.unlink())
   }
 
+  /** Evidence that `statfs` may not show. */
+  get #isShortOfSpace(): boolean {
+    return this.#lastAllocation === 'failed' || !this.reserve.admits('normal')
+  }
+
   get #nextPath(): Path {
     return this.#options.directory.join(segmentName(this.#nextSequence))
   }
@@ -233,6 +235,12 @@ export class SegmentAllocator {
     const found = this.#next === undefined ? this.#nextPath.stat() : undefined
     if (found !== undefined) this.#next = { bytes: found.size, isNameDurable: false }
     return this.#next?.bytes ?? 0
+  }
+
+  /** Like {@link #nextBytes}, but if there is no next file, tries to make one of a spare segment. */
+  #nextOrRecycledBytes(): number {
+    if (this.#nextBytes() === 0) this.#options.recycle()
+    return this.#nextBytes()
   }
 
   #allocateSync(bytes: number): void {

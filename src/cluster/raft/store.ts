@@ -24,10 +24,11 @@ export class RaftStore implements ProtocolStore {
     this.storage = RaftStorage.open(directory, settings)
     this.logStore = this.storage.logStore
     this.snapshots = this.storage.snapshots
-    const stored = raftLog(this.storage)
+    const log = raftLog(this.storage)
+    const readStored = log.entries.bind(log)
     const entries: ReplicaLog['entries'] = (from, to, maxBytes) =>
-      this.#engine?.entriesInMemory(from, to, maxBytes) ?? stored.entries(from, to, maxBytes)
-    this.replicaLog = Object.assign(raftLog(this.storage), { entries })
+      this.#engine?.entriesInMemory(from, to, maxBytes) ?? readStored(from, to, maxBytes)
+    this.replicaLog = Object.assign(log, { entries })
   }
 
   get term(): number {

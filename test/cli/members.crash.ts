@@ -5,8 +5,9 @@ import { expect, onTestFinished } from 'vitest'
 import { openMember, type Protocol } from '../../src/cluster/index.ts'
 import { Puts } from '../cluster/test-cluster.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
+import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { freeAddress, recordedWarnings } from '../transport/transports.ts'
+import { recordedWarnings } from '../transport/transports.ts'
 import { run } from './command.ts'
 
 async function open(protocol: Protocol, members: Record<number, string>) {

@@ -7,9 +7,9 @@ import { openMember } from '../../src/cluster/index.ts'
 import { openStore } from '../../src/cluster/open-store.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
+import { freeAddress } from '../free-ports.ts'
 import { failuresIn, scrape } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { freeAddress } from '../transport/transports.ts'
 import { caught, type Put, Puts } from './test-cluster.ts'
 
 forEachProtocol((protocol, test) => {

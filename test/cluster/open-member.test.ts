@@ -28,9 +28,10 @@ import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { engineTest, forEachProtocol, paxosTest } from '../engines/engine-test.ts'
+import { freeAddress } from '../free-ports.ts'
 import { failuresIn, valueIn } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { eventually, freeAddress, recordedWarnings } from '../transport/transports.ts'
+import { eventually, recordedWarnings } from '../transport/transports.ts'
 import { caught, type Put, Puts } from './test-cluster.ts'
 
 type Options = Omit<MemberOptions<Put, number>, 'machine'>

@@ -4,6 +4,7 @@ import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
 import { engineTest } from '../engines/engine-test.ts'
+import { freePorts } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 interface Member {
@@ -13,8 +14,7 @@ interface Member {
   readonly values?: readonly (readonly [string, object])[]
 }
 
-/** First of the 14 ports reserved for the example, chosen below the ephemeral port range. */
-const port = 20_000 + (process.pid % 500) * 20
+const port = await freePorts(14)
 
 async function call(method: string, path: string, body?: string) {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, ...(body && { body }) })

@@ -4,14 +4,16 @@ import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
 import { engineTest } from '../engines/engine-test.ts'
+import { freePorts } from '../free-ports.ts'
 
 const execute = promisify(execFile)
 
-/** First of four ports below the ephemeral range, which do not overlap those of the key-value example. */
-const port = 20_015 + (process.pid % 500) * 20
-
 async function transcript(example: string, signal: AbortSignal): Promise<string[]> {
-  const options = { cwd: `examples/${example}`, env: { ...process.env, PORT: `${port}` }, signal }
+  const options = {
+    cwd: `examples/${example}`,
+    env: { ...process.env, PORT: `${await freePorts(4)}` },
+    signal,
+  }
   return (await execute(process.execPath, ['main.mjs'], options)).stdout.trimEnd().split('\n')
 }
 

@@ -1,14 +1,13 @@
 /** Runs the timestamp oracle as real processes. HOLDFAST_RUNS sets the number of SIGKILLs. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
-import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFailed, onTestFinished, vi } from 'vitest'
 import { paxosTest as test } from '../engines/engine-test.ts'
+import { freePorts } from '../free-ports.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -16,17 +15,8 @@ import { temporaryDirectory } from '../temporary-directory.ts'
 const folder = 'examples/timestamp-oracle'
 const eventually = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 120_000, interval: 100 })
 
-/** Finds free ports below the ephemeral range, so that no client takes the port of a killed member. */
-async function freeBasePort(): Promise<number> {
-  const port = randomInt(100, 300) * 100
-  const servers = Array.from({ length: 30 }, (_, offset) => createServer().listen(port + offset, '127.0.0.1'))
-  const outcomes = await Promise.allSettled(servers.map((server) => once(server, 'listening')))
-  await Promise.all(servers.map((server) => once(server.close(), 'close')))
-  return outcomes.every(({ status }) => status === 'fulfilled') ? port : await freeBasePort()
-}
-
 async function deploy() {
-  const [port, data] = [await freeBasePort(), temporaryDirectory()]
+  const [port, data] = [await freePorts(30), temporaryDirectory()]
   const crashes: string[] = []
   const output: string[] = []
   onTestFailed(() => void process.stderr.write(output.slice(-60).join('')))

@@ -7,7 +7,7 @@ import { describe, expect } from 'vitest'
 import { isStraceMissing, strace } from '../disk/strace.ts'
 import { userProject } from '../document-examples.ts'
 import { engineTest } from '../engines/engine-test.ts'
-import { freeAddress } from '../transport/transports.ts'
+import { freeAddress } from '../free-ports.ts'
 
 /** Creates the store, or else writes until the member has reopened it, and then checks the acknowledged keys. */
 const program = `

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { namedSnippet, userProject } from '../document-examples.ts'
-import { eventually, freeAddress } from '../transport/transports.ts'
+import { freeAddress } from '../free-ports.ts'
+import { eventually } from '../transport/transports.ts'
 
 /** Appends three entries per run, and then waits. */
 const engine = `export async function runEngine(storage) {

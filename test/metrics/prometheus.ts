@@ -5,8 +5,8 @@ import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { read, root } from '../document-examples.ts'
+import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { freeAddress } from '../transport/transports.ts'
 
 interface Sample {
   readonly labels: Readonly<Record<string, string>>

@@ -6,8 +6,9 @@ import { onTestFinished, test } from 'vitest'
 import { dial, subscribeToPeer } from '../../src/transport/dial.ts'
 import { FrameParser, readFrames, toFrame, toSharedFrame } from '../../src/transport/frames.ts'
 import { parseReply } from '../../src/transport/handshake.ts'
+import { freeAddress } from '../free-ports.ts'
 import { propertyParameters } from '../property-parameters.ts'
-import { expectToReach, freeAddress, recordedWarnings, startMember } from './transports.ts'
+import { expectToReach, recordedWarnings, startMember } from './transports.ts'
 
 const maxPayloadBytes = 1000
 const payloads = fc.array(fc.uint8Array({ minLength: 1, maxLength: maxPayloadBytes }), { maxLength: 8 })

@@ -1,13 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import type { IncomingSnapshot } from '../../src/cluster/index.ts'
-import {
-  eventually,
-  expectToReach,
-  freeAddress,
-  recordedWarnings,
-  startMember,
-  type TestMember,
-} from './transports.ts'
+import { freeAddress } from '../free-ports.ts'
+import { eventually, expectToReach, recordedWarnings, startMember, type TestMember } from './transports.ts'
 
 const chunkBytes = 256 * 1024
 const message = Buffer.from('snapshot through 7')

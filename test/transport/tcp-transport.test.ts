@@ -7,12 +7,12 @@ import { type TlsIdentity, tcpTransport } from '../../src/cluster/index.ts'
 import { parseAddress } from '../../src/transport/address.ts'
 import { readFrames } from '../../src/transport/frames.ts'
 import { encodeHandshake, maxHandshakeBytes, parseReply, readReply } from '../../src/transport/handshake.ts'
+import { freeAddress } from '../free-ports.ts'
 import { Authority } from './certificates.ts'
 import { isOpensslMissing } from './openssl.ts'
 import {
   eventually,
   expectToReach,
-  freeAddress,
   peersOf,
   recordedWarnings,
   startMember,

@@ -1,5 +1,4 @@
 /** Test fixtures: TCP transports on the loopback interface that record the messages they receive. */
-import { createServer } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
 import {
   type PeerAddress,
@@ -8,16 +7,6 @@ import {
   type Transport,
   tcpTransport,
 } from '../../src/cluster/index.ts'
-
-/** Returns a loopback address with an unused port. */
-export async function freeAddress(): Promise<string> {
-  const server = createServer()
-  const port = await new Promise<number>((resolve) =>
-    server.listen(0, '127.0.0.1', () => resolve((server.address() as { port: number }).port)),
-  )
-  await new Promise((resolve) => server.close(resolve))
-  return `127.0.0.1:${port}`
-}
 
 export interface TestMember {
   readonly transport: TcpTransport

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { InvalidArgumentError } from 'holdfast'
 import { NotCommittedError, OutcomeUnknownError, openKeyValue, ResultLostError } from 'holdfast/cluster'
+import { refuseForeignRequest } from './same-origin.mjs'
 
 const id = Number(process.argv[2])
 const port = Number(process.env.PORT ?? 8080)
@@ -13,6 +14,8 @@ const kv = await openKeyValue({
   directory: join(import.meta.dirname, `data/node-${id}`),
   id,
   members: { 1: `127.0.0.1:${port + 11}`, 2: `127.0.0.1:${port + 12}`, 3: `127.0.0.1:${port + 13}` },
+  // A member that has lost its store still cannot rejoin with an empty one.
+  create: 'if-cluster-is-new',
   // Members may use different backends.
   backend: id === 3 ? 'lmdb' : 'file',
   timeoutMs: 3000,
@@ -59,6 +62,7 @@ async function handle(request) {
 }
 
 createServer(async (request, response) => {
+  if (refuseForeignRequest(request, response)) return
   const [status, body] = await handle(request).catch((error) => [500, { error: error.message }])
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
 }).listen(port + id, '127.0.0.1')

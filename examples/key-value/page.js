@@ -42,6 +42,15 @@ function renderMember(member, newest) {
   find('button', card).textContent = `${state === 'stopped' ? 'Start' : 'Stop'} member ${id}`
 }
 
+/** Offers only the running members, and moves the selection away from one that has stopped. */
+function renderTargets() {
+  const select = find('[name=member]')
+  for (const option of select.options) option.disabled = members.get(Number(option.value)).state !== 'running'
+  const firstRunning = [...select.options].find(({ disabled }) => !disabled)
+  if (select.selectedOptions[0].disabled && firstRunning) firstRunning.selected = true
+  find('[type=submit]').disabled = firstRunning === undefined
+}
+
 function summarize(statuses) {
   const stopped = statuses.filter(({ state }) => state === 'stopped').length
   if (stopped > 1) return 'No quorum: writes fail until at least two members are running.'
@@ -90,6 +99,7 @@ async function refresh() {
   const statuses = [...members.values()]
   const newest = Math.max(...statuses.map(({ applied = 0 }) => applied))
   for (const member of statuses) renderMember(member, newest)
+  renderTargets()
   const summary = summarize(statuses)
   // Update only on a change, because screen readers announce every update.
   if (find('#summary').textContent !== summary) find('#summary').textContent = summary

@@ -1,9 +1,10 @@
 // Starts three member processes and serves a status page. Usage: node start.mjs
 import { fork } from 'node:child_process'
+import { once } from 'node:events'
 import { createReadStream, existsSync } from 'node:fs'
 import { createServer, request as send } from 'node:http'
 import { join } from 'node:path'
-import { RaftStorage } from 'holdfast/raft'
+import { refuseForeignRequest } from './same-origin.mjs'
 
 if (!existsSync(new URL('dist/engines/etcd-raft.wasm', import.meta.resolve('holdfast/package.json')))) {
   process.stderr.write('This example needs the Raft engine. Install Go 1.21 or later and try again.\n')
@@ -15,11 +16,6 @@ const here = import.meta.dirname
 const ids = [1, 2, 3]
 const running = new Map()
 
-// Create the stores on the cluster's first start. In production, run `npx holdfast init` by hand instead,
-// because a member that has lost its disk must not restart with an empty store.
-if (!existsSync(join(here, 'data')))
-  for (const id of ids) RaftStorage.open(join(here, `data/node-${id}`), { create: true }).close()
-
 function start(id) {
   if (running.has(id)) return
   const member = fork(join(here, 'member.mjs'), [String(id)])
@@ -28,8 +24,9 @@ function start(id) {
 }
 
 /** Kills the member to simulate a crash. */
-function stop(id) {
-  running.get(id)?.kill('SIGKILL')
+async function stop(id) {
+  const member = running.get(id)
+  if (member?.kill('SIGKILL')) await once(member, 'exit')
 }
 
 async function fetchStatus(id) {
@@ -60,16 +57,17 @@ function forward(request, response, id, path) {
 const files = { '/': ['page.html', 'text/html'], '/page.js': ['page.js', 'text/javascript'] }
 
 createServer(async (request, response) => {
+  if (refuseForeignRequest(request, response)) return
   const [, id, path] = /^\/members\/([123])(\/.*)$/.exec(request.url) ?? []
   if (request.url in files) {
     const [name, type] = files[request.url]
-    response.writeHead(200, { 'content-type': `${type}; charset=utf-8` })
+    response.writeHead(200, { 'content-type': `${type}; charset=utf-8`, 'x-frame-options': 'DENY' })
     createReadStream(join(here, name)).pipe(response)
   } else if (request.url === '/members') {
     response.end(JSON.stringify(await Promise.all(ids.map(fetchStatus))))
   } else if (request.method === 'POST' && (path === '/start' || path === '/stop')) {
     if (path === '/start') start(Number(id))
-    else stop(Number(id))
+    else await stop(Number(id))
     response.end()
   } else if (path !== undefined) forward(request, response, Number(id), path)
   else response.writeHead(404).end()

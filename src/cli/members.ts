@@ -1,6 +1,7 @@
 /** `holdfast status` and `holdfast members`, which talk to a running member through its socket. */
 import { messageOf } from '../base/index.ts'
-import { type AdminRequest, type AdminStatus, askMember } from '../cluster/internal.ts'
+import type { MemberStatus } from '../cluster/index.ts'
+import { type AdminRequest, askMember } from '../cluster/internal.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { CliUsageError, InconclusiveError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
@@ -48,7 +49,7 @@ export function parseTimeoutMs(text: string): number {
   )
 }
 
-async function ask(directory: string, request: AdminRequest): Promise<AdminStatus> {
+async function ask(directory: string, request: AdminRequest): Promise<MemberStatus> {
   const { status, error } = await askMember(directory, request).catch((cause) => {
     throw new InconclusiveError(
       `Cannot reach a member in ${directory}: ${messageOf(cause)}. Check that a member is running there, and use its user account`,
@@ -71,7 +72,7 @@ function formatState({
   term,
   applied,
   rejected,
-}: AdminStatus): string[] {
+}: MemberStatus): string[] {
   return [
     `${protocol} member ${id}: ${state}${isStalled ? ' (its disk or state machine has stalled)' : ''}`,
     ...(isStateDisputed ? ['the states of the voters differ, and no majority agrees'] : []),
@@ -83,15 +84,15 @@ function formatState({
   ]
 }
 
-function formatMembers({ members, moved, leader, learners, unreachable, progress }: AdminStatus): string[] {
+function formatMembers({ members, moved, leader, learners, unreachable, progress }: MemberStatus): string[] {
   return Object.entries(members).map(([key, address]) => {
     const id = Number(key)
     const role = learners.includes(id) ? 'learner' : 'voter'
     const notes = [
       id === leader && 'leader',
-      key in moved && `found at ${moved[key]}`,
+      key in moved && `found at ${moved[id]}`,
       unreachable.includes(id) && 'unreachable',
-      key in progress && `log index ${progress[key]}`,
+      key in progress && `log index ${progress[id]}`,
     ]
     return `${id}  ${address}  ${[role, ...notes].filter(Boolean).join(', ')}`
   })

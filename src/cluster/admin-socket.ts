@@ -25,15 +25,8 @@ export type AdminRequest = (MemberChange | { readonly kind: 'status' | 'list' })
   readonly timeoutMs: number
 }
 
-/** A status as JSON, with objects in place of maps. */
-export type AdminStatus = {
-  readonly [K in keyof MemberStatus]: MemberStatus[K] extends ReadonlyMap<number, infer V>
-    ? Record<string, V>
-    : MemberStatus[K]
-}
-
 export interface AdminReply {
-  readonly status: AdminStatus
+  readonly status: MemberStatus
   readonly error?: { readonly code: string | undefined; readonly message: string }
 }
 
@@ -108,7 +101,7 @@ async function perform(request: AdminRequest, member: Administered): Promise<voi
 }
 
 function toLine(message: object): string {
-  return `${JSON.stringify({ version, ...message }, (_, value) => (value instanceof Map ? Object.fromEntries(value) : value))}\n`
+  return `${JSON.stringify({ version, ...message })}\n`
 }
 
 async function readLine(socket: Socket, timeoutMs: number): Promise<unknown> {

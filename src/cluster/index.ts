@@ -46,6 +46,7 @@ export type {
 export { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
 export * from './errors.ts'
 export type { LifecycleEvent, MemberEvent } from './events.ts'
+export type { LockOptions, LockTask } from './lock.ts'
 export type { MemberFailure, MemberStatus } from './member-status.ts'
 export type { Protocol } from './member-tuning.ts'
 export * from './open-key-value.ts'

@@ -1,6 +1,6 @@
 /** Exports for higher layers of this package. Not part of the public API. */
 
-export { type AdminRequest, type AdminStatus, askMember } from './admin-socket.ts'
+export { type AdminRequest, askMember } from './admin-socket.ts'
 export type { ProtocolStore } from './driver.ts'
 export { findDamage } from './failures.ts'
 export { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from './identity.ts'

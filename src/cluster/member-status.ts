@@ -18,7 +18,7 @@ export interface MemberFailure {
   readonly message: string
 }
 
-/** One member's view of itself and its cluster. It may be out of date. */
+/** One member's view of itself and its cluster, as plain JSON data. It may be out of date. */
 export interface MemberStatus {
   readonly id: number
   readonly protocol: Protocol
@@ -48,20 +48,20 @@ export interface MemberStatus {
   /** Whether the checksums of the voters' states differ, and none has a majority. */
   readonly isStateDisputed: boolean
   /** The addresses in the membership by member id, including the learners. */
-  readonly members: ReadonlyMap<number, string>
+  readonly members: Readonly<Record<number, string>>
   /** The actual addresses of the members that were found elsewhere. Record them with `members.update`. */
-  readonly moved: ReadonlyMap<number, string>
+  readonly moved: Readonly<Record<number, string>>
   /** Ids of the members that do not vote yet. */
   readonly learners: readonly number[]
   /** Ids of the members with which this member has no working link. */
   readonly unreachable: readonly number[]
   /** Rejection reasons, keyed by peer id, for the peers that fail the identity check or dispute this store. */
-  readonly rejected: ReadonlyMap<number, string>
+  readonly rejected: Readonly<Record<number, string>>
   /**
    * Highest replicated log index by member id: the match index under Raft, and the decided index under Paxos.
    * Empty unless this member is the leader.
    */
-  readonly progress: ReadonlyMap<number, number>
+  readonly progress: Readonly<Record<number, number>>
 }
 
 /** Describes a member that takes no part in consensus. */
@@ -82,20 +82,23 @@ export function describeIdleMember(
     applied: 0,
     isStalled: false,
     isStateDisputed: false,
-    members: new Map(membership.members),
-    moved: peers.addresses.moved,
+    members: Object.fromEntries(membership.members),
+    moved: Object.fromEntries(peers.addresses.moved),
     learners: [...membership.learners],
     unreachable: [...membership.members.keys()].filter((peer) => peer !== id && !peers.isReachable(peer)),
-    rejected: peers.rejections,
-    progress: new Map(),
+    rejected: Object.fromEntries(peers.rejections),
+    progress: {},
   }
 }
 
 /** Returns the statistics that follow from `status`. */
 export function toMemberStats(status: MemberStatus): MemberStats {
   const { id, state, role, leader, term, progress, isStalled, isStateDisputed, members, learners } = status
-  const last = Math.max(...progress.values())
-  const others = [...progress].filter(([member]) => member !== id)
+  const last = Math.max(...Object.values(progress))
+  const followerLags = new Map(
+    Object.entries(progress).map(([member, index]) => [Number(member), last - index]),
+  )
+  followerLags.delete(id)
   return {
     leaderChanges: 0,
     stepDowns: 0,
@@ -107,13 +110,13 @@ export function toMemberStats(status: MemberStatus): MemberStats {
     isRepairing: state === 'repairing',
     isStalled,
     isStateDisputed,
-    voters: members.size - learners.length,
+    voters: Object.keys(members).length - learners.length,
     hasQuorum: false,
     clockOffsetMs: undefined,
     learners: learners.length,
     unreachablePeers: status.unreachable.length,
-    rejectedPeers: status.rejected.size,
-    followerLags: new Map(others.map(([member, matchIndex]) => [member, last - matchIndex])),
+    rejectedPeers: Object.keys(status.rejected).length,
+    followerLags,
   }
 }
 
@@ -148,7 +151,7 @@ export class StatusReporter {
       isStalled,
       isStateDisputed: this.#divergence.isDisputed,
       get progress() {
-        return context.view.role === 'leader' ? context.driver.progress() : new Map()
+        return context.view.role === 'leader' ? Object.fromEntries(context.driver.progress()) : {}
       },
     }
   }

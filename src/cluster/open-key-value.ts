@@ -7,6 +7,7 @@ import {
   checkOptions,
   formatValue,
   InvalidArgumentError,
+  MemberClosedError,
 } from '../base/index.ts'
 import {
   type ApplyResult,
@@ -23,10 +24,13 @@ import {
   type StateMachineOptions,
   toKeyValueEntry,
   type WatchEvent,
+  type WatchedKeys,
   type WatchOptions,
 } from '../kv/index.ts'
 import { maxCommandBytes, type ProposeOptions } from '../replica/index.ts'
+import { Lock, type LockKey, type LockOptions, type LockTask } from './lock.ts'
 import { type Member, type MemberOptions, openMember } from './open-member.ts'
+import { isTransient, retryMs, sleep } from './retry.ts'
 import type { CallOptions } from './waits.ts'
 
 /** A key or value. Strings are stored as UTF-8. */
@@ -117,13 +121,26 @@ export interface KeyValue extends AsyncDisposable {
   scan(options?: KeyValueScanOptions): Promise<KeyValuePage>
   /**
    * Yields a linearizable `reset` with the contents under `prefix`, and then each change as this member
-   * applies it. Further resets replace changes that were missed. Ends on {@link close}, and throws if the
-   * member fails or stops.
+   * applies it. Further resets replace changes that were missed. It waits while there is no quorum, and while
+   * the member reopens or repairs its store. It ends on {@link close}.
+   *
+   * @throws {MemberClosedError} If the member stops for another reason.
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
+  /**
+   * Waits for the lock `key`, calls `work`, renews the lock until `work` has settled, and releases it. The lock
+   * is neither reentrant nor fair. Do not use its key for anything else.
+   *
+   * @returns The result of `work`. If `work` throws, the call rejects with that error.
+   * @throws {LockLostError} If the lock was lost before `work` had settled, even if `work` succeeded.
+   * @throws {MemberTimeoutError} If the lock was not acquired within `timeoutMs`.
+   * @throws {MemberClosedError} If the member stops during the wait.
+   * @throws {QuotaExceededError} If the store has no room for the key.
+   */
+  withLock<T>(key: KeyValueData, work: LockTask<T>, options?: LockOptions): Promise<T>
   /** Catches up and hashes the entire state. Members at the same index have equal digests. */
   digest(): Promise<StateDigest>
-  /** Closes the member and the store. Idempotent. */
+  /** Aborts the signals of all locks, and closes the member and the store. Idempotent. */
   close(): Promise<void>
 }
 
@@ -168,6 +185,7 @@ const limits = {
 class ReplicatedKeyValue implements KeyValue {
   readonly member: Member<Command, ApplyResult>
   readonly store: KeyValueStore
+  readonly #locks = new Set<Lock>()
   #isClosed = false
 
   constructor(member: Member<Command, ApplyResult>, store: KeyValueStore) {
@@ -222,14 +240,23 @@ class ReplicatedKeyValue implements KeyValue {
   }
 
   async *watch(prefix: KeyValueData = '', options: WatchOptions = {}) {
-    const bytes = toBytes('prefix', prefix)
-    try {
-      // The watch ends when the store closes. The next read throws the reason, unless the member has reopened.
-      for (;;)
-        yield* await this.member.read(() => this.store.watch(bytes, options), { signal: options?.signal })
-    } catch (error) {
-      if (!this.#isClosed) throw error
+    yield* this.#watch({ prefix: toBytes('prefix', prefix), isExact: false }, options)
+  }
+
+  async withLock<T>(name: KeyValueData, work: LockTask<T>, options: LockOptions = {}): Promise<T> {
+    const key = toBytes('key', name)
+    checkLimits({ kind: 'delete', key })
+    const operations: LockKey = {
+      key,
+      create: (holder, ttlMs) => this.compareAndSwap(key, null, holder, { ttlMs }),
+      touch: (holder, ttlMs) => this.touch(key, ttlMs, { expected: holder }),
+      delete: (holder) => this.delete(key, { expected: holder }),
+      watch: (signal) => this.#watch({ prefix: key, isExact: true }, { signal }),
     }
+    const lock = new Lock(operations, options)
+    if (this.#isClosed) throw new MemberClosedError(this.member.status.id)
+    this.#locks.add(lock)
+    return await lock.run(work).finally(() => this.#locks.delete(lock))
   }
 
   async digest() {
@@ -239,6 +266,7 @@ class ReplicatedKeyValue implements KeyValue {
 
   close() {
     this.#isClosed = true
+    for (const lock of this.#locks) lock.abandon(new MemberClosedError(this.member.status.id))
     return this.member.close()
   }
 
@@ -246,17 +274,34 @@ class ReplicatedKeyValue implements KeyValue {
     return this.close()
   }
 
-  async #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {
-    const violation = findLimitViolation(command)
-    if (violation !== undefined) {
-      const [argument, expected] = limits[violation]
-      throw new InvalidArgumentError(argument, `Invalid ${argument}: expected ${expected}`)
+  async *#watch(keys: WatchedKeys, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
+    const signal = options?.signal
+    // The store's watch ends when the store closes. The next read then says whether the member will reopen it.
+    while (!this.#isClosed) {
+      try {
+        yield* await this.member.read(() => this.store.watchKeys(keys, options), { signal })
+      } catch (error) {
+        if (this.#isClosed) return
+        if (!isTransient(error)) throw error
+        await sleep(retryMs, signal)
+      }
     }
+  }
+
+  async #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {
+    checkLimits(command)
     const result = await this.member.propose(command, { idempotencyKey, signal })
     // Throw, because callers do not check the result of a put, and would take a refused swap for a conflict.
     if (result.code === 'QUOTA_EXCEEDED') throw new QuotaExceededError()
     return result
   }
+}
+
+function checkLimits(command: Command): void {
+  const violation = findLimitViolation(command)
+  if (violation === undefined) return
+  const [argument, expected] = limits[violation]
+  throw new InvalidArgumentError(argument, `Invalid ${argument}: expected ${expected}`)
 }
 
 function putFields(key: KeyValueData, value: KeyValueData, options: PutOptions) {

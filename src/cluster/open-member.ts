@@ -88,6 +88,14 @@ export interface Member<C, R> {
    * @throws {MachineSnapshotError} If the machine throws. The member keeps running.
    */
   snapshot(options?: CallOptions): Promise<void>
+  /**
+   * Resolves once `status.state` is `ready`. It keeps waiting while the member has no quorum, catches up, or
+   * reopens or repairs its store. Unlike other calls, it has no time limit unless you pass `timeoutMs`.
+   *
+   * @throws {MemberTimeoutError} If `timeoutMs` expires.
+   * @throws {MemberClosedError} If the member stops for good.
+   */
+  ready(options?: CallOptions): Promise<void>
   /** The local view of the cluster. Never throws, so it suits a readiness probe. */
   readonly status: MemberStatus
   /**
@@ -218,6 +226,7 @@ function toMember<C, R>(member: Supervisor<C, R>): Member<C, R> {
     propose: (command, options) => member.call((run) => run.propose(command, options)),
     read: (read, options) => member.call((run) => run.read(read, options)),
     snapshot: (options) => member.call((run) => run.takeSnapshot(options)),
+    ready: (options) => member.ready(options),
     get status() {
       return member.status
     },
@@ -239,7 +248,7 @@ function checkMembers<C, R>(
 ): ReadonlyMap<number, string> {
   checkMemberId(id)
   checkObject('members', members, 'addresses by member id')
-  // A Map, such as `status.members`, would be read as an empty list.
+  // A Map would be read as an empty list.
   if (members instanceof Map) throw invalidArgument('members', 'a plain object', members)
   const addresses = new Map(
     Object.entries(members).map(([key, value]) => [

@@ -32,6 +32,7 @@ import { findDamage } from './failures.ts'
 import type { MemberStatus } from './member-status.ts'
 import { type RepairDeps, RepairRun } from './repair-run.ts'
 import type { RunningMember } from './running-member.ts'
+import { type CallOptions, Waits } from './waits.ts'
 
 /** What a {@link Supervisor} passes to the function that opens a run. */
 export interface RunRequest extends Pick<RepairDeps, 'onStopped' | 'onRepaired'> {
@@ -59,6 +60,8 @@ export class Supervisor<C, R> {
   readonly ended: Promise<void>
   readonly #deps: SupervisorDeps<C, R>
   readonly #backoff = new Backoff()
+  /** The calls of {@link ready}, which outlast a run. */
+  readonly #waits: Waits
   readonly #tasks = new Set<{ readonly work: LeaderTask; remove: (() => void) | undefined }>()
   /** The latest run, which {@link start} assigns. It has stopped or is a repair while `#error` is set. */
   #run!: RunningMember<C, R> | RepairRun
@@ -82,6 +85,7 @@ export class Supervisor<C, R> {
 
   private constructor(deps: SupervisorDeps<C, R>) {
     this.#deps = deps
+    this.#waits = new Waits(deps.now, Number.POSITIVE_INFINITY)
     this.ended = new Promise((resolve) => {
       this.#end = resolve
     })
@@ -113,6 +117,19 @@ export class Supervisor<C, R> {
     return this.#error || !run ? Promise.reject(this.#error) : call(run)
   }
 
+  /** Resolves once the status is `ready`, in this run or a later one. */
+  async ready(options: CallOptions = {}): Promise<void> {
+    if (this.#error instanceof MemberClosedError) throw this.#error
+    await this.#waits.limit('', options, (call) => {
+      const isReady = (): boolean => {
+        const { state } = this.status
+        call.waitingFor = `member ${this.#deps.id} to be ready. Its state is ${state}: see \`status\``
+        return state === 'ready'
+      }
+      return this.#waits.until(isReady, { signal: call.signal })
+    })
+  }
+
   /** Registers `work` with the current run and all later ones. */
   whileLeading(work: LeaderTask): () => void {
     checkFunction('work', work)
@@ -128,6 +145,7 @@ export class Supervisor<C, R> {
   tick(): void {
     const now = this.#deps.now()
     this.#run.tick()
+    this.#waits.poll()
     if (now >= this.#closeDeadline) {
       const waitingFor = 'the disk or the state machine. The store stays locked until it responds'
       this.#rejectClose?.(new MemberTimeoutError(this.#deps.timeoutMs, waitingFor))
@@ -193,6 +211,7 @@ export class Supervisor<C, R> {
     }
     this.#error = new MemberClosedError(id, error)
     this.#closeDeadline = now() + timeoutMs
+    this.#waits.abortCalls(this.#error)
     // Leave the stack first, because a run that reports a failure has not started to close yet.
     queueMicrotask(() => void this.close().catch(() => undefined))
     if (error === undefined) this.#emit({ kind: 'shutdown', reason: 'closed' })

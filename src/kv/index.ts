@@ -15,5 +15,11 @@ export { FileStateMachine, type FileStateMachineOptions } from './files/file-sta
 export type { KeyValueStore } from './key-value-store.ts'
 export { LmdbStateMachine } from './lmdb/lmdb-state-machine.ts'
 export type { StateMachineOptions } from './stored/options.ts'
-export { type KeyValueEntry, toKeyValueEntry, type WatchEvent, type WatchOptions } from './stored/watchers.ts'
+export {
+  type KeyValueEntry,
+  toKeyValueEntry,
+  type WatchEvent,
+  type WatchedKeys,
+  type WatchOptions,
+} from './stored/watchers.ts'
 export type * from './types.ts'

@@ -31,7 +31,7 @@ import { PinnedView } from './stored/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './stored/reads.ts'
 import { StateWriter } from './stored/state-writer.ts'
 import { StoredExpiries, visibleSize } from './stored/stored-expiries.ts'
-import { type WatchEvent, Watchers, type WatchOptions } from './stored/watchers.ts'
+import { type WatchEvent, type WatchedKeys, Watchers, type WatchOptions } from './stored/watchers.ts'
 import type {
   DigestOptions,
   ExpiryView,
@@ -271,13 +271,18 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * more than 1,000 keys expire in one batch. A touch produces no event.
    */
   watch(prefix: Uint8Array, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {
+    return this.watchKeys({ prefix, isExact: false }, options)
+  }
+
+  /** @internal */
+  watchKeys(keys: WatchedKeys, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
     this.#lifecycle.assertServing('watch')
     const state = (): StateReader | undefined => {
       if (this.state === 'closed') return undefined
       this.#lifecycle.assertOpen('watch')
       return this.#backend
     }
-    return this.#watchers.watch(state, prefix, options)
+    return this.#watchers.watch(state, keys, options)
   }
 
   /** Flushes and captures the state. Batches can be applied while the image is read. */

@@ -34,7 +34,7 @@ export class LeaderMonitor {
     )
       this.#recordCorruptSend(event.peer, event.error)
     if (event.kind !== 'connection') return
-    const matchIndex = this.#world.hosts.get(this.#id)?.status?.progress.get(event.peer)
+    const matchIndex = this.#world.hosts.get(this.#id)?.status?.progress[event.peer]
     if (matchIndex === undefined || matchIndex >= (this.#snapshotIndexes.get(event.peer) ?? 0))
       this.#snapshotIndexes.delete(event.peer)
     if (event.isConnected) this.#connected.add(event.peer)

@@ -63,7 +63,9 @@ export class MemberHost extends Host<World, MemberProcess> {
     const { status, process } = this
     if (status === undefined) return process ? 'starting, failed or closing' : 'down'
     const { role, term, applied, members, learners } = status
-    const ids = [...members.keys()].map((member) => (learners.includes(member) ? `(${member})` : member))
+    const ids = Object.keys(members).map((member) =>
+      learners.includes(Number(member)) ? `(${member})` : member,
+    )
     return `a ${role} in term ${term} at index ${applied}, with members ${ids}`
   }
 

@@ -51,8 +51,8 @@ export class Operator {
   /** Whether a change that had timed out was committed after {@link tidyUp}, which must then run again. */
   get hasLateChange(): boolean {
     if (!this.#hasTidiedUp || !this.#hasChangedMembers) return false
-    const members = findLeader(this.#world)?.status?.members ?? []
-    return [...members].some(([id, address]) => this.#world.hosts.get(id)?.address !== address)
+    const members = findLeader(this.#world)?.status?.members ?? {}
+    return entriesById(members).some(([id, address]) => this.#world.hosts.get(id)?.address !== address)
   }
 
   step(): void {
@@ -109,7 +109,7 @@ export class Operator {
 
   async #reconcile(leader: MemberHost, { members, learners }: MemberStatus): Promise<boolean> {
     const { hosts } = this.#world
-    for (const [id, address] of members) {
+    for (const [id, address] of entriesById(members)) {
       const host = hosts.get(id)
       if (host?.address === address) continue
       if (host === undefined) await this.#change(leader, { kind: 'remove', id })
@@ -119,13 +119,15 @@ export class Operator {
     }
     for (const host of hosts.values()) {
       const { status } = host
-      if (members.has(host.id) || status === undefined) continue
+      if (host.id in members || status === undefined) continue
       // A removed member must stop by itself, provided that it can still find most of the voters that it knows.
-      const others = [...status.members].filter(([id]) => id !== host.id && !status.learners.includes(id))
-      const witnesses = others.filter(([id, address]) => members.get(id) === address)
+      const others = entriesById(status.members).filter(
+        ([id]) => id !== host.id && !status.learners.includes(id),
+      )
+      const witnesses = others.filter(([id, address]) => members[id] === address)
       if (status.applied === 0 || witnesses.length <= others.length / 2) host.retire()
     }
-    return learners.length === 0 && hosts.size === members.size
+    return learners.length === 0 && hosts.size === Object.keys(members).length
   }
 
   async #add(via: MemberHost, { id, mistake }: Action<'add'>): Promise<void> {
@@ -148,7 +150,7 @@ export class Operator {
   }
 
   async #addAgain(via: MemberHost, { id }: MemberHost): Promise<void> {
-    if (!via.status?.members.has(id)) return
+    if (via.status?.members[id] === undefined) return
     this.#world.report.operatorMistakes += 1
     if (await this.#change(via, { kind: 'add', id, address: 'another-host:7000' }))
       this.#world.history.fail(`member ${id} was added a second time, at another address`)
@@ -309,4 +311,8 @@ function addressOf(id: number): string {
 
 function movedAddressOf(id: number): string {
   return `new-host-${id}:7000`
+}
+
+function entriesById(members: MemberStatus['members']): (readonly [number, string])[] {
+  return Object.entries(members).map(([id, address]) => [Number(id), address])
 }

@@ -169,9 +169,7 @@ function checkHousekeeping({ id, status, process, world }: MemberHost): void {
   const snapshots = process?.store?.snapshots.list().length ?? 0
   if (snapshots > maxSnapshots) world.history.fail(`member ${id} keeps ${snapshots} snapshots`)
   if (status?.role !== 'leader') return
-  const [tracked, listed] = [status.progress, status.members].map(
-    (members) => `${[...members.keys()].sort()}`,
-  )
+  const [tracked, listed] = [status.progress, status.members].map((members) => `${Object.keys(members)}`)
   if (tracked !== listed)
     world.history.fail(`member ${id} lists the members ${listed}, but its engine has ${tracked}`)
 }

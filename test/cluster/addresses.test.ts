@@ -50,7 +50,7 @@ forEachProtocol((protocol, test) => {
     await cluster.node(2).start({ address: 'new' })
     await meetAll(cluster, [1, 2])
     await cluster.change(1, { kind: 'update', id: 2, address: 'new' })
-    expect(cluster.member(1).status.members.get(2)).toBe('new')
+    expect(cluster.member(1).status.members[2]).toBe('new')
   })
 
   /** Starts a second process with id 2 at `address`. It dials member 1. */
@@ -58,7 +58,7 @@ forEachProtocol((protocol, test) => {
     const settings = {
       protocol,
       address,
-      members: new Map([[1, cluster.member(1).status.moved.get(1) ?? '1']]),
+      members: new Map([[1, cluster.member(1).status.moved[1] ?? '1']]),
     }
     const impostor = new TestNode(2, cluster.network, () => ({ ...settings, machine: new Puts() }))
     impostor.disk = disk
@@ -97,7 +97,7 @@ forEachProtocol((protocol, test) => {
     await cluster.write(2)
     real.crash()
     await startImpostor(cluster, disk, address)
-    await cluster.while(() => !cluster.member(1).status.rejected.has(2))
+    await cluster.while(() => !(2 in cluster.member(1).status.rejected))
     await real.start({ address: address === '2' ? 'new' : '2' })
     await meetAll(cluster, [1, 2])
     expect(await cluster.write(2)).toBe(2)
@@ -109,7 +109,7 @@ forEachProtocol((protocol, test) => {
     for (const id of [1, 2]) cluster.node(id).crash()
     await cluster.node(1).start({ address: 'new' })
     await startImpostor(cluster, await foreignDisk(), 'elsewhere')
-    await cluster.while(() => !cluster.member(1).status.rejected.has(2))
+    await cluster.while(() => !(2 in cluster.member(1).status.rejected))
     await cluster.node(2).start()
     await meetAll(cluster, [1, 2])
     expect(await cluster.write(2)).toBe(1)

@@ -46,7 +46,7 @@ forEachProtocol((protocol, test) => {
     const peer = await cluster.add(2, { clock: 'wall' })
     const adding = node.member.change({ kind: 'add', id: 2, address: '2' }, { timeoutMs: 2000 })
     await expect(cluster.until(adding)).rejects.toThrow('remains a learner')
-    expect(node.member.status.rejected.get(2)).toContain('it has the clock "wall"')
+    expect(node.member.status.rejected[2]).toContain('it has the clock "wall"')
     expect(peer.status.clusterId).toBeUndefined()
   })
 

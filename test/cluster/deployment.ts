@@ -2,8 +2,7 @@
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
-import type { Protocol, TlsIdentity } from '../../src/cluster/index.ts'
-import type { AdminStatus } from '../../src/cluster/internal.ts'
+import type { MemberStatus, Protocol, TlsIdentity } from '../../src/cluster/index.ts'
 import { run } from '../cli/command.ts'
 import { namedSnippet, newProject } from '../document-examples.ts'
 import { MemberProcess } from './member-process.ts'
@@ -64,7 +63,7 @@ export class Deployment {
   }
 
   /** Runs `holdfast COMMAND DIR ...` on member `id`, and requires it to succeed. */
-  async holdfast(command: string, id: number, ...words: readonly (string | number)[]): Promise<AdminStatus> {
+  async holdfast(command: string, id: number, ...words: readonly (string | number)[]): Promise<MemberStatus> {
     const member = this.process(id)
     const { stdout, ...outcome } = await run([
       command,
@@ -76,12 +75,12 @@ export class Deployment {
       code: 0,
       stderr: '',
     })
-    const status: AdminStatus = JSON.parse(stdout)
+    const status: MemberStatus = JSON.parse(stdout)
     expect(status.protocol).toBe(this.#protocol)
     return status
   }
 
-  async ready(id: number): Promise<AdminStatus> {
+  async ready(id: number): Promise<MemberStatus> {
     await this.process(id).request('ping')
     return await vi.waitFor(() => this.holdfast('status', id), 120_000)
   }

@@ -26,7 +26,7 @@ forEachProtocol((protocol, test) => {
     await cluster.add(3, { members: addressesOf(1, 3) })
     await expect(cluster.write(1)).rejects.toThrow(NotCommittedError)
     expect(cluster.member(1).status).toMatchObject({ state: 'no-leader', clusterId: undefined })
-    expect(cluster.member(1).status.rejected.get(3)).toContain('lists the founders [1=1,3=3]')
+    expect(cluster.member(1).status.rejected[3]).toContain('lists the founders [1=1,3=3]')
     await expect(cluster.node(3).restart()).rejects.toThrow('Cannot change `members` during bootstrap')
     await cluster.node(3).restart(new SimulatedDisk())
     const [first, ...others] = (await cluster.ready()).map(({ member }) => member.status.clusterId)
@@ -50,7 +50,7 @@ forEachProtocol((protocol, test) => {
     await cluster.add(2, { members: addressesOf(2) })
     for (const id of [1, 2]) await cluster.write(id)
     await expect(cluster.change(1, { kind: 'add', id: 2, address: '2' })).rejects.toThrow('remains a learner')
-    expect(cluster.member(1).status.rejected.get(2)).toContain('it belongs to cluster')
+    expect(cluster.member(1).status.rejected[2]).toContain('it belongs to cluster')
     for (const id of [1, 2]) expect(await cluster.write(id)).toBe(2)
   })
 
@@ -65,8 +65,8 @@ forEachProtocol((protocol, test) => {
     await cluster.ticks(10)
     for (const id of [2, 3]) {
       expect(cluster.member(id).status.clusterId).toBeUndefined()
-      expect(cluster.member(id).status.rejected.get(1)).toContain("this member's store is stale")
-      expect(cluster.member(1).status.rejected.get(id)).toContain('its store is stale')
+      expect(cluster.member(id).status.rejected[1]).toContain("this member's store is stale")
+      expect(cluster.member(1).status.rejected[id]).toContain('its store is stale')
     }
   })
 
@@ -106,7 +106,7 @@ forEachProtocol((protocol, test) => {
     if (protocol === 'paxos') await cluster.ticks(2)
     await copied.restart(copy)
     await cluster.ticks(10)
-    expect(copied.member.status.rejected.get(leader.id)).toContain(
+    expect(copied.member.status.rejected[leader.id]).toContain(
       `its log reached index ${lastIndex + 1}, but now ends at ${lastIndex}`,
     )
   })
@@ -157,8 +157,8 @@ bothEnginesTest.for([
   await expect(
     cluster.until(member.change({ kind: 'add', id: 2, address: '2' }, { timeoutMs: 2000 })),
   ).rejects.toThrow('remains a learner')
-  expect(member.status.rejected.get(2)).toContain(`it runs ${other}, but this member runs ${protocol}`)
-  expect(peer.status.rejected.get(1)).toContain(`it runs ${protocol}, but this member runs ${other}`)
+  expect(member.status.rejected[2]).toContain(`it runs ${other}, but this member runs ${protocol}`)
+  expect(peer.status.rejected[1]).toContain(`it runs ${protocol}, but this member runs ${other}`)
   expect(peer.status.clusterId).toBeUndefined()
   expect(await cluster.write(1)).toBe(1)
 })

@@ -87,11 +87,11 @@ forEachProtocol((protocol, test) => {
     await cluster.until(cluster.member(1).change({ kind: 'add', id: 2, address: '2' }))
     expect(await cluster.until(cluster.member(2).propose(put('b')))).toBe(2)
     expect(cluster.machine(2).values).toEqual(cluster.machine(1).values)
-    expect([...cluster.member(2).status.members.keys()]).toEqual([1, 2])
+    expect(Object.keys(cluster.member(2).status.members).map(Number)).toEqual([1, 2])
 
     await cluster.until(cluster.member(2).change({ kind: 'remove', id: 1 }))
     expect(await cluster.until(cluster.member(2).propose(put('c')))).toBe(3)
-    expect([...cluster.member(2).status.members.keys()]).toEqual([2])
+    expect(Object.keys(cluster.member(2).status.members).map(Number)).toEqual([2])
     for (const change of [
       { kind: 'add', id: 1, address: '1' },
       { kind: 'remove', id: 2 },
@@ -108,9 +108,9 @@ forEachProtocol((protocol, test) => {
     await cluster.add(3)
     await cluster.until(cluster.member(1).change({ kind: 'add', id: 2, address: '2' }))
     const added = cluster.member(1).change({ kind: 'add', id: 3, address: '3' })
-    expect([...cluster.member(3).status.members.keys()]).toEqual([1])
+    expect(Object.keys(cluster.member(3).status.members).map(Number)).toEqual([1])
     await cluster.until(Promise.all([added, cluster.member(3).change({ kind: 'remove', id: 2 })]))
-    expect([...cluster.member(3).status.members.keys()]).toEqual([1, 3])
+    expect(Object.keys(cluster.member(3).status.members).map(Number)).toEqual([1, 3])
   })
 
   test('reports each outcome without a quorum, and applies a retried proposal exactly once', async () => {

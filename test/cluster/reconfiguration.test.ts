@@ -205,10 +205,10 @@ engineTest(
     while (leader.store.replicaLog.lastIndex < index) await cluster.step(false)
     // The leader announces the commit, but loses power before it has stored it.
     leader.disk.onCall = ({ syscall }) => (syscall === 'write' ? { kind: 'hang' } : undefined)
-    await cluster.while(() => removed.member.status.members.has(removed.id))
+    await cluster.while(() => removed.id in removed.member.status.members)
     for (const node of [leader, removed]) node.crash()
     for (const node of [leader, removed]) await node.start()
-    expect(leader.member.status.members.size).toBe(2)
+    expect(Object.keys(leader.member.status.members).length).toBe(2)
     expect(await cluster.write(leader.id)).toBe(1)
     await cluster.while(() => removed.member.status.state !== 'removed')
   },
@@ -222,7 +222,7 @@ engineTest('a voter that missed the commit of a change learns of it without a le
   void caught(leader.member.change({ kind: 'add', id: 6, address: '6' }))
   while (unaware.store.replicaLog.lastIndex < index) await cluster.step(false)
   cluster.network.isolate(unaware.id)
-  await cluster.while(() => !informed.member.status.members.has(6))
+  await cluster.while(() => !(6 in informed.member.status.members))
   for (const node of [leader, ...others]) node.crash()
   expect(unaware.member.status.learners).toEqual([])
   cluster.network.heal()

@@ -126,7 +126,7 @@ forEachProtocol((protocol, test) => {
     expect(String(await caught(start(11, membership(11, 12), 'new')))).toContain('must list only member 11')
     const first = await start(11, membership(11), 'new')
     expect(await first.member.propose({ key: 'c', value: 'd' })).toBe(2)
-    expect([...first.member.status.members.keys()]).toEqual([11])
+    expect(Object.keys(first.member.status.members).map(Number)).toEqual([11])
     const [, second] = await Promise.all([
       first.member.members.add(12, `${addresses[12]}`),
       start(12, membership(11), 'new'),
@@ -138,7 +138,7 @@ forEachProtocol((protocol, test) => {
     await first.member.close()
     const reopened = await start(11, membership(11), 'new')
     expect(await reopened.member.read(() => reopened.machine.count)).toBe(2)
-    expect([...reopened.member.status.members.keys()]).toEqual([11, 12])
+    expect(Object.keys(reopened.member.status.members).map(Number)).toEqual([11, 12])
   })
 
   test('keeps every acknowledged write after all members were killed', async () => {

@@ -1,6 +1,8 @@
 /** Runs a copy of the key-value example in a separate project. */
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
+import { get } from 'node:http'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
 import { engineTest } from '../engines/engine-test.ts'
@@ -20,6 +22,12 @@ async function call(method: string, path: string, body?: string) {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, ...(body && { body }) })
   const text = await response.text()
   return { status: response.status, body: text && JSON.parse(text) }
+}
+
+/** Uses `node:http`, because `fetch` does not send a given `Host` header. */
+async function statusOf(target: number, headers: Record<string, string>): Promise<number> {
+  const [response] = await once(get({ host: '127.0.0.1', port: target, path: '/none', headers }), 'response')
+  return response.resume().statusCode
 }
 
 /** Polls the status of the members until `predicate` holds, then returns it. */
@@ -46,6 +54,12 @@ engineTest('the key-value server survives a leader crash, catches up, and expire
   const first = findLeader(await waitForMembers((members) => findLeader(members) !== undefined)) ?? 0
   expect(await (await fetch(`http://127.0.0.1:${port}/`)).text()).toContain('<h1>')
   expect(await call('PUT', `/members/${first}/keys/ada`, 'Lovelace')).toMatchObject({ status: 200 })
+
+  for (const target of [port, port + first]) {
+    expect(await statusOf(target, { origin: 'https://example.com' })).toBe(403)
+    expect(await statusOf(target, { host: `example.com:${target}` })).toBe(403)
+    expect(await statusOf(target, { origin: `http://127.0.0.1:${target}` })).toBe(404)
+  }
 
   await call('POST', `/members/${first}/stop`)
   const left = await waitForMembers((members) => ![undefined, first].includes(findLeader(members)))

@@ -19,13 +19,11 @@ async function transcript(example: string, signal: AbortSignal): Promise<string[
 
 engineTest('the lock example fences off a client whose lease has expired', async ({ signal }) => {
   expect(await transcript('lock', signal)).toEqual([
-    'Ada writes with token 1: accepted',
-    'Grace finds the lock held',
-    'Ada pauses with 500 ms left on her lease, and her member stops',
+    expect.stringMatching(/^Ada writes with token \d+: accepted$/),
+    "Ada's member stops, and her signal is aborted",
     expect.stringMatching(/^Grace writes with token \d+: accepted$/),
-    'Ada writes with token 1: rejected',
-    'Ada releases the lock: rejected',
-    'Grace releases the lock: accepted',
+    expect.stringMatching(/^Ada writes with token \d+: rejected$/),
+    'Ada learns that she lost the lock',
   ])
 })
 

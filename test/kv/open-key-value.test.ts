@@ -1,4 +1,3 @@
-/** Runs `openKeyValue` on real files and an in-memory network. Only the wall clock is faked. */
 import {
   closeSync,
   cpSync,
@@ -11,61 +10,21 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, onTestFinished, vi } from 'vitest'
+import { describe, expect, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import {
   type KeyValue,
-  type KeyValueOptions,
+  MemberClosedError,
   type MemberEvent,
-  MemberFailedError,
-  openKeyValue,
+  MemberTimeoutError,
   QuotaExceededError,
 } from '../../src/cluster/index.ts'
-import { openLog } from '../../src/log/index.ts'
-import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
 import { takeEvents } from './watch-events.ts'
 
 const hourMs = 3_600_000
-
-/** Creates the stores of a cluster in which members with odd IDs use LMDB by default. */
-function createCluster(ids: readonly number[], options: Partial<KeyValueOptions> = {}) {
-  const home = temporaryDirectory()
-  const network = new MemoryNetwork()
-  const members = Object.fromEntries(ids.map((id) => [id, `member-${id}:1`]))
-  for (const id of ids) openLog(join(home, `${id}`), { create: true }).close()
-  async function open(id = 1): Promise<KeyValue> {
-    const backend = id % 2 === 1 ? 'lmdb' : 'file'
-    const kv = await openKeyValue({
-      directory: join(home, `${id}`),
-      id,
-      members,
-      backend,
-      transport: network.transport(),
-      timeoutMs: 60_000,
-      ...options,
-    })
-    onTestFinished(() => kv.close())
-    return kv
-  }
-  return { open, network, home, state: join(home, '1', 'state') }
-}
-
-async function startThree(options?: Partial<KeyValueOptions>) {
-  const { open, network } = createCluster([1, 2, 3], options)
-  const all = await Promise.all([open(1), open(2), open(3)])
-  await Promise.all(all.map((kv) => kv.get('ready')))
-  const follower = all.find(({ member }) => member.status.leader !== member.status.id) as KeyValue
-  return { all, network, follower, other: all.find((kv) => kv !== follower) as KeyValue }
-}
-
-function advanceWallClock(offsetMs: number): void {
-  const { now } = Date
-  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + offsetMs)
-  onTestFinished(() => clock.mockRestore())
-}
 
 /** Writes many times the size of an empty snapshot, so that a small `snapshotAfterBytes` causes a purge. */
 async function churn(kv: KeyValue): Promise<void> {
@@ -272,21 +231,64 @@ forEachProtocol((protocol, test) => {
   )
 })
 
-test('ends a watch on close, and throws if the member fails', async () => {
-  const failpoints = new FailpointRegistry()
-  const { open } = createCluster([1], { failpoints, onFailed: () => undefined })
+test('ends a watch on close, and throws if the member stops for another reason', async () => {
+  const { open } = createCluster([1])
   const closing = await open()
   const ended = closing.watch()
   await ended.next()
   expect((await Promise.all([ended.next(), closing.close()]))[0].done).toBe(true)
-  const failing = await open()
-  const failed = failing.watch('unrelated')
-  await failed.next()
-  failpoints.arm('replica.apply.after', 'return(EIO)')
-  await Promise.all([
-    expect(failed.next()).rejects.toThrow(MemberFailedError),
-    expect(failing.put('k', 'v')).rejects.toThrow(),
-  ])
+  const stopping = await open()
+  const stopped = stopping.watch()
+  await stopped.next()
+  await Promise.all([expect(stopped.next()).rejects.toThrow(MemberClosedError), stopping.member.close()])
+})
+
+forEachProtocol((protocol, test) => {
+  test('a watch and `ready` outlast a failed write', async () => {
+    const failpoints = new FailpointRegistry()
+    const kv = await createCluster([1], { protocol, failpoints, onEvent: () => undefined }).open()
+    const events = kv.watch('w/')
+    await kv.put('w/a', '1')
+    expect(await takeEvents(events, 1)).toEqual(['1 reset w/a=1'])
+    const next = events.next()
+    failpoints.arm('log.commit.before', '1*return(EIO)')
+    await expect(kv.put('k', 'v')).rejects.toThrow()
+    expect(kv.member.status.state).toBe('failed')
+    await kv.member.ready()
+    expect((await next).value).toMatchObject({ kind: 'reset', entries: [{ key: Buffer.from('w/a') }] })
+    await kv.put('w/b', '2')
+    expect((await events.next()).value).toMatchObject({ kind: 'put', key: Buffer.from('w/b') })
+  })
+
+  test('a watch and `ready` wait for a quorum for longer than `timeoutMs`', async () => {
+    const { open } = createCluster([1, 2, 3], { protocol, timeoutMs: 1000 })
+    const first = await open(1)
+    const waiting = Promise.all([first.watch().next(), first.member.ready()])
+    await expect(first.get('k', { timeoutMs: 1500 })).rejects.toMatchObject({ code: 'HOLDFAST_NO_QUORUM' })
+    await Promise.all([open(2), open(3)])
+    expect((await waiting)[0].value).toMatchObject({ kind: 'reset' })
+  })
+
+  test('the status survives JSON', async () => {
+    const { all } = await startThree({ protocol })
+    const leader = all.find(({ member }) => member.status.role === 'leader') as KeyValue
+    const { status } = leader.member
+    const parsed = JSON.parse(JSON.stringify(status))
+    expect(parsed).toEqual({ ...status })
+    expect(parsed.members).toEqual({ 1: 'member-1:1', 2: 'member-2:1', 3: 'member-3:1' })
+    expect(Object.keys(parsed.progress)).toEqual(['1', '2', '3'])
+  })
+})
+
+test('`ready` rejects on its time limit, on its signal, and when the member closes', async () => {
+  const { member } = await createCluster([1, 2, 3]).open()
+  const late = member.ready({ timeoutMs: 1 })
+  await expect(late).rejects.toThrow(MemberTimeoutError)
+  await expect(late).rejects.toThrow('Its state is no-leader')
+  await expect(member.ready({ signal: AbortSignal.abort('enough') })).rejects.toBe('enough')
+  await expect(member.ready({ timeout: 1 } as never)).rejects.toThrow(InvalidArgumentError)
+  await Promise.all([expect(member.ready()).rejects.toThrow(MemberClosedError), member.close()])
+  await expect(member.ready()).rejects.toThrow(MemberClosedError)
 })
 
 describe.each(['file', 'lmdb'] as const)('the state directory of the %s backend', (backend) => {

@@ -26,6 +26,12 @@ export interface WatchOptions {
   readonly maxBufferBytes?: number | undefined
 }
 
+export interface WatchedKeys {
+  readonly prefix: Uint8Array
+  /** Whether to ignore the keys that are longer than the prefix. */
+  readonly isExact: boolean
+}
+
 /** Approximate memory of a queued event, apart from its key and value. */
 const eventOverheadBytes = 512
 
@@ -51,7 +57,7 @@ export class Watchers {
   /** @param state Returns the live state, or `undefined` once the store is closed. */
   watch(
     state: () => StateReader | undefined,
-    prefix: Uint8Array,
+    { prefix, isExact }: WatchedKeys,
     options: WatchOptions,
   ): AsyncGenerator<WatchEvent, void, undefined> {
     checkKey('prefix', prefix)
@@ -61,7 +67,11 @@ export class Watchers {
     if (signal !== undefined && !(signal instanceof AbortSignal))
       throw invalidArgument('signal', 'an `AbortSignal`', signal)
     // A generator runs only from its first `next()`, when the caller may already have reused `prefix`.
-    return this.#events(state, new Watcher(new Uint8Array(prefix), maxBufferBytes), signal)
+    return this.#events(
+      state,
+      new Watcher({ prefix: new Uint8Array(prefix), isExact }, maxBufferBytes),
+      signal,
+    )
   }
 
   async *#events(
@@ -110,7 +120,7 @@ export class Watchers {
 }
 
 class Watcher {
-  readonly #prefix: Uint8Array
+  readonly #keys: WatchedKeys
   readonly #maxBytes: number
   /** A queue made of two stacks, because `shift` takes linear time on a large array. */
   #incoming: KeyChange[] = []
@@ -120,8 +130,8 @@ class Watcher {
   #resetIndex: number | undefined
   #wake: (() => void) | undefined
 
-  constructor(prefix: Uint8Array, maxBytes: number) {
-    this.#prefix = prefix
+  constructor(keys: WatchedKeys, maxBytes: number) {
+    this.#keys = keys
     this.#maxBytes = maxBytes
   }
 
@@ -134,9 +144,11 @@ class Watcher {
   take(state: StateReader): WatchEvent | undefined {
     if (this.#resetIndex === undefined) {
       const all = Number.MAX_SAFE_INTEGER
-      const { items, at } = scanState(state, { prefix: this.#prefix, limit: all, maxBytes: all })
+      const { prefix, isExact } = this.#keys
+      const { items, at } = scanState(state, { prefix, limit: isExact ? 1 : all, maxBytes: all })
+      const entries = items.filter(([key]) => this.#matches(key)).map((item) => toKeyValueEntry(...item))
       this.#resetIndex = at.index
-      return { kind: 'reset', revision: at.revision, entries: items.map((item) => toKeyValueEntry(...item)) }
+      return { kind: 'reset', revision: at.revision, entries }
     }
     if (this.#outgoing.length === 0) this.#outgoing = this.#incoming.splice(0).reverse()
     const change = this.#outgoing.pop()
@@ -151,8 +163,7 @@ class Watcher {
   push({ after, changes }: BatchPlan): boolean {
     // A batch is readable before its write resolves, so the last reset may already include it.
     if (after.index === this.#resetIndex) return true
-    const prefix = this.#prefix
-    const matching = changes?.filter(({ key }) => prefix.every((byte, offset) => key[offset] === byte))
+    const matching = changes?.filter(({ key }) => this.#matches(key))
     for (const change of matching ?? []) this.#bytes += changeBytes(change)
     if (matching === undefined || this.#bytes > this.#maxBytes) {
       this.invalidate()
@@ -169,6 +180,11 @@ class Watcher {
     this.#bytes = 0
     this.#resetIndex = undefined
     this.#wake?.()
+  }
+
+  #matches(key: Uint8Array): boolean {
+    const { prefix, isExact } = this.#keys
+    return (!isExact || key.length === prefix.length) && prefix.every((byte, offset) => key[offset] === byte)
   }
 }
 

@@ -51,7 +51,7 @@ test('decides a stop sign that every member accepted before a power failure', as
   for (const node of nodes) await node.start()
   expect(nodes.map(configurationOf)).toEqual([1, 1, 1])
   expect(await cluster.write(follower.id)).toBe(2)
-  expect(follower.member.status.members.has(other.id)).toBe(false)
+  expect(other.id in follower.member.status.members).toBe(false)
   await cluster.while(() => other.member.status.state !== 'removed')
 })
 

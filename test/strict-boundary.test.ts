@@ -14,7 +14,8 @@ import {
 } from '../src/index.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogView } from '../src/log/lmdb/index.ts'
 import { PaxosStorage } from '../src/paxos/index.ts'
-import { RaftLog, RaftStorage } from '../src/raft/index.ts'
+import { RaftStorage } from '../src/raft/index.ts'
+import { MemoryNode } from './raft/fixtures.ts'
 
 /** Passes a value that the types forbid, as a JavaScript caller can. */
 const untyped = (value: unknown): never => value as never
@@ -55,7 +56,7 @@ test.each([
 ])('save rejects %o', async (changes) => {
   using storage = RaftStorage.open('/node', { fileSystem: new SimulatedDisk(), create: true })
   await expect(storage.save(untyped(changes))).rejects.toThrow(InvalidArgumentError)
-  expect(storage.hardState.load()).toBeUndefined()
+  expect(storage.hardState).toBeUndefined()
 })
 
 test.each([
@@ -94,23 +95,25 @@ test('a hard state that is changed in place is saved', async () => {
   const loaded = Object.assign((await storage.recover()).hardState ?? hardState, { currentTerm: 2 })
   await storage.save({ hardState: loaded })
   using recovered = RaftStorage.open('/node', { fileSystem: disk.crash() })
-  expect(recovered.hardState.load()).toEqual({ currentTerm: 2, votedFor: 'a' })
+  expect(recovered.hardState).toEqual({ currentTerm: 2, votedFor: 'a' })
 })
 
 test('a failpoint callback that reads during a write does not leave a stale hard state', () => {
   const failpoints = new FailpointRegistry()
-  const log = new RaftLog(new MemoryLog({ failpoints }))
-  failpoints.arm('log.commit.before', () => void log.hardState.load())
-  log.hardState.save(hardState)
-  expect(log.hardState.load()).toEqual(hardState)
+  const node = new MemoryNode(new MemoryLog({ failpoints }))
+  failpoints.arm('log.commit.before', () => void node.hardState)
+  node.saveSync({ hardState })
+  expect(node.hardState).toEqual(hardState)
 })
 
 test('a store refuses a codec with another name once it holds a value', () => {
   const store = new MemoryLog()
   const cbor = createCborCodec<Uint8Array>()
-  new RaftLog(store, { codec: cbor }).hardState.save(hardState)
-  new RaftLog(store).append([entry(1)])
-  expect(() => new RaftLog(store, { codec: cbor })).toThrow('it was written with the codec "bytes"')
+  new MemoryNode(store, undefined, { codec: cbor }).saveSync({ hardState })
+  new MemoryNode(store).log.append([entry(1)])
+  expect(() => new MemoryNode(store, undefined, { codec: cbor })).toThrow(
+    'it was written with the codec "bytes"',
+  )
 
   const paxos = new MemoryLog()
   new PaxosStorage(paxos, { entryCodec: bytesCodec }).writeAtomically([
@@ -131,8 +134,13 @@ test('a codec that does not return bytes is rejected', () => {
 })
 
 test('an append skips the purged prefix, but must agree with it at the boundary', () => {
-  using log = new RaftLog(new MemoryLog())
-  log.hardState.saveWith({ currentTerm: 2, votedFor: undefined }, [entry(1), entry(2), entry(3)])
+  using node = new MemoryNode()
+  const { log } = node
+  node.attachStateMachine({ durableApplied: () => entry(2) })
+  node.saveSync({
+    hardState: { currentTerm: 2, votedFor: undefined },
+    entries: [entry(1), entry(2), entry(3)],
+  })
   log.purge(entry(2))
   log.append([entry(1)])
   log.append([entry(1), entry(2), entry(3), entry(4)])
@@ -143,9 +151,9 @@ test('an append skips the purged prefix, but must agree with it at the boundary'
 test('a table of 200,000 terms is written and read', () => {
   const store = new MemoryLog()
   const entries = Array.from({ length: 200_000 }, (_, at) => entry(at + 1, at + 1))
-  new RaftLog(store).hardState.saveWith({ currentTerm: entries.length, votedFor: undefined }, entries)
-  using recovered = new RaftLog(store.crash())
-  expect(recovered.entry(123_456).term).toBe(123_456)
+  new MemoryNode(store).saveSync({ hardState: { currentTerm: entries.length, votedFor: undefined }, entries })
+  using recovered = new MemoryNode(store.crash())
+  expect(recovered.log.entry(123_456).term).toBe(123_456)
 })
 
 test('rejects a segment or a commit that recovery could not read', () => {

@@ -13,7 +13,7 @@ const entriesPerWrite = 10_000
 const repeatLastEntry = {
   raft(directory) {
     const storage = RaftStorage.open(directory)
-    const { log, hardState } = storage
+    const { log } = storage
     const [last] = log.entries(log.lastIndex, log.lastIndex + 1)
     while (log.lastIndex < laggedEntries) {
       const from = log.lastIndex + 1
@@ -21,7 +21,7 @@ const repeatLastEntry = {
         ...last,
         index: from + offset,
       }))
-      storage.saveSync({ entries, hardState: { ...hardState.load(), commit: entries.at(-1).index } })
+      storage.saveSync({ entries, hardState: { ...hardState, commit: entries.at(-1).index } })
     }
     storage.close()
   },

@@ -9,7 +9,7 @@ const term = 1
  * @param shouldBlock Decides from the entries whether to save them synchronously.
  */
 export async function openSoleLeader(storage, { shouldBlock, ...options }) {
-  storage.hardState.save({ currentTerm: term, votedFor: 1, commit: storage.log.lastIndex })
+  storage.saveSync({ hardState: { currentTerm: term, votedFor: 1, commit: storage.log.lastIndex } })
   const replica = await Replica.open({ log: raftLog(storage), snapshots: storage.snapshots, ...options })
   let isSaving = false
 

@@ -2,6 +2,7 @@
 
 import type { LogId } from '../base/index.ts'
 import { checkIndex } from '../base/index.ts'
+import { checkHardState } from './check-arguments.ts'
 import type { RaftEntry } from './entry.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { RaftStorage } from './raft-storage.ts'
@@ -9,7 +10,7 @@ import type { HardState } from './records.ts'
 
 /**
  * Storage interface of d-engine. Errors and durability are the same as for the corresponding methods of
- * {@link RaftLog} and {@link HardStateStore}.
+ * {@link RaftLog} and {@link RaftStorage}.
  */
 export interface DEngineStorage<T> {
   /** Appends entries like `RaftLog.append`: replaces a conflicting suffix and rejects gaps. */
@@ -44,8 +45,8 @@ export interface DEngineStorage<T> {
 }
 
 /** Wraps `storage` in d-engine's storage interface. */
-export function asDEngineStorage<T>(storage: Pick<RaftStorage<T>, 'log' | 'hardState'>): DEngineStorage<T> {
-  const { log, hardState } = storage
+export function asDEngineStorage<T>(storage: RaftStorage<T>): DEngineStorage<T> {
+  const { log } = storage
   return {
     persistEntries: (entries) => log.append(entries),
     entry: (index) => entriesWithin(log, index, index)[0],
@@ -58,11 +59,15 @@ export function asDEngineStorage<T>(storage: Pick<RaftStorage<T>, 'log' | 'hardS
       return purgeBoundary.index === 0 ? undefined : purgeBoundary
     },
     lastIndex: () => log.lastIndex,
-    flush: () => log.flush(),
+    flush: () => storage.flush(),
     reset: () => log.truncate(1),
     isWriteDurable: () => true,
-    saveHardState: (state) => hardState.save(state),
-    loadHardState: () => hardState.load(),
+    saveHardState(hardState) {
+      // `saveSync` would accept `undefined`, and save nothing.
+      checkHardState(hardState)
+      storage.saveSync({ hardState })
+    },
+    loadHardState: () => storage.hardState,
   }
 }
 

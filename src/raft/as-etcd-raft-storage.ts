@@ -86,10 +86,10 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
   checkFunction('confState', confState)
   checkFunction('membershipIndex', membershipIndex)
   const recovered = recovery.membership && new Uint8Array(recovery.membership)
-  const { log, hardState, snapshots } = storage
+  const { log, snapshots } = storage
   return {
     initialState() {
-      const { currentTerm = 0, votedFor = 0, commit = 0 } = hardState.load() ?? {}
+      const { currentTerm = 0, votedFor = 0, commit = 0 } = storage.hardState ?? {}
       return {
         hardState: { term: currentTerm, vote: votedFor, commit },
         confState: confState(recovered?.slice()),

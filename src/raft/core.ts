@@ -1,4 +1,4 @@
-/** Cached state and write path shared by a node's `RaftLog`, `HardStateStore` and `RaftStorage`. */
+/** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import type { RaftOperation, StoreObserver } from '../base/index.ts'
 import {
@@ -34,7 +34,7 @@ import {
   raftMetaKeys,
 } from './records.ts'
 
-/** Options shared by `RaftLog` and `RaftStorage`. */
+/** Options of the `RaftStorage` constructor. */
 export interface RaftLogOptions<T> {
   /**
    * Codec for entry data. A log with entries refuses a codec with another name. Default: `bytesCodec`, which
@@ -57,15 +57,11 @@ export class RaftCore<T> {
   #runningWrites = 0
 
   /**
-   * @param coveredIndex Returns the highest index that may be purged. Default: no limit.
+   * @param coveredIndex Returns the highest index that may be purged.
    * @throws {InvalidArgumentError} If `log` is not a Raft log.
    * @throws {CorruptionError} If the first index of `log` disagrees with the stored purge boundary.
    */
-  constructor(
-    log: LogStore,
-    options: RaftLogOptions<T>,
-    coveredIndex: (state: RaftState) => number = () => Number.POSITIVE_INFINITY,
-  ) {
+  constructor(log: LogStore, options: RaftLogOptions<T>, coveredIndex: (state: RaftState) => number) {
     checkStoreOptions(options, ['codec', 'failpoints', 'observer'])
     const { codec = bytesCodec as Codec<unknown> as Codec<T>, failpoints, observer } = options
     this.log = log
@@ -94,8 +90,8 @@ export class RaftCore<T> {
    * Validates, plans and writes a change. It is visible on return.
    *
    * @param change Returns the next state, or throws if the arguments are invalid.
-   * @param method With `commit`, the change is durable on return, except for purges and commit-only hard
-   *   state updates. With `apply`, it is durable after the log's next `sync`.
+   * @param method With `commit`, the change is durable on return, except for a purge, and the
+   *   commit index that recovery raises. With `apply`, it is durable after the log's next `sync`.
    */
   write(
     operation: RaftOperation,

@@ -32,14 +32,13 @@ export {
 } from './as-etcd-raft-storage.ts'
 export type { RaftLogOptions } from './core.ts'
 export { type EntryKind, entryKinds, entryOverheadBytes, type RaftEntry } from './entry.ts'
-export type { HardStateStore } from './hard-state-store.ts'
-export { type LogMatch, RaftLog, type ReadEntriesOptions } from './raft-log.ts'
+export type { LogMatch, RaftLog, ReadEntriesOptions } from './raft-log.ts'
 export {
   type DurableState,
   type RaftRecovery,
+  type RaftSave,
   RaftStorage,
   type RaftStorageDeps,
   type RaftStorageOptions,
 } from './raft-storage.ts'
 export type { HardState, ServerId } from './records.ts'
-export type { RaftSave } from './save.ts'

@@ -1,16 +1,14 @@
 /**
- * The Raft log, built on a {@link LogStore}.
+ * The Raft log, built on a `LogStore`.
  *
  * @see Ongaro, "Consensus: Bridging Theory and Practice", 2014, sections 3.5 and 5.1
  */
 
 import type { LogId } from '../base/index.ts'
 import { checkIndex, checkOptions, InvalidArgumentError, UnavailableError } from '../base/index.ts'
-import type { LogStore } from '../log/index.ts'
 import { checkEntries, checkLogId, checkRaftIndex } from './check-arguments.ts'
-import { RaftCore, type RaftLogOptions } from './core.ts'
+import type { RaftCore } from './core.ts'
 import type { RaftEntry } from './entry.ts'
-import { HardStateStore } from './hard-state-store.ts'
 import {
   firstOfTerm,
   planAppend,
@@ -25,7 +23,7 @@ import {
 export interface ReadEntriesOptions {
   /**
    * Maximum total size of the returned entries, each counted as its encoded data plus
-   * {@link entryOverheadBytes}. The first entry is returned even if it is larger. Default: no limit.
+   * 10 bytes. The first entry is returned even if it is larger. Default: no limit.
    */
   readonly maxBytes?: number | undefined
 }
@@ -40,7 +38,7 @@ export type LogMatch =
   | { readonly kind: 'conflict'; readonly first: LogId }
 
 /**
- * The log of one Raft node. Indexes are safe integers starting at 1, and terms never decrease.
+ * The log of one Raft node, which is `RaftStorage.log`. Indexes are safe integers starting at 1, and terms never decrease.
  *
  * A failed write changes nothing, unless its error is marked `inDoubt`. Any method may throw:
  * - `LogClosedError` after `close()`.
@@ -50,30 +48,11 @@ export type LogMatch =
  * - `CorruptionError` if stored data fails verification or cannot be decoded.
  */
 export class RaftLog<T = Uint8Array> {
-  /** Term, vote and commit index, kept in the same log store. */
-  readonly hardState: HardStateStore<T>
   readonly #core: RaftCore<T>
 
-  /**
-   * Takes ownership of a log store: `close()` closes it. Opening an empty store writes nothing.
-   *
-   * @param source The log store. `RaftStorage` passes its already configured core instead.
-   * @throws {InvalidArgumentError} If the store contains data written by another engine.
-   * @throws {CorruptionError} If its first index disagrees with the stored purge boundary.
-   */
-  constructor(source: LogStore | RaftCore<T>, options: RaftLogOptions<T> = {}) {
-    this.#core = source instanceof RaftCore ? source : new RaftCore(source, options)
-    this.hardState = new HardStateStore(this.#core)
-  }
-
-  /** Log name used in errors and metrics. */
-  get name(): string {
-    return this.logStore.name
-  }
-
-  /** Underlying log store. It uses the same indexes as this log. */
-  get logStore(): LogStore {
-    return this.#core.log
+  /** @internal */
+  constructor(core: RaftCore<T>) {
+    this.#core = core
   }
 
   /** Index of the first retained entry, or of the next entry if the log is empty: the purge boundary + 1. */
@@ -97,12 +76,6 @@ export class RaftLog<T = Uint8Array> {
    */
   get purgeBoundary(): LogId {
     return this.#idAt(this.#core.state.boundary.index)
-  }
-
-  /** Index and term of the last durable entry. A leader may count itself toward a quorum up to this entry. */
-  get durable(): LogId {
-    const { boundary, lastIndex } = this.#core.state
-    return this.#idAt(Math.min(Math.max(this.logStore.durableIndex - 1, boundary.index), lastIndex))
   }
 
   /**
@@ -226,8 +199,7 @@ export class RaftLog<T = Uint8Array> {
    * Removes entries up to and including `upTo`, which becomes the purge boundary. The boundary never moves
    * backward. Durable after the next durable write or flush.
    *
-   * @throws {PurgeRefusedError} If the log belongs to a `RaftStorage` and neither a snapshot nor the attached
-   *   state machine covers `upTo`.
+   * @throws {PurgeRefusedError} If neither a snapshot nor the attached state machine covers `upTo`.
    * @throws {UnavailableError} If `upTo` is past the end of the log. Use {@link installSnapshot} instead.
    * @throws {InvalidArgumentError} If the log has a different term at that index.
    */
@@ -251,21 +223,6 @@ export class RaftLog<T = Uint8Array> {
       checkLogId('id', id)
       return planInstall(state, id)
     })
-  }
-
-  /** Makes all previous writes durable. */
-  flush(): void {
-    this.logStore.flush()
-  }
-
-  /** Flushes and closes the log. Idempotent. */
-  close(): void {
-    this.logStore.close()
-  }
-
-  /** Releases the resource at the end of a `using` block. */
-  [Symbol.dispose](): void {
-    this.close()
   }
 
   #idAt(index: number): LogId {

@@ -8,6 +8,7 @@ import type { LogId } from '../base/index.ts'
 import {
   CorruptionError,
   checkDirectory,
+  checkFields,
   checkFunction,
   checkObject,
   checkStoreOptions,
@@ -30,13 +31,22 @@ import {
   type SnapshotWriter,
   type UnusableSnapshot,
 } from '../snapshots/index.ts'
+import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
 import { RaftCore, type RaftLogOptions } from './core.ts'
-import type { HardStateStore } from './hard-state-store.ts'
+import type { RaftEntry } from './entry.ts'
 import { RaftLog } from './raft-log.ts'
-import { committedIndex, planInstall, type RaftState, withCommitIndex } from './raft-state.ts'
+import {
+  committedIndex,
+  planAppend,
+  planInstall,
+  type RaftChange,
+  type RaftState,
+  termAt,
+  withCommitIndex,
+  withVote,
+} from './raft-state.ts'
 import { type HardState, noLogId } from './records.ts'
 import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
-import { checkSave, planSave, type RaftSave } from './save.ts'
 
 /** Options of {@link RaftStorage.open}. */
 export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
@@ -79,10 +89,18 @@ export interface RaftRecovery {
   readonly discardedTail: DiscardedTail | undefined
 }
 
+/** Changes to save atomically. Omitted fields leave the stored values unchanged. */
+export interface RaftSave<T> {
+  readonly hardState?: HardState | undefined
+  /** Index and term of a leader's snapshot, which must be published first. See `RaftLog.installSnapshot`. */
+  readonly snapshot?: LogId | undefined
+  /** Entries to append. See `RaftLog.append`. */
+  readonly entries?: readonly RaftEntry<T>[] | undefined
+}
+
 /** The log, hard state and snapshots of one Raft node, in one locked directory. */
 export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
-  readonly hardState: HardStateStore<T>
   readonly snapshots: SnapshotStore
   readonly #observer: StoreObserver | undefined
   readonly #core: RaftCore<T>
@@ -92,7 +110,8 @@ export class RaftStorage<T = Uint8Array> {
    * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
    * `MemorySnapshotStore`. `close()` closes both.
    *
-   * @throws The same errors as the {@link RaftLog} constructor.
+   * @throws {InvalidArgumentError} If the log store contains data written by another engine.
+   * @throws {CorruptionError} If its first index disagrees with the stored purge boundary.
    */
   constructor(deps: RaftStorageDeps, options: RaftLogOptions<T> = {}) {
     checkObject('deps', deps, '{ log, snapshots } (use `RaftStorage.open` to open a directory)')
@@ -100,7 +119,6 @@ export class RaftStorage<T = Uint8Array> {
     this.#observer = options.observer
     this.#core = new RaftCore(deps.log, options, (state) => this.#coveredIndex(state))
     this.log = new RaftLog(this.#core)
-    this.hardState = this.log.hardState
     this.snapshots = deps.snapshots
     this.snapshots.attachLog({
       isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
@@ -114,7 +132,7 @@ export class RaftStorage<T = Uint8Array> {
   /**
    * Opens the store in `directory` and holds its lock until `close()`.
    *
-   * @throws Any error from `openLog`, {@link RaftLog} or {@link SnapshotStore.open}. Nothing is left open.
+   * @throws Any error from `openLog`, the constructor or {@link SnapshotStore.open}. Nothing is left open.
    */
   static open<T = Uint8Array>(directory: string, options: RaftStorageOptions<T> = {}): RaftStorage<T> {
     checkDirectory(directory)
@@ -136,14 +154,23 @@ export class RaftStorage<T = Uint8Array> {
     }
   }
 
+  /** A copy of the saved term, vote and commit index, or `undefined` if none was ever saved. */
+  get hardState(): HardState | undefined {
+    this.#core.assertReadable()
+    const { hardState } = this.#core.state
+    return hardState && { ...hardState }
+  }
+
   /** Index and term of the last durable entry. A leader may count itself toward a quorum up to this entry. */
   get durable(): LogId {
-    return this.log.durable
+    const { state } = this.#core
+    const index = Math.min(Math.max(this.logStore.durableIndex - 1, state.boundary.index), state.lastIndex)
+    return { index, term: termAt(state, index) }
   }
 
   /** Log name used in errors and metrics. */
   get name(): string {
-    return this.log.name
+    return this.logStore.name
   }
 
   /** Underlying log store. Do not modify its entries or its `raft.*` metadata directly. */
@@ -151,7 +178,10 @@ export class RaftStorage<T = Uint8Array> {
     return this.#core.log
   }
 
-  /** Whether a `pause` or `delay` failpoint may hold the next write. If so, use `save` instead of `saveSync`. */
+  /**
+   * Whether a `pause` or `delay` failpoint may hold the next write. If so, use `save` instead of `saveSync`.
+   * @internal
+   */
   get mayBeHeld(): boolean {
     return this.#core.mayBeHeld
   }
@@ -173,7 +203,12 @@ export class RaftStorage<T = Uint8Array> {
    * Do not send messages that acknowledge them before then. The flush runs off the event loop and is shared
    * with concurrent saves (group commit).
    *
-   * @throws The same errors as `hardState.save`, `log.installSnapshot` and `log.append`.
+   * An omitted or lower commit index leaves the saved one unchanged.
+   *
+   * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
+   *   term. Continue from {@link hardState}.
+   * @throws {InvalidArgumentError} If the commit index is past the end of the log.
+   * @throws The errors of `log.installSnapshot` and `log.append`.
    */
   async save(changes: RaftSave<T>): Promise<void> {
     this.#save(changes, 'apply')
@@ -218,7 +253,7 @@ export class RaftStorage<T = Uint8Array> {
       return { state: committed === 0 ? installed : withCommitIndex(installed, committed), suffix }
     })
     return {
-      hardState: this.hardState.load(),
+      hardState: this.hardState,
       lastLogId: this.log.lastLogId,
       purgeBoundary: this.log.purgeBoundary,
       applied: { index: applied.index, term: applied.term },
@@ -253,7 +288,7 @@ export class RaftStorage<T = Uint8Array> {
 
   /** Makes all deferred writes durable. */
   flush(): void {
-    this.log.flush()
+    this.logStore.flush()
   }
 
   /** Flushes the log and closes both stores. Idempotent. */
@@ -261,7 +296,7 @@ export class RaftStorage<T = Uint8Array> {
     try {
       this.snapshots.close()
     } finally {
-      this.log.close()
+      this.logStore.close()
     }
   }
 
@@ -297,4 +332,22 @@ export class RaftStorage<T = Uint8Array> {
       .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
     return Math.max(newest?.index ?? 0, this.#stateMachine?.durableApplied().index ?? 0)
   }
+}
+
+const saveFields: readonly (keyof RaftSave<unknown>)[] = ['hardState', 'snapshot', 'entries']
+
+function checkSave(changes: unknown): asserts changes is RaftSave<unknown> {
+  checkFields('changes', changes, saveFields)
+  const { hardState, snapshot, entries } = changes as RaftSave<unknown>
+  if (hardState !== undefined) checkHardState(hardState)
+  if (snapshot !== undefined) checkLogId('snapshot', snapshot)
+  if (entries !== undefined) checkEntries(entries)
+}
+
+/** Applies the vote, snapshot, entries and commit index, in that order. Arguments must be validated first. */
+function planSave<T>(before: RaftState, { hardState, snapshot, entries = [] }: RaftSave<T>): RaftChange<T> {
+  const voted = hardState === undefined ? before : withVote(before, hardState)
+  const installed: RaftChange<T> = snapshot === undefined ? { state: voted } : planInstall(voted, snapshot)
+  const { state, suffix = installed.suffix } = planAppend(installed.state, entries)
+  return { state: hardState?.commit === undefined ? state : withCommitIndex(state, hardState.commit), suffix }
 }

@@ -33,7 +33,7 @@ export interface ReplicaLog extends LogTermView {
 
 /** Adapts Raft storage. The data of `noop` entries is ignored. */
 export function raftLog(storage: RaftStorage): ReplicaLog {
-  const { log, hardState } = storage
+  const { log } = storage
   return {
     name: storage.name,
     metadata: storage.logStore,
@@ -47,7 +47,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
       return log.durable.index
     },
     get committedIndex() {
-      return Math.max(hardState.load()?.commit ?? 0, log.purgeBoundary.index)
+      return Math.max(storage.hardState?.commit ?? 0, log.purgeBoundary.index)
     },
     term: (index) => log.term(index),
     entries: (from, to, maxBytes) =>
@@ -56,7 +56,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
         .map((entry) => (entry.kind === 'noop' ? { ...entry, data: new Uint8Array() } : entry)),
     contains: (id) => log.match(id).kind === 'same',
     async flush(commit) {
-      const saved = hardState.load()
+      const saved = storage.hardState
       await storage.save({ hardState: saved && { ...saved, commit } })
     },
     install: (id) => log.installSnapshot(id),

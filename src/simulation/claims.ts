@@ -189,7 +189,7 @@ class DurableRaft {
 
   constructor({ log, snapshots }: DurableView) {
     this.#storage = new RaftStorage({ log, snapshots }, { codec: storedCodec(log, raftMetaKeys.codec) })
-    const { currentTerm = 0, votedFor } = this.#storage.hardState.load() ?? {}
+    const { currentTerm = 0, votedFor } = this.#storage.hardState ?? {}
     this.#term = currentTerm
     this.#vote = votedFor
   }

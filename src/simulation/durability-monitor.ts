@@ -34,7 +34,7 @@ export class DurabilityMonitor {
   checkElection(term: number): void {
     const { storage } = this.#host
     if (!(storage instanceof RaftStorage)) return
-    const { currentTerm, votedFor } = storage.hardState.load() ?? {}
+    const { currentTerm, votedFor } = storage.hardState ?? {}
     const claim = { term, vote: currentTerm === term ? votedFor : undefined }
     const offense = `became the leader in term ${term} with the durable votes of`
     this.#checkQuorum(offense, (store) => store.findBreach(claim) === undefined)
@@ -70,7 +70,7 @@ export class DurabilityMonitor {
   #withEntryTerms(claim: RaftClaim, to: number): RaftClaim {
     const { hosts, history } = this.#host.world
     const leader = history.leaders.get(formatTerm(claim.term)) === to ? hosts.get(to)?.storage : undefined
-    if (!(leader instanceof RaftStorage) || leader.hardState.load()?.currentTerm !== claim.term) return claim
+    if (!(leader instanceof RaftStorage) || leader.hardState?.currentTerm !== claim.term) return claim
     const { log } = leader
     const complete = (index: RaftClaim['entries']) =>
       typeof index === 'number' && log.purgeBoundary.index <= index && index <= log.lastIndex

@@ -111,7 +111,7 @@ test.each([undefined, LmdbStateMachine])(
     // The state machine covers the entries that the log lost.
     using storage = RaftStorage.open(restored)
     expect(storage.log.lastLogId).toEqual({ index: 30, term: 2 })
-    expect(storage.hardState.load()).toEqual({
+    expect(storage.hardState).toEqual({
       currentTerm: 3,
       votedFor: undefined,
       commit: expect.any(Number),

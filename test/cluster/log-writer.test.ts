@@ -57,7 +57,7 @@ test('save() stores a new commit index with the next entries, however soon they 
   for (const index of [1, 2, 3]) {
     await writer.save()
     await writer.commit()
-    expect(writer.storage.hardState.load()?.commit ?? 0).toBe(index - 1)
+    expect(writer.storage.hardState?.commit ?? 0).toBe(index - 1)
   }
 })
 

@@ -137,8 +137,8 @@ const rafts = scenariosOf<RaftStorage>(
       hasChange: ({ log }) => log.lastIndex === 5,
     },
     'raft.save_hard_state': raftSteps(
-      (raft) => raft.hardState.save({ currentTerm: 3, votedFor: 1 }),
-      (raft) => raft.hardState.load()?.currentTerm === 3,
+      (raft) => raft.saveSync({ hardState: { currentTerm: 3, votedFor: 1 } }),
+      (raft) => raft.hardState?.currentTerm === 3,
     ),
     'raft.save log.journal.write log.journal.flush': raftSteps(
       (raft) => raft.save({ entries: [entry(3)] }),

@@ -37,8 +37,10 @@ export async function startThree(options?: Partial<KeyValueOptions>) {
   return { all, network, follower, other: all.find((kv) => kv !== follower) as KeyValue }
 }
 
+const realNow = Date.now
+
 export function advanceWallClock(offsetMs: number): void {
-  const { now } = Date
-  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + offsetMs)
+  const before = Date.now() - realNow()
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => realNow() + before + offsetMs)
   onTestFinished(() => clock.mockRestore())
 }

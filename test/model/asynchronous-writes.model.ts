@@ -137,7 +137,7 @@ test('votes and purges work under a quota, which the free space does not show', 
 const nodes = {
   Raft(fileSystem: FileSystem) {
     const storage = RaftStorage.open('/node', { fileSystem, create: true })
-    const round = () => storage.hardState.load()?.currentTerm ?? 0
+    const round = () => storage.hardState?.currentTerm ?? 0
     async function handle(requested: number): Promise<number> {
       const currentTerm = Math.max(requested, round())
       await storage.save(currentTerm > round() ? { hardState: { currentTerm, votedFor: 1 } } : {})

@@ -44,7 +44,7 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
       if (syscall === 'rmdir') crashes.push([disk.crash(), applied])
       return isLogStalled && !path.startsWith(directory.absolute) ? { kind: 'hang' } : undefined
     }
-    const term = () => storage.hardState.load()?.currentTerm ?? 1
+    const term = () => storage.hardState?.currentTerm ?? 1
     const append = async () => {
       const id = { index: log.lastIndex + 1, term: term() }
       const hardState = { currentTerm: id.term, votedFor: 'a', commit: id.index }

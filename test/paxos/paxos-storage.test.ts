@@ -3,7 +3,7 @@ import { FailpointRegistry } from '../../failpoints/index.ts'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../src/log/index.ts'
 import { type Ballot, PaxosStorage } from '../../src/paxos/index.ts'
-import { RaftLog } from '../../src/raft/index.ts'
+import { MemoryNode } from '../raft/fixtures.ts'
 
 const round = (n: number): Ballot => ({ configId: 1, n, priority: 0, pid: 1 })
 const stopsign = { nextConfig: { configurationId: 2, nodes: [1, 2] } }
@@ -21,9 +21,9 @@ function storageWith(log: LogStore = new MemoryLog()): PaxosStorage<string> {
 test('rejects a log written by another engine', () => {
   const paxosLog = new MemoryLog()
   new PaxosStorage(paxosLog).setPromise(round(2))
-  expect(() => new RaftLog(paxosLog)).toThrow(/it belongs to a Paxos node/)
+  expect(() => new MemoryNode(paxosLog)).toThrow(/it belongs to a Paxos node/)
   const raftLog = new MemoryLog()
-  new RaftLog(raftLog).hardState.save({ currentTerm: 1, votedFor: 'a' })
+  new MemoryNode(raftLog).saveSync({ hardState: { currentTerm: 1, votedFor: 'a' } })
   expect(() => new PaxosStorage(raftLog)).toThrow(/it belongs to a Raft node/)
 })
 

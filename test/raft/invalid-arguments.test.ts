@@ -11,8 +11,6 @@ const calls: Readonly<Record<string, (node: RaftStorage, invalid: never) => unkn
   'saveSync({ hardState })': (node, invalid) => node.saveSync({ hardState: invalid ?? null }),
   'saveSync({ snapshot })': (node, invalid) => node.saveSync({ snapshot: invalid ?? null }),
   'saveSync({ entries })': (node, invalid) => node.saveSync({ entries: invalid ?? null }),
-  'hardState.save()': (node, invalid) => node.hardState.save(invalid),
-  'hardState.saveWith()': (node, invalid) => node.hardState.saveWith(undefined, invalid),
   'log.append()': (node, invalid) => node.log.append(invalid),
   'log.append([entry])': (node, invalid) => node.log.append([invalid]),
   'log.replaceSuffix()': (node, invalid) => node.log.replaceSuffix(4, invalid),
@@ -31,12 +29,12 @@ const calls: Readonly<Record<string, (node: RaftStorage, invalid: never) => unkn
 
 test.each(Object.entries(calls))('%s rejects invalid arguments without changing state', async (_, call) => {
   const node = nodeWith([1, 1, 2], 2)
-  const before = [node.log.lastLogId, node.hardState.load()]
+  const before = [node.log.lastLogId, node.hardState]
   for (const invalid of oddValues)
     await expect((async () => call(node, invalid as never))(), String(invalid)).rejects.toThrow(
       InvalidArgumentError,
     )
-  expect([node.log.lastLogId, node.hardState.load()]).toEqual(before)
+  expect([node.log.lastLogId, node.hardState]).toEqual(before)
   expect((await node.crash().recover()).hardState).toEqual(before[1])
 })
 

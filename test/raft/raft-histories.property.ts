@@ -4,13 +4,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { HoldfastError } from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
-import {
-  type LogId,
-  MemorySnapshotStore,
-  type RaftEntry,
-  RaftLog,
-  RaftStorage,
-} from '../../src/raft/index.ts'
+import { type LogId, MemorySnapshotStore, type RaftEntry, RaftStorage } from '../../src/raft/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { publish } from './fixtures.ts'
 
@@ -83,10 +77,10 @@ class History {
       assert(error instanceof HoldfastError, String(error))
     }
     // The cached state must match the state that a new instance loads from the same log.
-    const found = new RaftLog(this.log)
-    expect(this.storage.log.lastLogId).toEqual(found.lastLogId)
-    expect(this.storage.log.purgeBoundary).toEqual(found.purgeBoundary)
-    expect(this.storage.hardState.load()).toEqual(found.hardState.load())
+    const found = new RaftStorage({ log: this.log, snapshots: new MemorySnapshotStore() })
+    expect(this.storage.log.lastLogId).toEqual(found.log.lastLogId)
+    expect(this.storage.log.purgeBoundary).toEqual(found.log.purgeBoundary)
+    expect(this.storage.hardState).toEqual(found.hardState)
   }
 
   async #perform(call: Exclude<Call, { kind: 'crash' }>): Promise<void> {
@@ -120,7 +114,7 @@ class History {
         await this.snapshots.retain(call.count)
         return
       case 'flush':
-        log.flush()
+        this.storage.flush()
         return
       default:
         call satisfies never
@@ -129,7 +123,7 @@ class History {
 
   #changes({ hardState, snapshot, entries }: SaveDraw) {
     const { log } = this.storage
-    const { currentTerm = 0, votedFor = undefined } = this.storage.hardState.load() ?? {}
+    const { currentTerm = 0, votedFor = undefined } = this.storage.hardState ?? {}
     const { term = 0, vote = 0, commitBack } = hardState ?? {}
     return {
       hardState: hardState && {
@@ -187,7 +181,7 @@ async function startEngine(storage: RaftStorage): Promise<void> {
   const next = { index: lastLogId.index + 1, term: currentTerm + 1 }
   storage.saveSync({ hardState: { currentTerm: next.term, votedFor: 1 } })
   storage.log.append([{ ...next, kind: 'noop', data: new Uint8Array() }])
-  storage.hardState.save({ currentTerm: next.term, votedFor: 1, commit: next.index })
+  storage.saveSync({ hardState: { currentTerm: next.term, votedFor: 1, commit: next.index } })
   expect(storage.log.match(next)).toEqual({ kind: 'same' })
 }
 

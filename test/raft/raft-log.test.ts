@@ -10,7 +10,7 @@ import {
 } from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { encodeEntry } from '../../src/raft/entry.ts'
-import { type HardState, RaftLog, type RaftStorage } from '../../src/raft/index.ts'
+import type { HardState, RaftLog, RaftStorage } from '../../src/raft/index.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
 const readTerms = ({ log }: RaftStorage): number[] =>
@@ -21,7 +21,7 @@ describe('append()', () => {
     const node = nodeWith([1, 1, 2, 2])
     node.log.append(commands(2, [1, 2]))
     expect(readTerms(node)).toEqual([1, 1, 2, 2])
-    node.hardState.save({ currentTerm: 3, votedFor: 1 })
+    node.saveSync({ hardState: { currentTerm: 3, votedFor: 1 } })
     node.log.append(commands(2, [1, 3]))
     expect(readTerms(node)).toEqual([1, 1, 3])
     expect(node.crash().log.lastLogId).toEqual({ index: 3, term: 3 })
@@ -62,8 +62,8 @@ test('term() works at and above the purge boundary without reading entries', asy
   await publish(node, { index: 1, term: 1 })
   node.log.purge({ index: 1, term: 1 })
   node.flush()
-  const { log } = node.crash()
-  log.logStore.get = () => expect.fail('unexpected entry read')
+  const { log, logStore } = node.crash()
+  logStore.get = () => expect.fail('unexpected entry read')
   expect([log.term(1), log.term(3), log.lastLogId.term]).toEqual([1, 2, 2])
   expect(() => log.term(0)).toThrow(CompactedError)
   expect(() => log.term(4)).toThrow(UnavailableError)
@@ -73,7 +73,7 @@ test('term() works at and above the purge boundary without reading entries', asy
 const violations: [string, (node: RaftStorage) => void, RegExp][] = [
   [
     'commits past the end of the log',
-    (node) => node.hardState.save({ currentTerm: 2, votedFor: 1, commit: 1000 }),
+    (node) => node.saveSync({ hardState: { currentTerm: 2, votedFor: 1, commit: 1000 } }),
     /commit index 1000 .* ends at 4/,
   ],
   [
@@ -119,12 +119,12 @@ const violations: [string, (node: RaftStorage) => void, RegExp][] = [
   ],
   [
     'votes twice in a term',
-    (node) => node.hardState.save({ currentTerm: 2, votedFor: 7 }),
+    (node) => node.saveSync({ hardState: { currentTerm: 2, votedFor: 7 } }),
     /term 2 with a vote for 7 .* term 2 with a vote for 1 is stored/,
   ],
   [
     'lowers the term',
-    (node) => node.hardState.save({ currentTerm: 1, votedFor: 1 }),
+    (node) => node.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } }),
     /term 1 .* term 2 .* is stored/,
   ],
 ]
@@ -141,8 +141,8 @@ test.each<[string, HardState]>([
   ['is 0 after a restart', { currentTerm: 3, votedFor: 1, commit: 0 }],
 ])('keeps the saved commit index if the new one %s', (_, hardState) => {
   const node = nodeWith([1, 1], 2)
-  node.hardState.save(hardState)
-  expect(node.hardState.load()).toEqual({ currentTerm: 3, votedFor: 1, commit: 2 })
+  node.saveSync({ hardState })
+  expect(node.hardState).toEqual({ currentTerm: 3, votedFor: 1, commit: 2 })
 })
 
 test('reports corruption if a log has entries but no term index', () => {
@@ -152,16 +152,16 @@ test('reports corruption if a log has entries but no term index', () => {
     { kind: 'compact', index: 1 },
     { kind: 'replaceSuffix', from: 1, entries },
   ])
-  expect(() => new RaftLog(store)).toThrow(CorruptionError)
+  expect(() => new MemoryNode(store)).toThrow(CorruptionError)
 })
 
 test('reports corruption if an entry disagrees with the term index', () => {
   const store = new MemoryLog()
-  const log = new RaftLog(store)
-  log.hardState.saveWith({ currentTerm: 2, votedFor: undefined }, commands(1, [1, 2]))
+  const node = new MemoryNode(store)
+  node.saveSync({ hardState: { currentTerm: 2, votedFor: undefined }, entries: commands(1, [1, 2]) })
   const other = encodeEntry({ term: 1, kind: 'command' }, new Uint8Array())
   store.commit([{ kind: 'replaceSuffix', from: 2, entries: [other] }])
-  expect(() => log.entry(2)).toThrow(CorruptionError)
+  expect(() => node.log.entry(2)).toThrow(CorruptionError)
 })
 
 test('applies a nested write made by an observer', () => {
@@ -175,7 +175,7 @@ test('applies a nested write made by an observer', () => {
       }
     },
   }
-  node.log = new RaftLog(new MemoryLog({ observer }))
+  node.log = new MemoryNode(new MemoryLog({ observer })).log
   node.log.append(commands(1, [0, 0]))
   expect(node.log.lastIndex).toBe(1)
   node.log.append(commands(2, [0]))
@@ -186,13 +186,14 @@ test('accepts writes after a failure, and does not notify the observer after clo
   const failpoints = new FailpointRegistry()
   const events: unknown[] = []
   const observer: StoreObserver = { onFailure: (event) => events.push(event) }
-  const log = new RaftLog(new MemoryLog(), { failpoints, observer })
+  const node = new MemoryNode(undefined, undefined, { failpoints, observer })
+  const { log } = node
   const armed = failpoints.arm('raft.append', 'return')
   expect(() => log.append(commands(1, [0]))).toThrow()
   armed.disarm()
   log.append(commands(1, [0]))
   expect([log.lastIndex, events.length]).toEqual([1, 1])
-  log.close()
+  node.close()
   expect(() => log.append(commands(2, [0]))).toThrow(LogClosedError)
   expect(events).toHaveLength(1)
 })

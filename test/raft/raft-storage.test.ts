@@ -87,7 +87,7 @@ describe('RaftStorage.open()', () => {
     const events: object[] = []
     const observer = { onOperation: (event: object) => events.push(event) }
     const node = openStorage(temporaryDirectory(), { name: 'node-7', failpoints, observer })
-    expect(node.log.name).toBe('node-7')
+    expect(node.name).toBe('node-7')
     node.saveSync({ hardState: first, entries: commands(1, [1]) })
     expect(events).toMatchObject([{ log: 'node-7', operation: 'save' }])
     const sites = failpoints.sites().map(({ name }) => name)
@@ -109,7 +109,7 @@ describe('save()', () => {
   test('is visible immediately and durable when it resolves', async () => {
     const node = new MemoryNode()
     const saved = node.save({ hardState: first, entries: commands(1, [1, 1]) })
-    expect([node.log.lastIndex, node.hardState.load()]).toEqual([2, first])
+    expect([node.log.lastIndex, node.hardState]).toEqual([2, first])
     await saved
     expect(node.durable).toEqual({ index: 2, term: 1 })
     expect(node.crash().log.lastIndex).toBe(2)
@@ -129,7 +129,7 @@ describe('save()', () => {
     expect(writes).toHaveLength(1)
     expect(node.log.purgeBoundary).toEqual({ index: 9, term: 3 })
     expect(node.log.lastLogId).toEqual({ index: 11, term: 4 })
-    expect(node.crash().hardState.load()).toEqual(hardState)
+    expect(node.crash().hardState).toEqual(hardState)
   })
 
   test('rejects invalid changes like saveSync(), without writing anything', async () => {
@@ -157,11 +157,11 @@ describe('save()', () => {
       commit.call(log, ops, operation)
     }
     const saving = node.save({ hardState: first })
-    node.hardState.save(first)
-    expect(operations).toEqual(['save_hard_state'])
+    node.saveSync({ hardState: first })
+    expect(operations).toEqual(['save'])
     flush()
     await saving
-    node.hardState.save(first)
+    node.saveSync({ hardState: first })
     expect(operations).toHaveLength(1)
   })
 
@@ -213,7 +213,7 @@ describe('close() and simulateCrash()', () => {
     const failpoints = new FailpointRegistry()
     const node = openStorage(temporaryDirectory(), { failpoints })
     node.saveSync({ hardState: first, entries: commands(1, [1]) })
-    node.hardState.save({ ...first, commit: 1 })
+    node.logStore.defer([{ kind: 'setMeta', key: 'pending', value: Uint8Array.of(1) }])
     using _armed = failpoints.arm('log.close', 'return(ENOSPC)')
     expect(() => node.close()).toThrow()
     expect(() => node.log.lastIndex).toThrow(LogClosedError)

@@ -43,7 +43,7 @@ test('sends a point-in-time image that was never written, and can resume', async
   const incoming = follower.replica.receiveSnapshot(outgoing.offer)
   for await (const chunk of outgoing.read(incoming.offset)) await incoming.write(chunk)
   await incoming.finish()
-  follower.storage.hardState.save({ currentTerm: incoming.term, votedFor: 1 })
+  follower.storage.saveSync({ hardState: { currentTerm: incoming.term, votedFor: 1 } })
   await follower.replica.install(incoming)
   expect([incoming.offset, follower.machine.commands, storage.snapshots.list()]).toEqual([5, ['a'], []])
 })

@@ -114,7 +114,7 @@ export async function openTestReplica({
     appended: [] as RaftEntry[],
     /** Makes this replica the leader of a new term. */
     lead(): void {
-      storage.hardState.save({ currentTerm: (storage.hardState.load()?.currentTerm ?? 0) + 1, votedFor: 1 })
+      storage.saveSync({ hardState: { currentTerm: (storage.hardState?.currentTerm ?? 0) + 1, votedFor: 1 } })
       replica.leaderChanged(true)
     },
     /** Removes the entries that are due from the replica's queue. */
@@ -124,7 +124,7 @@ export async function openTestReplica({
       return entries
     },
     append(data: Uint8Array): boolean {
-      const term = storage.hardState.load()?.currentTerm ?? 0
+      const term = storage.hardState?.currentTerm ?? 0
       const entry = {
         index: storage.log.lastIndex + 1,
         term,
@@ -160,7 +160,7 @@ export async function openTestReplica({
       const incoming = replica.receiveSnapshot(offer)
       for await (const chunk of read(incoming.offset)) await incoming.write(chunk)
       await incoming.finish()
-      storage.hardState.save({ currentTerm: incoming.term, votedFor: 1 })
+      storage.saveSync({ hardState: { currentTerm: incoming.term, votedFor: 1 } })
       return { index: incoming.index, term: incoming.term }
     },
     advance(ms: number): void {

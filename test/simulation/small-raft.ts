@@ -39,7 +39,7 @@ function start(
   const quorum = Math.floor(ids.length / 2) + 1
   const applied: string[] = []
   const waiting = new Map<string, () => void>()
-  let { currentTerm: term = 0, votedFor } = storage.hardState.load() ?? {}
+  let { currentTerm: term = 0, votedFor } = storage.hardState ?? {}
   let votes: Set<number> | undefined
   let progress: Map<number, { next: number; match: number }> | undefined
   let cancelElection = (): void => undefined
@@ -63,7 +63,7 @@ function start(
       only !== undefined &&
       others.length === 0 &&
       log.match(only).kind === 'conflict' &&
-      storage.hardState.load()?.currentTerm === term
+      storage.hardState?.currentTerm === term
     const hardState = { currentTerm: term, votedFor: bug === 'forgotten vote' ? undefined : votedFor }
     const saved = storage.save({ hardState, entries })
     if (!isEarly) await saved
@@ -99,7 +99,7 @@ function start(
   function recordMatch(from: number, index: number): void {
     const match = Math.max(index, progress?.get(from)?.match ?? 0)
     progress?.set(from, { next: match + 1, match })
-    const matches = [log.durable.index, ...[...(progress?.values() ?? [])].map((peer) => peer.match)]
+    const matches = [storage.durable.index, ...[...(progress?.values() ?? [])].map((peer) => peer.match)]
     const committed = matches.sort((a, b) => b - a)[quorum - 1] ?? 0
     if (progress && log.term(committed) === term) applyThrough(committed)
   }

@@ -126,7 +126,7 @@ export class LogWriter {
    * the first is committed. Otherwise it could campaign among voters that share no quorum with the current ones.
    */
   #changesToWrite({ hardState, snapshot, entries }: Changes): Changes | undefined {
-    const stored = this.#options.storage.hardState.load()
+    const stored = this.#options.storage.hardState
     const isVoteSame =
       hardState === undefined ||
       (hardState.currentTerm === stored?.currentTerm && hardState.votedFor === stored.votedFor)

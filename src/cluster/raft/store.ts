@@ -32,13 +32,13 @@ export class RaftStore implements ProtocolStore {
   }
 
   get term(): number {
-    return this.storage.hardState.load()?.currentTerm ?? 0
+    return this.storage.hardState?.currentTerm ?? 0
   }
 
   found(): void {
     const { storage } = this
     storage.saveSync({
-      hardState: { currentTerm: 1, votedFor: undefined, ...storage.hardState.load(), commit: 1 },
+      hardState: { currentTerm: 1, votedFor: undefined, ...storage.hardState, commit: 1 },
       entries: [{ index: 1, term: 1, kind: 'noop', data: new Uint8Array() }],
     })
   }
@@ -54,7 +54,7 @@ export class RaftStore implements ProtocolStore {
       log.installSnapshot(info)
     const term = floors.raftTerm(this.term)
     this.storage.saveSync({
-      hardState: { ...this.storage.hardState.load(), currentTerm: term, votedFor: undefined },
+      hardState: { ...this.storage.hardState, currentTerm: term, votedFor: undefined },
       entries: [{ index: log.lastIndex + 1, term, kind: 'command', data: firstEntry }],
     })
   }

@@ -25,16 +25,16 @@ const state = (currentTerm: number, votedFor?: HardState['votedFor'], commit?: n
   votedFor,
   ...(commit !== undefined && { commit }),
 })
-const saveState = (hardState: HardState): Call => ({ kind: 'save', state: hardState })
+const saveState = (hardState: HardState): Call => saveWithEntries(hardState, 1)
 const save = (...hardState: Parameters<typeof state>): Call => saveState(state(...hardState))
-const saveWith = (hardState: HardState, from: number, ...terms: number[]): Call => ({
-  kind: 'saveWith',
+const saveWithEntries = (hardState: HardState, from: number, ...terms: number[]): Call => ({
+  kind: 'save',
   state: hardState,
   entries: entries(from, terms),
 })
 
 /** Initializes a node in term 9 with one entry for each of `terms`. */
-const node = (...terms: number[]): Call => saveWith(state(9), 1, ...terms)
+const node = (...terms: number[]): Call => saveWithEntries(state(9), 1, ...terms)
 const formatLogId = ({ index, term }: LogId) => `${index} of term ${term}`
 const bounds = (boundary: readonly [number, number], last: readonly [number, number]) =>
   expectState({
@@ -231,7 +231,7 @@ export const raftCases = defineCases<Call>({
     'Lowering the term is rejected, as is changing or withdrawing a vote within a term.',
     save(5, 2),
     ...[state(4, 2), state(4), state(5, 3), state(5, '2'), state(5)].flatMap((regressed) =>
-      [saveState(regressed), saveWith(regressed, 1, 1)].map((call) =>
+      [saveState(regressed), saveWithEntries(regressed, 1, 1)].map((call) =>
         expectError('HardStateRegressionError', call),
       ),
     ),
@@ -240,14 +240,10 @@ export const raftCases = defineCases<Call>({
     save(6, 3),
   ],
   'RAFT-HARDSTATE-005': [
-    'A change to only the commit index is deferred, because the node can relearn it.',
+    'A change to only the commit index is durable too.',
     node(1, 1),
     save(9, 1, 1),
     save(9, 1, 2),
-    'crash',
-    expectState({ commit: 1 }),
-    save(9, 1, 2),
-    flush,
     'crash',
     expectState({ commit: 2 }),
   ],
@@ -256,7 +252,7 @@ export const raftCases = defineCases<Call>({
     save(3),
     expectError('InvalidArgumentError', append(1, 4)),
     expectError('InvalidArgumentError', install(5, 4)),
-    saveWith(state(4), 1, 4),
+    saveWithEntries(state(4), 1, 4),
     'crash',
     bounds([0, 0], [1, 4]),
   ],
@@ -264,8 +260,8 @@ export const raftCases = defineCases<Call>({
     'A commit index beyond the log is rejected, because the node could not restart with it.',
     node(1, 1),
     expectError('InvalidArgumentError', save(9, undefined, 3)),
-    expectError('InvalidArgumentError', saveWith(state(9, undefined, 4), 3, 9)),
-    saveWith(state(9, undefined, 3), 3, 9),
+    expectError('InvalidArgumentError', saveWithEntries(state(9, undefined, 4), 3, 9)),
+    saveWithEntries(state(9, undefined, 3), 3, 9),
     'crash',
     expectState({ commit: 3 }),
   ],
@@ -281,14 +277,14 @@ export const raftCases = defineCases<Call>({
     bounds([0, 0], [3, 9]),
   ],
   'RAFT-HARDSTATE-008': [
-    'saveWith() is atomic: if either the entries or the hard state is invalid, neither is written.',
+    'A save is atomic: if either the entries or the hard state is invalid, neither is written.',
     save(5, 1),
-    expectError('LogGapError', saveWith(state(6), 3, 6)),
-    expectError('HardStateRegressionError', saveWith(state(4), 1, 1)),
-    expectError('InvalidArgumentError', saveWith(state(6), 1, 7)),
+    expectError('LogGapError', saveWithEntries(state(6), 3, 6)),
+    expectError('HardStateRegressionError', saveWithEntries(state(4), 1, 1)),
+    expectError('InvalidArgumentError', saveWithEntries(state(6), 1, 7)),
     'crash',
     expectState({ vote: '1 in term 5', last: '0 of term 0' }),
-    saveWith(state(6), 1, 6),
+    saveWithEntries(state(6), 1, 6),
     'crash',
   ],
 })

@@ -144,19 +144,27 @@ const raft: StoreApi = {
   make(store: LogStore, options) {
     const storage = new RaftStorage({ log: store, snapshots: new MemorySnapshotStore() }, options)
     storage.attachStateMachine({ durableApplied: () => ({ index: 9, term: 2 }) })
-    return [storage.log, storage.hardState, storage]
+    return [storage, storage.log, { readHardState: () => storage.hardState }]
   },
-  setup: [['saveWith', { currentTerm: 3, votedFor: undefined }, [entry(1, 1), entry(2, 1), entry(3, 2)]]],
+  setup: [
+    [
+      'saveSync',
+      {
+        hardState: { currentTerm: 3, votedFor: undefined },
+        entries: [entry(1, 1), entry(2, 1), entry(3, 2)],
+      },
+    ],
+  ],
   writes: [
     ['append', [entry(3, 3), entry(4, 3)]],
     ['replaceSuffix', 3, [entry(3, 3)]],
-    ['saveWith', hardState, [entry(4, 4)]],
-    ['save', { ...hardState, currentTerm: 5 }],
+    ['saveSync', { hardState, entries: [entry(4, 4)] }],
+    ['saveSync', { hardState: { ...hardState, currentTerm: 5 } }],
     ['truncate', 3],
     ['purge', { index: 2, term: 1 }],
     ['installSnapshot', { index: 9, term: 2 }],
   ],
-  reads: [['term', 1], ['entry', 1], ['entries', 1, 3], ['load']],
+  reads: [['term', 1], ['entry', 1], ['entries', 1, 3], ['readHardState']],
   deferred: ['purge'],
   noOps: [
     ['append', []],
@@ -165,8 +173,8 @@ const raft: StoreApi = {
     ['purge', { index: 0, term: 0 }],
     ['flush'],
   ],
-  operations: { save: 'save_hard_state', saveWith: 'save' },
-  records: { 'raft.vote': 'load', 'raft.commit': 'load' },
+  operations: { saveSync: 'save' },
+  records: { 'raft.vote': 'readHardState', 'raft.commit': 'readHardState' },
   openFailpoint: 'log.open',
   inDoubtFailpoint: 'log.commit.inside',
 }

@@ -25,9 +25,8 @@ interface RaftState {
 
 type Call =
   | { readonly kind: 'append'; readonly entries: readonly Entry[] }
-  | { readonly kind: 'save'; readonly state: HardState }
   /** `saveAsync` is visible immediately and becomes durable later. */
-  | { readonly kind: 'saveWith' | 'saveAsync'; readonly state: HardState; readonly entries: readonly Entry[] }
+  | { readonly kind: 'save' | 'saveAsync'; readonly state: HardState; readonly entries: readonly Entry[] }
   | { readonly kind: 'truncate'; readonly from: number }
   | { readonly kind: 'purge' | 'installSnapshot'; readonly at: LogId }
   | { readonly kind: 'entries'; readonly low: number; readonly high: number; readonly maxBytes?: number }
@@ -48,7 +47,7 @@ function drawInitialCall({ hardState, ...raft }: RaftState, draw: Draw, stepId: 
     return { kind: 'installSnapshot', at: { index: 2 ** 32 - 3, term: largeTerm } }
   const scenario = draw.weighted({ plain: 70, far: 9, many: 1 })
   if (scenario === 'far')
-    return { kind: 'save', state: { ...hardState, currentTerm: largeTerm, votedFor: undefined } }
+    return { kind: 'save', state: { ...hardState, currentTerm: largeTerm, votedFor: undefined }, entries: [] }
   const term = hardState?.currentTerm ?? 0
   const entries = (count: number) =>
     Array.from({ length: count }, (_, at) => ({ index: 1 + at, term, value: `v${stepId}.${at}:100` }))
@@ -101,18 +100,26 @@ function nextCall(raft: RaftState, draw: Draw, stepId: number): Call {
     }
     case 'vote': {
       const currentTerm = votedFor === undefined ? term : term + 1
-      return { kind: 'save', state: { ...hardState, currentTerm, votedFor: draw.pick([1, 2, 'three']) } }
+      return {
+        kind: 'save',
+        state: { ...hardState, currentTerm, votedFor: draw.pick([1, 2, 'three']) },
+        entries: [],
+      }
     }
     case 'leader': {
       const state = { ...hardState, currentTerm: term + 1, votedFor: undefined }
       return {
-        kind: 'saveWith',
+        kind: 'save',
         state,
         entries: entries(draw.backFrom(last + 1, last - committed), term + 1),
       }
     }
     case 'commit':
-      return { kind: 'save', state: { ...hardState, commit: draw.backFrom(last, last - committed) } }
+      return {
+        kind: 'save',
+        state: { ...hardState, commit: draw.backFrom(last, last - committed) },
+        entries: [],
+      }
     case 'purge': {
       const index = draw.backFrom(committed, committed - boundary.index)
       return { kind, at: { index, term: termAt(raft, index) } }
@@ -148,7 +155,7 @@ function nextCall(raft: RaftState, draw: Draw, stepId: number): Call {
       return { kind }
     case 'invalid':
       return draw.below(2) === 0
-        ? { kind: 'save', state: { ...hardState, votedFor: 'another' } }
+        ? { kind: 'save', state: { ...hardState, votedFor: 'another' }, entries: [] }
         : { kind: 'append', entries: [{ index: last + 3, term, value: '' }] }
     default:
       return kind satisfies never
@@ -173,14 +180,13 @@ function apply(raft: RaftState, call: Call): Transition<RaftState> {
       return succeeded({ entries: changed }, changed !== entries)
     }
     case 'save':
-    case 'saveWith':
     case 'saveAsync': {
       const { currentTerm, votedFor } = call.state
       const isSameTerm = currentTerm === hardState?.currentTerm
       if (isSameTerm && hardState.votedFor !== undefined && hardState.votedFor !== votedFor)
         return threw('HardStateRegressionError')
       const isVoteSame = isSameTerm && hardState.votedFor === votedFor
-      const changed = call.kind === 'save' ? entries : mergeEntries(raft, call.entries)
+      const changed = mergeEntries(raft, call.entries)
       return succeeded({ entries: changed, hardState: call.state }, !isVoteSame || changed !== entries)
     }
     case 'truncate':
@@ -268,7 +274,7 @@ export function raftSubject(openLog: OpenLog): Subject<RaftState, Call> {
 }
 
 function createDriver(storage: RaftStorage): StoreDriver<Call> {
-  const { log, hardState } = storage
+  const { log } = storage
   // Pretend that the state machine has applied every entry, so that any purge is allowed.
   storage.attachStateMachine({ durableApplied: () => ({ index: Number.MAX_SAFE_INTEGER, term: 0 }) })
   return {
@@ -277,9 +283,7 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
         case 'append':
           return lend(toRaftEntries(call), (entries) => log.append(entries))
         case 'save':
-          return lend({ ...call.state }, (state) => hardState.save(state))
-        case 'saveWith':
-          return lend(toRaftSave(call), (changes) => hardState.saveWith(changes.hardState, changes.entries))
+          return lend(toRaftSave(call), (changes) => storage.saveSync(changes))
         case 'saveAsync':
           return pendingUnlessRejected(lend(toRaftSave(call), (changes) => storage.save(changes)))
         case 'truncate':
@@ -298,23 +302,23 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
         case 'term':
           return log.term(call.index)
         case 'flush':
-          return log.flush()
+          return storage.flush()
         default:
           return lend({ ...call.at }, (at) => log[call.kind](at))
       }
     },
     observe() {
       const { firstIndex, lastIndex } = log
-      const [boundary, lastLogId] = consume([log.purgeBoundary, log.lastLogId, log.durable] as const)
+      const [boundary, lastLogId] = consume([log.purgeBoundary, log.lastLogId, storage.durable] as const)
       const entries = log.entries(firstIndex, lastIndex + 1).map(toModelEntry)
-      const observed = observeRaftState({ boundary, entries, hardState: consume(hardState.load()) })
+      const observed = observeRaftState({ boundary, entries, hardState: consume(storage.hardState) })
       return {
         ...observed,
         last: `${lastLogId.index} of term ${lastLogId.term}`,
         ...observeAudit(storage.logStore.audit()),
       }
     },
-    close: () => log.close(),
+    close: () => storage.close(),
     simulateCrash: () => storage.logStore.simulateCrash(),
   }
 }

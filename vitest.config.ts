@@ -45,9 +45,8 @@ export default defineConfig({
         // The conformance models import the package by name, and must get the same sources as the tests.
         resolve: {
           alias: [
-            { find: 'holdfast/failpoints', replacement: resolve('failpoints/index.ts') },
-            { find: 'holdfast/lmdb', replacement: resolve('src/log/lmdb/index.ts') },
-            { find: /^holdfast(\/.*)?$/, replacement: `${resolve('src')}$1/index.ts` },
+            { find: /^holdfast$/, replacement: resolve('src/api/holdfast.ts') },
+            { find: /^holdfast\/(.*)$/, replacement: resolve('src/api/$1.ts') },
           ],
         },
         test: { name: 'model', include: ['test/**/*.model.ts'], testTimeout: slowHangsAfterMs },

@@ -1,6 +1,6 @@
 /** Failpoint actions and their implementation. */
 
-import { FailpointError, FailpointHoldError } from './errors.ts'
+import { cannotHoldError, FailpointError } from './errors.ts'
 import { blockThread, writeLineToStderr } from './stderr.ts'
 
 /** The result of a `return` or `return(value)` action. Each site documents its effect in `onReturn`. */
@@ -56,7 +56,7 @@ export function perform(action: FailpointAction, site: string): FailpointReturn 
       blockThread(action.durationMs)
       return undefined
     case 'pause':
-      throw new FailpointHoldError(site, 'call')
+      throw cannotHoldError(site, 'call')
     case 'crash':
       return crash()
     case 'exit':

@@ -1,4 +1,4 @@
-import { FailpointRegistryError } from './errors.ts'
+import { FailpointUsageError } from './errors.ts'
 import { FailpointRegistry, type FailpointSite } from './registry.ts'
 import { writeLineToStderr } from './stderr.ts'
 
@@ -6,7 +6,7 @@ import { writeLineToStderr } from './stderr.ts'
  * The process-wide registry, which stores use by default. Each worker thread has its own. It reads the
  * FAILPOINTS and FAILPOINTS_SEED environment variables on first use, not on import.
  *
- * @throws {FailpointSyntaxError} On every use, if either variable is malformed.
+ * @throws {FailpointUsageError} On every use, if either variable is malformed.
  */
 export const failpoints: FailpointRegistry = new FailpointRegistry({ environment: process.env })
 
@@ -21,7 +21,7 @@ export function startFailpoints(sites: readonly FailpointSite[] = []): void {
     failpoints.declare(sites)
     failpoints.assertNonePending()
   } catch (error) {
-    if (!(error instanceof FailpointRegistryError)) throw error
+    if (!(error instanceof FailpointUsageError)) throw error
     writeLineToStderr(`failpoints: cannot start with FAILPOINTS: ${error.message}`)
     process.exit(1)
   }

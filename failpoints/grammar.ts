@@ -14,7 +14,7 @@
 
 import type { ParsedAction } from './actions.ts'
 import type { FailpointTerm } from './chain.ts'
-import { FailpointSyntaxError } from './errors.ts'
+import { syntaxError } from './errors.ts'
 import { nearestName } from './nearest-name.ts'
 
 /** A term that the text syntax can express. */
@@ -73,7 +73,7 @@ export function isSiteName(text: string): boolean {
 /**
  * Parses a chain of one or more terms.
  *
- * @throws {FailpointSyntaxError} If `text` is malformed.
+ * @throws {FailpointUsageError} If `text` is malformed.
  */
 export function parseActions(text: string): readonly ParsedTerm[] {
   const scanner = new Scanner(text)
@@ -85,7 +85,7 @@ export function parseActions(text: string): readonly ParsedTerm[] {
 /**
  * Parses zero or more settings.
  *
- * @throws {FailpointSyntaxError} If `text` is malformed or names a site twice.
+ * @throws {FailpointUsageError} If `text` is malformed or names a site twice.
  */
 export function parseSettings(text: string): readonly FailpointSetting[] {
   const scanner = new Scanner(text)
@@ -107,7 +107,7 @@ export function parseSettings(text: string): readonly FailpointSetting[] {
 /**
  * Parses a seed.
  *
- * @throws {FailpointSyntaxError} If `text` is not an integer from 0 to 2^32 - 1.
+ * @throws {FailpointUsageError} If `text` is not an integer from 0 to 2^32 - 1.
  */
 export function parseSeed(text: string): number {
   const scanner = new Scanner(text)
@@ -320,6 +320,6 @@ class Scanner {
   }
 
   fail(reason: string, position: number = this.#position): never {
-    throw new FailpointSyntaxError(this.#text, position + 1, reason)
+    throw syntaxError(this.#text, position + 1, reason)
   }
 }

@@ -15,7 +15,7 @@ import {
 } from './actions.ts'
 import { builtInSites } from './built-in-sites.ts'
 import { FailpointChain, type FailpointTerm } from './chain.ts'
-import { FailpointDeclarationError, FailpointHoldError, FailpointUnknownSiteError } from './errors.ts'
+import { cannotHoldError, declarationError, unknownSiteError } from './errors.ts'
 import {
   type FailpointSetting,
   formatActions,
@@ -149,8 +149,8 @@ export class FailpointRegistry {
    * Declares `sites` atomically and applies any pending settings for them. Repeating an identical declaration
    * has no effect.
    *
-   * @throws {FailpointDeclarationError} If a name is malformed or conflicts with an earlier declaration.
-   * @throws {FailpointHoldError} If a pending setting would hold an operation at a synchronous site.
+   * @throws {FailpointUsageError} If a name is malformed or conflicts with an earlier declaration.
+   * @throws {FailpointUsageError} If a pending setting would hold an operation at a synchronous site.
    */
   declare(sites: readonly FailpointSite[]): void {
     this.#readEnvironment()
@@ -158,10 +158,7 @@ export class FailpointRegistry {
     for (const site of sites) {
       const { name, description, onReturn, canHold = false } = site
       if (!isSiteName(name))
-        throw new FailpointDeclarationError(
-          name,
-          'expected dot-separated words of letters, digits, "_" and "-"',
-        )
+        throw declarationError(name, 'expected dot-separated words of letters, digits, "_" and "-"')
       const known = this.#sites.get(name)?.site ?? added.get(name)
       checkHolds(site, this.#pending.get(name) ?? [])
       if (known === undefined) added.set(name, { name, description, onReturn, canHold })
@@ -170,10 +167,7 @@ export class FailpointRegistry {
         known.onReturn !== onReturn ||
         known.canHold !== canHold
       ) {
-        throw new FailpointDeclarationError(
-          name,
-          'already declared with a different description, onReturn or canHold',
-        )
+        throw declarationError(name, 'already declared with a different description, onReturn or canHold')
       }
     }
     for (const [name, site] of added) {
@@ -199,9 +193,9 @@ export class FailpointRegistry {
    * Arms `site`, replacing any previous actions and their remaining counts, and releasing held operations.
    *
    * @param actions A chain such as `2*off->crash`, or a callback.
-   * @throws {FailpointSyntaxError} If `actions` is malformed.
-   * @throws {FailpointUnknownSiteError} If the site is not declared.
-   * @throws {FailpointHoldError} If `actions` has `pause` or `delay`, and the site is synchronous.
+   * @throws {FailpointUsageError} If `actions` is malformed.
+   * @throws {FailpointUsageError} If the site is not declared.
+   * @throws {FailpointUsageError} If `actions` has `pause` or `delay`, and the site is synchronous.
    */
   arm(site: string, actions: string | FailpointCallback): ArmedFailpoint {
     const state = this.#stateOf(site)
@@ -228,8 +222,8 @@ export class FailpointRegistry {
    * Applies settings of the form `site=actions;site=actions`, leaving other sites unchanged. A setting for an
    * undeclared site stays pending until the site is declared.
    *
-   * @throws {FailpointSyntaxError} If `settings` is malformed. No site is armed in that case.
-   * @throws {FailpointHoldError} If `pause` or `delay` is set at a synchronous site. Likewise.
+   * @throws {FailpointUsageError} If `settings` is malformed. No site is armed in that case.
+   * @throws {FailpointUsageError} If `pause` or `delay` is set at a synchronous site. Likewise.
    */
   configure(settings: string): void {
     this.#readEnvironment()
@@ -240,7 +234,7 @@ export class FailpointRegistry {
    * Disarms `site` and releases its held operations, or discards its pending setting. Has no effect on a
    * declared site that is not armed.
    *
-   * @throws {FailpointUnknownSiteError} If the site is neither declared nor pending.
+   * @throws {FailpointUsageError} If the site is neither declared nor pending.
    */
   disarm(site: string): void {
     this.#readEnvironment()
@@ -260,7 +254,7 @@ export class FailpointRegistry {
    *
    * @returns The result of a `return` action or a callback, and otherwise `undefined`.
    * @throws {FailpointError} If a `throw` action fires.
-   * @throws {FailpointHoldError} If a `pause` action fires. A `delay` blocks the thread, like `sleep`.
+   * @throws {FailpointUsageError} If a `pause` action fires. A `delay` blocks the thread, like `sleep`.
    * @throws {AssertionError} If the site is not declared. Checked only while a site is armed or hits are
    *   counted.
    */
@@ -287,7 +281,10 @@ export class FailpointRegistry {
     return this.#holdsAt(site).add(action.kind === 'delay' ? action.durationMs : undefined, releaseSignal)
   }
 
-  /** Returns whether the next hit at `site` can perform `action`, so that a caller can avoid a blocking call. */
+  /**
+   * Returns whether the next hit at `site` can perform `action`, so that a caller can avoid a blocking call.
+   * @internal
+   */
   mayPerform(site: string, action: 'pause' | 'delay'): boolean {
     if (this.#slowPathReasons === 0) return false
     return this.#stateOf(site).arming?.chain.maySelect(action) ?? false
@@ -297,8 +294,8 @@ export class FailpointRegistry {
    * Resolves as soon as an operation is held at `site`, which may already be the case.
    *
    * @param options.signal Rejects the promise with its reason. For a time limit, use `AbortSignal.timeout`.
-   * @throws {FailpointUnknownSiteError} If the site is not declared.
-   * @throws {FailpointHoldError} If the site is synchronous.
+   * @throws {FailpointUsageError} If the site is not declared.
+   * @throws {FailpointUsageError} If the site is synchronous.
    */
   async whenHeld(site: string, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
     await this.#holdsAt(site).whenHeld(options.signal)
@@ -307,8 +304,8 @@ export class FailpointRegistry {
   /**
    * Lets the operations that are held at `site` continue, and returns their number. The site stays armed.
    *
-   * @throws {FailpointUnknownSiteError} If the site is not declared.
-   * @throws {FailpointHoldError} If the site is synchronous.
+   * @throws {FailpointUsageError} If the site is not declared.
+   * @throws {FailpointUsageError} If the site is synchronous.
    */
   release(site: string): number {
     return this.#holdsAt(site).releaseAll()
@@ -349,13 +346,19 @@ export class FailpointRegistry {
     return [...this.#pending.keys()].sort()
   }
 
-  /** @throws {FailpointUnknownSiteError} If a setting is {@link pending}. */
+  /**
+   * @throws {FailpointUsageError} If a setting is {@link pending}.
+   * @internal
+   */
   assertNonePending(): void {
     const [site] = this.pending()
-    if (site !== undefined) throw new FailpointUnknownSiteError(site, this.nearestDeclared(site))
+    if (site !== undefined) throw unknownSiteError(site, this.nearestDeclared(site))
   }
 
-  /** Returns the declared name most similar to `site`, or `undefined` if none is close. */
+  /**
+   * Returns the declared name most similar to `site`, or `undefined` if none is close.
+   * @internal
+   */
   nearestDeclared(site: string): string | undefined {
     this.#readEnvironment()
     return nearestName(site, [...this.#sites.keys()].sort())
@@ -367,7 +370,7 @@ export class FailpointRegistry {
 
   #holdsAt(site: string): Holds {
     const state = this.#stateOf(site)
-    if (!state.site.canHold) throw new FailpointHoldError(site, 'site')
+    if (!state.site.canHold) throw cannotHoldError(site, 'site')
     state.holds ??= new Holds()
     return state.holds
   }
@@ -441,7 +444,7 @@ export class FailpointRegistry {
   #stateOf(site: string): SiteState {
     this.#readEnvironment()
     const state = this.#sites.get(site)
-    if (state === undefined) throw new FailpointUnknownSiteError(site, this.nearestDeclared(site))
+    if (state === undefined) throw unknownSiteError(site, this.nearestDeclared(site))
     return state
   }
 
@@ -464,5 +467,5 @@ export class FailpointRegistry {
 }
 
 function checkHolds({ name, canHold }: FailpointSite, terms: readonly ParsedTerm[]): void {
-  if (!canHold && terms.some(({ action }) => isHold(action))) throw new FailpointHoldError(name, 'site')
+  if (!canHold && terms.some(({ action }) => isHold(action))) throw cannotHoldError(name, 'site')
 }

@@ -24,9 +24,9 @@ groups:
       # Each kind of write has its own `op`, so the selector lists the operations that have other alerts.
       - alert: HoldfastReadsOrWritesFail
         expr: |
-          min_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_checkpoint|task", reason!~"injected|invalid|corrupt"}[1m]) < 60
+          min_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"injected|invalid|corrupt"}[1m]) < 60
           or (
-            last_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_checkpoint|task", reason!~"injected|invalid|corrupt"}[1d]) < 300
+            last_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"injected|invalid|corrupt"}[1d]) < 300
             and on (job, instance) up == 0
           )
         labels:
@@ -80,7 +80,7 @@ groups:
           runbook_url: docs/operate.md#holdfastclockskew
 
       - alert: HoldfastSnapshotsFail
-        expr: holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint|replica_checkpoint", reason!~"injected|invalid|corrupt"} < 86400
+        expr: holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint|replica_control_record", reason!~"injected|invalid|corrupt"} < 86400
         labels:
           severity: warning
         annotations:

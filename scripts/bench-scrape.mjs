@@ -7,7 +7,8 @@ import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { Registry } from 'prom-client'
-import { LmdbEnvironment, openLmdbLogIn } from '../dist/src/log/lmdb/index.js'
+import { LmdbEnvironment } from '../dist/src/lmdb/index.js'
+import { openLmdbLogIn } from '../dist/src/log/lmdb-log/index.js'
 import { createMetrics } from '../dist/src/metrics/index.js'
 
 const scrapes = 21

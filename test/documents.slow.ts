@@ -2,7 +2,7 @@
 import { lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openLog } from '../src/index.ts'
+import { openLog } from '../src/api/holdfast.ts'
 import { RaftStorage } from '../src/raft/index.ts'
 import { lacksEngine, run, snippets, userProject } from './document-examples.ts'
 

@@ -10,7 +10,8 @@ function loadedBy(program: string): string[] {
   const { stdout, stderr } = spawnSync(
     process.execPath,
     [
-      ...['--input-type=module', '-e'],
+      '--input-type=module',
+      '-e',
       `${program}; console.log(process.report.getReport().sharedObjects.join('\\n'))`,
     ],
     { encoding: 'utf8' },
@@ -20,9 +21,9 @@ function loadedBy(program: string): string[] {
   return stdout.split('\n').filter((path) => path.endsWith('.node'))
 }
 
-const url = (entry: string): URL => pathToFileURL(`dist/src/${entry}.js`)
+const url = (entry: string): URL => pathToFileURL(`dist/src/api/${entry}.js`)
 
-test.each(['index', 'raft/index', 'paxos/index', 'kv/index', 'log/lmdb/index', 'metrics/index'])(
+test.each(['holdfast', 'raft', 'paxos', 'kv', 'lmdb', 'metrics'])(
   'importing %s loads no native module',
   (entry) => {
     expect(loadedBy(`await import('${url(entry)}')`)).toEqual([])
@@ -30,7 +31,7 @@ test.each(['index', 'raft/index', 'paxos/index', 'kv/index', 'log/lmdb/index', '
 )
 
 test('a log loads only the native module for the owner lock', () => {
-  const use = `const { openLog } = await import('${url('index')}');
+  const use = `const { openLog } = await import('${url('holdfast')}');
     const log = openLog('${temporaryDirectory()}', { create: true });
     log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])`
   expect(loadedBy(use).map((path) => basename(path))).toEqual(['fs-native-extensions.node'])
@@ -41,7 +42,7 @@ test('code that was separated from its dependencies, as in a bundle, names that 
   cpSync('dist', cwd, { recursive: true, filter: (path) => !/\.(map|ts|wasm)$/.test(path) })
   cpSync('node_modules/cbor-x', join(cwd, 'node_modules/cbor-x'), { recursive: true })
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
-  const program = "import('./src/index.js').then(({ openLog }) => openLog('log', { create: true }))"
+  const program = "import('./src/api/holdfast.js').then(({ openLog }) => openLog('log', { create: true }))"
   const { stderr } = spawnSync(process.execPath, ['-e', program], { cwd, env: {}, encoding: 'utf8' })
   expect(stderr).toContain('mark "holdfast" as external')
   expect(stderr).not.toContain('allowUnlocked')

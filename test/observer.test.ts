@@ -12,7 +12,7 @@ import {
 } from '../src/base/index.ts'
 import { SimulatedDisk } from '../src/disk/index.ts'
 import { type DeferrableOp, MemoryLog } from '../src/log/index.ts'
-import { openJournalBackend } from '../src/log/journal/open-log.ts'
+import { openJournalBackend } from '../src/log/journal-log/open-log.ts'
 import { StoredLog } from '../src/log/stored-log.ts'
 import { captureWarnings } from './captured.ts'
 import { errorOf } from './thrown-by.ts'
@@ -85,8 +85,13 @@ describe('onOperation()', () => {
     log.commit([{ kind: 'append', entries: bytes(3, 4) }], 'append_entries')
     assert.deepEqual(recorder.take(), [
       {
-        ...{ kind: 'write', log: 'log', operation: 'append_entries', class: 'commit' },
-        ...{ ...noCounts, appendedEntries: 2, appendedBytes: 7 },
+        kind: 'write',
+        log: 'log',
+        operation: 'append_entries',
+        class: 'commit',
+        ...noCounts,
+        appendedEntries: 2,
+        appendedBytes: 7,
       },
     ])
   })
@@ -100,8 +105,14 @@ describe('onOperation()', () => {
       { kind: 'trim', upTo: 2 },
     ])
     assert.deepEqual(recorder.take()[0], {
-      ...{ kind: 'write', log: 'log', operation: 'commit', class: 'commit' },
-      ...{ appendedEntries: 1, appendedBytes: 8, truncatedEntries: 2, trimmedEntries: 2 },
+      kind: 'write',
+      log: 'log',
+      operation: 'commit',
+      class: 'commit',
+      appendedEntries: 1,
+      appendedBytes: 8,
+      truncatedEntries: 2,
+      trimmedEntries: 2,
     })
   })
 

@@ -1,18 +1,19 @@
 /** Input is stored or rejected, never ignored, and the writer accepts only what the reader can read. */
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../failpoints/index.ts'
-import { SimulatedDisk } from '../src/disk/index.ts'
 import {
   bytesCodec,
   createCborCodec,
   InvalidArgumentError,
   MemoryLog,
-  maxLogValueBytes,
   openLog,
   openLogView,
   ReadFailedError,
-} from '../src/index.ts'
-import { LmdbEnvironment, openLmdbLog, openLmdbLogView } from '../src/log/lmdb/index.ts'
+} from '../src/api/holdfast.ts'
+import { SimulatedDisk } from '../src/disk/index.ts'
+import { LmdbEnvironment } from '../src/lmdb/index.ts'
+import { maxLogValueBytes } from '../src/log/index.ts'
+import { openLmdbLog, openLmdbLogView } from '../src/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../src/paxos/index.ts'
 import { RaftStorage } from '../src/raft/index.ts'
 import { MemoryNode } from './raft/fixtures.ts'

@@ -3,8 +3,8 @@
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { InvalidArgumentError } from 'holdfast'
-import { NotCommittedError, OutcomeUnknownError, openKeyValue, ResultLostError } from 'holdfast/cluster'
+import { InvalidArgumentError, NotCommittedError, OutcomeUnknownError, ResultLostError } from 'holdfast'
+import { openKeyValue } from 'holdfast/kv'
 import { refuseForeignRequest } from './same-origin.mjs'
 
 const id = Number(process.argv[2])

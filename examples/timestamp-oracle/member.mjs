@@ -1,8 +1,7 @@
 // One member of the timestamp oracle. start.mjs launches three. To run one by hand: node member.mjs 4
 import { createServer } from 'node:http'
 import { openMember } from 'holdfast/cluster'
-import { failpoints } from 'holdfast/failpoints'
-import { serveFailpoints } from 'holdfast/failpoints/http'
+import { failpoints, serveFailpoints } from 'holdfast/failpoints'
 import { createMetrics } from 'holdfast/metrics'
 import { Registry } from 'prom-client'
 import { Oracle } from './oracle.mjs'

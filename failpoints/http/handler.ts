@@ -1,6 +1,6 @@
 /** Request routing for the failpoint server. */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { FailpointRegistryError, FailpointUnknownSiteError } from '../errors.ts'
+import { FailpointUsageError, unknownSiteError } from '../errors.ts'
 import type { FailpointRegistry, FailpointSiteStatus } from '../registry.ts'
 import { checkAccess } from './access.ts'
 
@@ -55,8 +55,9 @@ async function handleRequest(
     await registry.whenHeld(site, { signal })
     return { status: 204 }
   } catch (error) {
-    if (error instanceof FailpointUnknownSiteError) return { status: 404, text: error.message }
-    if (error instanceof FailpointRegistryError) return { status: 400, text: error.message }
+    if (error instanceof FailpointUsageError && error.code === 'FAILPOINT_UNKNOWN_SITE')
+      return { status: 404, text: error.message }
+    if (error instanceof FailpointUsageError) return { status: 400, text: error.message }
     throw error
   }
 }
@@ -107,11 +108,11 @@ function respond(
   }
 }
 
-/** @throws {FailpointUnknownSiteError} If the site is not declared. */
+/** @throws {FailpointUsageError} If the site is not declared. */
 function findStatus(registry: FailpointRegistry, site: string): FailpointSiteStatus {
   const status = registry.sites().find(({ name }) => name === site)
   if (status !== undefined) return status
-  throw new FailpointUnknownSiteError(site, registry.nearestDeclared(site))
+  throw unknownSiteError(site, registry.nearestDeclared(site))
 }
 
 function formatSetting({ name, armed = '' }: FailpointSiteStatus): string {

@@ -4,9 +4,9 @@
  */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { FailpointUsageError } from '../errors.ts'
 import type { FailpointRegistry } from '../registry.ts'
 import { isLoopback } from './access.ts'
-import { FailpointServerError } from './errors.ts'
 import { createHandler } from './handler.ts'
 
 /** Options of {@link serveFailpoints}. */
@@ -41,7 +41,7 @@ const requestTimeoutMs = 10_000
 /**
  * Starts the server and resolves once it is listening. System errors such as EADDRINUSE propagate unchanged.
  *
- * @throws {FailpointServerError} If an option is invalid, or a non-loopback host is used without a token.
+ * @throws {FailpointUsageError} If an option is invalid, or a non-loopback host is used without a token.
  */
 export async function serveFailpoints(options: FailpointServerOptions): Promise<FailpointServer> {
   const { registry, port, host = '127.0.0.1', token } = options
@@ -54,20 +54,26 @@ export async function serveFailpoints(options: FailpointServerOptions): Promise<
 
 function checkOptions(port: number, host: string, token: string | undefined): void {
   if (!(Number.isInteger(port) && port >= 0 && port <= 65_535)) {
-    throw new FailpointServerError(
+    throw new FailpointUsageError(
+      'FAILPOINT_SERVER',
       `Invalid failpoint server port ${port}: expected an integer from 0 to 65535`,
     )
   }
   if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) {
-    throw new FailpointServerError('Invalid failpoint server token: expected only visible ASCII characters')
+    throw new FailpointUsageError(
+      'FAILPOINT_SERVER',
+      'Invalid failpoint server token: expected only visible ASCII characters',
+    )
   }
   if (token !== undefined && token.length < minTokenLength) {
-    throw new FailpointServerError(
+    throw new FailpointUsageError(
+      'FAILPOINT_SERVER',
       `Invalid failpoint server token: expected at least ${minTokenLength} characters, got ${token.length}`,
     )
   }
   if (token !== undefined || isLoopback(host)) return
-  throw new FailpointServerError(
+  throw new FailpointUsageError(
+    'FAILPOINT_SERVER',
     `Cannot serve failpoints at "${host}" without a token: any client could kill this process. ` +
       'Bind to 127.0.0.1 or set a token',
   )

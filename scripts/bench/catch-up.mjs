@@ -1,7 +1,7 @@
 // Measures what the return of a member that is far behind costs the healthy ones, under each protocol.
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { bytesCodec } from '../../dist/src/index.js'
+import { bytesCodec } from '../../dist/src/api/holdfast.js'
 import { PaxosStorage } from '../../dist/src/paxos/index.js'
 import { RaftStorage } from '../../dist/src/raft/index.js'
 import { forkMember, freePorts } from './cluster-processes.mjs'

@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
 import { openMember } from 'holdfast/cluster'
-import { openLog } from '../../dist/src/index.js'
+import { openLog } from '../../dist/src/api/holdfast.js'
 import { quantileOf } from './statistics.mjs'
 
 const [protocol, id, directory, addresses] = process.argv.slice(2)

@@ -1,7 +1,7 @@
 // Measures what a log costs apart from its entries: extra writes while it is busy, and memory once it is idle.
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { openLog } from '../../dist/src/index.js'
+import { openLog } from '../../dist/src/api/holdfast.js'
 import { writtenBytes } from './written-bytes.mjs'
 
 const mebibyte = 2 ** 20

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { closeSync, constants, existsSync, fsyncSync, mkdirSync, openSync, writeSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { openLog } from '../../dist/src/index.js'
+import { openLog } from '../../dist/src/api/holdfast.js'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
 

@@ -1,6 +1,6 @@
 // An HTTP server that appends to a log in the background. Started by main.mjs.
 import { createServer } from 'node:http'
-import { openLog } from '../../dist/src/index.js'
+import { openLog } from '../../dist/src/api/holdfast.js'
 
 const [directory, appendsPerSecond] = process.argv.slice(2)
 const log = openLog(directory, { create: true })

@@ -78,8 +78,8 @@ export interface StateStats {
 export interface ReplicaStats {
   readonly committedIndex: number
   readonly appliedIndex: number
-  /** The index of the last checkpoint, or `undefined` for an in-memory machine. */
-  readonly checkpointIndex: number | undefined
+  /** The index of the last control record, or `undefined` for an in-memory machine. */
+  readonly controlRecordIndex: number | undefined
   /** The machine version in force. */
   readonly version: number
   /** The newest machine version that this replica's code implements. */
@@ -193,7 +193,7 @@ export interface WriteEvent extends Completed<'write'> {
  * - `snapshot`: a local or received snapshot of `bytes` bytes became durable, or was pinned for sending.
  * - `install`: a replica restored its machine from a received snapshot of `bytes` bytes.
  * - `checkpoint`: the key-value store wrote a checkpoint file of `bytes` bytes.
- * - `replica_checkpoint`: a replica synced its on-disk machine and recorded that in the log.
+ * - `replica_control_record`: a replica synced its on-disk machine and recorded that in the log.
  * - `repair`: a member replaced damaged data with a peer's snapshot.
  */
 export type OperationEvent =
@@ -201,7 +201,7 @@ export type OperationEvent =
   | (Completed<'apply'> & { readonly commands: number })
   | (Completed<'proposal'> & { readonly outcome: ProposalOutcome })
   | (Completed<'snapshot' | 'install' | 'checkpoint'> & { readonly bytes: number })
-  | Completed<'replica_checkpoint' | 'repair'>
+  | Completed<'replica_control_record' | 'repair'>
 
 /** An operation has failed. */
 export interface FailureEvent {

@@ -14,14 +14,13 @@ import {
   listMarks,
   membershipCodec,
   reduceMembership,
-} from '../cluster/internal.ts'
+} from '../cluster/index.ts'
 import type { Path } from '../files/index.ts'
-import { ControlState, decodeControlRecord } from '../replica/internal.ts'
+import { ControlState, decodeControlRecord } from '../replica/index.ts'
 import { scanEntries } from './stores/entries.ts'
 import { findStores } from './stores/find-stores.ts'
 import type { NodeStores } from './stores/nodes.ts'
-import { readMeta } from './stores/read-meta.ts'
-import { isIntegrityError } from './stores/store.ts'
+import { isIntegrityError, readMeta } from './stores/store.ts'
 
 type Confirmation =
   | { readonly kind: 'confirmed'; readonly clusterId: string | undefined; readonly index: number }
@@ -81,7 +80,7 @@ function isSoleVoter(
 ): boolean {
   const { positions, replica } = engine
   if (positions === undefined) return false
-  const [record] = [replica?.checkpoint?.bytes, ...snapshots.map(({ control }) => control)]
+  const [record] = [replica?.controlRecord?.bytes, ...snapshots.map(({ control }) => control)]
     .flatMap((bytes) => (bytes ? [decodeControlRecord(bytes, view.name)] : []))
     .filter(({ position }) => positions.contains(position))
     .sort((a, b) => b.position.index - a.position.index)

@@ -1,10 +1,10 @@
 /** `holdfast backup`, `salvage` and `restore`. */
 import { Path } from '../files/index.ts'
 import { type CopyReport, createBackup, restoreBackup, salvageStores } from './copy-stores.ts'
+import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { parseTimeoutMs } from './members.ts'
 import { withProgress } from './progress.ts'
-import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 interface BackupFlags {

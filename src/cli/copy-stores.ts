@@ -13,6 +13,7 @@ import {
 } from '../files/index.ts'
 import { type Confirmations, confirmPositions, findStaleness } from './backup-currency.ts'
 import { checkStores, describeCachedReads } from './check-stores.ts'
+import { CliUsageError, InconclusiveError } from './errors.ts'
 import { type BackupInfo, verifyBackupManifest, writeManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { withStaging } from './staging.ts'
@@ -33,7 +34,6 @@ import {
 import { planRepair } from './stores/repair.ts'
 import { formatIntegrityError, type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
 import type { Alias } from './stores/walk-tree.ts'
-import { CliUsageError, InconclusiveError } from './usage-error.ts'
 
 interface CopyOptions {
   readonly progress?: Progress | undefined
@@ -233,7 +233,7 @@ function assertStartable({ nodes }: Capture, hasExternalState: boolean): void {
 
 /**
  * Rejects a running replica that depends on its own database. A copy of the database made before the backup
- * can be older than the checkpoint, and one made afterward can be ahead of the log.
+ * can be older than the control record, and one made afterward can be ahead of the log.
  */
 function assertExternalStateIsStill(node: NodeStores): void {
   if (!node.log.engine.replica || !needsExternalState(node) || !findOwner(node.location.directory)) return
@@ -257,7 +257,7 @@ function describeUncopied({ nodes, others }: Capture): Omit<CopyReport, 'lost' |
   const externalStates = nodes.flatMap((node) => {
     const name = formatLocation(node.location)
     if (!node.rebase && needsExternalState(node)) return [`${name}: ${describeExternalState(node)}`]
-    if (node.state || !node.log.engine.replica?.checkpoint) return []
+    if (node.state || !node.log.engine.replica?.controlRecord) return []
     return [`${name}: start the restored node with an empty database, which it rebuilds from this copy`]
   })
   return { others, externalStates }

@@ -4,8 +4,8 @@ import { pathToFileURL } from 'node:url'
 import { messageOf } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 import { decodeCommand } from '../kv/index.ts'
+import { CliUsageError } from './errors.ts'
 import type { ReportFields } from './stores/store.ts'
-import { CliUsageError } from './usage-error.ts'
 
 /** Decodes a payload. `item` holds its context: an entry's index, term and kind, or a value's key. */
 export type Decoder = (data: Uint8Array, item: ReportFields) => unknown

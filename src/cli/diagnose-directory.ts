@@ -4,9 +4,9 @@ import { accessSync, constants, existsSync, readdirSync, statfsSync, statSync } 
 import { dirname, join, resolve } from 'node:path'
 import { formatLockOwner } from '../base/index.ts'
 import { findOwner, Path } from '../files/index.ts'
+import { CliUsageError } from './errors.ts'
 import { findStores, type StoreLocation } from './stores/find-stores.ts'
 import { isIntegrityError, tryReadAsync } from './stores/store.ts'
-import { CliUsageError } from './usage-error.ts'
 
 /** The result of one check. */
 export interface Diagnosis {

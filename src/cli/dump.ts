@@ -2,13 +2,13 @@
 
 import { Path } from '../files/index.ts'
 import { loadDecoder } from './decoder.ts'
+import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatInline, toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
 import { noProgress } from './progress.ts'
 import { findStores } from './stores/find-stores.ts'
 import { type IndexRange, type Item, isIntegrityError } from './stores/store.ts'
-import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 /**

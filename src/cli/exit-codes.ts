@@ -1,7 +1,7 @@
 /** Exit codes of the `holdfast` command. */
 import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
+import { CliUsageError, InconclusiveError } from './errors.ts'
 import { isIntegrityError } from './stores/store.ts'
-import { CliUsageError, InconclusiveError } from './usage-error.ts'
 
 export const exitCodes = {
   success: 0,

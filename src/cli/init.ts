@@ -4,8 +4,8 @@
  */
 import { LogNotFoundError } from '../base/index.ts'
 import { openLog } from '../log/index.ts'
+import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 export async function init(directory: string): Promise<ExitCode> {

@@ -3,9 +3,9 @@
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
 import { messageOf } from '../base/index.ts'
+import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
 import type { IndexRange } from './stores/store.ts'
-import { CliUsageError } from './usage-error.ts'
 
 const help = `Usage: holdfast COMMAND [options]
 

@@ -1,9 +1,9 @@
 /** `holdfast status` and `holdfast members`, which talk to a running member through its socket. */
 import { messageOf } from '../base/index.ts'
 import type { MemberStatus } from '../cluster/index.ts'
-import { type AdminRequest, askMember } from '../cluster/internal.ts'
+import { type AdminRequest, askMember } from '../cluster/index.ts'
+import { CliUsageError, InconclusiveError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { CliUsageError, InconclusiveError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 interface MemberFlags {

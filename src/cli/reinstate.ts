@@ -1,8 +1,8 @@
 /** `holdfast reinstate`: removes the marks with which a member has taken its own store out of service. */
-import { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from '../cluster/internal.ts'
+import { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from '../cluster/index.ts'
 import { openLog } from '../log/index.ts'
+import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { CliUsageError } from './usage-error.ts'
 import { writeLines } from './write-lines.ts'
 
 const warning =

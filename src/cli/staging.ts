@@ -9,8 +9,8 @@ import {
   Path,
   removeTree,
 } from '../files/index.ts'
+import { CliUsageError } from './errors.ts'
 import { stagingInfix } from './stores/walk-tree.ts'
-import { CliUsageError } from './usage-error.ts'
 
 /**
  * Lets `build` fill a staging directory, then durably publishes its content as `target`. An interrupted copy

@@ -4,18 +4,13 @@
  */
 
 import type { LogId } from '../base/index.ts'
-import type { ConsensusEngine, EtcdRaftOptions } from '../engines/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import type { LogStore } from '../log/index.ts'
-import type { Replica, ReplicaLog, ReplicaRuntime, SnapshotStore } from '../replica/index.ts'
-import type { IncomingSnapshot } from '../transport/index.ts'
-import type { CatchUp } from './catch-up.ts'
-import type { MemberContext } from './member-context.ts'
+import type { ReplicaLog } from '../replica/index.ts'
+import type { IncomingSnapshot, SnapshotStore } from '../snapshots/index.ts'
 import type { MemberTuning, Protocol } from './member-tuning.ts'
 import type { ClusterMembership } from './membership.ts'
 import type { ReceivedMessage } from './message.ts'
-import type { Peers } from './peers.ts'
-import type { Reads } from './reads.ts'
 import type { RestoreFloors } from './restore-floors.ts'
 
 export interface StoreSettings extends StoreOptions, Pick<MemberTuning, 'observer' | 'failpoints'> {
@@ -44,34 +39,8 @@ export interface ProtocolStore {
    * every later entry that may be committed. No engine may be running. Durable after the next flush.
    */
   install(snapshot: LogId, origin: Uint8Array): void
-  /**
-   * Loads the engine, and returns a function that assembles its driver.
-   *
-   * @throws {FeatureDisabledError} If the WebAssembly build of the engine is missing.
-   */
-  loadDriver(settings: DriverSettings, replica: Replica<unknown, unknown>): Promise<CreateDriver>
   close(): void
   simulateCrash(): void
-}
-
-export interface DriverSettings extends MemberTuning {
-  readonly id: number
-  readonly runtime: ReplicaRuntime
-  /** Starts a Raft engine. A simulation reuses its instances. Default: `startEtcdRaft`. */
-  readonly startRaft?: ((options: EtcdRaftOptions) => Promise<ConsensusEngine>) | undefined
-  /** The size of a piece of a Paxos catch-up. A simulation lowers it. Default: 1 MiB. */
-  readonly pieceBytes?: number | undefined
-}
-
-export type CreateDriver = (context: MemberContext, parts: MemberParts) => Driver
-
-/** The parts of a member that its driver calls. */
-export interface MemberParts {
-  readonly peers: Peers
-  readonly catchUp: CatchUp
-  readonly reads: Reads
-  /** Requests another call of {@link Driver.process}. */
-  readonly schedule: () => void
 }
 
 /** The work that a driver is waiting for, from which the member detects a stall. */

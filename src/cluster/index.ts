@@ -1,54 +1,25 @@
-/**
- * State machine replication with Raft or Paxos. See `docs/cluster.md`.
- * @module holdfast/cluster
- */
+/** State machine replication with Raft or Paxos. See `docs/cluster.md`. */
 
-export {
-  IdentityMismatchError,
-  MemberClosedError,
-  MemberFailedError,
-  MemberRemovedError,
-  MemberTimeoutError,
-} from '../base/index.ts'
-export {
-  type ApplyResult,
-  type KeyValueEntry,
-  QuotaExceededError,
-  type StateDigest,
-  type WatchEvent,
-  type WatchOptions,
-} from '../kv/index.ts'
-export type { LeaderTask } from '../replica/index.ts'
-export {
-  type CommittedCommand,
-  type Machine,
-  MachineFailedError,
-  MachineSnapshotError,
-  MachineVersionError,
-  NoQuorumError,
-  NotCommittedError,
-  OutcomeUnknownError,
-  OverloadedError,
-  type Position,
-  type ProposeOptions,
-  ResultLostError,
-  type SimpleMachine,
-  type StateMachine,
-} from '../replica/index.ts'
-export type {
-  IncomingSnapshot,
-  PeerAddress,
-  TlsIdentity,
-  Transport,
-  TransportMember,
-  TransportReceiver,
-} from '../transport/index.ts'
-export { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../transport/index.ts'
+export { type AdminRequest, askMember } from './admin-socket.ts'
+export type { ProtocolStore } from './driver.ts'
+export type { MemberStore } from './driver-setup.ts'
 export * from './errors.ts'
-export type { LifecycleEvent, MemberEvent } from './events.ts'
+export type { MemberEvent } from './events.ts'
+export { findDamage } from './failures.ts'
+export { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from './identity.ts'
 export type { LockOptions, LockTask } from './lock.ts'
-export type { MemberFailure, MemberStatus } from './member-status.ts'
+export type { MemberStatus } from './member-status.ts'
 export type { Protocol } from './member-tuning.ts'
+export { resolveProtocol } from './member-tuning.ts'
+export { hasSoleVoter, isVoter, membershipCodec, reduceMembership } from './membership.ts'
+export { decodeMessage } from './message.ts'
 export * from './open-key-value.ts'
 export { type Member, type MemberOptions, openMember } from './open-member.ts'
+export { openStore } from './open-store.ts'
+export { decodePacket } from './paxos/packet.ts'
+export { PaxosStore } from './paxos/store.ts'
+export { RaftStore } from './raft/store.ts'
+export { RunningMember } from './running-member.ts'
+export { startMember } from './start-member.ts'
+export type { Supervisor } from './supervisor.ts'
 export type { CallOptions } from './waits.ts'

@@ -50,7 +50,7 @@ export function isInEffect(membership: ClusterMembership, change: MemberChange):
 }
 
 /** Returns the reason why `change` is invalid, if it is. */
-export function findObjection(membership: ClusterMembership, change: MemberChange): string | undefined {
+export function findChangeError(membership: ClusterMembership, change: MemberChange): string | undefined {
   const { members, removed } = membership
   const { kind, id } = change
   if (removed.includes(id)) return 'the id belongs to a removed member. Use a new id'
@@ -86,7 +86,7 @@ export function reduceMembership(
 ): Uint8Array | undefined {
   assert(current !== undefined, 'a member learns the membership before it applies any entry')
   const [membership, change] = [membershipCodec.decode(current), memberChangeCodec.decode(bytes)]
-  if (change.baseIndex !== membership.index || findObjection(membership, change)) return undefined
+  if (change.baseIndex !== membership.index || findChangeError(membership, change)) return undefined
   return membershipCodec.encode(changeMembership(membership, change, index))
 }
 

@@ -1,6 +1,7 @@
 /** Opens a member's store for its protocol. */
 import { IdentityMismatchError, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
-import type { ProtocolStore, StoreSettings } from './driver.ts'
+import type { StoreSettings } from './driver.ts'
+import type { MemberStore } from './driver-setup.ts'
 import type { Protocol } from './member-tuning.ts'
 import { PaxosStore } from './paxos/store.ts'
 import { RaftStore } from './raft/store.ts'
@@ -9,7 +10,7 @@ import { RaftStore } from './raft/store.ts'
  * @throws {LogNotFoundError} If `directory` has no store, and none may be created.
  * @throws {IdentityMismatchError} If the other protocol has written the store.
  */
-export function openStore(protocol: Protocol, directory: string, settings: StoreSettings): ProtocolStore {
+export function openStore(protocol: Protocol, directory: string, settings: StoreSettings): MemberStore {
   try {
     // A member repairs a missing segment when it needs the entries, as it does a corrupt one.
     const options = { ...settings, allowMissingSegments: true }

@@ -8,7 +8,7 @@ import { Accusations } from './accusations.ts'
 import { AddressBook } from './address-book.ts'
 import { Bootstrap } from './bootstrap.ts'
 import type { PeerContext } from './member-context.ts'
-import { hasQuorum } from './membership.ts'
+import { hasQuorum, isVoter } from './membership.ts'
 import {
   decodeMessage,
   encodeMessage,
@@ -16,9 +16,14 @@ import {
   type MessageKind,
   type ReceivedMessage,
 } from './message.ts'
-import { checkPeer } from './peer-check.ts'
-import { PeerRecords } from './peer-records.ts'
-import { decodePeerReport, encodePeerReport, type PeerReport, reportVersions } from './peer-report.ts'
+import { findRollback, PeerRecords } from './peer-records.ts'
+import {
+  decodePeerReport,
+  encodePeerReport,
+  type PeerRecord,
+  type PeerReport,
+  reportVersions,
+} from './peer-report.ts'
 
 const maxReportIntervalTicks = 5
 
@@ -234,8 +239,8 @@ export class Peers {
     const reason = identity.current.clusterId === undefined ? this.bootstrap.receive(from, report) : undefined
     if (identity.current.clusterId === undefined) return reason
     this.records.noteProgress()
-    const objection = checkPeer(this.#context, from, report, this.records.get(from))
-    if (objection !== undefined || report.clusterId === undefined) return objection
+    const mismatch = checkPeer(this.#context, from, report, this.records.get(from))
+    if (mismatch !== undefined || report.clusterId === undefined) return mismatch
     return this.#accusations.hear(from, report)
   }
 
@@ -269,4 +274,34 @@ export class Peers {
     if (report.wantsReply || contact !== known) this.sendReport(peer, contact !== known)
     this.#dismissRemoved()
   }
+}
+
+const replaceAdvice =
+  'Mount its current volume, or remove it and add a member with a new id and an empty directory'
+
+/**
+ * Returns the reason for rejecting the sender, if any. This member must already have a cluster id.
+ *
+ * @param record This member's record of the sender.
+ */
+function checkPeer(
+  { identity, membership }: PeerContext,
+  from: number,
+  report: PeerReport,
+  record: PeerRecord | undefined,
+): string | undefined {
+  const { clusterId } = identity.current
+  const peerClusterId = report.clusterId ?? report.proposedId
+  if (peerClusterId === undefined) {
+    // From a voter, this may be a delayed bootstrap report. The rollback check below decides that case.
+    if (report.founders !== undefined && !isVoter(membership, from))
+      return 'it is set up to found a new cluster. Delete its store, omit it from its `members` and set its `address`'
+  } else if (peerClusterId !== clusterId) {
+    return `it belongs to cluster ${peerClusterId}, but this is cluster ${clusterId}. Check its address and its store`
+  }
+  const evidence = findRollback(report, record)
+  if (evidence === undefined) return undefined
+  return findRollback(identity.run, report.record)
+    ? `its store and this one have different histories: ${evidence}. One of the two runs on a copy, such as that of a recovery drill. Mount the current volume there`
+    : `its store is stale: ${evidence}. ${replaceAdvice}`
 }

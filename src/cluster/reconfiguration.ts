@@ -9,7 +9,7 @@ import { checkMemberAddress, checkMemberCount, checkMemberId } from './member-tu
 import {
   type ClusterMembership,
   changeMembership,
-  findObjection,
+  findChangeError,
   hasQuorum,
   hasSoleVoter,
   isInEffect,
@@ -126,7 +126,6 @@ export class Reconfiguration {
 }
 
 function assertAllowed(membership: ClusterMembership, change: MemberChange): void {
-  const objection = findObjection(membership, change)
-  if (objection)
-    throw new InvalidArgumentError('id', `Cannot ${change.kind} member ${change.id}: ${objection}`)
+  const reason = findChangeError(membership, change)
+  if (reason) throw new InvalidArgumentError('id', `Cannot ${change.kind} member ${change.id}: ${reason}`)
 }

@@ -15,9 +15,10 @@ import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { CorruptionError, type MemberStats, notify } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
-import { discardCheckpoint, type ReplicaLog } from '../replica/index.ts'
+import { discardControlRecord, type ReplicaLog } from '../replica/index.ts'
+import type { IncomingSnapshot } from '../snapshots/index.ts'
 import { decodeSnapshotOffer, type SnapshotInfo, SnapshotReceiver } from '../snapshots/index.ts'
-import type { IncomingSnapshot, TransportReceiver } from '../transport/index.ts'
+import type { TransportReceiver } from '../transport/index.ts'
 import { MemberDamagedError } from './errors.ts'
 import type { MemberLocation, PeerContext } from './member-context.ts'
 import { describeIdleMember, type MemberStatus, toMemberStats } from './member-status.ts'
@@ -221,7 +222,7 @@ export class RepairRun implements TransportReceiver {
       )
     await snapshots.verify(snapshot.id)
     store.install(snapshot, origin)
-    discardCheckpoint(store.replicaLog)
+    discardControlRecord(store.replicaLog)
     await logStore.sync()
     if (this.#isStateSuspect) {
       // The other snapshots may have been taken from that state.

@@ -2,7 +2,7 @@
 
 import { reportOpenFailure } from '../base/index.ts'
 import { Replica, resolveReplicaTuning, type StateMachine, storedMembership } from '../replica/index.ts'
-import type { DriverSettings, ProtocolStore } from './driver.ts'
+import type { DriverSettings, MemberStore } from './driver-setup.ts'
 import { MemberDamagedError, StaleStoreError, StateDivergedError } from './errors.ts'
 import { findDamage } from './failures.ts'
 import { claimStore, type StoredIdentity } from './identity.ts'
@@ -16,7 +16,7 @@ import { type RunRequest, Supervisor } from './supervisor.ts'
 export interface MemberSettings<C, R> extends Omit<MemberDeps, 'store' | 'onStopped'>, DriverSettings {
   readonly machine: StateMachine<C, R>
   /** Opens the store for `protocol`. `create` is true at most for the first call. */
-  readonly openStore: (create: boolean) => ProtocolStore
+  readonly openStore: (create: boolean) => MemberStore
   /** Called after a failure that reopening the store cannot cure. */
   readonly onFailed: (error: unknown) => void
   /** Initial membership. A member that is not listed waits until the cluster adds it. */
@@ -25,7 +25,7 @@ export interface MemberSettings<C, R> extends Omit<MemberDeps, 'store' | 'onStop
   readonly address: string | undefined
 }
 
-type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps & RunRequest
+type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps & RunRequest & { readonly store: MemberStore }
 
 /** Starts a member without a timer, so that a simulation can supply the ticks. */
 export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Supervisor<C, R>> {

@@ -1,7 +1,4 @@
-/**
- * A simulated disk for crash tests, and the model of durability behind it. See `docs/simulated-disk.md`.
- * @module holdfast/disk
- */
+/** A simulated disk for crash tests, and the model of durability behind it. See `docs/simulated-disk.md`. */
 
 export { Content } from './content.ts'
 export { Directory } from './directory.ts'
@@ -9,4 +6,4 @@ export type { DiskChange, Inode, Survival, Survivors } from './disk-change.ts'
 export { DiskState, type FileSync, type FileSystemModel, type Link, rootInode } from './disk-state.ts'
 export { SimulatedDisk, type SimulatedDiskOptions } from './simulated-disk.ts'
 export type { DiskCall, DiskFault } from './simulated-file.ts'
-export { numberOutcomes, type Outcomes, partialSurvivors } from './survivors.ts'
+export { numberOutcomes, partialSurvivors } from './survivors.ts'

@@ -15,7 +15,7 @@ import {
   type Path,
 } from '../files/index.ts'
 import { flushStore } from './copied-store.ts'
-import { encodeSegmentCheckpoint, listSegments } from './find-journal.ts'
+import { encodeSegmentSummary, listSegments } from './find-journal.ts'
 import { recordBytes, recordHeaderBytes, sealRecord, wrapSegment } from './record.ts'
 import { defaultReserveBytes, Reserve } from './reserve.ts'
 import { identifyJournal } from './salvage.ts'
@@ -39,8 +39,8 @@ interface ClaimOptions {
   readonly create: boolean
   readonly allowUnlocked?: boolean | undefined
   readonly segmentBytes: number | undefined
-  /** Returns the body of the segment checkpoint for an empty store. */
-  readonly segmentCheckpoint: () => Uint8Array
+  /** Returns the body of the segment summary for an empty store. */
+  readonly segmentSummary: () => Uint8Array
 }
 
 /**
@@ -122,13 +122,13 @@ function assertNoWriter(directory: Path): void {
   }
 }
 
-function createFirstSegment(directory: Path, { kind, segmentBytes, segmentCheckpoint }: ClaimOptions): void {
+function createFirstSegment(directory: Path, { kind, segmentBytes, segmentSummary }: ClaimOptions): void {
   // The reserve comes first, so that no journal ever exists without one.
   const reserve = new Reserve(directory, defaultReserveBytes(directory, segmentBytes))
   reserve.replenish()
   const fileBytes = segmentBytes ?? defaultSegmentBytes(directory, 1)
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
-  const body = encodeSegmentCheckpoint({ sealed: new Map(), body: segmentCheckpoint() })
+  const body = encodeSegmentSummary({ sealed: new Map(), body: segmentSummary() })
   createSegment(directory, { ...identity, kind, fileBytes, reserveBytes: reserve.fileBytes }, body)
 }
 

@@ -19,7 +19,7 @@ export interface JournalPosition {
 }
 
 /**
- * Yields the commits from `position` to the end of the journal, skipping segment checkpoints.
+ * Yields the commits from `position` to the end of the journal, skipping segment summaries.
  * @throws {CorruptionError} If a segment is missing or corrupt.
  */
 export function* commitsSince(
@@ -43,10 +43,10 @@ export function* commitsSince(
 function readSealed(
   directory: Path,
   { log, kind }: { readonly log: string; readonly kind: JournalKind },
-  { journalId, segmentCheckpoint, older }: FoundJournal,
+  { journalId, segmentSummary, older }: FoundJournal,
   sequence: number,
 ): { readonly segment: SegmentBytes; readonly end: number } {
-  const sealed = segmentCheckpoint.sealed.get(sequence)
+  const sealed = segmentSummary.sealed.get(sequence)
   if (sealed === undefined || !older.includes(sequence)) throw segmentCorruption(log, sequence, 'is missing')
   const { header, bytes } = loadSegment(directory, log, sequence)
   const mismatch = describeHeaderMismatch(header, { kind, journalId, sequence }, bytes.length)

@@ -32,7 +32,7 @@ export interface FoundJournal {
   readonly sequence: number
   readonly segment: SegmentBytes
   /** The tail's first record, with its end offset. */
-  readonly segmentCheckpoint: SegmentCheckpoint & { readonly end: number }
+  readonly segmentSummary: SegmentSummary & { readonly end: number }
   /** The end offset of the last valid commit. */
   readonly end: number
   /** The offset up to which the tail was durable when its last commit was written. */
@@ -55,8 +55,8 @@ export interface SealedSegment {
 }
 
 /** The first record of a segment. It summarizes earlier segments, so that recovery need not replay them. */
-export interface SegmentCheckpoint {
-  /** The earlier segments that were live when the checkpoint was written. */
+export interface SegmentSummary {
+  /** The earlier segments that were live when the summary was written. */
   readonly sealed: ReadonlyMap<number, SealedSegment>
   /** The store's summary of all earlier commits. It is opaque to the journal. */
   readonly body: Uint8Array
@@ -134,7 +134,7 @@ export function hasFirstCommit({ sequence, bytes, header }: LoadedSegment): bool
   return done !== true
 }
 
-/** Scans a file without a valid checkpoint. A torn first write is allowed, but a later write is not. */
+/** Scans a file without a valid summary. A torn first write is allowed, but a later write is not. */
 function scanUnused(log: string, { sequence, bytes }: LoadedSegment, journalId: Buffer): TornRecords {
   const torn = scanTornRecords(wrapSegment(bytes, segmentSeed({ journalId, sequence })), 0)
   if (torn.proof === undefined) return torn
@@ -175,7 +175,7 @@ function readTail(
   log: string,
   sequence: number,
   segment: SegmentBytes,
-): Pick<FoundJournal, 'segment' | 'segmentCheckpoint' | 'end' | 'durableBefore' | 'tornEnd'> & {
+): Pick<FoundJournal, 'segment' | 'segmentSummary' | 'end' | 'durableBefore' | 'tornEnd'> & {
   readonly tornBytes: number
 } {
   let first: Commit | undefined
@@ -195,8 +195,8 @@ function readTail(
     throw segmentCorruption(log, sequence + 1, 'is missing')
   return {
     segment,
-    segmentCheckpoint: {
-      ...decodeSegmentCheckpoint((first.records[0] as JournalRecord).body),
+    segmentSummary: {
+      ...decodeSegmentSummary((first.records[0] as JournalRecord).body),
       end: first.last.end,
     },
     end,
@@ -208,7 +208,7 @@ function readTail(
 
 const sealedBytes = 24
 
-export function encodeSegmentCheckpoint({ sealed, body }: SegmentCheckpoint): Buffer {
+export function encodeSegmentSummary({ sealed, body }: SegmentSummary): Buffer {
   const bytes = Buffer.alloc(8 + sealed.size * sealedBytes + body.length)
   bytes.writeUInt32LE(sealed.size)
   let at = 8
@@ -219,7 +219,7 @@ export function encodeSegmentCheckpoint({ sealed, body }: SegmentCheckpoint): Bu
   return bytes
 }
 
-export function decodeSegmentCheckpoint(bytes: Buffer): SegmentCheckpoint {
+export function decodeSegmentSummary(bytes: Buffer): SegmentSummary {
   const sealed = new Map<number, SealedSegment>()
   const count = bytes.readUInt32LE()
   const number = (at: number): number => Number(bytes.readBigUInt64LE(at))

@@ -10,7 +10,6 @@ export { type FoundJournal, findJournal, listSegments, type SealedSegment } from
 export { type Allocation, Journal } from './journal.ts'
 export { readSegmentRange } from './read-segment.ts'
 export {
-  findRecordHeader,
   readRecordBody,
   readRecordHeader,
   recordBytes,

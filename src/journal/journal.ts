@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - Segments are written in order, so a crash can tear only the end of the journal.
- * - Each segment starts with a checkpoint that summarizes the older ones, so recovery replays only the last.
+ * - Each segment starts with a summary of the older ones, so recovery replays only the last.
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
  *
@@ -14,15 +14,23 @@
  * range, and none that already has the value being written.
  */
 import assert from 'node:assert/strict'
-import { FailpointHoldError, type FailpointRegistry } from '../../failpoints/index.ts'
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { cannotHoldError, type FailpointRegistry } from '../../failpoints/index.ts'
 import { classifyWriteFailure, hitSite, holdAtSite, InvalidArgumentError } from '../base/index.ts'
-import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../files/index.ts'
-import { Batch } from './batch.ts'
+import {
+  bestEffort,
+  type Clock,
+  flushDirectorySync,
+  type OwnerLock,
+  type Path,
+  writeFullySync,
+} from '../files/index.ts'
+import { claimPreallocatedFiles } from './copied-store.ts'
 import { DurableEndRecorder } from './durable-end.ts'
-import { encodeSegmentCheckpoint, type FoundJournal, type SealedSegment } from './find-journal.ts'
-import { freeBuffer } from './free-buffer.ts'
+import { encodeSegmentSummary, type FoundJournal, type SealedSegment } from './find-journal.ts'
 import { readSegmentRange } from './read-segment.ts'
 import {
+  eraseRecords,
   type RecordRole,
   recordBytes,
   recordHeaderBytes,
@@ -43,7 +51,59 @@ import {
   segmentSeed,
 } from './segment-header.ts'
 import { defaultSegmentBytes, maxCommitBytes, maxReserveBytes } from './segment-size.ts'
-import { stabilizeTail } from './stabilize-tail.ts'
+
+let closedPort: MessagePort | undefined
+
+/**
+ * Returns the memory of `buffer` to the system, and leaves every view of it empty. Dropping the references would
+ * not do, because an idle process may never collect its garbage.
+ *
+ * @param buffer A buffer with memory of its own, as from `Buffer.allocUnsafeSlow`.
+ */
+function freeBuffer(buffer: Buffer | undefined): void {
+  if (buffer === undefined || buffer.length === 0) return
+  // `ArrayBuffer#transfer` needs Node 21. A closed port takes over what is sent to it, and discards it.
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1
+    closedPort.close()
+  }
+  closedPort.postMessage(undefined, [buffer.buffer as ArrayBuffer])
+}
+
+/** The commits that share one flush (group commit). */
+class Batch {
+  /** Callbacks to run once the batch is durable. */
+  readonly onDurable: (() => void)[] = []
+  /** See `Journal.trackIndex`. */
+  lowestPendingIndex: number = Number.POSITIVE_INFINITY
+  /** The time of the first call to {@link wait}, until the batch is durable. */
+  awaitedSinceMs: number | undefined
+  #written: Promise<void> | undefined
+  #resolve: (() => void) | undefined
+  #reject: ((cause: unknown) => void) | undefined
+
+  /** Creates the promise lazily, so that a failure without waiters is not an unhandled rejection. */
+  wait(nowMs: number): Promise<void> {
+    this.awaitedSinceMs ??= nowMs
+    this.#written ??= new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+    return this.#written
+  }
+
+  /** Idempotent. */
+  succeed(): void {
+    this.awaitedSinceMs = undefined
+    this.lowestPendingIndex = Number.POSITIVE_INFINITY
+    this.#resolve?.()
+    if (this.onDurable.length > 0) for (const callback of this.onDurable.splice(0)) callback()
+  }
+
+  fail(cause: unknown): void {
+    this.#reject?.(cause)
+  }
+}
 
 /** The names of the failpoints, which differ for each kind of store. */
 type JournalSites = Readonly<Record<'write' | 'flush' | 'nextSegment' | 'removeSegment', string>>
@@ -61,7 +121,7 @@ interface JournalOptions {
   readonly allowMissingSegments?: boolean | undefined
   readonly segmentBytes: number | undefined
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
-  readonly segmentCheckpoint: () => Uint8Array
+  readonly segmentSummary: () => Uint8Array
   /** Called before an idle journal frees its buffers. The store must let go of the results of `read`. */
   readonly onIdle?: () => void
   readonly failpoints: FailpointRegistry | undefined
@@ -138,7 +198,7 @@ export class Journal {
   /** The segments with open files, in order, ending with the tail. */
   readonly #open: OpenSegment[]
   #tail: OpenSegment
-  #checkpointBytes: number
+  #summaryBytes: number
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
   readonly #prerequisites: Prerequisite[] = []
@@ -171,7 +231,7 @@ export class Journal {
   constructor(found: FoundJournal, options: JournalOptions) {
     const { directory, log, kind, lock, needed, segmentBytes } = options
     const { segment: image, sequence, end, older, journalId } = found
-    for (const [number, sealed] of found.segmentCheckpoint.sealed)
+    for (const [number, sealed] of found.segmentSummary.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
     this.#missing = [...needed].filter((number) => number !== sequence && !older.includes(number))
     const [missing] = this.#missing
@@ -181,7 +241,7 @@ export class Journal {
     this.#options = options
     this.#clock = directory.fileSystem.clock
     this.#journalId = journalId
-    this.#checkpointBytes = found.segmentCheckpoint.end
+    this.#summaryBytes = found.segmentSummary.end
     this.#hasCloseMarker = found.durableBefore + recordHeaderBytes === end
     this.#obsolete = older.filter((number) => !needed.has(number))
     const file = new SegmentFile(directory.join(segmentName(sequence)))
@@ -192,11 +252,11 @@ export class Journal {
         directory,
         sequence,
         reserveBytes: found.reserveBytes ?? defaultReserveBytes(directory, segmentBytes),
-        // Grow with the checkpoint, or a large one would leave room for only one commit per segment.
+        // Grow with the summary, or a large one would leave room for only one commit per segment.
         fileBytes: () =>
           Math.max(
             segmentBytes ?? defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
-            roundUpToPage(3 * this.#checkpointBytes),
+            roundUpToPage(3 * this.#summaryBytes),
           ),
         recycle: () => this.#recycle(),
         reclaim: () => this.#reclaim(),
@@ -241,7 +301,7 @@ export class Journal {
     return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, unusedBytes)
   }
 
-  /** The space available for a checkpoint and a commit on a full disk. */
+  /** The space available for a summary and a commit on a full disk. */
   get reserveBytes(): number {
     return this.#allocator.reserve.fileBytes
   }
@@ -309,13 +369,13 @@ export class Journal {
 
   /**
    * Call it before a commit that ends in {@link flushSync}, where the same error would poison the journal.
-   * @throws {FailpointHoldError} If a failpoint could pause that flush.
+   * @throws {FailpointUsageError} If a failpoint could pause that flush.
    */
   assertCanBlock(): void {
     const { failpoints, sites } = this.#options
     if (failpoints === undefined || failpoints.armedCount === 0 || this.#closing.signal.aborted) return
     for (const site of [sites.write, sites.flush])
-      if (failpoints.mayPerform(site, 'pause')) throw new FailpointHoldError(site, 'call')
+      if (failpoints.mayPerform(site, 'pause')) throw cannotHoldError(site, 'call')
   }
 
   /** Releases a write that a failpoint holds, and lets no later one be held. */
@@ -521,12 +581,12 @@ export class Journal {
     }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
     const sealed = new Map([...this.#sealed, [this.sequence, previous]])
-    const segmentCheckpoint = encodeSegmentCheckpoint({ sealed, body: this.#options.segmentCheckpoint() })
-    this.#checkpointBytes = segmentHeaderBytes + recordBytes(segmentCheckpoint.length)
-    const minBytes = this.#checkpointBytes + bytes + trailerBytes
-    const preferredBytes = Math.max(minBytes, 2 * this.#checkpointBytes)
+    const segmentSummary = encodeSegmentSummary({ sealed, body: this.#options.segmentSummary() })
+    this.#summaryBytes = segmentHeaderBytes + recordBytes(segmentSummary.length)
+    const minBytes = this.#summaryBytes + bytes + trailerBytes
+    const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
     const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, allocation)
-    assert(fileBytes >= minBytes, 'the new segment holds the checkpoint and the commit')
+    assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
     const header = {
       kind: this.#options.kind,
       journalId: this.#journalId,
@@ -543,7 +603,7 @@ export class Journal {
     const { sequence } = header
     this.#tail = { sequence, file, fileBytes, image, imageFrom: 0, end: segmentHeaderBytes, durableEnd: 0 }
     this.#open.push(this.#tail)
-    this.add(segmentCheckpoint.length, 'last', (_, at) => buffer.set(segmentCheckpoint, at))
+    this.add(segmentSummary.length, 'last', (_, at) => buffer.set(segmentSummary, at))
     if (file !== undefined) this.#allocator.prepare()
   }
 
@@ -791,4 +851,28 @@ function writableImage(segment: OpenSegment): SegmentBytes {
   const { image, fileBytes } = segment
   if (image.bytes.length === 0) segment.image = wrapSegment(Buffer.allocUnsafeSlow(fileBytes), image.seed)
   return segment.image
+}
+
+/**
+ * Makes the recovered journal durable and erases torn records. Otherwise, a later commit could end exactly
+ * where a discarded record starts, and the next recovery would accept that record.
+ *
+ * Recovery reads through the page cache. After a failed flush that cache holds clean pages that are not on
+ * disk, so the last commit must be written again: an fsync would not be enough.
+ */
+function stabilizeTail(directory: Path, found: FoundJournal): void {
+  const { journalId, sequence, segment, durableBefore, end, tornEnd, nextTornEnd } = found
+  const rewrite = (number: number, { bytes }: SegmentBytes, from: number, to: number): void =>
+    directory
+      .join(segmentName(number))
+      .withFile('write-durable', (file) => writeFullySync(file, bytes.subarray(from, to), from))
+  flushDirectorySync(directory)
+  if (tornEnd > end) eraseRecords(segment, end, tornEnd)
+  rewrite(sequence, segment, durableBefore, tornEnd)
+  if (nextTornEnd > 0) {
+    const next = wrapSegment(Buffer.alloc(nextTornEnd), segmentSeed({ journalId, sequence: sequence + 1 }))
+    eraseRecords(next, 0, nextTornEnd)
+    rewrite(sequence + 1, next, 0, nextTornEnd)
+  }
+  claimPreallocatedFiles(directory, found)
 }

@@ -116,7 +116,7 @@ export function readRecordBody(segment: SegmentBytes, header: RecordHeader): Buf
 }
 
 /** Returns the first valid header at or after `offset`. */
-export function findRecordHeader(segment: SegmentBytes, offset: number): RecordHeader | undefined {
+function findRecordHeader(segment: SegmentBytes, offset: number): RecordHeader | undefined {
   for (let at = findTag(segment, offset); at !== undefined; at = findTag(segment, at + unit)) {
     const header = readRecordHeader(segment, at)
     if (header !== undefined) return header

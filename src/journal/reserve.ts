@@ -36,7 +36,7 @@ export function defaultReserveBytes(directory: Path, segmentBytes: number | unde
   return Math.max(minFileBytes, Math.min(256 * 1024, segmentBytes ?? fullSegmentBytes(directory)))
 }
 
-/** Leaves headroom, so that a growing checkpoint does not enlarge the reserve with every commit. */
+/** Leaves headroom, so that a growing summary does not enlarge the reserve with every commit. */
 function enlargedBytes(minBytes: number): number {
   return roundUpToPage(1.5 * minBytes)
 }

@@ -3,12 +3,7 @@
 import { CorruptionError } from '../base/index.ts'
 import { type Path, readFileSync, readLockFile } from '../files/index.ts'
 import { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
-import {
-  decodeSegmentCheckpoint,
-  hasFirstCommit,
-  listSegments,
-  type SegmentCheckpoint,
-} from './find-journal.ts'
+import { decodeSegmentSummary, hasFirstCommit, listSegments, type SegmentSummary } from './find-journal.ts'
 import { loadSegment } from './read-segment.ts'
 import { type RecordHeader, recordHeadersIn, type SegmentBytes, wrapSegment } from './record.ts'
 import {
@@ -28,7 +23,7 @@ interface SalvagedSegment {
   /** The end offset of the last intact commit. */
   readonly end: number
   /** The segment's first record, or `undefined` if it is corrupt. */
-  readonly segmentCheckpoint: SegmentCheckpoint | undefined
+  readonly segmentSummary: SegmentSummary | undefined
   /** The other intact commits in order, without close markers. */
   readonly commits: readonly Commit[]
   /** The byte ranges before `end` that hold no intact commit. */
@@ -97,8 +92,8 @@ function intactCommits(
   segment: SegmentBytes,
   headers: readonly RecordHeader[],
   durableEnd: number,
-): Pick<SalvagedSegment, 'end' | 'segmentCheckpoint' | 'commits' | 'gaps'> {
-  let segmentCheckpoint: SegmentCheckpoint | undefined
+): Pick<SalvagedSegment, 'end' | 'segmentSummary' | 'commits' | 'gaps'> {
+  let segmentSummary: SegmentSummary | undefined
   let end = segmentHeaderBytes
   const gaps = []
   const commits: Commit[] = []
@@ -112,8 +107,8 @@ function intactCommits(
     }
     end = commit.last.end
     const { body } = commit.records[0] as JournalRecord
-    if (offset === segmentHeaderBytes) segmentCheckpoint = decodeSegmentCheckpoint(body)
+    if (offset === segmentHeaderBytes) segmentSummary = decodeSegmentSummary(body)
     else if (body.length > 0) commits.push(commit)
   }
-  return { end, segmentCheckpoint, commits, gaps }
+  return { end, segmentSummary, commits, gaps }
 }

@@ -3,7 +3,7 @@ import type { Path } from '../files/index.ts'
 
 /**
  * These limits keep every segment below 2 GiB, the most that Node reads in one call. A segment holds at least
- * one checkpoint, which fits into a reserve file, and one commit.
+ * one summary, which fits into a reserve file, and one commit.
  */
 export const maxSegmentBytes: number = 2 ** 30
 export const maxCommitBytes: number = 2 ** 30

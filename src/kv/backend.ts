@@ -14,9 +14,9 @@
 
 import type { DiscardedTail } from '../base/index.ts'
 import type { Path } from '../files/index.ts'
-import type { PackedRow } from './core/packed-row.ts'
-import type { BatchPlan, PlanReader } from './core/plan-batch.ts'
-import type { AppliedState, ExpiryEntry, Row, StoredCounts } from './core/values.ts'
+import type { PackedRow } from './commands/packed-row.ts'
+import type { BatchPlan, PlanReader } from './commands/plan-batch.ts'
+import type { AppliedState, ExpiryEntry, Row, StoredCounts } from './commands/values.ts'
 
 /** A half-open range of keys, in byte order. */
 export interface RowRange {

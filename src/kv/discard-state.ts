@@ -14,7 +14,7 @@ import {
 } from '../files/index.ts'
 import { identifyJournal, isTemporaryName } from '../journal/index.ts'
 import { StateIdentityMismatchError } from './errors.ts'
-import { removeAllGenerations } from './lmdb/current-file.ts'
+import { removeAllGenerations } from './lmdb-state/current-file.ts'
 
 interface DiscardOptions {
   /** The store's name in errors. */

@@ -1,25 +1,24 @@
-/**
- * Key-value state machines with TTLs, on files or LMDB. See `docs/state-machine.md`.
- * @module holdfast/kv
- */
+/** Key-value state machines with TTLs, on files or LMDB. See `docs/state-machine.md`. */
 
-export { findLimitViolation } from './core/apply.ts'
-export type { BatchCommand } from './core/check-batch.ts'
-export { type Command, decodeCommand, encodeCommand } from './core/command.ts'
-export { maxKeyBytes, maxTtlMs, maxValueBytes } from './core/limits.ts'
-export type { ApplyResult } from './core/plan-batch.ts'
-export { type ResultCode, resultCodes } from './core/result-codes.ts'
-export { type AppliedState, initialAppliedState, type StatePosition } from './core/values.ts'
+export { findLimitViolation } from './commands/apply.ts'
+export type { BatchCommand } from './commands/check-batch.ts'
+export { type Command, decodeCommand, encodeCommand } from './commands/command.ts'
+export { resultCodes } from './commands/effects.ts'
+export { maxKeyBytes, maxTtlMs } from './commands/limits.ts'
+export type { ApplyResult } from './commands/plan-batch.ts'
+export type { Row, StatePosition } from './commands/values.ts'
 export * from './errors.ts'
-export { FileStateMachine, type FileStateMachineOptions } from './files/file-state-machine.ts'
+export { FileStateMachine, type FileStateMachineOptions } from './file-state/file-state-machine.ts'
 export type { KeyValueStore } from './key-value-store.ts'
-export { LmdbStateMachine } from './lmdb/lmdb-state-machine.ts'
-export type { StateMachineOptions } from './stored/options.ts'
+export { generationName, listGenerations, readCurrent } from './lmdb-state/current-file.ts'
+export { LmdbStateMachine } from './lmdb-state/lmdb-state-machine.ts'
+export { openFileState, openLmdbState, type StateOnDisk, salvageFileState } from './state-on-disk.ts'
+export type { StateMachineOptions } from './store/options.ts'
 export {
   type KeyValueEntry,
   toKeyValueEntry,
   type WatchEvent,
   type WatchedKeys,
   type WatchOptions,
-} from './stored/watchers.ts'
+} from './store/watchers.ts'
 export type * from './types.ts'

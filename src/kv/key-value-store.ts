@@ -4,34 +4,40 @@ import {
   CorruptionError,
   checkBoolean,
   checkOptions,
+  messageOf,
   notify,
   ReadFailedError,
   reportOpenFailure,
   type StateStats,
+  toRecoverableError,
 } from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
 import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../replica/index.ts'
-import type { BackendRecovery, StateBackend, StateReader } from './backend.ts'
-import { type BatchCommand, checkCommandList, checkPosition } from './core/check-batch.ts'
-import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './core/command.ts'
-import type { ApplyResult } from './core/plan-batch.ts'
-import type { AppliedState, StatePosition } from './core/values.ts'
+import type { BackendRecovery, StateBackend, StateBuilder, StateReader } from './backend.ts'
+import { type BatchCommand, checkCommandList, checkPosition } from './commands/check-batch.ts'
+import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './commands/command.ts'
+import type { ApplyResult } from './commands/plan-batch.ts'
+import {
+  type AppliedState,
+  initialAppliedState,
+  positionFields,
+  type StatePosition,
+} from './commands/values.ts'
 import { completeDiscard, discardState } from './discard-state.ts'
 import { StateIdentityMismatchError } from './errors.ts'
-import { buildEmptyState, buildState } from './snapshot/build-state.ts'
+import { invalidImageError, readState } from './snapshot/decode-state.ts'
 import { encodeBlocks, encodeState } from './snapshot/encode-state.ts'
-import { Lifecycle } from './stored/lifecycle.ts'
-import { Mutex } from './stored/mutex.ts'
+import { Lifecycle } from './store/lifecycle.ts'
 import {
   resolveStateMachineOptions,
   type StateMachineOptions,
   type StateMachineSettings,
-} from './stored/options.ts'
-import { PinnedView } from './stored/pinned-view.ts'
-import { checkLimit, readMany, readValue, scanState } from './stored/reads.ts'
-import { StateWriter } from './stored/state-writer.ts'
-import { StoredExpiries, visibleSize } from './stored/stored-expiries.ts'
-import { type WatchEvent, type WatchedKeys, Watchers, type WatchOptions } from './stored/watchers.ts'
+} from './store/options.ts'
+import { PinnedView } from './store/pinned-view.ts'
+import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
+import { StateWriter } from './store/state-writer.ts'
+import { StoredExpiries, visibleSize } from './store/stored-expiries.ts'
+import { type WatchEvent, type WatchedKeys, Watchers, type WatchOptions } from './store/watchers.ts'
 import type {
   DigestOptions,
   ExpiryView,
@@ -46,6 +52,23 @@ import type {
   StateSnapshot,
   StateView,
 } from './types.ts'
+
+/** Runs asynchronous tasks one at a time, in FIFO order. */
+class Mutex {
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** Runs `task` after all earlier tasks have settled. */
+  run<T>(task: () => T | Promise<T>): Promise<T> {
+    const result = this.#last.then(task)
+    this.#last = result.catch(() => undefined)
+    return result
+  }
+
+  /** Resolves when all tasks queued so far have settled. */
+  async idle(): Promise<void> {
+    await this.#last
+  }
+}
 
 /**
  * A deterministic key-value state machine. Pass it unopened to `openMember` or `Replica.open`, which open and
@@ -101,6 +124,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   #opening: Promise<RecoveryInfo> | undefined
   #closing: Promise<void> | undefined
 
+  /** @internal */
   constructor(createBackend: () => StateBackend, options: StateMachineOptions = {}) {
     const backend = createBackend()
     this.name = backend.name
@@ -556,4 +580,45 @@ async function* whileOpen(
     lifecycle.assertOpen(operation)
     throw error
   }
+}
+
+/**
+ * Builds a state from a canonical stream. The result is complete and durable, but the current state
+ * stays active until the builder is published. See `KeyValueStore.restore` for errors.
+ */
+async function buildState(
+  backend: StateBackend,
+  data: AsyncIterable<Uint8Array>,
+  at: StatePosition,
+): Promise<StateBuilder> {
+  let builder: StateBuilder | undefined
+  try {
+    builder = await backend.build()
+    const applied = await readState(backend.name, data, builder)
+    checkSamePosition(applied, at)
+    await builder.finish(applied)
+    return builder
+  } catch (cause) {
+    await builder?.discard()
+    if (cause instanceof CorruptionError) throw invalidImageError('corrupt', messageOf(cause), { cause })
+    throw toRecoverableError({ log: backend.name, operation: 'restore' }, cause)
+  }
+}
+
+/** Builds a durable empty state, without publishing it. */
+async function buildEmptyState(backend: StateBackend): Promise<StateBuilder> {
+  const builder = await backend.build()
+  try {
+    await builder.finish(initialAppliedState)
+    return builder
+  } catch (error) {
+    await builder.discard()
+    throw error
+  }
+}
+
+function checkSamePosition(found: AppliedState, expected: StatePosition): void {
+  const field = positionFields.find((name) => found[name] !== expected[name])
+  if (field)
+    throw invalidImageError('mismatch', `it has ${field} ${found[field]}, expected ${expected[field]}`)
 }

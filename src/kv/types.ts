@@ -1,7 +1,7 @@
 /** Arguments and results of the key-value store's methods. */
 import type { MachineSnapshot } from '../replica/index.ts'
 import type { BackendRecovery } from './backend.ts'
-import type { AppliedState } from './core/values.ts'
+import type { AppliedState } from './commands/values.ts'
 
 /** Lifecycle state. A store is `created` until it is opened. A `failed` store must be closed and reopened. */
 export type StateMachineState = 'created' | 'running' | 'stopped' | 'failed' | 'closed'

@@ -37,13 +37,17 @@ export class LmdbDatabase {
   readonly #readOptions: { readonly transaction?: NativeTransaction }
   readonly #beforeWrite: (bytes: number) => void
 
+  /** @internal */
   constructor(database: NativeDatabase, { asOf, beforeWrite = rejectWrite }: DatabaseAccess = {}) {
     this.#database = database
     this.#readOptions = asOf ? { transaction: asOf } : {}
     this.#beforeWrite = beforeWrite
   }
 
-  /** Returns the value of `key` without copying it. The result is valid until the next call into LMDB. */
+  /**
+   * Returns the value of `key` without copying it. The result is valid until the next call into LMDB.
+   * @internal
+   */
   peek(key: Uint8Array): Uint8Array | undefined {
     // lmdb-js returns one large shared Buffer with an overridden `length`, which Node 24 and native code
     // ignore.
@@ -66,6 +70,7 @@ export class LmdbDatabase {
   /**
    * Appends a key without searching the tree. Returns false and writes nothing unless `key` sorts after all
    * existing keys.
+   * @internal
    */
   append(key: Uint8Array, value: Uint8Array): boolean {
     // Double the size, because pages may be left half empty.
@@ -73,7 +78,10 @@ export class LmdbDatabase {
     return this.#database.putSync(key, value, appendOptions)
   }
 
-  /** Queues a put or delete for {@link LmdbEnvironment.transactAsync}, which reports any failure. */
+  /**
+   * Queues a put or delete for {@link LmdbEnvironment.transactAsync}, which reports any failure.
+   * @internal
+   */
   queueWrite(key: Uint8Array, value: Uint8Array | undefined): void {
     void (value === undefined ? this.#database.remove(key) : this.#database.put(key, value))
   }
@@ -87,6 +95,7 @@ export class LmdbDatabase {
   /**
    * Deletes a key as part of a range deletion. Reserves less space than {@link remove}, because the emptied
    * pages are freed instead of copied.
+   * @internal
    */
   removeInRange(key: Uint8Array): boolean {
     const value = this.peek(key)
@@ -117,6 +126,7 @@ export class LmdbDatabase {
   /**
    * Searches for the place of `start`, and yields the entries from there to the end, or in reverse those before
    * it. They are yielded as stored, without comparing keys, so that a damaged key cannot hide its entry.
+   * @internal
    */
   entriesFrom(start: Uint8Array, reverse: boolean): Iterable<LmdbEntry> {
     // Skip only the entry that the search finds. `exclusiveStart` would also skip one that it failed to find.

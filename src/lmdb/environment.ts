@@ -168,7 +168,10 @@ export class LmdbEnvironment {
     return this.#poison !== undefined
   }
 
-  /** Throws if the environment is closed, poisoned or in a transaction. The arguments appear in the error. */
+  /**
+   * Throws if the environment is closed, poisoned or in a transaction. The arguments appear in the error.
+   * @internal
+   */
   assertUsable(log: string, operation: string): void {
     if (this.#isClosed) throw new LogClosedError(log, operation)
     if (this.#poison) throw new PoisonedError(log, operation, this.#poison.cause)
@@ -212,6 +215,7 @@ export class LmdbEnvironment {
    * Claims exclusive use of `name`, and returns a function that releases the claim.
    *
    * @throws {LogLockedError} If the name is already claimed.
+   * @internal
    */
   claim(name: string): () => void {
     if (this.#claimed.has(name)) throw new LogLockedError(`log "${name}" in ${this.directory}`, thisProcess())
@@ -258,6 +262,7 @@ export class LmdbEnvironment {
    * @param holdAt Hits the failpoint of a step, and returns a promise if that holds the transaction.
    * @throws {WriteFailedError} If the write fails. A failure after submission to LMDB poisons the
    *   environment.
+   * @internal
    */
   async transactAsync(
     { log, operation }: Pick<Transaction, 'log' | 'operation'>,
@@ -298,6 +303,7 @@ export class LmdbEnvironment {
   /**
    * Returns a point-in-time view of the named databases, which must already be open. Release it promptly,
    * because LMDB cannot reuse the pages that it references.
+   * @internal
    */
   pin(names: readonly string[]): LmdbPin {
     this.assertUsable(this.directory, 'pin')

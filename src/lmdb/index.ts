@@ -13,5 +13,5 @@ export {
   type TransactionSites,
 } from './environment.ts'
 export { NoSpaceError } from './preallocator.ts'
-export type { EnvironmentStats } from './stats.ts'
+
 export { LmdbView } from './view.ts'

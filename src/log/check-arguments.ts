@@ -6,7 +6,7 @@ import type { LogOp } from './log-store.ts'
 /** Largest entry or metadata value, in bytes. */
 export const maxLogValueBytes: number = 256 * 1024 * 1024
 /** Longest metadata key, in bytes of UTF-8. */
-export const maxMetaKeyBytes = 255
+const maxMetaKeyBytes = 255
 
 const opFields: Readonly<Record<LogOp['kind'], readonly string[]>> = {
   append: ['kind', 'entries'],

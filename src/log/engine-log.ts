@@ -16,8 +16,8 @@ import {
   type StoreObserver,
   silentObserver,
 } from '../base/index.ts'
-import type { DeferrableOp, LogOp, LogStore } from './index.ts'
-import { journalLogSites } from './journal/open-log.ts'
+import { journalLogSites } from './journal-log/open-log.ts'
+import type { DeferrableOp, LogOp, LogStore } from './log-store.ts'
 
 interface EngineLogOptions {
   readonly failpoints: FailpointRegistry | undefined

@@ -1,6 +1,6 @@
 import { checkStoreOptions, resolveFailpoints } from '../base/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
-import { openJournalBackend } from './journal/open-log.ts'
+import { openJournalBackend } from './journal-log/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
 
 /** Options of {@link MemoryLog}. */

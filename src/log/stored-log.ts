@@ -23,7 +23,6 @@ import { auditLog } from './audit.ts'
 import type { LogBackend } from './backend.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
 import * as cursors from './cursor.ts'
-import { copyOptionalBytes } from './defensive-copy.ts'
 import { LogReporter, type StartedWrite } from './log-reporter.ts'
 import type {
   AuditFinding,
@@ -58,6 +57,7 @@ export class StoredLog implements LogStore {
   /**
    * Recovers the log from `backend`. Closes the backend if recovery fails.
    * @param startedAt When the caller began to open the backend, from `performance.now()`.
+   * @internal
    */
   constructor(backend: LogBackend, options: StoredLogOptions = {}, startedAt: number = performance.now()) {
     this.#backend = backend
@@ -376,4 +376,9 @@ export class StoredLog implements LogStore {
     this.#assertOpen(operation)
     this.#backend.assertUsable(operation)
   }
+}
+
+/** The log and its caller never share a buffer. */
+function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {
+  return bytes && new Uint8Array(bytes)
 }

@@ -3,15 +3,13 @@
  * backend accepts that write, so a rejected write loses nothing.
  */
 import assert from 'node:assert/strict'
-import { WriteFailedError } from '../base/index.ts'
+import { CorruptionError, WriteFailedError } from '../base/index.ts'
 import type { Allocation } from '../journal/index.ts'
 import type { LogBackend } from './backend.ts'
 import type { Cursor } from './cursor.ts'
 import * as cursors from './cursor.ts'
-import { copyOp } from './defensive-copy.ts'
 import type { DeferrableOp, LogOp } from './log-store.ts'
 import { type PendingChanges, type Plan, type PlanCounts, planOps } from './plan.ts'
-import { recoverCursor } from './recover-cursor.ts'
 
 export class LogWriteBuffer {
   readonly #backend: LogBackend
@@ -111,4 +109,34 @@ const noMeta: PendingChanges['meta'] = new Map()
 
 function emptyPending(cursor: Cursor): PendingChanges {
   return { cursor, meta: noMeta }
+}
+
+/** Copies the operation's value, because the caller may reuse its buffer while the operation is deferred. */
+function copyOp(op: DeferrableOp): DeferrableOp {
+  return op.kind === 'setMeta' ? { ...op, value: new Uint8Array(op.value) } : op
+}
+
+/**
+ * Loads the cursor and checks it against the entries at both ends of the log, without scanning the rest.
+ * @throws {CorruptionError} If they disagree.
+ */
+function recoverCursor(backend: LogBackend): Cursor {
+  const cursor = backend.loadCursor()
+  const { denseFrom, end } = cursor
+  const last = backend.lastStoredIndex()
+  if (last !== undefined && last >= end) {
+    throw new CorruptionError(
+      { log: backend.name, index: last },
+      `found entry ${last}, but expected only indexes below ${end}`,
+    )
+  }
+  for (const index of denseFrom < end ? [denseFrom, end - 1] : []) {
+    if (backend.storedIndexes(index, index + 1, 1).length === 0) {
+      throw new CorruptionError(
+        { log: backend.name, index },
+        `entry ${index} is missing between ${denseFrom} and ${end}`,
+      )
+    }
+  }
+  return cursor
 }

@@ -4,7 +4,6 @@ import { Counter, Gauge, Histogram, type Metric } from 'prom-client'
 import { InvalidArgumentError, type OperationEvent, type StoreObserver } from '../base/index.ts'
 import { type MetricDefinition, metricDefinitions } from './definitions.ts'
 import { LogCounters } from './log-counters.ts'
-import { threadPoolProbe } from './thread-pool.ts'
 
 /** A prom-client `Registry`, version 14 or later. */
 export interface MetricsRegistry {
@@ -53,7 +52,6 @@ export function createMetrics({
   const metrics = shared.get(prefix) ?? new LogMetrics(prefix)
   metrics.register(registry)
   shared.set(prefix, metrics)
-  threadPoolProbe.start()
   return metrics.observer(perLog)
 }
 

@@ -4,7 +4,6 @@ import { failpoints } from '../../failpoints/index.ts'
 import type { LogStats, MemberStats, OperationEvent, ReplicaStats, StateStats } from '../base/index.ts'
 import type { FailureCounter, LogCounters, LogStores, MemberCount } from './log-counters.ts'
 import type { StoreTracker } from './store-tracker.ts'
-import { threadPoolProbe } from './thread-pool.ts'
 import { packageVersion } from './version.ts'
 
 /** The function that combines the values of stores with the same label, or of `node:cluster` workers. */
@@ -178,10 +177,10 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     read: ({ appliedIndex }) => appliedIndex,
   }),
   replicaGauge({
-    name: 'replica_checkpoint_index',
+    name: 'replica_control_record_index',
     aggregator: 'min',
-    help: 'Index of the last checkpoint of an on-disk machine. A restart reads the entries after it.',
-    read: ({ checkpointIndex }) => checkpointIndex,
+    help: 'Index of the last control record of an on-disk machine. A restart reads the entries after it.',
+    read: ({ controlRecordIndex }) => controlRecordIndex,
   }),
   replicaGauge({
     name: 'replica_pending_bytes',
@@ -336,11 +335,6 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     ...histogram('proposal_duration_seconds'),
     help: 'Latency of applied proposals in seconds, across all members in the process.',
     observes: (event) => event.kind === 'proposal' && event.outcome === 'applied',
-  },
-  {
-    ...gauge('thread_pool_wait_seconds', 'max', []),
-    help: "Longest round trip of an empty job through Node's thread pool in the last 5 to 10 minutes. Asynchronous writes wait in the same queue.",
-    collect: () => [[{}, threadPoolProbe.longestWaitSeconds]],
   },
   {
     ...gauge('failpoints_armed', 'sum', []),

@@ -14,8 +14,33 @@ import {
   type ReplicaStats,
   type StateStats,
 } from '../base/index.ts'
-import { RecentMaximum } from './recent-maximum.ts'
 import { StoreTracker } from './store-tracker.ts'
+
+/** The length of one period. An observation is retained for one to two periods. */
+const periodMs = 5 * 60_000
+
+/** Tracks the longest duration observed in the last 5 to 10 minutes. */
+class RecentMaximum {
+  #period = 0
+  /** The maximums of the current and previous periods. */
+  #longest: [current: number, previous: number] = [0, 0]
+
+  observe(seconds: number): void {
+    const [current, previous] = this.#recent()
+    this.#longest = [Math.max(current, seconds), previous]
+  }
+
+  get seconds(): number {
+    return Math.max(...this.#recent())
+  }
+
+  #recent(): [number, number] {
+    const period = Math.floor(performance.now() / periodMs)
+    if (period !== this.#period) this.#longest = [0, period === this.#period + 1 ? this.#longest[0] : 0]
+    this.#period = period
+    return this.#longest
+  }
+}
 
 export interface FailureCounter {
   readonly op: string

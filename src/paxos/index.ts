@@ -1,9 +1,11 @@
-/**
- * The OmniPaxos storage contract. See `docs/paxos.md`.
- * @module holdfast/paxos
- */
+/** The OmniPaxos storage contract. See `docs/paxos.md`. */
 
 export type { Ballot } from './ballot.ts'
-export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp, PaxosOpKind } from './operations.ts'
-export { type OpenPaxosStorageOptions, PaxosStorage, type PaxosStorageOptions } from './paxos-storage.ts'
-export type { ClusterConfig, FlexibleQuorum, StopSign } from './stop-sign.ts'
+export { checkBallot, compareBallots, formatBallot } from './ballot.ts'
+export type { PaxosOp } from './operations.ts'
+export {
+  type OpenPaxosStorageOptions,
+  PaxosStorage,
+  paxosMetaKeys,
+} from './paxos-storage.ts'
+export type { StopSign } from './stop-sign.ts'

@@ -2,7 +2,6 @@
 import { CompactedError, checkFunction, checkOptions, UnavailableError } from '../base/index.ts'
 import type { SnapshotReader } from '../snapshots/index.ts'
 import type { RaftEntry } from './entry.ts'
-import type { RaftLog } from './raft-log.ts'
 import type { RaftRecovery, RaftStorage } from './raft-storage.ts'
 import type { ServerId } from './records.ts'
 
@@ -97,7 +96,7 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
     },
     entries(low, high, maxSize) {
       // etcd treats index 0 as compacted.
-      if (low === 0) throw compactedAtZero(log)
+      if (low === 0) throw compactedAtZero(storage)
       return log.entries(low, high, { maxBytes: maxSize })
     },
     term: (index) => log.term(index),
@@ -113,7 +112,7 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
   }
 }
 
-function compactedAtZero<T>({ firstIndex, name }: RaftLog<T>): CompactedError {
+function compactedAtZero<T>({ log: { firstIndex }, name }: RaftStorage<T>): CompactedError {
   const details = { index: 0, firstIndex, compactedIndex: firstIndex }
   return new CompactedError(
     details,

@@ -1,4 +1,4 @@
-/** The single queue through which batches, restores, checkpoints and reads reach the state machine. */
+/** The single queue through which batches, restores, control records and reads reach the state machine. */
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { notify, reportFailure, SnapshotError } from '../base/index.ts'

@@ -1,4 +1,4 @@
-/** Writes checkpoints and snapshots, and deletes the log entries and snapshots that they make obsolete. */
+/** Writes control records and snapshots, and deletes the log entries and snapshots that they make obsolete. */
 import assert from 'node:assert/strict'
 import {
   Backoff,
@@ -18,7 +18,7 @@ import {
   type SnapshotWriter,
   writeChunk,
 } from '../snapshots/index.ts'
-import { type ControlState, decodeControlRecord, replicaCheckpointKey } from './control-state.ts'
+import { type ControlState, controlRecordKey, decodeControlRecord } from './control-state.ts'
 import { isRecoverable, MachineSnapshotError, ReplicaClosedError, toMachineFailure } from './errors.ts'
 import { readImage, releaseImage, takeImage } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
@@ -53,8 +53,8 @@ export class Compactor {
   /** The images that are offered to peers, oldest first. */
   readonly #pins = new Set<PinnedSnapshot>()
   #hasCompactionFailed = false
-  #checkpointIndex = 0
-  #checkpointAttemptIndex = 0
+  #controlRecordIndex = 0
+  #controlRecordAttemptIndex = 0
   #lastCompaction = { index: 0, logBytes: 0 }
   #snapshotBytes: number
   /** Serializes the public operations. Never rejects. */
@@ -71,8 +71,8 @@ export class Compactor {
     // golden ratio are evenly spread for any run of ids.
     this.#intervalShare = 1 - maxStagger * ((settings.id * 0.618) % 1)
     this.#snapshotBytes = this.newestSnapshot()?.bytes ?? 0
-    const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
-    if (checkpoint) this.#checkpointIndex = decodeControlRecord(checkpoint, name).position.index
+    const controlRecord = machine.disk && log.metadata.getMeta(controlRecordKey)
+    if (controlRecord) this.#controlRecordIndex = decodeControlRecord(controlRecord, name).position.index
     const compaction = log.metadata.getMeta(replicaCompactionKey)
     if (compaction) this.#lastCompaction = decodeCompaction(compaction)
   }
@@ -81,11 +81,11 @@ export class Compactor {
   get coveredIndex(): number {
     // A received snapshot can be ahead of the machine, which then still needs the entries in between.
     const snapshotIndex = Math.min(this.newestSnapshot()?.index ?? 0, this.#deps.appliedIndex())
-    return Math.max(this.#checkpointIndex, snapshotIndex)
+    return Math.max(this.#controlRecordIndex, snapshotIndex)
   }
 
-  get checkpointIndex(): number {
-    return this.#checkpointIndex
+  get controlRecordIndex(): number {
+    return this.#controlRecordIndex
   }
 
   /** Ends the transfers from the machine's images, and resolves when no snapshot is reading from it. */
@@ -109,17 +109,17 @@ export class Compactor {
     return this.#intactSnapshots()[0]
   }
 
-  /** Starts a compaction or checkpoint in the background if one is due. */
+  /** Starts a compaction, or writes a control record, in the background if either is due. */
   runIfDue({ logBytes, position }: ControlState): void {
     if (this.#queued > 0) return
-    const { machine, runtime, snapshotAfterBytes, checkpointAfterEntries } = this.#settings
-    const checkpointedAt = Math.max(this.#checkpointIndex, this.#checkpointAttemptIndex)
+    const { machine, runtime, snapshotAfterBytes, controlRecordAfterEntries } = this.#settings
+    const recordedAt = Math.max(this.#controlRecordIndex, this.#controlRecordAttemptIndex)
     const intervalBytes = this.#intervalShare * Math.max(snapshotAfterBytes, this.#snapshotBytes)
     const isRetryDue = this.#hasCompactionFailed && this.#backoff.isDue(runtime.now())
     if (isRetryDue || logBytes - this.#lastCompaction.logBytes >= intervalBytes)
       void this.#enqueue(() => this.#compact(logBytes))
-    else if (machine.disk && position.index - checkpointedAt >= checkpointAfterEntries)
-      void this.#enqueue(() => this.#deps.exclusive((control) => this.checkpoint(control)))
+    else if (machine.disk && position.index - recordedAt >= controlRecordAfterEntries)
+      void this.#enqueue(() => this.#deps.exclusive((control) => this.writeControlRecord(control)))
   }
 
   /** Retries a failed compaction, and releases the images that no peer reads. */
@@ -155,25 +155,25 @@ export class Compactor {
   }
 
   /** Syncs an on-disk machine and records the control state. The caller must exclude concurrent batches. */
-  async checkpoint(control: ControlState): Promise<void> {
+  async writeControlRecord(control: ControlState): Promise<void> {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const { index } = control.position
-    if (machine.disk === undefined || index === this.#checkpointIndex) return
-    assert(index === this.#deps.appliedIndex(), 'a checkpoint is taken between two batches')
-    this.#checkpointAttemptIndex = index
+    if (machine.disk === undefined || index === this.#controlRecordIndex) return
+    assert(index === this.#deps.appliedIndex(), 'a controlRecord is taken between two batches')
+    this.#controlRecordAttemptIndex = index
     const startedAt = runtime.now()
     // Rule R2: sync before writing the record, so that it is never ahead of the machine's durable state.
     const record = control.encode()
-    hitFailpoint('replica.checkpoint.captured')
+    hitFailpoint('replica.control_record.captured')
     await callMachine(index, () => machine.disk?.sync())
-    hitFailpoint('replica.checkpoint.synced')
-    log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }], 'set_metadata')
-    this.#checkpointIndex = index
-    hitFailpoint('replica.checkpoint.written')
+    hitFailpoint('replica.control_record.synced')
+    log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }], 'set_metadata')
+    this.#controlRecordIndex = index
+    hitFailpoint('replica.control_record.written')
     notify(() =>
       observer.onOperation?.({
         log: name,
-        kind: 'replica_checkpoint',
+        kind: 'replica_control_record',
         durationMs: runtime.now() - startedAt,
       }),
     )
@@ -184,7 +184,10 @@ export class Compactor {
     if (log.purge === undefined || index <= log.purgeBoundary.index) return
     if (index > this.coveredIndex) throw new PurgeRefusedError(name, index, this.coveredIndex)
     hitFailpoint('replica.purge.before')
-    log.purge({ index, term: log.term(index) }, index <= this.#checkpointIndex ? 'checkpoint' : 'snapshot')
+    log.purge(
+      { index, term: log.term(index) },
+      index <= this.#controlRecordIndex ? 'control record' : 'snapshot',
+    )
     hitFailpoint('replica.purge.after')
   }
 
@@ -200,8 +203,8 @@ export class Compactor {
 
   #enqueue<T>(
     task: () => Promise<T>,
-    operation: 'replica_checkpoint' | 'snapshot' = this.#settings.machine.disk
-      ? 'replica_checkpoint'
+    operation: 'replica_control_record' | 'snapshot' = this.#settings.machine.disk
+      ? 'replica_control_record'
       : 'snapshot',
   ): Promise<T> {
     this.#queued += 1
@@ -212,7 +215,7 @@ export class Compactor {
     return result
   }
 
-  #report(operation: 'replica_checkpoint' | 'snapshot', error: unknown): void {
+  #report(operation: 'replica_control_record' | 'snapshot', error: unknown): void {
     const { observer, name } = this.#settings
     if (this.#isStopped) return
     reportFailure(observer, { log: name, store: 'replica', operation, error })
@@ -229,7 +232,7 @@ export class Compactor {
     // Advance the schedule first, so that a failure is not retried after every batch.
     this.#lastCompaction = { index: previous, logBytes }
     try {
-      if (machine.disk) await this.#deps.exclusive((control) => this.checkpoint(control))
+      if (machine.disk) await this.#deps.exclusive((control) => this.writeControlRecord(control))
       else await this.#capture((meta, image) => this.#store(meta, image))
       this.#hasCompactionFailed = false
     } catch (error) {
@@ -255,7 +258,7 @@ export class Compactor {
     const { used } = await this.#deps.exclusive(async (control) => {
       const position = withMinVersion(control.position, machine)
       const { index, term, version } = position
-      await this.checkpoint(control)
+      await this.writeControlRecord(control)
       const meta = { index, term, membership: control.membership?.bytes, control: control.encode(version) }
       const image = await takeImage(machine, position)
       const used = use(meta, image)
@@ -339,7 +342,7 @@ export class Compactor {
     const ids = new Set([...snapshots.list(), ...snapshots.unusable()].map(({ id }) => id))
     const obsolete = [...ids].filter(isObsolete)
     if (obsolete.length === 0) return
-    // The checkpoint and purge that made them obsolete may still be deferred.
+    // The control record and purge that made them obsolete may still be deferred.
     await log.flush(0)
     for (const id of obsolete)
       await snapshots.remove(id).catch((error) => {

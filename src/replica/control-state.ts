@@ -27,7 +27,7 @@ export type MembershipReducer = (
   index: number,
 ) => Uint8Array | undefined
 
-/** The stored form of the control state, kept in each snapshot and checkpoint. */
+/** The stored form of the control state, kept in each snapshot and, for an on-disk machine, in the log. */
 export interface ControlRecord {
   readonly clusterId: string
   readonly position: Position
@@ -66,7 +66,7 @@ const recordCodec = createCborCodec<ControlRecord>()
 const framingBytes = 64
 
 /** The log metadata key of an on-disk machine's latest control record. */
-export const replicaCheckpointKey = 'replica.checkpoint'
+export const controlRecordKey = 'replica.control'
 
 /** @throws {FormatVersionError} If another version of Holdfast wrote the record. */
 export function decodeControlRecord(bytes: Uint8Array, log: string): ControlRecord {

@@ -53,8 +53,8 @@ export interface ReplicaTuning {
    * quarter, depending on its id, so that they do not compact together. Default: 64 MiB.
    */
   readonly snapshotAfterBytes?: number | undefined
-  /** Entries between checkpoints of an on-disk machine, which bounds restart time. Default: 10,000. */
-  readonly checkpointAfterEntries?: number | undefined
+  /** Entries between control records of an on-disk machine, which bounds restart time. Default: 10,000. */
+  readonly controlRecordAfterEntries?: number | undefined
   /** Receiver of events, for example from `createMetrics`. */
   readonly observer?: StoreObserver | undefined
   /** Default: the process-wide registry. */
@@ -67,7 +67,7 @@ export const replicaTuningNames = [
   'timeoutMs',
   'maxPendingBytes',
   'snapshotAfterBytes',
-  'checkpointAfterEntries',
+  'controlRecordAfterEntries',
   'observer',
   'failpoints',
 ] as const
@@ -90,7 +90,7 @@ export interface ReplicaListener {
    * local clock. Default: the runtime's `wallTime`.
    */
   wallTime?(): number
-  /** Called when a snapshot or checkpoint has failed without harm. The log is kept, and a compaction is retried. */
+  /** Called when a snapshot or control record has failed without harm. The log is kept, and a compaction is retried. */
   onCompactionFailed?(error: unknown): void
   /** Called once if the replica stops on an error. Close it afterward. */
   onFailed?(error: unknown): void
@@ -147,7 +147,7 @@ export function resolveReplicaTuning(options: ReplicaTuning): Defaulted<ReplicaT
     timeoutMs: options.timeoutMs ?? 10_000,
     maxPendingBytes: options.maxPendingBytes ?? 64 * 1024 * 1024,
     snapshotAfterBytes: options.snapshotAfterBytes ?? 64 * 1024 * 1024,
-    checkpointAfterEntries: options.checkpointAfterEntries ?? 10_000,
+    controlRecordAfterEntries: options.controlRecordAfterEntries ?? 10_000,
   }
   for (const [name, value] of Object.entries(limits)) checkPositive(name, value)
   return { ...limits, clock, observer, failpoints: resolveFailpoints(options.failpoints) }

@@ -12,9 +12,9 @@ import {
   type ControlRecord,
   type ControlSettings,
   ControlState,
+  controlRecordKey,
   decodeControlRecord,
   type ReplicaMembership,
-  replicaCheckpointKey,
 } from './control-state.ts'
 import { MachineVersionError, toMachineFailure } from './errors.ts'
 import type { ReplicaSettings } from './options.ts'
@@ -66,10 +66,10 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
     if (disk)
       for (const field of ['index', 'term', 'time'] as const)
         checkIndex(`machine.disk.open().${field}`, stored?.[field])
-    const bytes = stored && log.metadata.getMeta(replicaCheckpointKey)
-    const checkpoint = bytes && decodeControlRecord(bytes, name)
+    const bytes = stored && log.metadata.getMeta(controlRecordKey)
+    const controlRecord = bytes && decodeControlRecord(bytes, name)
     const { plan } = await planVerifiedRecovery(
-      { kind: 'replica', view: log, checkpoint: checkpoint?.position },
+      { kind: 'replica', view: log, controlRecord: controlRecord?.position },
       snapshots,
       stored,
     )
@@ -87,7 +87,7 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
     if (stored === undefined) return new ControlState(settings)
     const control = replayControlState(settings, {
       log,
-      checkpoint,
+      controlRecord,
       snapshot: plan.snapshot,
       stored,
       entries: (from, to) => log.entries(from, to, replayBytes),
@@ -101,21 +101,21 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
 }
 
 /**
- * Deletes an on-disk machine's checkpoint, so that recovery starts from the control record of a snapshot. That is
+ * Deletes the log's control record, so that recovery starts from that of a snapshot. That is
  * durable after the next flush.
  */
-export function discardCheckpoint(log: ReplicaLog): void {
-  log.metadata.defer([{ kind: 'deleteMeta', key: replicaCheckpointKey }], 'set_metadata')
+export function discardControlRecord(log: ReplicaLog): void {
+  log.metadata.defer([{ kind: 'deleteMeta', key: controlRecordKey }], 'set_metadata')
 }
 
 /**
- * Returns the newest membership in the checkpoint and the snapshots that are readable, without opening the machine.
+ * Returns the newest membership in the log's control record and the snapshots that are readable, without opening the machine.
  * The log may hold later changes.
  */
 export function storedMembership(log: ReplicaLog, snapshots: SnapshotStore): ReplicaMembership | undefined {
   const records = snapshots.list().map(({ control }) => control)
   try {
-    records.push(log.metadata.getMeta(replicaCheckpointKey))
+    records.push(log.metadata.getMeta(controlRecordKey))
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error
   }
@@ -125,18 +125,21 @@ export function storedMembership(log: ReplicaLog, snapshots: SnapshotStore): Rep
 }
 
 /**
- * Deletes a checkpoint that is ahead of the machine, because it describes a state that was lost. If it were
+ * Deletes a control record that is ahead of the machine, because it describes a state that was lost. If it were
  * kept, the rebuilt state would count as durable on reaching that index, without a sync (rule R2).
  */
-export function discardLostCheckpoint({ log, name, machine }: ReplicaSettings, appliedIndex: number): void {
-  const checkpoint = machine.disk && log.metadata.getMeta(replicaCheckpointKey)
-  if (checkpoint && decodeControlRecord(checkpoint, name).position.index > appliedIndex)
-    discardCheckpoint(log)
+export function discardLostControlRecord(
+  { log, name, machine }: ReplicaSettings,
+  appliedIndex: number,
+): void {
+  const controlRecord = machine.disk && log.metadata.getMeta(controlRecordKey)
+  if (controlRecord && decodeControlRecord(controlRecord, name).position.index > appliedIndex)
+    discardControlRecord(log)
 }
 
 interface Replay {
   readonly log: LogTermView
-  readonly checkpoint: ControlRecord | undefined
+  readonly controlRecord: ControlRecord | undefined
   /** The snapshot of the recovery plan, if it has one. */
   readonly snapshot: SnapshotInfo | undefined
   readonly stored: StoredPosition
@@ -151,10 +154,10 @@ interface Replay {
  */
 export function replayControlState(
   settings: ControlSettings,
-  { log, checkpoint, snapshot, stored, entries }: Replay,
+  { log, controlRecord, snapshot, stored, entries }: Replay,
 ): ControlState {
   const { name } = settings
-  const records = [checkpoint, snapshot?.control && decodeControlRecord(snapshot.control, name)]
+  const records = [controlRecord, snapshot?.control && decodeControlRecord(snapshot.control, name)]
   const control = new ControlState(
     settings,
     records.find((record) => canReplay(log, record?.position, stored)),

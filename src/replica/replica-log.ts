@@ -25,10 +25,10 @@ export interface ReplicaLog extends LogTermView {
   /** Makes the log start after a received snapshot. Durable after the next flush. */
   install(id: LogId): void
   /**
-   * Removes the entries through `id`, which a checkpoint or a snapshot covers. Absent if only the engine may
+   * Removes the entries through `id`, which a control record or a snapshot covers. Absent if only the engine may
    * trim the log.
    */
-  purge?(id: LogId, coveredBy: 'checkpoint' | 'snapshot'): void
+  purge?(id: LogId, coveredBy: 'control record' | 'snapshot'): void
 }
 
 /** Adapts Raft storage. The data of `noop` entries is ignored. */
@@ -44,7 +44,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
       return log.lastIndex
     },
     get durableIndex() {
-      return log.durable.index
+      return storage.durable.index
     },
     get committedIndex() {
       return Math.max(storage.hardState?.commit ?? 0, log.purgeBoundary.index)
@@ -61,8 +61,8 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
     },
     install: (id) => log.installSnapshot(id),
     purge(id, coveredBy) {
-      // The storage knows its snapshots, but not the replica's checkpoint.
-      if (coveredBy === 'checkpoint') storage.attachStateMachine({ durableApplied: () => id })
+      // The storage knows its snapshots, but not the replica's control record.
+      if (coveredBy === 'control record') storage.attachStateMachine({ durableApplied: () => id })
       log.purge(id)
     },
   }

@@ -41,7 +41,7 @@ import {
   resolveReplicaOptions,
 } from './options.ts'
 import { lostResult, Proposals } from './proposals.ts'
-import { discardLostCheckpoint, loadStoreId, recoverMachine } from './recovery.ts'
+import { discardLostControlRecord, loadStoreId, recoverMachine } from './recovery.ts'
 import { announcedVersion } from './sessions.ts'
 import type { Position } from './state-machine.ts'
 
@@ -112,7 +112,7 @@ export class Replica<C, R> {
       const control = await recoverMachine(settings, { storeId, onCorrupt })
       opened = settings.machine.disk
       settings.hitFailpoint('replica.open.checked')
-      discardLostCheckpoint(settings, control.position.index)
+      discardLostControlRecord(settings, control.position.index)
       await log.flush(control.position.index)
       replica = new Replica<C, R>(settings, control)
       opened = replica
@@ -398,7 +398,7 @@ export class Replica<C, R> {
   }
 
   /**
-   * Rejects pending proposals and reads, writes a checkpoint, and closes an on-disk machine. The log and the
+   * Rejects pending proposals and reads, writes a control record, and closes an on-disk machine. The log and the
    * snapshot store stay open. Idempotent.
    */
   close(): Promise<void> {
@@ -406,7 +406,7 @@ export class Replica<C, R> {
     return this.#closing
   }
 
-  /** Stops without a checkpoint and without closing the machine, as SIGKILL would. Intended for tests. */
+  /** Stops without a control record and without closing the machine, as SIGKILL would. Intended for tests. */
   simulateCrash(): void {
     if (this.#closing) return
     this.#closing = Promise.resolve()
@@ -428,7 +428,7 @@ export class Replica<C, R> {
     const stats = () => ({
       committedIndex: this.#loop.committedIndex,
       appliedIndex: this.applied.index,
-      checkpointIndex: machine.disk && this.#compactor.checkpointIndex,
+      controlRecordIndex: machine.disk && this.#compactor.controlRecordIndex,
       version: this.applied.version,
       supportedVersion: version,
       pendingBytes: this.pendingBytes,
@@ -530,11 +530,11 @@ export class Replica<C, R> {
     try {
       const { control, applied } = this.#loop
       if (this.#failure || control.position.index !== applied.index) return
-      await this.#compactor.checkpoint(control)
+      await this.#compactor.writeControlRecord(control)
       await log.flush(applied.index)
     } catch (error) {
-      reportFailure(observer, { log: name, store: 'replica', operation: 'replica_checkpoint', error })
-      // Closing must work on a full disk. Without the checkpoint, the next start only replays more entries.
+      reportFailure(observer, { log: name, store: 'replica', operation: 'replica_control_record', error })
+      // Closing must work on a full disk. Without the control record, the next start only replays more entries.
       if (!isRecoverable(error)) throw error
     } finally {
       this.#reportClose()

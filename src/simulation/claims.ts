@@ -18,10 +18,16 @@ import {
 import { bytesCodec, type Codec } from '../codec/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
 import { type LogStore, openLogView, readCodecName } from '../log/index.ts'
-import { type Ballot, PaxosStorage } from '../paxos/index.ts'
-import { checkBallot, compareBallots, formatBallot, paxosMetaKeys } from '../paxos/internal.ts'
-import { RaftStorage, type ServerId, SnapshotStore } from '../raft/index.ts'
-import { raftMetaKeys } from '../raft/internal.ts'
+import {
+  type Ballot,
+  checkBallot,
+  compareBallots,
+  formatBallot,
+  PaxosStorage,
+  paxosMetaKeys,
+} from '../paxos/index.ts'
+import { RaftStorage, raftMetaKeys, type ServerId } from '../raft/index.ts'
+import { SnapshotStore } from '../snapshots/index.ts'
 
 /**
  * What a Raft message tells its recipient about the sender's durable state. If a later term is durable, the

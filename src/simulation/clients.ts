@@ -1,6 +1,5 @@
 /** The clients of a simulated cluster. They record every response in the history. */
-import { messageOf } from '../base/index.ts'
-import { MemberClosedError, MemberFailedError } from '../cluster/index.ts'
+import { MemberClosedError, MemberFailedError, messageOf } from '../base/index.ts'
 import {
   NoQuorumError,
   NotCommittedError,
@@ -11,7 +10,7 @@ import {
 } from '../replica/index.ts'
 import type { ClientRequest } from './fault-schedule.ts'
 import type { MemberHost } from './member-host.ts'
-import { findLeader, type World } from './world.ts'
+import { findLeader, type MemberWorld } from './member-host.ts'
 
 const retrySteps = 8
 /** Later retries go to the leader, because most hosts may be waiting for the operator to add them. */
@@ -20,9 +19,9 @@ const maxRandomRetries = 8
 export class Clients {
   /** Number of tasks in progress. */
   waiting = 0
-  readonly #world: World
+  readonly #world: MemberWorld
 
-  constructor(world: World) {
+  constructor(world: MemberWorld) {
     this.#world = world
   }
 
@@ -47,7 +46,7 @@ export class Clients {
       if (!request.hasKey) return
       await timeline.sleep(retrySteps)
       const leader = retries < maxRandomRetries ? undefined : findLeader(this.#world)
-      const host = leader ?? first.dice.pick([...hosts.values()])
+      const host = leader ?? first.random.pick([...hosts.values()])
       outcome = await this.#attempt(host, { ...request, abortSteps: undefined })
     }
     history.recordAcknowledged(request.number, observed)

@@ -5,17 +5,29 @@ import { PaxosStorage } from '../paxos/index.ts'
 import { RaftStorage } from '../raft/index.ts'
 import { type Claim, type DurableStore, formatBreach, type RaftClaim } from './claims.ts'
 import type { EngineReport } from './engine.ts'
+import type { EngineHistory } from './engine-history.ts'
 import { formatMessage, formatTerm } from './engine-history.ts'
-import type { EngineHost } from './engine-process.ts'
+import type { Environment } from './host.ts'
+
+/** A node's host, as this monitor sees it. */
+interface MonitoredNode {
+  readonly id: number
+  readonly world: Environment<MonitoredNode> & {
+    readonly history: EngineHistory
+    readonly report: EngineReport
+  }
+  readonly durable: DurableStore
+  readonly storage: RaftStorage<unknown> | PaxosStorage<unknown> | undefined
+}
 
 const maxMessageLength = 600
 
 export class DurabilityMonitor {
-  readonly #host: EngineHost
+  readonly #host: MonitoredNode
   /** The claim with the most entries in the latest term. It must hold for as long as that term lasts. */
   #longestClaim: RaftClaim | undefined
 
-  constructor(host: EngineHost) {
+  constructor(host: MonitoredNode) {
     this.#host = host
   }
 

@@ -2,12 +2,13 @@
  * The phases of one run of a user's engine. After the random faults, every run aims a few more at the paths that
  * chance reaches only in some seeds.
  */
-import { compareBallots } from '../paxos/internal.ts'
-import { Dice } from './dice.ts'
+
+import { SeededRandom } from '../../failpoints/index.ts'
+import { compareBallots } from '../paxos/index.ts'
 import { type EngineReport, emptyEngineReport } from './engine.ts'
 import { EngineHistory, type NodeEvent, nameCommand } from './engine-history.ts'
 import { type Engine, EngineHost, type EngineWorld } from './engine-process.ts'
-import type { Ailment, FaultEvent, FaultSchedule } from './fault-schedule.ts'
+import type { FaultEvent, FaultSchedule, HostFault } from './fault-schedule.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import type { SimulatedFault } from './scenarios.ts'
 import type { ScheduleViolation } from './seeds.ts'
@@ -51,7 +52,7 @@ export async function runEngine(
   })
   await cluster.run(async () => {
     // Most runs let the cluster form first, however long its elections take.
-    if (new Dice(schedule.seed, 'warm-up').chance(0.7))
+    if (new SeededRandom(schedule.seed, 'warm-up').chance(0.7))
       await cluster.commit('the new cluster', [...cluster.world.hosts.values()])
     await cluster.injectFaults()
     const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
@@ -136,20 +137,20 @@ async function stallLeader(cluster: EngineCluster): Promise<void> {
   const followers = [...hosts.values()].filter((host) => host !== leader)
   for (const follower of followers.slice(hosts.size >> 1)) cluster.isolate(follower)
   cluster.note(`node ${leader.id} has a hung disk`)
-  leader.afflict('hung disk', forever)
+  leader.inject('hung disk', forever)
   await cluster.proposeFor(1)
   await cluster.wait(retrySteps)
   await cluster.converge()
 }
 
 /** A voter is a follower whose leader is isolated. */
-async function failWrite(cluster: EngineCluster, ailment: Ailment, role: string): Promise<void> {
+async function failWrite(cluster: EngineCluster, fault: HostFault, role: string): Promise<void> {
   const { leader } = cluster
   const victim = (role === 'leader' ? leader : undefined) ?? cluster.pickFollower()
   await cluster.settle(victim)
   if (role === 'voter' && leader) cluster.isolate(leader)
-  cluster.note(`node ${victim.id} has a ${ailment} until a write fails`)
-  victim.afflict(ailment, forever)
+  cluster.note(`node ${victim.id} has a ${fault} until a write fails`)
+  victim.inject(fault, forever)
   const { diskErrors } = victim
   // A voter may have no reason to write, so this does not wait for long.
   for (let step = 0; step < 200 && victim.diskErrors === diskErrors; step++) {
@@ -167,12 +168,12 @@ async function blackOut(cluster: EngineCluster): Promise<void> {
 }
 
 class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   #probes = 0
 
   constructor(world: EngineWorld) {
     super(world, 'node')
-    this.#dice = new Dice(world.schedule.seed, 'aimed faults')
+    this.#random = new SeededRandom(world.schedule.seed, 'aimed faults')
     for (let id = 1; id <= world.schedule.members; id++) world.hosts.set(id, new EngineHost(world, id))
   }
 
@@ -188,7 +189,7 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
 
   pickFollower(): EngineHost {
     const { leader } = this
-    return this.#dice.pick([...this.world.hosts.values()].filter((host) => host !== leader))
+    return this.#random.pick([...this.world.hosts.values()].filter((host) => host !== leader))
   }
 
   /** Proposes a new command to every node that believes that it leads, and returns the commands. */

@@ -3,7 +3,7 @@ import { inspect } from 'node:util'
 import { deserialize } from 'node:v8'
 import { formatValue } from '../base/index.ts'
 import type { Ballot } from '../paxos/index.ts'
-import { formatBallot } from '../paxos/internal.ts'
+import { formatBallot } from '../paxos/index.ts'
 import { formatStep, type Timeline } from './timeline.ts'
 
 /** Something that a node did. Two runs of one seed must have equal events, apart from `detail`. */

@@ -1,5 +1,6 @@
 /** One run of a node of a user's engine, on the real store and the host's simulated disk. */
 import { deserialize, serialize } from 'node:v8'
+import { SeededRandom } from '../../failpoints/index.ts'
 import {
   checkBoolean,
   checkFunction,
@@ -12,12 +13,10 @@ import {
   reasonOf,
 } from '../base/index.ts'
 import type { DiskCall, DiskFault } from '../disk/index.ts'
-import { PaxosStorage } from '../paxos/index.ts'
-import { checkBallot } from '../paxos/internal.ts'
+import { checkBallot, PaxosStorage } from '../paxos/index.ts'
 import { RaftStorage } from '../raft/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { checkClaim, DurableStore, formatClaim } from './claims.ts'
-import { Dice } from './dice.ts'
 import { DurabilityMonitor } from './durability-monitor.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
 import { type EngineHistory, formatTerm } from './engine-history.ts'
@@ -105,7 +104,7 @@ export class EngineProcess implements HostProcess {
         setTimer: (delayMs, callback) => disk.clock.setTimer(toDelayMs(delayMs), () => this.#call(callback)),
       },
       wallTime: () => host.wallTime,
-      random: new Dice(host.dice.integer(0, 2 ** 32 - 1), 'engine').fraction,
+      random: new SeededRandom(host.random.integer(0, 2 ** 32 - 1), 'engine').fraction,
       call: (work) => this.#call(work),
       exit: (error) => this.#exit(error),
     }
@@ -191,8 +190,8 @@ export class EngineProcess implements HostProcess {
       if (!this.#isAlive) return
       storage?.close()
       if (!this.#isAlive) return
-      this.#host.afflict('down', durationSteps)
-      this.#host.halt(this.#host.dice.chance(0.5))
+      this.#host.inject('down', durationSteps)
+      this.#host.halt(this.#host.random.chance(0.5))
     })
   }
 
@@ -315,7 +314,7 @@ export class EngineProcess implements HostProcess {
     if (!this.hasSeenDiskError || isMistake(error))
       history.blame(host.id, `${verb} ${context}: ${messageOf(error)}`, error)
     history.record(host.id, 'stops', messageOf(error))
-    host.afflict('down', restartSteps)
+    host.inject('down', restartSteps)
     host.halt(false)
   }
 }

@@ -10,8 +10,8 @@ import type { LinkFault } from './memory-network.ts'
 export const crashSites = [
   'replica.open.checked',
   'replica.apply.after',
-  'replica.checkpoint.captured',
-  'replica.checkpoint.written',
+  'replica.control_record.captured',
+  'replica.control_record.written',
   'replica.snapshot.before',
   'replica.purge.before',
   'replica.install.committed',
@@ -22,8 +22,8 @@ export const crashSites = [
 export const storageCrashSites: Readonly<Record<string, string>> = {
   'replica.open.checked': 'log.open',
   'replica.apply.after': 'log.commit.after',
-  'replica.checkpoint.captured': 'log.commit.before',
-  'replica.checkpoint.written': 'log.segment.next',
+  'replica.control_record.captured': 'log.commit.before',
+  'replica.control_record.written': 'log.segment.next',
   'replica.snapshot.before': 'snapshot.create',
   'replica.purge.before': 'log.defer',
   'replica.install.committed': 'snapshot.finish.before_publish',
@@ -31,7 +31,7 @@ export const storageCrashSites: Readonly<Record<string, string>> = {
 } satisfies Record<(typeof crashSites)[number], string>
 
 /** A fault that affects a host for a number of steps. */
-export type Ailment =
+export type HostFault =
   | 'down'
   | 'pause'
   | 'slow disk'
@@ -81,7 +81,7 @@ export type FaultAction =
   | { readonly kind: 'read' | 'snapshot' | 'corrupt snapshot' | 'bit rot' | 'divergence' | 'wrong clock' }
   | CrashEvent
   | { readonly kind: 'restart' | 'isolate'; readonly durationSteps: number }
-  | { readonly kind: 'ailment'; readonly ailment: Ailment; readonly durationSteps: number }
+  | { readonly kind: 'host fault'; readonly fault: HostFault; readonly durationSteps: number }
   | { readonly kind: 'clock'; readonly ticks: number; readonly wallMs: number }
   | { readonly kind: 'link'; readonly fault: LinkFault; readonly durationSteps: number }
   | OperatorAction
@@ -107,7 +107,7 @@ export interface FaultSchedule {
     readonly timeoutMs: number
     readonly maxPendingBytes: number
     readonly snapshotAfterBytes: number
-    readonly checkpointAfterEntries: number
+    readonly controlRecordAfterEntries: number
     readonly maxRetainedLogBytes: number | undefined
     readonly blockingWrites: boolean | undefined
     readonly pieceBytes: number | undefined
@@ -153,8 +153,8 @@ export function formatEvent(event: FaultEvent, noun: 'member' | 'node'): string 
       return `${who} shuts down and restarts ${event.durationSteps} steps later`
     case 'isolate':
       return `${who} is isolated for ${event.durationSteps} steps`
-    case 'ailment':
-      return `${who} has a ${event.ailment} for ${event.durationSteps} steps`
+    case 'host fault':
+      return `${who} has a ${event.fault} for ${event.durationSteps} steps`
     case 'clock':
       return `${who} runs ${event.ticks} ticks ahead, and its wall clock jumps by ${event.wallMs} ms`
     case 'link':

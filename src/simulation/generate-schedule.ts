@@ -1,5 +1,5 @@
+import { SeededRandom } from '../../failpoints/index.ts'
 import type { Protocol } from '../cluster/index.ts'
-import { Dice } from './dice.ts'
 import { type ClientRequest, type FaultEvent, type FaultSchedule, lastingFaults } from './fault-schedule.ts'
 import { faultScenarios, type SimulatedFault, type WeightedScenario, workload } from './scenarios.ts'
 
@@ -11,35 +11,35 @@ export interface ScheduleOptions {
 }
 
 export function generateSchedule(seed: number, options: ScheduleOptions): FaultSchedule {
-  const dice = new Dice(seed, 'schedule')
+  const random = new SeededRandom(seed, 'schedule')
   const { protocol = 'raft' } = options
-  const members = options.members ?? dice.pick([1, 2, 3, 3, 3, 4, 5])
-  const faults = options.faults ?? selectSwarm(dice, Object.keys(faultScenarios) as SimulatedFault[])
+  const members = options.members ?? random.pick([1, 2, 3, 3, 3, 4, 5])
+  const faults = options.faults ?? selectSwarm(random, Object.keys(faultScenarios) as SimulatedFault[])
   const request = requestSource(seed, options)
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
-  const durationSteps = dice.integer(150, dice.pick([300, 300, 600]))
+  const durationSteps = random.integer(150, random.pick([300, 300, 600]))
   const scenarios = [...workload, ...faults.map((fault) => faultScenarios[fault])]
-  const victim = new Dice(seed, 'victim').integer(1, members)
+  const victim = new SeededRandom(seed, 'victim').integer(1, members)
   const schedule = {
     seed,
     members,
     tuning: {
       protocol,
-      timeoutMs: dice.pick([2000, 4000]),
-      maxPendingBytes: dice.pick([4096, 1024 * 1024]),
-      snapshotAfterBytes: dice.pick([300, 1000, 3000, 10_000]),
-      checkpointAfterEntries: dice.pick([2, 10, 100]),
-      maxRetainedLogBytes: dice.pick([0, 2000, undefined]),
-      blockingWrites: protocol === 'raft' ? dice.chance(0.7) : undefined,
+      timeoutMs: random.pick([2000, 4000]),
+      maxPendingBytes: random.pick([4096, 1024 * 1024]),
+      snapshotAfterBytes: random.pick([300, 1000, 3000, 10_000]),
+      controlRecordAfterEntries: random.pick([2, 10, 100]),
+      maxRetainedLogBytes: random.pick([0, 2000, undefined]),
+      blockingWrites: protocol === 'raft' ? random.chance(0.7) : undefined,
       // The smallest piece holds one entry, so that short partitions also end in a catch-up.
-      pieceBytes: protocol === 'paxos' ? dice.pick([256, 256, 1024, 2048, undefined]) : undefined,
+      pieceBytes: protocol === 'paxos' ? random.pick([256, 256, 1024, 2048, undefined]) : undefined,
     },
-    segmentBytes: dice.pick([8192, 32_768]),
-    maxSkewMs: dice.pick([50, 5000, 100_000_000]),
-    turnsPerStep: dice.pick([2, 4]),
+    segmentBytes: random.pick([8192, 32_768]),
+    maxSkewMs: random.pick([50, 5000, 100_000_000]),
+    turnsPerStep: random.pick([2, 4]),
     durationSteps,
-    events: generateEvents(dice, { victim, members, durationSteps, scenarios, request }),
-    lastingFault: dice.pick(
+    events: generateEvents(random, { victim, members, durationSteps, scenarios, request }),
+    lastingFault: random.pick(
       lastingFaults.filter((fault) => faults.includes('hung disk') || !fault.includes('disk')),
     ),
     lastingDelaySteps: faults.includes('slow links') ? 7 : 0,
@@ -58,20 +58,20 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
  *
  * @see Groce et al. 2012, Swarm Testing
  */
-export function selectSwarm<Fault>(dice: Dice, faults: readonly Fault[]): Fault[] {
-  const share = dice.pick([0.15, 0.3, 0.5])
-  return faults.filter(() => dice.chance(share))
+export function selectSwarm<Fault>(random: SeededRandom, faults: readonly Fault[]): Fault[] {
+  const share = random.pick([0.15, 0.3, 0.5])
+  return faults.filter(() => random.chance(share))
 }
 
 function requestSource(seed: number, { commands }: ScheduleOptions): () => ClientRequest {
-  const dice = new Dice(seed, 'requests')
-  const keyedShare = dice.pick([0, 0.5, 0.5, 1])
+  const random = new SeededRandom(seed, 'requests')
+  const keyedShare = random.pick([0, 0.5, 0.5, 1])
   let number = 0
   return () => ({
     number: ++number,
-    command: commands(dice.fraction),
-    hasKey: dice.chance(keyedShare),
-    abortSteps: dice.chance(0.05) ? dice.integer(1, 10) : undefined,
+    command: commands(random.fraction),
+    hasKey: random.chance(keyedShare),
+    abortSteps: random.chance(0.05) ? random.integer(1, 10) : undefined,
   })
 }
 
@@ -82,22 +82,22 @@ interface EventOptions extends Pick<FaultSchedule, 'members' | 'durationSteps'> 
 }
 
 function generateEvents(
-  dice: Dice,
+  random: SeededRandom,
   { victim, members, durationSteps, scenarios, request }: EventOptions,
 ): FaultEvent[] {
   const urn = scenarios.flatMap(([weight, compose]) => Array.from({ length: weight }, () => compose))
   const ids = Array.from({ length: members }, (_, index) => index + 1)
   const events: FaultEvent[] = []
   // Most runs let the cluster form first, because little else can happen until it has.
-  for (let at = dice.pick([0, 60, 60]); at < durationSteps; at += dice.integer(0, 10)) {
-    const member = dice.pick(ids)
-    dice.pick(urn)({
-      dice,
+  for (let at = random.pick([0, 60, 60]); at < durationSteps; at += random.integer(0, 10)) {
+    const member = random.pick(ids)
+    random.pick(urn)({
+      random,
       ids,
       member,
       victim,
-      other: dice.pick(ids.filter((id) => id !== member)) ?? member,
-      target: dice.pick([member, member, 'leader']),
+      other: random.pick(ids.filter((id) => id !== member)) ?? member,
+      target: random.pick([member, member, 'leader']),
       request,
       add: (target, action, afterSteps = 0) =>
         events.push({ ...action, at: at + afterSteps, member: target }),

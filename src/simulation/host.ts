@@ -1,9 +1,8 @@
 /** A simulated computer: a disk, a clock, their current faults, and a supervisor that restarts its process. */
 import { resolve } from 'node:path'
-import { FailpointRegistry } from '../../failpoints/index.ts'
+import { FailpointRegistry, SeededRandom } from '../../failpoints/index.ts'
 import type { DiskCall, DiskFault } from '../disk/index.ts'
-import { Dice } from './dice.ts'
-import type { Ailment, CrashEvent, FaultSchedule } from './fault-schedule.ts'
+import type { CrashEvent, FaultSchedule, HostFault } from './fault-schedule.ts'
 import type { MemoryNetwork } from './memory-network.ts'
 import { epochMs, stepMs, stepsPerTick, type Timeline } from './timeline.ts'
 import { storeDirectory, Volume } from './volume.ts'
@@ -41,22 +40,22 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
   readonly id: number
   /** Replaced while the host runs on a volume that has another history. */
   world: W
-  readonly dice: Dice
+  readonly random: SeededRandom
   volume: Volume
   process: P | undefined
   /** A crash that waits for its failpoint and disk calls. It outlasts restarts, so it can hit a recovery. */
   pendingCrash: CrashEvent | undefined
   skewMs: number
-  /** The step at which each ailment ends. */
-  readonly #ailments = new Map<Ailment, number>()
+  /** The step at which each fault ends. */
+  readonly #faults = new Map<HostFault, number>()
 
   constructor(world: W, id: number) {
     const { seed, maxSkewMs } = world.schedule
     this.id = id
     this.world = world
-    this.dice = new Dice(seed, `host ${id}`)
-    this.volume = Volume.empty(this.dice)
-    this.skewMs = this.dice.integer(-maxSkewMs, maxSkewMs)
+    this.random = new SeededRandom(seed, `host ${id}`)
+    this.volume = Volume.empty(this.random)
+    this.skewMs = this.random.integer(-maxSkewMs, maxSkewMs)
   }
 
   /** Completes the sentence "It is ...". */
@@ -69,7 +68,7 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
   }
 
   get isHealthy(): boolean {
-    return ![...this.#ailments.keys()].some((ailment) => this.has(ailment))
+    return ![...this.#faults.keys()].some((fault) => this.has(fault))
   }
 
   /** Hosts tick in different steps. */
@@ -77,17 +76,17 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
     return (this.world.timeline.step + this.id) % stepsPerTick === 0
   }
 
-  afflict(ailment: Ailment, durationSteps: number): void {
+  inject(fault: HostFault, durationSteps: number): void {
     const until = this.world.timeline.step + durationSteps
-    this.#ailments.set(ailment, Math.max(until, this.#ailments.get(ailment) ?? 0))
+    this.#faults.set(fault, Math.max(until, this.#faults.get(fault) ?? 0))
   }
 
-  has(ailment: Ailment): boolean {
-    return this.world.timeline.step < (this.#ailments.get(ailment) ?? 0)
+  has(fault: HostFault): boolean {
+    return this.world.timeline.step < (this.#faults.get(fault) ?? 0)
   }
 
   heal(): void {
-    this.#ailments.clear()
+    this.#faults.clear()
     this.pendingCrash = undefined
   }
 
@@ -101,7 +100,7 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
 
   crash({ isPowerLost, durationSteps }: Pick<CrashEvent, 'isPowerLost' | 'durationSteps'>): void {
     if (this.process) this.world.report.crashes += 1
-    this.afflict('down', durationSteps)
+    this.inject('down', durationSteps)
     this.halt(isPowerLost)
   }
 
@@ -115,15 +114,19 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
 
   /** Shuts the host down permanently. */
   retire(): void {
-    this.afflict('down', Number.POSITIVE_INFINITY)
+    this.inject('down', Number.POSITIVE_INFINITY)
     this.halt(false)
     this.world.hosts.delete(this.id)
   }
 
-  /** Resumes the disk's suspended calls if its ailments allow it, and advances its clock by one step. */
+  /** Resumes the disk's suspended calls if its faults allow it, and advances its clock by one step. */
   stepDisk(): void {
     const { disk } = this.volume
-    if (!this.has('hung disk') && !this.has('hung log') && (!this.has('slow disk') || this.dice.chance(0.15)))
+    if (
+      !this.has('hung disk') &&
+      !this.has('hung log') &&
+      (!this.has('slow disk') || this.random.chance(0.15))
+    )
       disk.resume()
     disk.advanceTime(stepMs)
   }
@@ -139,7 +142,7 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
     if (this.process === process && mutatingCalls.has(syscall)) this.#crashIfDue(1)
     if (this.process !== process) return { kind: 'hang' }
     if (syscall === 'write' && this.has('full disk')) return { kind: 'error', code: 'ENOSPC' }
-    if (syscall === 'fsync' && this.has('failing disk') && this.dice.chance(0.3))
+    if (syscall === 'fsync' && this.has('failing disk') && this.random.chance(0.3))
       return { kind: 'error', code: 'EIO' }
     return this.isDiskSlow(path) ? { kind: 'hang' } : undefined
   }

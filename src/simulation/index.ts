@@ -1,7 +1,6 @@
 /**
  * Deterministic simulation testing for application state machines and consensus engines. See
  * `docs/simulation.md` and `docs/embed.md`.
- * @module holdfast/simulation
  */
 
 export { assertDurable, type PaxosClaim, type RaftClaim } from './claims.ts'
@@ -12,7 +11,6 @@ export { type SeedOptions, SimulationError } from './seeds.ts'
 export { type SimulateOptions, simulate } from './simulate.ts'
 export {
   type EngineFault,
-  type EngineOptions,
   type PaxosEngineOptions,
   type RaftEngineOptions,
   simulateEngine,

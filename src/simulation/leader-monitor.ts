@@ -2,7 +2,7 @@
 import { SnapshotError } from '../base/index.ts'
 import type { MemberEvent } from '../cluster/index.ts'
 import type { ReplicaLog } from '../replica/index.ts'
-import { decodeEnvelope } from '../replica/internal.ts'
+import { decodeEnvelope } from '../replica/index.ts'
 import type { World } from './world.ts'
 
 export class LeaderMonitor {

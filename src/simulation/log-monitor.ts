@@ -1,10 +1,10 @@
 /** Observes the log of one run of a member, and checks that copying and trimming lose no entry. */
-import { PaxosStore, type ProtocolStore, RaftStore } from '../cluster/internal.ts'
+import { PaxosStore, type ProtocolStore, RaftStore } from '../cluster/index.ts'
 import { type ReplicaEntry, raftLog } from '../replica/index.ts'
-import type { MemberHost } from './member-host.ts'
+import type { MonitoredHost } from './world.ts'
 
 export class LogMonitor {
-  readonly #host: MemberHost
+  readonly #host: MonitoredHost
   readonly #store: ProtocolStore
   #checkedIndex = 0
   #purgedIndex: number
@@ -13,7 +13,7 @@ export class LogMonitor {
   /** The undecided entries of a Paxos log at the last check, and the round in which it had accepted them. */
   #accepted: { readonly round: string; readonly entries: readonly ReplicaEntry[] } | undefined
 
-  constructor(host: MemberHost, store: ProtocolStore) {
+  constructor(host: MonitoredHost, store: ProtocolStore) {
     this.#host = host
     this.#store = store
     this.#purgedIndex = store.replicaLog.purgeBoundary.index
@@ -52,7 +52,7 @@ export class LogMonitor {
     const covered = Math.max(isOnDisk ? (status?.applied ?? 0) : 0, snapshots.list()[0]?.index ?? 0)
     if (index > covered)
       world.history.fail(`member ${id} trimmed to index ${index}, but can supply only ${covered}`)
-    const hasPassed = ({ process, lastIndex }: MemberHost): boolean =>
+    const hasPassed = ({ process, lastIndex }: MonitoredHost): boolean =>
       process === undefined && previous <= lastIndex && lastIndex < index
     if ([...world.hosts.values()].some(hasPassed)) world.report.trimsPastDeadMember += 1
   }

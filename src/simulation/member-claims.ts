@@ -1,11 +1,11 @@
 /** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
 import assert from 'node:assert/strict'
-import { decodeMessage, decodePacket, PaxosStore, type ProtocolStore } from '../cluster/internal.ts'
+import { decodeMessage, decodePacket, PaxosStore, type ProtocolStore } from '../cluster/index.ts'
 import { decodeRaftMessage, raftMessageTypes } from '../engines/index.ts'
 import type { Ballot } from '../paxos/index.ts'
 import { DurableStore, formatBreach, type PaxosClaim, type RaftClaim } from './claims.ts'
-import type { MemberHost } from './member-host.ts'
 import { storeDirectory } from './volume.ts'
+import type { MonitoredHost } from './world.ts'
 
 /** The length that precedes the engine's own encoding of a message. */
 const paxosLengthBytes = 4
@@ -13,12 +13,12 @@ const paxosLengthBytes = 4
 const paxosTypes = { prepare: 1, promise: 2, accepted: 5 } as const
 
 export class MemberClaims {
-  readonly #host: MemberHost
+  readonly #host: MonitoredHost
   readonly #durable: DurableStore
   /** The Paxos packets that continue a fragment, and so do not start with the header of a message. */
   readonly #continuations = new Set<string>()
 
-  constructor(host: MemberHost) {
+  constructor(host: MonitoredHost) {
     this.#host = host
     this.#durable = new DurableStore(host.volume.disk, storeDirectory)
   }

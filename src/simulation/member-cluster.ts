@@ -2,17 +2,18 @@
 import { resolve } from 'node:path'
 import { Clients } from './clients.ts'
 import type { MemberHost } from './member-host.ts'
+import { findLeader, type MemberWorld } from './member-host.ts'
 import { Operator } from './operator.ts'
 import { type OwnEvent, SimulatedCluster } from './simulated-cluster.ts'
 import { wrongClockMs } from './timeline.ts'
 import { storeDirectory } from './volume.ts'
-import { findLeader, hasStableMajority, type World } from './world.ts'
+import { hasStableMajority } from './world.ts'
 
-export class MemberCluster extends SimulatedCluster<MemberHost, World> {
+export class MemberCluster extends SimulatedCluster<MemberHost, MemberWorld> {
   readonly clients: Clients
   readonly operator: Operator
 
-  constructor(world: World) {
+  constructor(world: MemberWorld) {
     super(world, 'member')
     this.clients = new Clients(world)
     this.operator = new Operator(world)
@@ -57,7 +58,7 @@ export class MemberCluster extends SimulatedCluster<MemberHost, World> {
       case 'corrupt snapshot': {
         const newest = process?.serving && process.store?.snapshots.list()[0]
         const path = newest && resolve(storeDirectory, 'snapshots', newest.id, 'data')
-        if (path && host.volume.corrupt(path, host.dice)) report.corruptedSnapshots += 1
+        if (path && host.volume.corrupt(path, host.random)) report.corruptedSnapshots += 1
         return
       }
       case 'bit rot':

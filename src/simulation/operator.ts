@@ -1,19 +1,15 @@
 /** The operator of a simulated cluster, who changes its membership and sometimes makes mistakes. */
-import { InvalidArgumentError } from '../base/index.ts'
-import {
-  type MemberStatus,
-  MemberTimeoutError,
-  OutcomeUnknownError,
-  QuorumLossError,
-} from '../cluster/index.ts'
+import { InvalidArgumentError, MemberTimeoutError } from '../base/index.ts'
+import { type MemberStatus, QuorumLossError } from '../cluster/index.ts'
+import { OutcomeUnknownError } from '../replica/index.ts'
 import { isUnavailable } from './clients.ts'
 import type { OperatorAction } from './fault-schedule.ts'
 import { History } from './history.ts'
-import { MemberHost } from './member-host.ts'
-import type { SimulatedMember } from './member-process.ts'
+import type { SimulatedMember } from './member-host.ts'
+import { findLeader, isSteady, MemberHost, type MemberWorld } from './member-host.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import { Volume } from './volume.ts'
-import { emptyReport, findLeader, isSteady, type World } from './world.ts'
+import { emptyReport } from './world.ts'
 
 type Action<K> = Extract<OperatorAction, { kind: K }>
 
@@ -23,12 +19,12 @@ const maxDrillSteps = 200
 const refusals = [InvalidArgumentError, MemberTimeoutError, OutcomeUnknownError, QuorumLossError]
 
 export class Operator {
-  readonly #world: World
+  readonly #world: MemberWorld
   /** Hosts that are set up to found a second cluster. Each has its own history. */
   readonly #strays: MemberHost[] = []
   readonly #moved = new Set<number>()
   /** A recovery drill: copies of all members, on a network of their own. */
-  #drill: World | undefined
+  #drill: MemberWorld | undefined
   #hasDrilled = false
   /** Whether members have changed their addresses, and nobody has told the cluster yet. */
   #hasUnlistedAddresses = false
@@ -36,7 +32,7 @@ export class Operator {
   #hasTidiedUp = false
   #isSwappingVolumes = false
 
-  constructor(world: World) {
+  constructor(world: MemberWorld) {
     this.#world = world
     const ids = Array.from({ length: world.schedule.members }, (_, index) => index + 1)
     const founders = new Map(ids.map((id) => [id, addressOf(id)]))
@@ -136,7 +132,7 @@ export class Operator {
     const members = new Map([...world.hosts.values()].map((host) => [host.id, host.address]))
     if (mistake) world.report.operatorMistakes += 1
     if (mistake === 'wrong member list') {
-      const founders = new Map(via.dice.pick([members, undefined])).set(id, address)
+      const founders = new Map(via.random.pick([members, undefined])).set(id, address)
       this.#strays.push(new MemberHost(apartFrom(world), id, address, founders))
     } else {
       // A member that dials the cluster would be found in spite of the mistake.
@@ -162,7 +158,7 @@ export class Operator {
     if (this.#moved.has(id)) return false
     this.#moved.add(id)
     const address = movedAddressOf(id)
-    if (host !== via && host.dice.chance(0.5)) host.moveTo(address)
+    if (host !== via && host.random.chance(0.5)) host.moveTo(address)
     const isDone = await this.#change(via, { kind: 'update', id, address })
     const final = isDone ? address : previous
     if (host.address !== final) host.moveTo(final)
@@ -188,9 +184,9 @@ export class Operator {
   async #remove(via: MemberHost, host: MemberHost): Promise<void> {
     host.isLeaving = true
     if (!(await this.#change(via, { kind: 'remove', id: host.id }))) return
-    if (host.dice.chance(0.5)) host.retire()
+    if (host.random.chance(0.5)) host.retire()
     // The change must survive even if no later write records that it was committed.
-    if (host.dice.chance(0.3) && !via.isLeaving) via.crash({ isPowerLost: true, durationSteps: 0 })
+    if (host.random.chance(0.3) && !via.isLeaving) via.crash({ isPowerLost: true, durationSteps: 0 })
   }
 
   /**
@@ -204,7 +200,7 @@ export class Operator {
     if (!(await this.#beginSwap())) return
     await Promise.all(
       victims.map((host) =>
-        this.#mountWrong(host, isEmpty ? Volume.empty(host.dice) : host.backup, durationSteps),
+        this.#mountWrong(host, isEmpty ? Volume.empty(host.random) : host.backup, durationSteps),
       ),
     )
     await this.#endSwap()
@@ -233,7 +229,7 @@ export class Operator {
   /** Runs copies of all members until they have met. Returns their hosts, unless that takes too long. */
   async #runDrill(): Promise<MemberHost[] | undefined> {
     const world = this.#world
-    const drill: World = {
+    const drill: MemberWorld = {
       ...apartFrom(world),
       network: new MemoryNetwork({ manual: true }),
       engines: new Map(),
@@ -301,7 +297,7 @@ export class Operator {
 }
 
 /** Returns a world for another cluster, whose history is not checked. */
-function apartFrom(world: World): World {
+function apartFrom(world: MemberWorld): MemberWorld {
   return { ...world, history: new History(), decided: new Map(), report: emptyReport() }
 }
 

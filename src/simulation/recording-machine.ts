@@ -10,9 +10,10 @@ import type {
 } from '../replica/index.ts'
 import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
-import type { MemberHost } from './member-host.ts'
+import { splitChunks } from './split-chunks.ts'
 import { concatChunks, emptyPosition, TestedMachine } from './tested-machine.ts'
 import { epochMs, wrongClockMs } from './timeline.ts'
+import type { MonitoredHost } from './world.ts'
 
 /** Returns each command's number as its result, so that a client can detect a misrouted result. */
 export class RecordingMachine implements StateMachine<NumberedCommand, number> {
@@ -22,7 +23,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly nextDeadline?: () => number | null | undefined
   /** The position of the state, or `undefined` while it is changing or after a change has failed. */
   position: Position | undefined = emptyPosition
-  readonly #host: MemberHost
+  readonly #host: MonitoredHost
   readonly #machine: TestedMachine
   readonly #source: string
   /** Cleared when the process dies, so that its leftover asynchronous calls are not recorded. */
@@ -31,7 +32,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   readonly #state: { hasDiverged: boolean }
   #hasRestoreFailed = false
 
-  constructor(host: MemberHost) {
+  constructor(host: MonitoredHost) {
     const { id, world, volume } = host
     this.#host = host
     this.#history = world.history
@@ -91,7 +92,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
       throw error
     }
     this.position = through
-    if (this.#host.dice.chance(0.1)) await this.#observe('after a batch')
+    if (this.#host.random.chance(0.1)) await this.#observe('after a batch')
     return commands.map(({ command }) => command.number)
   }
 
@@ -111,7 +112,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     try {
       // Time stops during the calls of an in-memory machine, so they must not wait for the simulated disk.
       const chunks = this.disk ? data : [await concatChunks(data)]
-      await this.#call(() => this.#machine.inner.restore(this.#host.dice.split(chunks, 16), at))
+      await this.#call(() => this.#machine.inner.restore(splitChunks(this.#host.random, chunks, 16), at))
     } catch (error) {
       // An on-disk machine is reopened, but only another restore makes an in-memory one usable again.
       this.#hasRestoreFailed = this.disk === undefined
@@ -147,8 +148,8 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
 
   /** Lets later batches run first, which exposes an image that shares data with the live state. */
   async *#readLate({ data, blocksApply }: MachineSnapshot): AsyncGenerator<Uint8Array> {
-    const { dice, world } = this.#host
-    if (!blocksApply && this.position?.revision !== 0) await world.timeline.sleep(dice.pick([1, 1, 12]))
+    const { random, world } = this.#host
+    if (!blocksApply && this.position?.revision !== 0) await world.timeline.sleep(random.pick([1, 1, 12]))
     yield await this.#call(() => concatChunks(data))
   }
 

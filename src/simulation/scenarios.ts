@@ -1,17 +1,17 @@
 /** The scenarios from which schedules are composed. Each adds one event, or a few that belong together. */
-import type { Dice } from './dice.ts'
+import type { SeededRandom } from '../../failpoints/index.ts'
 import {
-  type Ailment,
   type ClientRequest,
   type CrashEvent,
   crashSites,
   type FaultAction,
   type FaultEvent,
+  type HostFault,
 } from './fault-schedule.ts'
 
 /** A schedule under construction, at one step. */
 export interface Stage {
-  readonly dice: Dice
+  readonly random: SeededRandom
   /** The ids used so far. */
   readonly ids: number[]
   /** Two random members, which differ if possible. */
@@ -29,7 +29,7 @@ export interface Stage {
 export type SimulatedFault =
   | 'crash'
   | 'crash in write'
-  | 'crash in checkpoint'
+  | 'crash in control record'
   | 'crash in install'
   | 'blackout'
   | 'restart'
@@ -72,19 +72,19 @@ export const workload: readonly WeightedScenario[] = [
 ]
 
 export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> = {
-  crash: [2, ({ add, target, dice }) => add(target, crash(dice))],
+  crash: [2, ({ add, target, random }) => add(target, crash(random))],
   'crash in write': [4, crashInWrite],
-  'crash in checkpoint': [2, crashInCheckpoint],
+  'crash in control record': [2, crashInControlRecord],
   'crash in install': [2, crashInInstall],
   blackout: [1, blackout],
   restart: [2, restart],
-  pause: [1, ailment('pause', 150)],
+  pause: [1, hostFault('pause', 150)],
   clock: [2, clockJump],
-  'full disk': [1, ailment('full disk', 30)],
+  'full disk': [1, hostFault('full disk', 30)],
   'failing disk': [3, failingDisk],
-  'slow disk': [3, ailment('slow disk', 200)],
-  'hung disk': [1, ailment('hung disk', 300)],
-  'slow machine': [3, ailment('slow machine', 300)],
+  'slow disk': [3, hostFault('slow disk', 200)],
+  'hung disk': [1, hostFault('hung disk', 300)],
+  'slow machine': [3, hostFault('slow machine', 300)],
   'slow install': [1, slowInstall],
   snapshot: [2, ({ add, target }) => add(target, { kind: 'snapshot' })],
   'corrupt snapshot': [3, corruptSnapshot],
@@ -92,14 +92,15 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   'slow links': [1, slowLinks],
   partition: [
     3,
-    ({ add, target, dice }) => add(target, { kind: 'isolate', durationSteps: dice.integer(10, 200) }),
+    ({ add, target, random }) => add(target, { kind: 'isolate', durationSteps: random.integer(10, 200) }),
   ],
   'disputed election': [1, disputedElection],
   overload: [1, overload],
   membership: [4, changeMembers],
   transfer: [
     2,
-    ({ add, target, other, dice }) => add(target, { kind: 'transfer', id: dice.pick([other, undefined]) }),
+    ({ add, target, other, random }) =>
+      add(target, { kind: 'transfer', id: random.pick([other, undefined]) }),
   ],
   'wrong volume': [3, wrongVolume],
   'drill volume': [1, drillVolume],
@@ -114,21 +115,21 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   'wrong clock': [1, wrongClock],
 }
 
-function crash(dice: Dice, details: Partial<CrashEvent> = {}): CrashEvent {
-  const durationSteps = dice.integer(0, dice.pick([5, 100]))
+function crash(random: SeededRandom, details: Partial<CrashEvent> = {}): CrashEvent {
+  const durationSteps = random.integer(0, random.pick([5, 100]))
   return {
     kind: 'crash',
     site: undefined,
     diskCalls: 0,
-    isPowerLost: dice.chance(0.8),
+    isPowerLost: random.chance(0.8),
     durationSteps,
     ...details,
   }
 }
 
-function ailment(name: Ailment, maxSteps: number): (stage: Stage) => void {
-  return ({ add, target, dice }) =>
-    add(target, { kind: 'ailment', ailment: name, durationSteps: dice.integer(5, maxSteps) })
+function hostFault(name: HostFault, maxSteps: number): (stage: Stage) => void {
+  return ({ add, target, random }) =>
+    add(target, { kind: 'host fault', fault: name, durationSteps: random.integer(5, maxSteps) })
 }
 
 /**
@@ -136,30 +137,30 @@ function ailment(name: Ailment, maxSteps: number): (stage: Stage) => void {
  * and builds on that data loses acknowledged writes, but only at the next power failure.
  */
 function failingDisk(stage: Stage): void {
-  const { add, member, other, dice, request } = stage
-  const durationSteps = dice.integer(5, 30)
-  add(member, { kind: 'ailment', ailment: 'failing disk', durationSteps })
-  if (dice.chance(0.3)) add(member, { kind: 'snapshot' }, dice.integer(0, durationSteps))
-  const powerFailsAfter = durationSteps + dice.integer(20, 120)
+  const { add, member, other, random, request } = stage
+  const durationSteps = random.integer(5, 30)
+  add(member, { kind: 'host fault', fault: 'failing disk', durationSteps })
+  if (random.chance(0.3)) add(member, { kind: 'snapshot' }, random.integer(0, durationSteps))
+  const powerFailsAfter = durationSteps + random.integer(20, 120)
   for (let step = 0; step < powerFailsAfter; step += 8) add(other, { kind: 'propose', ...request() }, step)
-  for (const id of dice.pick([[], [member], [member], stage.ids]))
-    add(id, crash(dice, { isPowerLost: true }), powerFailsAfter)
+  for (const id of random.pick([[], [member], [member], stage.ids]))
+    add(id, crash(random, { isPowerLost: true }), powerFailsAfter)
 }
 
-function crashInWrite({ add, target, dice }: Stage): void {
-  const site = dice.chance(0.7) ? dice.pick(crashSites) : undefined
-  add(target, crash(dice, { site, diskCalls: dice.integer(site ? 0 : 1, dice.pick([4, 16])) }))
+function crashInWrite({ add, target, random }: Stage): void {
+  const site = random.chance(0.7) ? random.pick(crashSites) : undefined
+  add(target, crash(random, { site, diskCalls: random.integer(site ? 0 : 1, random.pick([4, 16])) }))
 }
 
 /** The log keeps writing while the machine is slow to sync, so that the log gets ahead of it. */
-function crashInCheckpoint({ add, target, dice }: Stage): void {
-  add(target, { kind: 'ailment', ailment: 'slow machine', durationSteps: 60 })
-  add(target, crash(dice, { site: 'replica.checkpoint.captured', diskCalls: dice.integer(1, 6) }))
+function crashInControlRecord({ add, target, random }: Stage): void {
+  add(target, { kind: 'host fault', fault: 'slow machine', durationSteps: 60 })
+  add(target, crash(random, { site: 'replica.control_record.captured', diskCalls: random.integer(1, 6) }))
 }
 
 /** Isolates the member while the others compact their logs. Returns the number of steps that this takes. */
-function fallBehind({ add, member, other, dice, request }: Stage): number {
-  const durationSteps = dice.integer(40, 100)
+function fallBehind({ add, member, other, random, request }: Stage): number {
+  const durationSteps = random.integer(40, 100)
   add(member, { kind: 'isolate', durationSteps })
   for (let step = 0; step < durationSteps; step += 8) add(other, { kind: 'propose', ...request() }, step)
   return durationSteps
@@ -169,35 +170,35 @@ function fallBehind({ add, member, other, dice, request }: Stage): number {
 function slowInstall(stage: Stage): void {
   const { add, member, other, request } = stage
   const healedAfter = fallBehind(stage)
-  add(member, { kind: 'ailment', ailment: 'slow machine', durationSteps: 100 }, healedAfter)
+  add(member, { kind: 'host fault', fault: 'slow machine', durationSteps: 100 }, healedAfter)
   for (let step = 20; step < 100; step += 5) add(other, { kind: 'propose', ...request() }, healedAfter + step)
 }
 
 function corruptSnapshot(stage: Stage): void {
-  if (stage.dice.chance(0.5)) stage.add(stage.target, { kind: 'corrupt snapshot' })
+  if (stage.random.chance(0.5)) stage.add(stage.target, { kind: 'corrupt snapshot' })
   else stage.add('leader', { kind: 'corrupt snapshot' }, fallBehind(stage))
 }
 
 /** The state that a machine cannot save is replicated, so all members fail together. */
-function failingSnapshot({ add, ids, dice }: Stage): void {
-  const durationSteps = dice.integer(20, 200)
-  for (const id of ids) add(id, { kind: 'ailment', ailment: 'failing snapshot', durationSteps })
+function failingSnapshot({ add, ids, random }: Stage): void {
+  const durationSteps = random.integer(20, 200)
+  for (const id of ids) add(id, { kind: 'host fault', fault: 'failing snapshot', durationSteps })
 }
 
 /** Most files are read only in a restart, or when the member sends them to a peer that has fallen behind. */
 function bitRot(stage: Stage): void {
-  const { add, victim, dice } = stage
-  const use = dice.pick(['none', 'restart', 'restart', 'catch-up'])
+  const { add, victim, random } = stage
+  const use = random.pick(['none', 'restart', 'restart', 'catch-up'])
   if (use === 'catch-up') {
     add(victim, { kind: 'transfer', id: victim })
     add(victim, { kind: 'bit rot' }, fallBehind(stage) - 1)
     return
   }
-  if (use === 'restart') add(victim, dice.pick([crash(dice), { kind: 'restart', durationSteps: 30 }]), 10)
-  add(victim, { kind: 'bit rot' }, dice.integer(0, 20))
+  if (use === 'restart') add(victim, random.pick([crash(random), { kind: 'restart', durationSteps: 30 }]), 10)
+  add(victim, { kind: 'bit rot' }, random.integer(0, 20))
   // Interrupt the repair.
-  if (use === 'restart' && dice.chance(0.3))
-    add(victim, crash(dice, { diskCalls: dice.integer(1, 60) }), dice.integer(40, 60))
+  if (use === 'restart' && random.chance(0.3))
+    add(victim, crash(random, { diskCalls: random.integer(1, 60) }), random.integer(40, 60))
 }
 
 function wrongClock({ add, victim }: Stage): void {
@@ -206,57 +207,61 @@ function wrongClock({ add, victim }: Stage): void {
 }
 
 function crashInInstall(stage: Stage): void {
-  const { add, member, dice } = stage
+  const { add, member, random } = stage
   const durationSteps = fallBehind(stage)
   // Let the machine get ahead of the log, as it can if they are on different devices.
-  const isLogLate = dice.chance(0.5)
-  if (isLogLate) add(member, { kind: 'ailment', ailment: 'hung log', durationSteps: 50 }, durationSteps + 4)
-  const site = isLogLate ? 'replica.install.after' : dice.pick(['replica.install.committed', undefined])
-  add(member, crash(dice, { site, diskCalls: dice.integer(0, site ? dice.pick([0, 8]) : 20) }), durationSteps)
+  const isLogLate = random.chance(0.5)
+  if (isLogLate) add(member, { kind: 'host fault', fault: 'hung log', durationSteps: 50 }, durationSteps + 4)
+  const site = isLogLate ? 'replica.install.after' : random.pick(['replica.install.committed', undefined])
+  add(
+    member,
+    crash(random, { site, diskCalls: random.integer(0, site ? random.pick([0, 8]) : 20) }),
+    durationSteps,
+  )
 }
 
-function blackout({ add, ids, member, dice }: Stage): void {
+function blackout({ add, ids, member, random }: Stage): void {
   for (const id of ids) {
-    const durationSteps = dice.integer(0, 30)
-    add(id, crash(dice, { isPowerLost: true, durationSteps }))
+    const durationSteps = random.integer(0, 30)
+    add(id, crash(random, { isPowerLost: true, durationSteps }))
     // A read is most likely to be stale just after a recovery.
     if (id === member) for (let step = 1; step <= 8; step++) add(id, { kind: 'read' }, durationSteps + step)
   }
 }
 
-function restart({ add, target, dice }: Stage): void {
-  add(target, { kind: 'restart', durationSteps: dice.integer(0, 60) })
+function restart({ add, target, random }: Stage): void {
+  add(target, { kind: 'restart', durationSteps: random.integer(0, 60) })
 }
 
-function clockJump({ add, target, dice }: Stage): void {
-  add(target, { kind: 'clock', ticks: dice.integer(0, 30), wallMs: dice.integer(-5000, 5000) })
+function clockJump({ add, target, random }: Stage): void {
+  add(target, { kind: 'clock', ticks: random.integer(0, 30), wallMs: random.integer(-5000, 5000) })
 }
 
-function badLink({ add, member, other, dice }: Stage): void {
+function badLink({ add, member, other, random }: Stage): void {
   const fault = {
-    kind: dice.pick(['drop', 'duplicate', 'delay']),
-    from: dice.pick([member, undefined]),
-    to: dice.pick([other, undefined]),
-    every: dice.integer(1, 4),
-    delaySteps: dice.integer(1, 30),
+    kind: random.pick(['drop', 'duplicate', 'delay']),
+    from: random.pick([member, undefined]),
+    to: random.pick([other, undefined]),
+    every: random.integer(1, 4),
+    delaySteps: random.integer(1, 30),
   }
-  add(member, { kind: 'link', fault, durationSteps: dice.integer(10, 200) })
+  add(member, { kind: 'link', fault, durationSteps: random.integer(10, 200) })
 }
 
-function slowLinks({ add, member, dice }: Stage): void {
-  const fault = { kind: 'delay', delaySteps: dice.integer(2, 10) } as const
-  add(member, { kind: 'link', fault, durationSteps: dice.integer(50, 300) })
+function slowLinks({ add, member, random }: Stage): void {
+  const fault = { kind: 'delay', delaySteps: random.integer(2, 10) } as const
+  add(member, { kind: 'link', fault, durationSteps: random.integer(50, 300) })
 }
 
 /**
  * Two candidates request votes in the same term, and the voters crash after replying to the first. A voter
  * that did not persist its vote would vote twice.
  */
-function disputedElection({ add, ids, member, other, dice }: Stage): void {
-  const reboot = crash(dice, { isPowerLost: true, durationSteps: 0 })
+function disputedElection({ add, ids, member, other, random }: Stage): void {
+  const reboot = crash(random, { isPowerLost: true, durationSteps: 0 })
   const campaign = { kind: 'clock', ticks: 20, wallMs: 0 } as const
   const recoverySteps = 10
-  const votedAfter = recoverySteps + dice.integer(4, 8)
+  const votedAfter = recoverySteps + random.integer(4, 8)
   for (const id of ids) {
     add(id, reboot)
     if (id !== member && id !== other) add(id, reboot, votedAfter)
@@ -267,9 +272,9 @@ function disputedElection({ add, ids, member, other, dice }: Stage): void {
   add(other, campaign, votedAfter + recoverySteps)
 }
 
-function overload({ add, target, dice, request }: Stage): void {
-  for (let count = dice.integer(10, 40); count > 0; count--)
-    add(target, { kind: 'propose', ...request() }, dice.integer(0, 2))
+function overload({ add, target, random, request }: Stage): void {
+  for (let count = random.integer(10, 40); count > 0; count--)
+    add(target, { kind: 'propose', ...request() }, random.integer(0, 2))
 }
 
 function addMember(
@@ -282,32 +287,32 @@ function addMember(
 }
 
 function changeMembers(stage: Stage): void {
-  const { add, target, ids, dice } = stage
-  const kind = dice.pick(['add', 'add', 'remove', 'remove', 'move'])
+  const { add, target, ids, random } = stage
+  const kind = random.pick(['add', 'add', 'remove', 'remove', 'move'])
   if (kind === 'add') addMember(stage)
-  else add(target, { kind, id: dice.pick(ids) })
+  else add(target, { kind, id: random.pick(ids) })
 }
 
 /**
  * Mounts wrong volumes. At most one is outdated, because two outdated members could form a quorum without
  * detecting the rollback.
  */
-function wrongVolume({ add, member, other, dice }: Stage): void {
-  const isEmpty = dice.chance(0.5)
-  const ids = isEmpty && dice.chance(0.5) ? [member, other] : [member]
-  add(member, { kind: 'wrong volume', ids, isEmpty, durationSteps: dice.integer(20, 120) })
+function wrongVolume({ add, member, other, random }: Stage): void {
+  const isEmpty = random.chance(0.5)
+  const ids = isEmpty && random.chance(0.5) ? [member, other] : [member]
+  add(member, { kind: 'wrong volume', ids, isEmpty, durationSteps: random.integer(20, 120) })
 }
 
-function drillVolume({ add, member, dice }: Stage): void {
-  add(member, { kind: 'drill volume', id: member, durationSteps: dice.integer(20, 120) })
+function drillVolume({ add, member, random }: Stage): void {
+  add(member, { kind: 'drill volume', id: member, durationSteps: random.integer(20, 120) })
 }
 
-function newAddresses({ add, ids, member, dice }: Stage): void {
-  const moving = ids.filter((id) => id === member || dice.chance(0.6))
-  add(member, { kind: 'new addresses', ids: moving, known: dice.pick([dice.pick(ids), undefined]) })
+function newAddresses({ add, ids, member, random }: Stage): void {
+  const moving = ids.filter((id) => id === member || random.chance(0.6))
+  add(member, { kind: 'new addresses', ids: moving, known: random.pick([random.pick(ids), undefined]) })
 }
 
 function wrongAddress(stage: Stage): void {
-  if (stage.dice.chance(0.5)) addMember(stage, { mistake: 'wrong address' })
+  if (stage.random.chance(0.5)) addMember(stage, { mistake: 'wrong address' })
   else stage.add(stage.target, { kind: 'add again', id: stage.other })
 }

@@ -1,13 +1,13 @@
 /** Tests a user's consensus engine on Holdfast's storage. See `docs/embed.md`. */
 import { randomInt } from 'node:crypto'
+import { SeededRandom } from '../../failpoints/index.ts'
 import { checkFunction, checkOptions, invalidArgument } from '../base/index.ts'
-import { resolveProtocol } from '../cluster/internal.ts'
+import { resolveProtocol } from '../cluster/index.ts'
 import type { Codec } from '../codec/index.ts'
 import { checkCodec } from '../log/index.ts'
 import type { PaxosStorage } from '../paxos/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
 import type { PaxosClaim, RaftClaim } from './claims.ts'
-import { Dice } from './dice.ts'
 import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
 import { type EngineRun, runEngine } from './engine-cluster.ts'
 import { formatEvent, type NodeEvent, nameCommand } from './engine-history.ts'
@@ -146,11 +146,11 @@ function toEngine(options: AnyOptions): Engine {
 
 /** Adapts a schedule for members: an engine serves no reads, and has only the failpoints of its store. */
 function generateEngineSchedule(seed: number, { nodes, faults }: AnyOptions): FaultSchedule {
-  const dice = new Dice(seed, 'engine')
+  const random = new SeededRandom(seed, 'engine')
   const schedule = generateSchedule(seed, {
     commands: () => undefined,
-    members: nodes ?? dice.pick([3, 3, 3, 4, 5]),
-    faults: faults ?? selectSwarm(dice, engineFaults),
+    members: nodes ?? random.pick([3, 3, 3, 4, 5]),
+    faults: faults ?? selectSwarm(random, engineFaults),
   })
   const adapt = (event: FaultEvent): FaultEvent[] => {
     if (event.kind === 'propose')
@@ -167,7 +167,7 @@ function generateEngineSchedule(seed: number, { nodes, faults }: AnyOptions): Fa
     ...schedule,
     events: schedule.events.flatMap(adapt),
     // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
-    lastingFault: dice.pick(lasting) ?? 'down',
+    lastingFault: random.pick(lasting) ?? 'down',
     lastingDelaySteps: 0,
     // Each check of a claim may read the last segment.
     segmentBytes: 8192,

@@ -1,7 +1,7 @@
 /** A cluster on simulated hosts, which advances one step at a time and executes the events of a schedule. */
 import { setImmediate } from 'node:timers/promises'
+import { SeededRandom } from '../../failpoints/index.ts'
 import { TimeSlice } from '../base/index.ts'
-import { Dice } from './dice.ts'
 import { type FaultEvent, formatEvent } from './fault-schedule.ts'
 import type { Environment, Host } from './host.ts'
 import { formatStep } from './timeline.ts'
@@ -9,7 +9,7 @@ import { formatStep } from './timeline.ts'
 /** An event whose effect depends on the program that the hosts run. */
 export type OwnEvent = Exclude<
   FaultEvent,
-  { kind: 'crash' | 'restart' | 'ailment' | 'clock' | 'isolate' | 'link' }
+  { kind: 'crash' | 'restart' | 'host fault' | 'clock' | 'isolate' | 'link' }
 >
 
 /** Thrown to end a run once its history has a violation. */
@@ -116,11 +116,11 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
       case 'restart':
         void process?.shutDown(event.durationSteps)
         break
-      case 'ailment': {
-        const { ailment, durationSteps } = event
-        if (ailment === 'pause')
+      case 'host fault': {
+        const { fault, durationSteps } = event
+        if (fault === 'pause')
           timeline.after(durationSteps, network.inject({ kind: 'delay', to: id, delaySteps: durationSteps }))
-        host.afflict(ailment, durationSteps)
+        host.inject(fault, durationSteps)
         break
       }
       case 'clock':
@@ -150,12 +150,12 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
   breakMinority(): H[] {
     const { schedule, hosts, network } = this.world
     const { seed, lastingFault, lastingDelaySteps } = schedule
-    const dice = new Dice(seed, 'minority')
+    const random = new SeededRandom(seed, 'minority')
     const quorum = new Set(hosts.values())
     this.note('the faults end')
     this.heal()
     while (quorum.size - 1 > hosts.size / 2) {
-      const host = dice.pick([this.leader, undefined]) ?? dice.pick([...quorum])
+      const host = random.pick([this.leader, undefined]) ?? random.pick([...quorum])
       if (!quorum.delete(host)) continue
       this.note(`${this.#noun} ${host.id} stays ${lastingFault}`)
       this.#breakForGood(host)
@@ -178,7 +178,7 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
       isolated: () => network.isolate(host.id),
       'unable to send': () => network.inject({ kind: 'drop', from: host.id }),
       'unable to receive': () => network.inject({ kind: 'drop', to: host.id }),
-      'stuck on a hung disk': () => host.afflict('hung disk', forever),
+      'stuck on a hung disk': () => host.inject('hung disk', forever),
     }
     faults[schedule.lastingFault]()
   }

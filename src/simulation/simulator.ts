@@ -3,20 +3,22 @@
  *
  * @see TigerBeetle 2023, Simulation Testing for Liveness
  */
+
+import { SeededRandom } from '../../failpoints/index.ts'
 import { messageOf } from '../base/index.ts'
 import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
-import { Dice } from './dice.ts'
 import { type ClientRequest, type FaultSchedule, formatRequest } from './fault-schedule.ts'
 import { History } from './history.ts'
 import { MemberCluster } from './member-cluster.ts'
 import type { MemberHost } from './member-host.ts'
+import { findLeader, isSteady, type MemberWorld } from './member-host.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import { compareWithReference } from './reference.ts'
 import type { ScheduleViolation } from './seeds.ts'
 import { forever } from './simulated-cluster.ts'
 import type { Application } from './tested-machine.ts'
 import { Timeline } from './timeline.ts'
-import { emptyReport, findLeader, isSteady, type SimulationReport, type World } from './world.ts'
+import { emptyReport, type SimulationReport } from './world.ts'
 
 export interface ScheduleResult {
   readonly violation: ScheduleViolation | undefined
@@ -29,7 +31,7 @@ const maxHandoverSteps = 32
 const maxSnapshots = 4
 
 /** The engines of the last run. The next one reuses them, because a WebAssembly instance is expensive. */
-let idleEngines: World['engines'] | undefined
+let idleEngines: MemberWorld['engines'] | undefined
 
 export async function runSchedule(
   schedule: FaultSchedule,
@@ -102,18 +104,18 @@ async function checkLiveness(cluster: MemberCluster): Promise<void> {
  */
 async function disturbChange(cluster: MemberCluster): Promise<void> {
   const { schedule, hosts, timeline } = cluster.world
-  const dice = new Dice(schedule.seed, 'last change')
+  const random = new SeededRandom(schedule.seed, 'last change')
   const leader = findLeader(cluster.world)
   const followers = [...hosts.keys()].filter((id) => id !== leader?.id)
   if (leader === undefined || followers.length === 0) return
-  const id = dice.pick(followers)
-  const other = dice.pick(followers.filter((follower) => follower !== id)) ?? leader.id
-  const kind = dice.pick(['move', 'remove'])
+  const id = random.pick(followers)
+  const other = random.pick(followers.filter((follower) => follower !== id)) ?? leader.id
+  const kind = random.pick(['move', 'remove'])
   const cut = { kind: 'link', fault: { kind: 'drop', from: leader.id, to: other } } as const
   const crash = { kind: 'crash', site: 'replica.apply.after', diskCalls: 0, isPowerLost: true } as const
-  const fault = dice.pick([
-    { ...cut, member: other, at: dice.integer(4, 9) },
-    { ...crash, member: dice.pick([id, id, other, leader.id]), at: 0 },
+  const fault = random.pick([
+    { ...cut, member: other, at: random.integer(4, 9) },
+    { ...crash, member: random.pick([id, id, other, leader.id]), at: 0 },
   ])
   let hasMoved = false
   cluster.note({ at: 0, member: leader.id, kind, id })
@@ -155,7 +157,7 @@ async function converge(cluster: MemberCluster, probe: ClientRequest): Promise<v
   await cluster.until('the members did not converge', () => clients.waiting === 0 && hasConverged(world))
 }
 
-function hasConverged(world: World): boolean {
+function hasConverged(world: MemberWorld): boolean {
   const leader = findLeader(world)?.status
   return (
     isSteady(world) &&

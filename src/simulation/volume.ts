@@ -1,10 +1,10 @@
 /** A member's disk, together with the simulator's knowledge of its contents. */
 import { isDeepStrictEqual } from 'node:util'
+import type { SeededRandom } from '../../failpoints/index.ts'
 import { HoldfastError } from '../base/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
 import { Path, readFileSync } from '../files/index.ts'
 import { findJournal } from '../journal/index.ts'
-import type { Dice } from './dice.ts'
 
 export const storeDirectory = '/store'
 
@@ -34,9 +34,9 @@ export class Volume {
     this.disk = disk
   }
 
-  static empty(dice: Dice): Volume {
+  static empty(random: SeededRandom): Volume {
     return new Volume(
-      new SimulatedDisk({ seed: dice.integer(0, 2 ** 32 - 1), delayTicks: dice.pick([0, 0, 1]) }),
+      new SimulatedDisk({ seed: random.integer(0, 2 ** 32 - 1), delayTicks: random.pick([0, 0, 1]) }),
     )
   }
 
@@ -60,14 +60,14 @@ export class Volume {
   }
 
   /** Flips a bit in the used part of a file. Returns false if there is nothing to corrupt. */
-  corrupt(path: string, dice: Dice): boolean {
+  corrupt(path: string, random: SeededRandom): boolean {
     const file = new Path(path, this.disk.kill())
     const bytes = file.exists() ? readFileSync(file) : Buffer.alloc(0)
     // Round up, because the last bytes may be a checksum of random ids, and happen to be zero.
     const blocks = Math.ceil((bytes.findLastIndex((byte) => byte !== 0) + 1) / contextBytes)
     const usedBytes = Math.min(blocks * contextBytes, bytes.length)
     if (usedBytes === 0 || this.#flips.some((flip) => flip.path === path)) return false
-    const [offset, bit] = [dice.integer(0, usedBytes - 1), dice.integer(0, 7)]
+    const [offset, bit] = [random.integer(0, usedBytes - 1), random.integer(0, 7)]
     this.disk.flipBit(path, offset, bit)
     this.#flips = [...this.#flips, { path, offset, bit, context: this.#readContext(path, offset) }]
     this.hasRotted = true

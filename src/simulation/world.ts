@@ -1,8 +1,9 @@
 /** The state that all parts of one run of members share. */
+
+import type { MemberStatus } from '../cluster/index.ts'
 import type { EtcdRaftFactory } from '../engines/index.ts'
 import type { History } from './history.ts'
-import type { Environment } from './host.ts'
-import type { MemberHost } from './member-host.ts'
+import type { Environment, Host, HostProcess } from './host.ts'
 import type { Application } from './tested-machine.ts'
 
 /** Event counters, which show how much a simulation has covered. */
@@ -19,7 +20,7 @@ export interface SimulationReport {
   overloads: number
   /** Power failures and kills. */
   crashes: number
-  /** The crashes that interrupted a write, checkpoint, snapshot or install. */
+  /** The crashes that interrupted a write, control record, snapshot or install. */
   crashesInWrites: number
   /** Times that a member reopened its store after a disk error, without a restart. */
   reopens: number
@@ -80,7 +81,17 @@ export function emptyReport(): SimulationReport {
   }
 }
 
-export interface World extends Environment<MemberHost> {
+/** A member's host, as the monitors and the state machine that run on it see it. */
+export interface MonitoredHost
+  extends Host<World, HostProcess & { readonly machine: { readonly disk?: unknown } | undefined }> {
+  readonly status: MemberStatus | undefined
+  isStateRepairable: boolean
+  lastIndex: number
+  machineDelay(): Promise<void> | undefined
+  restoreDelay(): Promise<void> | undefined
+}
+
+export interface World<H = MonitoredHost> extends Environment<H> {
   readonly application: Application
   /** Raft engine factories by member id. */
   readonly engines: Map<number, EtcdRaftFactory>
@@ -88,21 +99,6 @@ export interface World extends Environment<MemberHost> {
   /** The entries that some member has durably stored as committed, by index. */
   readonly decided: Map<number, Uint8Array>
   readonly report: SimulationReport
-}
-
-/** Returns the running leader with the highest term. */
-export function findLeader({ hosts }: World): MemberHost | undefined {
-  const termOf = ({ process }: MemberHost): number => process?.monitor.term ?? 0
-  return [...hosts.values()]
-    .filter(({ id, process }) => process?.serving && process.monitor.leader === id)
-    .sort((a, b) => termOf(b) - termOf(a))[0]
-}
-
-/** Returns whether all members are healthy, ready and in contact with each other. */
-export function isSteady({ hosts }: World): boolean {
-  return [...hosts.values()].every(
-    ({ isHealthy, status }) => isHealthy && status?.state === 'ready' && status.unreachable.length === 0,
-  )
 }
 
 /** Returns whether the others outvote any one member throughout the run. */

@@ -19,11 +19,8 @@ export {
 } from './snapshot-info.ts'
 export type { SnapshotReader } from './snapshot-reader.ts'
 export {
-  type CreateSnapshotOptions,
-  type LatestSnapshot,
   MemorySnapshotStore,
   type ReadSnapshotOptions,
-  type SnapshotLog,
   SnapshotStore,
   type SnapshotStoreOptions,
 } from './snapshot-store.ts'

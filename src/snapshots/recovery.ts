@@ -51,7 +51,7 @@ export type RecoveryLog = { readonly view: LogTermView } & (
       /** A replica records an installation before it restores the machine, so it has none to complete. */
       readonly kind: 'replica'
       /** The position of the control record in the log's metadata, if there is one. */
-      readonly checkpoint: LogId | undefined
+      readonly controlRecord: LogId | undefined
     }
 )
 
@@ -101,7 +101,7 @@ export function planRecovery(
     const source = usable.find(({ index, term }) => index === state.index && term === state.term)
     if (source && !view.contains(source)) return { kind: 'resume', snapshot: source, needsInstall: true }
     assertWithinLog(view, state)
-    if (log.kind === 'storage' || canReplay(view, log.checkpoint, state))
+    if (log.kind === 'storage' || canReplay(view, log.controlRecord, state))
       return { kind: 'resume', needsInstall: false }
     const snapshot = usable.find((record) => canReplay(view, record, state))
     if (snapshot) return { kind: 'resume', snapshot, needsInstall: false }
@@ -116,7 +116,7 @@ export function planRecovery(
   const problem =
     index < boundary
       ? `the state machine has applied index ${index}, the log begins after ${boundary}`
-      : `the state at index ${index} is older than the last checkpoint`
+      : `the state at index ${index} is older than the last control record`
   const reasons = unusable.map(({ id, error }) => `; snapshot ${id} cannot be used: ${error.message}`)
   const detail = `${problem}, and no local snapshot covers the gap${reasons.join('')}. Restore the missing state or snapshot, or rebuild this node`
   // The cause tells a member that the gap may close once the disk can be read again.

@@ -141,6 +141,7 @@ export class SnapshotStore {
   /**
    * Opens `directory` for inspection without creating, deleting or flushing anything. Safe while another
    * process owns the store. The caller must not write through the returned store.
+   * @internal
    */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     checkDirectory(directory)
@@ -154,6 +155,7 @@ export class SnapshotStore {
    * Makes {@link latestUsable} and {@link retain} consider only snapshots that are compatible with `log`. A
    * leader's snapshot may be published before the log can accept it, and must not displace an older snapshot
    * until then. `RaftStorage` and `PaxosStorage` attach their logs automatically.
+   * @internal
    */
   attachLog(log: SnapshotLog): void {
     checkObject('log', log, 'a `SnapshotLog`')
@@ -209,7 +211,10 @@ export class SnapshotStore {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
   }
 
-  /** Returns whether a read has found snapshot `id` to be corrupt since the store was opened. */
+  /**
+   * Returns whether a read has found snapshot `id` to be corrupt since the store was opened.
+   * @internal
+   */
   isKnownCorrupt(id: string): boolean {
     checkId(id)
     return this.#corruptIds.has(id)
@@ -251,6 +256,7 @@ export class SnapshotStore {
    *
    * @throws {SnapshotError} With kind `notFound`, `incomplete` or `corrupt`. The data is not verified.
    * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
+   * @internal
    */
   openFile(id: string): SnapshotFile {
     this.#assertOpen('open a snapshot')

@@ -41,7 +41,10 @@ export class SnapshotWriter extends Writable {
   #cause: Error | null = null
   #finishing: Promise<SnapshotInfo> | undefined
 
-  /** Internal. Use `SnapshotStore.create`. */
+  /**
+   * Internal. Use `SnapshotStore.create`.
+   * @internal
+   */
   constructor(deps: SnapshotWriterDeps) {
     // Disable autoDestroy, because `finish` needs the staged files after the stream ends. On an error,
     // `#fail` destroys the stream.

@@ -21,7 +21,25 @@ import { Peer } from './peer.ts'
 import { type IncomingConnection, receiveData, sendData } from './snapshot-transfer.ts'
 import { checkTlsIdentity, type TlsIdentity } from './tls-identity.ts'
 import type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'
-import { Warnings } from './warnings.ts'
+
+const warningPeriodMs = 10 * 60 * 1000
+const maxWarnings = 50
+
+/** Rate-limited process warnings. Emits at most 50 distinct messages per ten minutes, each only once. */
+class Warnings {
+  readonly #emitted = new Set<string>()
+  #periodStart = 0
+
+  warn(message: string): void {
+    if (performance.now() - this.#periodStart > warningPeriodMs) {
+      this.#periodStart = performance.now()
+      this.#emitted.clear()
+    }
+    if (this.#emitted.has(message) || this.#emitted.size === maxWarnings) return
+    this.#emitted.add(message)
+    process.emitWarning(message, 'HoldfastTransportWarning')
+  }
+}
 
 /** Options of {@link tcpTransport}. */
 export interface TcpTransportOptions {

@@ -12,8 +12,9 @@ import {
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { LmdbStateMachine } from '../../src/kv/index.ts'
+import { LmdbEnvironment } from '../../src/lmdb/index.ts'
 import { openLog } from '../../src/log/index.ts'
-import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb/index.ts'
+import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { testAsNobody } from '../test-as-nobody.ts'
@@ -43,8 +44,8 @@ test('inspect prints the vote, indexes and members of a node, as text and as JSO
     'first index  16',
     'last entry  index 30, term 2',
     'boundary  index 15, term 2',
-    'checkpoint  index 30, term 2, time 30, revision 29, version 1, sessions 1',
-    'checkpoint members  index 3, bytes 13, data node-1 node-2',
+    'control record  index 30, term 2, time 30, revision 29, version 1, sessions 1',
+    'control record members  index 3, bytes 13, data node-1 node-2',
     'newest  index 20, term 2, time 20, revision 19, version 1, sessions 1',
     'applied  index 30, term 2',
   ])

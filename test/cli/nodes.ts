@@ -1,7 +1,7 @@
 /** Node fixtures for the command-line tests. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { StoreObserver } from '../../src/index.ts'
+import type { StoreObserver } from '../../src/api/holdfast.ts'
 import {
   type ApplyResult,
   type Command,

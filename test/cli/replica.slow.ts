@@ -1,12 +1,13 @@
-/** The commands on replicas whose log is purged to a checkpoint, without a snapshot. */
+/** The commands on replicas whose log is purged to a control record, without a snapshot. */
 import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { bytesCodec, openLog } from '../../src/api/holdfast.ts'
 import { openKeyValue } from '../../src/cluster/index.ts'
-import { bytesCodec, openLog } from '../../src/index.ts'
 import { LmdbStateMachine } from '../../src/kv/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
-import { paxosLog, Replica, SnapshotStore } from '../../src/replica/index.ts'
+import { paxosLog, Replica } from '../../src/replica/index.ts'
+import { SnapshotStore } from '../../src/snapshots/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -17,7 +18,7 @@ import { replicaEntry } from './replica-entry.ts'
 const success = { code: 0, stderr: '' }
 const newPath = (): string => join(temporaryDirectory(), 'copy')
 
-/** Starts a node whose log is purged to a checkpoint at index 20, and whose state is durable at index 30. */
+/** Starts a node whose log is purged to a control record at index 20, and whose state is durable at index 30. */
 async function purgedNode(options: NodeOptions = {}) {
   const first = await startNode(options)
   await first.add(20)
@@ -68,7 +69,7 @@ engineTest(
       })
     openLog(directory, { create: true }).close()
     await using old = await open(directory, 'old')
-    // With 400 idempotency keys, the checkpoint is large enough to need a value file.
+    // With 400 idempotency keys, the control record is large enough to need a value file.
     await Promise.all(
       Array.from({ length: 400 }, (_, at) => old.put('a', `${at}`, { idempotencyKey: `${at}` })),
     )
@@ -127,7 +128,7 @@ test('a stopped node with its own database is verified, backed up and salvaged',
   await expectComplete({ directory: (await repaired(directory, '--external-state')).directory, state })
 })
 
-test('verify and backup reject a state that is older than the only checkpoint', async () => {
+test('verify and backup reject a state that is older than the only control record', async () => {
   const [node, old] = [await purgedNode(), newPath()]
   const state = join(node.directory, 'state')
   await node.close()
@@ -137,7 +138,7 @@ test('verify and backup reject a state that is older than the only checkpoint', 
   await later.close()
   rmSync(state, { recursive: true })
   renameSync(old, state)
-  const message = expect.stringContaining('older than the last checkpoint')
+  const message = expect.stringContaining('older than the last control record')
   expect(await run(['verify', node.directory])).toMatchObject({ code: 1, stdout: message })
   expect(await run(['backup', node.directory, newPath()])).toMatchObject({ code: 1, stderr: message })
 })
@@ -153,7 +154,7 @@ test("verify and backup reject another node's state", async () => {
   expect(await run(['backup', node.directory, newPath()])).toMatchObject({ code: 1, stderr: message })
 })
 
-test('restore rebuilds the checkpoint if the state covers a later loss, and says what is unknown', async () => {
+test('restore rebuilds the control record if the state covers a later loss, and says what is unknown', async () => {
   const { directory, replica, machine, storage } = await purgedNode()
   replica.simulateCrash()
   await machine.close()

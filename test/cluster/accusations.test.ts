@@ -1,9 +1,12 @@
 /** What a member does when peers report that its store is stale, or that it was removed. */
 import { expect } from 'vitest'
-import { MemberRemovedError, NotCommittedError, type Protocol } from '../../src/cluster/index.ts'
+import { MemberRemovedError } from '../../src/base/index.ts'
+import type { Protocol } from '../../src/cluster/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
+import { NotCommittedError } from '../../src/replica/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
-import { addressesOf, caught, Puts, TestCluster } from './test-cluster.ts'
+import { Puts } from './puts.ts'
+import { addressesOf, caught, TestCluster } from './test-cluster.ts'
 import { TestNode } from './test-node.ts'
 
 /** Runs copies of all volumes on another network. Returns them as they are after `exercise`. */

@@ -2,7 +2,8 @@
 import { expect } from 'vitest'
 import type { SimulatedDisk } from '../../src/disk/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
-import { addressesOf, Puts, TestCluster } from './test-cluster.ts'
+import { Puts } from './puts.ts'
+import { addressesOf, TestCluster } from './test-cluster.ts'
 import { TestNode } from './test-node.ts'
 
 function meetAll(cluster: TestCluster, ids: readonly number[]): Promise<void> {

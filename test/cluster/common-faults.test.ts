@@ -1,8 +1,9 @@
 /** Mistakes and faults that would otherwise affect all members together. */
 import { expect } from 'vitest'
-import { MachineSnapshotError } from '../../src/cluster/index.ts'
+import { MachineSnapshotError } from '../../src/replica/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
-import { caught, Puts, TestCluster } from './test-cluster.ts'
+import { Puts } from './puts.ts'
+import { caught, TestCluster } from './test-cluster.ts'
 
 const yearMs = 365 * 86_400_000
 

@@ -1,7 +1,7 @@
 /** Handovers, stalls, and the limits that hold during them. */
 import { expect, vi } from 'vitest'
-import { InvalidArgumentError } from '../../src/base/index.ts'
-import { MemberTimeoutError, NoQuorumError, OverloadedError } from '../../src/cluster/index.ts'
+import { InvalidArgumentError, MemberTimeoutError } from '../../src/base/index.ts'
+import { NoQuorumError, OverloadedError } from '../../src/replica/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 

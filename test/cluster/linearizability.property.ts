@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
+import { SeededRandom } from '../../failpoints/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
-import { maxSeed, SeededRandom } from '../seeded-random.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 
 const value = fc.constantFrom(undefined, 'a', 'b')
@@ -101,7 +101,7 @@ const suffixes = {
 
 test.each(Object.entries(suffixes))('classifies a long history ending in %s as %s', (suffix, verdict) => {
   fc.assert(
-    fc.property(fc.nat({ max: maxSeed }), (seed) => {
+    fc.property(fc.nat({ max: 2 ** 32 - 1 }), (seed) => {
       const violation = findViolation([...correctHistory(seed), ...parseSuffix(suffix)])
       assert.equal(violation === undefined, verdict.startsWith('correct'))
       // The reported violation must be in the suffix.

@@ -1,7 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { LogWriter } from '../../src/cluster/raft/log-writer.ts'
 import { MemoryLog } from '../../src/log/index.ts'
-import { MemorySnapshotStore, type RaftSave, RaftStorage } from '../../src/raft/index.ts'
+import { type RaftSave, RaftStorage } from '../../src/raft/index.ts'
+import { MemorySnapshotStore } from '../../src/snapshots/index.ts'
 
 /** A log writer whose fake clock makes every write appear to take `latencyMs`. */
 class WriterFixture {

@@ -1,22 +1,26 @@
 import { expect, vi } from 'vitest'
-import { HoldfastError, InvalidArgumentError } from '../../src/base/index.ts'
-import { identityCodec, identityKey } from '../../src/cluster/identity.ts'
 import {
+  HoldfastError,
   IdentityMismatchError,
-  MachineFailedError,
+  InvalidArgumentError,
   MemberClosedError,
-  NoQuorumError,
-  NotCommittedError,
-  OutcomeUnknownError,
-  ResultLostError,
-} from '../../src/cluster/index.ts'
+} from '../../src/base/index.ts'
+import { identityCodec, identityKey } from '../../src/cluster/identity.ts'
 import type { RaftStore } from '../../src/cluster/raft/store.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { startEtcdRaft } from '../../src/engines/index.ts'
 import { decodeEnvelope, encodeEnvelope } from '../../src/replica/envelope.ts'
+import {
+  MachineFailedError,
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  ResultLostError,
+} from '../../src/replica/index.ts'
 import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
 import { ListMachine } from '../replica/test-replica.ts'
-import { caught, type Put, TestCluster } from './test-cluster.ts'
+import type { Put } from './puts.ts'
+import { caught, TestCluster } from './test-cluster.ts'
 
 const put = (key: string, value = key): Put => ({ key, value })
 

@@ -10,7 +10,8 @@ import { forEachProtocol } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 import { failuresIn, scrape } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { caught, type Put, Puts } from './test-cluster.ts'
+import { type Put, Puts } from './puts.ts'
+import { caught } from './test-cluster.ts'
 
 forEachProtocol((protocol, test) => {
   test('exports leadership, follower lag, proposal outcomes and failures', async () => {

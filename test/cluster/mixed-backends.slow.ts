@@ -5,13 +5,12 @@
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
-import { builtInSites } from '../../failpoints/index.ts'
+import { builtInSites, SeededRandom } from '../../failpoints/index.ts'
 import type { LogStats } from '../../src/base/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 import { testSeed } from '../property-parameters.ts'
-import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { KeyValueProcess } from './key-value-process.ts'
 import { findViolation, type Operation } from './linearizability.ts'
@@ -24,7 +23,7 @@ const clockErrorMs = 20
 
 /** The sites that each trigger reaches. They are selected by pattern, so that new sites are included. */
 const triggers = {
-  load: /^replica\.(checkpoint|purge)\.|^state\.(files\.(write|flush)|lmdb\.commit)/,
+  load: /^replica\.(control_record|purge)\.|^state\.(files\.(write|flush)|lmdb\.commit)/,
   checkpoint: /^state\.files\.checkpoint\./,
   snapshot: /^(replica|state)\.snapshot\./,
   install: /\.install\.|^snapshot\.(write|finish)|^state\.(files\.checkpoint|lmdb\.(build|publish|remove))/,

@@ -10,29 +10,30 @@ import {
   InvalidArgumentError,
   LogLockedError,
   LogNotFoundError,
-} from '../../src/base/index.ts'
-import {
   MemberClosedError,
   MemberFailedError,
+} from '../../src/base/index.ts'
+import {
+  askMember,
   type MemberOptions,
-  NoQuorumError,
   openKeyValue,
   openMember,
   type Protocol,
 } from '../../src/cluster/index.ts'
-import { askMember } from '../../src/cluster/internal.ts'
 import { bytesCodec } from '../../src/codec/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
+import { NoQuorumError } from '../../src/replica/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { engineTest, forEachProtocol, paxosTest } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 import { failuresIn, valueIn } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { eventually, recordedWarnings } from '../transport/transports.ts'
-import { caught, type Put, Puts } from './test-cluster.ts'
+import { type Put, Puts } from './puts.ts'
+import { caught } from './test-cluster.ts'
 
 type Options = Omit<MemberOptions<Put, number>, 'machine'>
 

@@ -11,7 +11,8 @@ import { forEachProtocol, paxosTest } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { KeyValueProcess } from './key-value-process.ts'
-import { caught, type Put, Puts } from './test-cluster.ts'
+import { type Put, Puts } from './puts.ts'
+import { caught } from './test-cluster.ts'
 
 const timeoutMs = 120_000
 

@@ -1,13 +1,12 @@
 /** A member outlives a failed write, and ends only on a failure that needs an operator. */
 import { expect } from 'vitest'
-import { CorruptionError } from '../../src/base/index.ts'
 import {
+  CorruptionError,
   MemberClosedError,
   MemberFailedError,
   MemberTimeoutError,
-  type Protocol,
-  StaleStoreError,
-} from '../../src/cluster/index.ts'
+} from '../../src/base/index.ts'
+import { type Protocol, StaleStoreError } from '../../src/cluster/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { TestCluster } from './test-cluster.ts'

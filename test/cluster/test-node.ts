@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { createRandom } from '../../failpoints/random.ts'
-import type { ProtocolStore } from '../../src/cluster/driver.ts'
-import type { MemberEvent, Transport } from '../../src/cluster/index.ts'
+import type { MemberStore } from '../../src/cluster/driver-setup.ts'
+import type { MemberEvent } from '../../src/cluster/index.ts'
 import { resolveProtocol } from '../../src/cluster/member-tuning.ts'
 import { decodeMessage, encodeMessage, type ReceivedMessage } from '../../src/cluster/message.ts'
 import { openStore } from '../../src/cluster/open-store.ts'
@@ -14,7 +14,8 @@ import { SimulatedDisk } from '../../src/disk/index.ts'
 import { EtcdRaftFactory } from '../../src/engines/index.ts'
 import { type Machine, toStateMachine } from '../../src/replica/index.ts'
 import type { MemoryNetwork } from '../../src/simulation/memory-network.ts'
-import type { Put, Puts } from './test-cluster.ts'
+import type { Transport } from '../../src/transport/index.ts'
+import type { Put, Puts } from './puts.ts'
 
 export type NodeSettings = Partial<
   Omit<MemberSettings<Put, number>, 'machine'> & { machine: Machine<Put, number> }
@@ -26,7 +27,7 @@ export class TestNode {
   readonly events: MemberEvent[] = []
   disk: SimulatedDisk = new SimulatedDisk()
   /** The parts of the latest run. */
-  store!: ProtocolStore
+  store!: MemberStore
   machine!: Puts
   supervisor!: Supervisor<Put, number>
   /** The last fatal error, if any. */

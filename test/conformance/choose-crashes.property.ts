@@ -1,6 +1,7 @@
 /** Compares the chosen crash states with a brute-force list of all states. */
 import fc from 'fast-check'
-import { Content, DiskState, type FileSystemModel, rootInode, type Survival } from 'holdfast/disk'
+import type { Survival } from 'holdfast/internal'
+import { Content, DiskState, type FileSystemModel, rootInode } from 'holdfast/internal'
 import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
 import { chooseCrashes } from '../../conformance/src/faults/choose-crashes.ts'

@@ -1,4 +1,4 @@
-import { DiskState } from 'holdfast/disk'
+import { DiskState } from 'holdfast/internal'
 import { expect, test } from 'vitest'
 import { Recorder } from '../../conformance/src/trace/recorder.ts'
 

@@ -41,7 +41,7 @@ const log: Bugs = {
   ],
   'metadata is not deleted': ['log/plan.ts', 'setMeta(op.key, undefined)', 'changedMeta?.delete(op.key)'],
   "deferred metadata aliases the caller's buffer": [
-    'log/defensive-copy.ts',
+    'log/write-buffer.ts',
     'value: new Uint8Array(op.value)',
     'value: op.value',
   ],
@@ -61,17 +61,17 @@ const log: Bugs = {
 /** Bugs specific to the file-based log. */
 const files: Bugs = {
   'stored indexes are truncated to 32 bits': [
-    'log/journal/entry-records.ts',
+    'log/journal-log/entry-records.ts',
     'bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32',
     'bytes.readUInt32LE(at)',
   ],
   'lookups use only the first sparse index entry': [
-    'log/journal/sparse-index.ts',
+    'log/journal-log/entry-index.ts',
     '[this.#entries[low - 1], this.#entries[low]]',
     '[this.#entries[0], this.#entries[1]]',
   ],
   'truncation across segments affects only the last segment': [
-    'log/journal/entry-index.ts',
+    'log/journal-log/entry-index.ts',
     'last.to = Math.min(last.to, to)',
     'last.to = removed.length === 0 ? Math.min(last.to, to) : last.to',
   ],
@@ -139,74 +139,78 @@ const raft: Bugs = {
 }
 
 const stateMachine: Bugs = {
-  'the clock moves backwards': ['kv/core/plan-batch.ts', 'if (time <= this.#time)', 'if (time === 0)'],
+  'the clock moves backwards': ['kv/commands/plan-batch.ts', 'if (time <= this.#time)', 'if (time === 0)'],
   'a command sees a key that has expired': [
-    'kv/core/apply.ts',
+    'kv/commands/apply.ts',
     'isVisible(row, state.time) ? row',
     'true ? row',
   ],
   'overwriting a key resets its createRevision': [
-    'kv/core/apply.ts',
+    'kv/commands/apply.ts',
     'previous?.createRevision ?? revision',
     'revision',
   ],
   'a delete ignores its expected value': [
-    'kv/core/apply.ts',
+    'kv/commands/apply.ts',
     'if (!isExpected(',
     "if (command.kind !== 'delete' && !isExpected(",
   ],
   'a command sees the state before its batch': [
-    'kv/core/plan-batch.ts',
+    'kv/commands/plan-batch.ts',
     'changed === undefined ? this.#stored',
     'true ? this.#stored',
   ],
   'a rewritten key is reported as expired': [
-    'kv/core/plan-batch.ts',
+    'kv/commands/plan-batch.ts',
     '!this.#rows.has(keyToString(key))',
     'true',
   ],
   'a missing revision is accepted': [
-    'kv/core/check-batch.ts',
+    'kv/commands/check-batch.ts',
     'revision !== expected',
     'revision < expected',
   ],
   'keys that have expired are counted': [
-    'kv/stored/stored-expiries.ts',
+    'kv/store/stored-expiries.ts',
     'keys: keys - expired.length',
     'keys',
   ],
   'a scan modifies its prefix': [
-    'kv/stored/reads.ts',
+    'kv/store/reads.ts',
     'new Uint8Array(prefix.subarray(0, end + 1))',
     'prefix.slice(0, end + 1)',
   ],
   'a stale TTL expires a key rewritten without one': [
-    'kv/files/memory-state.ts',
+    'kv/file-state/memory-state.ts',
     'this.#removeExpiry(row.key, text)',
     '',
   ],
   'a TTL renewal is lost in a crash': [
-    'kv/files/memory-state.ts',
+    'kv/file-state/memory-state.ts',
     '{ ...row, expireAt: effect.expireAt }',
     'row',
   ],
   'a read view sees later writes': [
-    'kv/files/memory-state.ts',
+    'kv/file-state/memory-state.ts',
     '[this.#rows.copy(), this.#expiryIndex.copy()]',
     '[this.#rows, this.#expiryIndex]',
   ],
-  'the rows of a checkpoint are lost': ['kv/files/checkpoint-files.ts', 'state.putAll(rows)', 'undefined'],
+  'the rows of a checkpoint are lost': [
+    'kv/file-state/checkpoint-files.ts',
+    'state.putAll(rows)',
+    'undefined',
+  ],
   'a truncated snapshot is accepted': [
-    'kv/snapshot/build-state.ts',
+    'kv/key-value-store.ts',
     'readState(backend.name, data, builder)',
     'readState(backend.name, data, builder).catch(() => at)',
   ],
   'a restore drops the rolling checksum': [
-    'kv/snapshot/build-state.ts',
+    'kv/key-value-store.ts',
     'builder.finish(applied)',
     'builder.finish({ ...applied, rollingChecksum: 0 })',
   ],
-  'snapshots omit TTLs': ['kv/core/row-codec.ts', 'row.expireAt ?? 0', '0'],
+  'snapshots omit TTLs': ['kv/commands/row-codec.ts', 'row.expireAt ?? 0', '0'],
 }
 
 /** `store` names an adapter in conformance/src/holdfast/stores. */

@@ -3,15 +3,16 @@ import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { open, type RootDatabase } from 'lmdb'
 import { describe, expect, test } from 'vitest'
-import { encodeFrame } from '../../src/codec/index.ts'
 import {
   CorruptionError,
   FormatVersionError,
   InvalidArgumentError,
   LogNotFoundError,
   type LogStore,
-} from '../../src/index.ts'
-import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb/index.ts'
+} from '../../src/api/holdfast.ts'
+import { encodeFrame } from '../../src/codec/index.ts'
+import { LmdbEnvironment } from '../../src/lmdb/index.ts'
+import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
 import { entryKey } from '../../src/log/records.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'

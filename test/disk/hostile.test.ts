@@ -10,14 +10,15 @@ import {
   LogNotFoundError,
   type LogStore,
   MemoryLog,
-  maxLogValueBytes,
   openLog,
   PoisonedError,
   WriteFailedError,
-} from '../../src/index.ts'
+} from '../../src/api/holdfast.ts'
+import { LmdbEnvironment } from '../../src/lmdb/index.ts'
 import { openNamed, openRoot } from '../../src/lmdb/native.ts'
-import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb/index.ts'
-import { listLmdbDatabases } from '../../src/log/lmdb/lmdb-log-view.ts'
+import { maxLogValueBytes } from '../../src/log/index.ts'
+import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
+import { listLmdbDatabases } from '../../src/log/lmdb-log/lmdb-log-view.ts'
 import { PaxosStorage, type StopSign } from '../../src/paxos/index.ts'
 import { captureWarnings } from '../captured.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'

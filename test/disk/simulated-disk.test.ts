@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { type FileSystem, InvalidArgumentError, nodeFileSystem } from '../../src/api/holdfast.ts'
 import { SimulatedDisk, type SimulatedDiskOptions } from '../../src/disk/index.ts'
 import { createFileSync, flushDirectorySync, Path, readFileSync } from '../../src/files/index.ts'
-import { type FileSystem, InvalidArgumentError, nodeFileSystem } from '../../src/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 

@@ -1,9 +1,9 @@
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
-import { LogNotFoundError, WriteFailedError } from '../../src/index.ts'
+import { LogNotFoundError, WriteFailedError } from '../../src/api/holdfast.ts'
 import { LmdbView } from '../../src/lmdb/index.ts'
-import { openLmdbLog, openLmdbLogView } from '../../src/log/lmdb/index.ts'
+import { openLmdbLog, openLmdbLogView } from '../../src/log/lmdb-log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

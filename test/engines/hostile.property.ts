@@ -6,8 +6,8 @@
  */
 import fc from 'fast-check'
 import { expect } from 'vitest'
+import { SeededRandom } from '../../failpoints/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
-import { SeededRandom } from '../seeded-random.ts'
 import { forEachProtocol } from './engine-test.ts'
 import {
   type EngineNode,

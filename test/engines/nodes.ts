@@ -1,15 +1,17 @@
 /** Each engine on real storage in memory, with a minimal loop and without a member around it. */
+
+import { SeededRandom } from '../../failpoints/index.ts'
+import { bytesCodec } from '../../src/api/holdfast.ts'
 import {
   type ConsensusEngine,
   EtcdRaftFactory,
   loadOmniPaxos,
   type OmniPaxos,
 } from '../../src/engines/index.ts'
-import { bytesCodec } from '../../src/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
-import { asEtcdRaftStorage, MemorySnapshotStore, RaftStorage } from '../../src/raft/index.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import { asEtcdRaftStorage, RaftStorage } from '../../src/raft/index.ts'
+import { MemorySnapshotStore } from '../../src/snapshots/index.ts'
 
 export interface SentMessage {
   readonly from: number

@@ -2,12 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import {
-  type BuiltInSite,
-  builtInSites,
-  FailpointHoldError,
-  FailpointRegistry,
-} from '../../failpoints/index.ts'
+import { type BuiltInSite, builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
 import { type Scenario, scenarios } from './site-scenarios.ts'
 
 /** Returns the error of `call`, or `undefined` if it succeeds. */
@@ -76,7 +71,9 @@ describe.each(scenarios.map((each) => [each.site, each.kind, each] as const))(
 
     if (!site.canHold) {
       test.each(['pause', '1*off->delay(1)'])('rejects %s', (actions) => {
-        expect(() => new FailpointRegistry().arm(name, actions)).toThrow(FailpointHoldError)
+        expect(() => new FailpointRegistry().arm(name, actions)).toThrow(
+          expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }),
+        )
       })
       return
     }

@@ -1,10 +1,5 @@
 import { expect, test } from 'vitest'
-import {
-  type FailpointEnvironment,
-  FailpointRegistry,
-  FailpointSyntaxError,
-  failpoints,
-} from '../../failpoints/index.ts'
+import { type FailpointEnvironment, FailpointRegistry, failpoints } from '../../failpoints/index.ts'
 
 const SITE = { name: 'a', description: 'Test site', onReturn: 'No effect' }
 
@@ -51,7 +46,7 @@ test.each<[string, (registry: FailpointRegistry) => unknown]>([
 ])('%s throws on every use if FAILPOINTS is malformed', (_, use) => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: 'a=crsh' } })
   for (let time = 0; time < 2; time++) {
-    expect(() => use(registry)).toThrow(FailpointSyntaxError)
+    expect(() => use(registry)).toThrow(expect.objectContaining({ code: 'FAILPOINT_SYNTAX' }))
     expect(() => use(registry)).toThrow('at column 3')
   }
 })

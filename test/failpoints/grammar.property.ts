@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { test } from 'vitest'
 import type { ParsedAction } from '../../failpoints/actions.ts'
-import { FailpointSyntaxError } from '../../failpoints/errors.ts'
+import { FailpointUsageError } from '../../failpoints/errors.ts'
 import {
   formatActions,
   type ParsedTerm,
@@ -138,19 +138,19 @@ test('parseSettings() recovers the actions of each site', () => {
 })
 
 test.each([
-  ['parseActions', (text: string): unknown => parseActions(text)],
-  ['parseSettings', (text: string): unknown => parseSettings(text)],
-  ['parseSettings with a site prefix', (text: string): unknown => parseSettings(`a.b=${text}`)],
-  ['parseSeed', (text: string): unknown => parseSeed(text)],
-])('%s parses any string or reports a column within it', (_, read) => {
+  ['parseActions', parseActions, ''],
+  ['parseSettings', parseSettings, ''],
+  ['parseSettings with a site prefix', parseSettings, 'a.b='],
+  ['parseSeed', parseSeed, ''],
+])('%s parses any string or reports a column within it', (_, read, prefix) => {
   fc.assert(
     fc.property(anyText, (text) => {
       try {
-        read(text)
+        read(prefix + text)
       } catch (error) {
-        if (!(error instanceof FailpointSyntaxError)) throw error
-        const { column } = error
-        return Number.isInteger(column) && column >= 1 && column <= error.text.length + 1
+        if (!(error instanceof FailpointUsageError)) throw error
+        const column = Number(/at column (\d+):/.exec(error.message)?.[1])
+        return column >= 1 && column <= prefix.length + text.length + 1
       }
       return true
     }),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { FailpointSyntaxError } from '../../failpoints/errors.ts'
+import { FailpointUsageError } from '../../failpoints/errors.ts'
 import {
   formatActions,
   isSiteName,
@@ -14,11 +14,11 @@ function always(action: ParsedTerm['action']): ParsedTerm {
   return { percent: undefined, count: undefined, action }
 }
 
-function catchSyntaxError(read: () => unknown): FailpointSyntaxError {
+function catchSyntaxError(read: () => unknown): FailpointUsageError {
   try {
     read()
   } catch (error) {
-    if (error instanceof FailpointSyntaxError) return error
+    if (error instanceof FailpointUsageError) return error
     throw error
   }
   throw new Error('expected a syntax error')
@@ -137,7 +137,7 @@ describe('parseActions()', () => {
     ['off- >off', 4, 'expected "->" or the end'],
   ])('rejects %j at column %i', (text, column, reason) => {
     const error = catchSyntaxError(() => parseActions(text))
-    expect([error.column, error.text]).toStrictEqual([column, text])
+    expect(error.message).toContain(`at column ${column}:`)
     expect(error.message).toContain(`at column ${column}: ${reason}`)
   })
 
@@ -176,7 +176,7 @@ describe('parseSettings()', () => {
     ['a=off; a=crash', 8, '"a" is set twice'],
   ])('rejects %j at column %i', (text, column, reason) => {
     const error = catchSyntaxError(() => parseSettings(text))
-    expect([error.column, error.text]).toStrictEqual([column, text])
+    expect(error.message).toContain(`at column ${column}:`)
     expect(error.message).toContain(`at column ${column}: ${reason}`)
   })
 })
@@ -199,7 +199,7 @@ describe('parseSeed()', () => {
     ['4294967296', 1],
   ])('rejects %j at column %i', (text, column) => {
     const error = catchSyntaxError(() => parseSeed(text))
-    expect(error.column).toBe(column)
+    expect(error.message).toContain(`at column ${column}:`)
     expect(error.message).toContain(`a seed must be an integer from 0 to 4294967295, not "${text.trim()}"`)
   })
 })
@@ -228,7 +228,7 @@ describe('isSiteName()', () => {
   })
 })
 
-describe('FailpointSyntaxError', () => {
+describe('FailpointUsageError', () => {
   test('shows the input with a caret under the column', () => {
     expect(catchSyntaxError(() => parseSettings('a=off;b=crsh')).message).toBe(
       [

@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { FailpointHoldError, FailpointRegistry, FailpointUnknownSiteError } from '../../failpoints/index.ts'
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { openLog } from '../../src/index.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 
@@ -54,17 +54,23 @@ describe('the registry', () => {
     const waiting = registry.whenHeld(site, { signal: controller.signal })
     controller.abort('enough')
     await expect(waiting).rejects.toBe('enough')
-    await expect(registry.whenHeld('log.journal.wrte')).rejects.toThrow(FailpointUnknownSiteError)
-    await expect(registry.whenHeld('log.read')).rejects.toThrow(FailpointHoldError)
+    await expect(registry.whenHeld('log.journal.wrte')).rejects.toThrow(
+      expect.objectContaining({ code: 'FAILPOINT_UNKNOWN_SITE' }),
+    )
+    await expect(registry.whenHeld('log.read')).rejects.toThrow(
+      expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }),
+    )
   })
 
   test('rejects settings that pause a synchronous site, and arms none of them', () => {
     const registry = new FailpointRegistry()
-    expect(() => registry.configure('log.open=off;log.read=pause')).toThrow(FailpointHoldError)
+    expect(() => registry.configure('log.open=off;log.read=pause')).toThrow(
+      expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }),
+    )
     expect(registry.armedCount).toBe(0)
     registry.configure('own=pause')
     expect(() => registry.declare([{ name: 'own', description: '', onReturn: '' }])).toThrow(
-      FailpointHoldError,
+      expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }),
     )
   })
 })
@@ -87,10 +93,10 @@ describe('a log', () => {
       const { log, failpoints } = open()
       failpoints.arm(site, '1*off->pause')
       log.commit(append)
-      expect(() => log.commit(append)).toThrow(FailpointHoldError)
+      expect(() => log.commit(append)).toThrow(expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }))
       expect(log.nextIndex).toBe(1)
       log.apply(append)
-      expect(() => log.flush()).toThrow(FailpointHoldError)
+      expect(() => log.flush()).toThrow(expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }))
       failpoints.disarm(site)
       log.flush()
       expect(log.durableIndex).toBe(2)

@@ -4,7 +4,6 @@ import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import {
   type FailpointServer,
-  FailpointServerError,
   type FailpointServerOptions,
   serveFailpoints,
 } from '../../failpoints/http/index.ts'
@@ -164,7 +163,9 @@ describe('a server without a token', () => {
     'refuses to bind to %j',
     async (host) => {
       const registry = new FailpointRegistry()
-      await expect(serveFailpoints({ registry, port: 0, host })).rejects.toThrow(FailpointServerError)
+      await expect(serveFailpoints({ registry, port: 0, host })).rejects.toThrow(
+        expect.objectContaining({ code: 'FAILPOINT_SERVER' }),
+      )
       await expect(serveFailpoints({ registry, port: 0, host })).rejects.toThrow('without a token')
     },
   )
@@ -211,7 +212,7 @@ describe('a server with a token', () => {
   })
 
   test.each(['short', 'white space in a long token', ''])('rejects the token option %j', async (bad) => {
-    await expect(serve({ token: bad })).rejects.toThrow(FailpointServerError)
+    await expect(serve({ token: bad })).rejects.toThrow(expect.objectContaining({ code: 'FAILPOINT_SERVER' }))
   })
 })
 

@@ -118,7 +118,7 @@ describe('the environment', () => {
   test('shows the input and column of an uncaught syntax error', () => {
     const child = run('hit', '1', { FAILPOINTS: 'child.site=crsh' })
     expect(child.status).toBe(1)
-    expect(child.stderr).toContain('FailpointSyntaxError')
+    expect(child.stderr).toContain('FailpointUsageError')
     expect(child.stderr).toContain('did you mean "crash"?\n  child.site=crsh\n             ^\n')
   })
 })

@@ -3,13 +3,10 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import {
   builtInSites,
   type FailpointCallback,
-  FailpointDeclarationError,
   FailpointError,
   FailpointRegistry,
-  FailpointRegistryError,
   type FailpointSite,
-  FailpointSyntaxError,
-  FailpointUnknownSiteError,
+  FailpointUsageError,
 } from '../../failpoints/index.ts'
 import { errorOf } from '../thrown-by.ts'
 
@@ -73,21 +70,23 @@ describe('declare()', () => {
   ])('rejects a redeclaration with a different %s', (_, site) => {
     const registry = createRegistry('a')
     const error = errorOf(() => registry.declare([siteNamed('b'), site]))
-    expect(error).toBeInstanceOf(FailpointDeclarationError)
-    expect(error).toMatchObject({ code: 'FAILPOINT_DECLARATION', site: 'a' })
+    expect(error).toHaveProperty('code', 'FAILPOINT_DECLARATION')
+    expect(String(error)).toContain('site "a"')
     expect(ownSites(registry).map(({ name }) => name)).toStrictEqual(['a'])
   })
 
   test('rejects conflicting declarations in one call', () => {
     const registry = new FailpointRegistry()
     const sites = [siteNamed('a'), { ...siteNamed('a'), description: 'Another' }]
-    expect(() => registry.declare(sites)).toThrow(FailpointDeclarationError)
+    expect(() => registry.declare(sites)).toThrow(expect.objectContaining({ code: 'FAILPOINT_DECLARATION' }))
     expect(ownSites(registry)).toStrictEqual([])
   })
 
   test('rejects a malformed name', () => {
     const registry = new FailpointRegistry()
-    expect(() => registry.declare([siteNamed('a=b')])).toThrow(FailpointDeclarationError)
+    expect(() => registry.declare([siteNamed('a=b')])).toThrow(
+      expect.objectContaining({ code: 'FAILPOINT_DECLARATION' }),
+    )
   })
 })
 
@@ -142,7 +141,7 @@ describe('hit()', () => {
     registry.arm('a.b', actions)
     const error = errorOf(() => registry.hit('a.b'))
     expect(error).toBeInstanceOf(FailpointError)
-    expect(error).not.toBeInstanceOf(FailpointRegistryError)
+    expect(error).not.toBeInstanceOf(FailpointUsageError)
     expect(error).toMatchObject({ code: 'FAILPOINT_THROWN', site: 'a.b', message, name: 'FailpointError' })
   })
 
@@ -202,24 +201,19 @@ describe('arm()', () => {
   test('rejects an unknown site and suggests the nearest name', () => {
     const registry = createRegistry()
     const error = errorOf(() => registry.arm('log.comit.before', 'off'))
-    expect(error).toBeInstanceOf(FailpointUnknownSiteError)
-    expect(error).toMatchObject({
-      code: 'FAILPOINT_UNKNOWN_SITE',
-      site: 'log.comit.before',
-      nearest: 'log.commit.before',
-    })
+    expect(error).toHaveProperty('code', 'FAILPOINT_UNKNOWN_SITE')
     expect(String(error)).toContain('did you mean "log.commit.before"?')
     expect(registry.armedCount).toBe(0)
   })
 
   test('makes no suggestion if no name is similar', () => {
-    expect(errorOf(() => createRegistry().arm('x', 'off'))).toMatchObject({ nearest: undefined })
+    expect(() => createRegistry().arm('x', 'off')).toThrow('declare it first')
   })
 
   test('keeps the previous actions on a syntax error', () => {
     const registry = createRegistry('a')
     registry.arm('a', 'return(x)')
-    expect(() => registry.arm('a', 'retur')).toThrow(FailpointSyntaxError)
+    expect(() => registry.arm('a', 'retur')).toThrow(expect.objectContaining({ code: 'FAILPOINT_SYNTAX' }))
     expect(outcomes(registry, 'a', 2)).toBe('xx')
   })
 
@@ -324,7 +318,9 @@ describe('configure()', () => {
 
   test('arms nothing if any setting is malformed', () => {
     const registry = createRegistry('a')
-    expect(() => registry.configure('a=return(x);later=off;b=crsh')).toThrow(FailpointSyntaxError)
+    expect(() => registry.configure('a=return(x);later=off;b=crsh')).toThrow(
+      expect.objectContaining({ code: 'FAILPOINT_SYNTAX' }),
+    )
     expect([registry.armedCount, registry.pending()]).toStrictEqual([0, []])
   })
 
@@ -388,7 +384,7 @@ describe('disarm()', () => {
 
   test('rejects a site that is neither declared nor pending', () => {
     const registry = createRegistry('abc.d')
-    expect(errorOf(() => registry.disarm('abd.d'))).toMatchObject({ site: 'abd.d', nearest: 'abc.d' })
+    expect(() => registry.disarm('abd.d')).toThrow('"abd.d" is declared: did you mean "abc.d"?')
   })
 })
 

@@ -1,13 +1,13 @@
 /** For each built-in site, the stores and calls that reach it. */
 import { buffer } from 'node:stream/consumers'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
+import { type LogStore, openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { type LogStore, openLog } from '../../src/index.ts'
 import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/kv/index.ts'
-import { openLmdbLog } from '../../src/log/lmdb/index.ts'
+import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
-import { replicaCheckpointKey } from '../../src/replica/control-state.ts'
+import { controlRecordKey } from '../../src/replica/control-state.ts'
 import { SnapshotStore } from '../../src/snapshots/index.ts'
 import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../replica/test-replica.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -331,7 +331,7 @@ const replicas = scenariosOf<Node>(
   'replica',
   (failpoints) => {
     const [logDisk, stateDisk] = [new SimulatedDisk(), new SimulatedDisk()]
-    // Closing a replica writes a checkpoint, which would hide the loss of an earlier one.
+    // Closing a replica writes a control record, which would hide the loss of an earlier one.
     const stop = ({ replica, storage }: Node) => {
       replica.simulateCrash()
       storage.close()
@@ -366,10 +366,10 @@ const replicas = scenariosOf<Node>(
       },
       hasChange: ({ machine }) => machine.commands.length === 1,
     },
-    'replica.checkpoint.captured replica.checkpoint.synced replica.checkpoint.written': {
+    'replica.control_record.captured replica.control_record.synced replica.control_record.written': {
       prepare: (node) => Promise.resolve(node.lead()).then(() => run(node)),
       act: takeSnapshot,
-      hasChange: ({ storage }) => storage.logStore.getMeta(replicaCheckpointKey) !== undefined,
+      hasChange: ({ storage }) => storage.logStore.getMeta(controlRecordKey) !== undefined,
     },
     'replica.snapshot.before replica.snapshot.after': {
       prepare: (node) => Promise.resolve(node.lead()).then(() => run(node)),

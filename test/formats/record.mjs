@@ -7,14 +7,14 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { openLog } from '../../dist/src/api/holdfast.js'
 import { openKeyValue, openMember } from '../../dist/src/cluster/index.js'
 import { encodeMessage } from '../../dist/src/cluster/message.js'
 import { encodeControl } from '../../dist/src/cluster/paxos/control.js'
 import { encodePacket } from '../../dist/src/cluster/paxos/packet.js'
 import { encodePeerReport, reportVersions } from '../../dist/src/cluster/peer-report.js'
 import { encodeRaftMessage, raftMessageTypes } from '../../dist/src/engines/raft-message.js'
-import { openLog } from '../../dist/src/index.js'
-import { openLmdbLog } from '../../dist/src/log/lmdb/index.js'
+import { openLmdbLog } from '../../dist/src/log/lmdb-log/index.js'
 import { encodeEnvelope, stampEnvelope } from '../../dist/src/replica/envelope.js'
 import { MemoryNetwork } from '../../dist/src/simulation/index.js'
 import { encodeHandshake } from '../../dist/src/transport/handshake.js'
@@ -91,21 +91,19 @@ function recordWire() {
   add('reply', { processId: 'p', received: 7 }, encodeHandshake)
   const report = {
     ...numbered('storageId starts startTerm membershipIndex applied appliedTerm ping pong'),
-    ...{
-      ...reportVersions,
-      protocol: 'paxos',
-      clock: 'wall',
-      wallTime: 11,
-      checksums: [{ index: 12, checksum: '0123456789abcdef' }],
-      isRepairing: false,
-      runIds: [9],
-      startIndexes: [10],
-      addresses: { 2: 'b:1' },
-      clusterId: 'c',
-      isAvailable: true,
-      wantsReply: false,
-      standing: 'voter',
-    },
+    ...reportVersions,
+    protocol: 'paxos',
+    clock: 'wall',
+    wallTime: 11,
+    checksums: [{ index: 12, checksum: '0123456789abcdef' }],
+    isRepairing: false,
+    runIds: [9],
+    startIndexes: [10],
+    addresses: { 2: 'b:1' },
+    clusterId: 'c',
+    isAvailable: true,
+    wantsReply: false,
+    standing: 'voter',
     record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
   }
   add('report', report, encodePeerReport)

@@ -3,7 +3,7 @@ import { closeSync, copyFileSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { type LogStore, openLog } from '../../src/index.ts'
+import { type LogStore, openLog } from '../../src/api/holdfast.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const segmentBytes = 4096
@@ -38,7 +38,7 @@ test('a crash with several unflushed segments loses only their entries', () => {
   }
 })
 
-test('records after a torn segment checkpoint are not resurrected', async () => {
+test('records after a torn segment summary are not resurrected', async () => {
   const directory = temporaryDirectory()
   const [first = '', second = '', backup = ''] = ['segment-0000000001', 'segment-0000000002', 'aside'].map(
     (name) => join(directory, name),

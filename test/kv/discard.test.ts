@@ -8,7 +8,7 @@ import { FileStateMachine, type KeyValueStore, StateIdentityMismatchError } from
 import { openLog } from '../../src/log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { backends } from './adapters.ts'
-import { nextBatch, put } from './files/fixtures.ts'
+import { nextBatch, put } from './file-state/fixtures.ts'
 
 /** Stores two keys, one on each side of a checkpoint, and closes the store. */
 async function fill(store: KeyValueStore): Promise<void> {

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import { type Command, encodeCommand, resultCodes } from '../../src/kv/index.ts'
 import { fileAdapter, startStore } from './adapters.ts'
-import { bytes, put } from './files/fixtures.ts'
+import { bytes, put } from './file-state/fixtures.ts'
 
 const document = readFileSync(new URL('../../docs/state-machine-format.md', import.meta.url), 'utf8')
 const hex = (data: Uint8Array): string => Buffer.from(data).toString('hex')

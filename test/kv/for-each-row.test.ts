@@ -2,9 +2,9 @@
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { PinnedState } from '../../src/kv/backend.ts'
-import { initialAppliedState, type Row } from '../../src/kv/core/values.ts'
-import { MemoryState } from '../../src/kv/files/memory-state.ts'
-import { LmdbStateDisk } from '../../src/kv/lmdb/lmdb-state-disk.ts'
+import { initialAppliedState, type Row } from '../../src/kv/commands/values.ts'
+import { MemoryState } from '../../src/kv/file-state/memory-state.ts'
+import { LmdbStateDisk } from '../../src/kv/lmdb-state/lmdb-state-disk.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 /** Rows with values from empty to larger than LMDB's reusable read buffer. */

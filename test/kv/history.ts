@@ -3,7 +3,7 @@
  * expire.
  */
 import type { ModelCommand, ModelEntry } from '../../conformance/src/holdfast/subjects/state-machine-model.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { SeededRandom } from '../../failpoints/index.ts'
 
 const weights = {
   put: 30,

@@ -6,12 +6,11 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CorruptionError } from '../../src/base/index.ts'
 import { frameOverheadBytes } from '../../src/codec/index.ts'
-import { encodeExpiryKey } from '../../src/kv/core/expiry-key.ts'
-import { minPackedBytes } from '../../src/kv/core/packed-row.ts'
-import { type Command, type KeyValueStore, LmdbStateMachine } from '../../src/kv/index.ts'
-import { openLmdbState } from '../../src/kv/internal.ts'
+import { encodeExpiryKey } from '../../src/kv/commands/expiry-key.ts'
+import { minPackedBytes } from '../../src/kv/commands/packed-row.ts'
+import { type Command, type KeyValueStore, LmdbStateMachine, openLmdbState } from '../../src/kv/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
-import { fastDirectory } from './files/fixtures.ts'
+import { fastDirectory } from './file-state/fixtures.ts'
 
 interface Flip {
   readonly target: { readonly kind: string; readonly from: number; readonly bytes: number }

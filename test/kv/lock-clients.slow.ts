@@ -7,12 +7,12 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, vi } from 'vitest'
+import { SeededRandom } from '../../failpoints/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { MemberProcess } from '../cluster/member-process.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { freeAddress, freePorts } from '../free-ports.ts'
 import { testSeed } from '../property-parameters.ts'
-import { SeededRandom } from '../seeded-random.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const faults = ['pause the holder', 'kill the holder', 'pause another', 'kill another', 'kill all'] as const

@@ -11,8 +11,8 @@ import type {
   RowRange,
   StateDisk,
 } from '../../src/kv/backend.ts'
-import { unpackRow } from '../../src/kv/core/packed-row.ts'
-import { RowCounter } from '../../src/kv/core/row-counter.ts'
+import { unpackRow } from '../../src/kv/commands/packed-row.ts'
+import { RowCounter } from '../../src/kv/commands/row-counter.ts'
 import {
   type AppliedState,
   compareExpiries,
@@ -24,7 +24,7 @@ import {
   type Row,
   type StoredCounts,
   stringToKey,
-} from '../../src/kv/core/values.ts'
+} from '../../src/kv/commands/values.ts'
 
 /** Data that survives a simulated crash. */
 export interface DiskContents {

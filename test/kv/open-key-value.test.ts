@@ -12,14 +12,9 @@ import {
 import { join } from 'node:path'
 import { describe, expect, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { InvalidArgumentError } from '../../src/base/index.ts'
-import {
-  type KeyValue,
-  MemberClosedError,
-  type MemberEvent,
-  MemberTimeoutError,
-  QuotaExceededError,
-} from '../../src/cluster/index.ts'
+import { InvalidArgumentError, MemberClosedError, MemberTimeoutError } from '../../src/base/index.ts'
+import type { KeyValue, MemberEvent } from '../../src/cluster/index.ts'
+import { QuotaExceededError } from '../../src/kv/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
 import { takeEvents } from './watch-events.ts'

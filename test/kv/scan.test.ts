@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
-import { MemoryState } from '../../src/kv/files/memory-state.ts'
-import { scanState } from '../../src/kv/stored/reads.ts'
+import { MemoryState } from '../../src/kv/file-state/memory-state.ts'
+import { scanState } from '../../src/kv/store/reads.ts'
 
 const mebibyte = 2 ** 20
 

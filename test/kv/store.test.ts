@@ -4,7 +4,7 @@ import { InvalidArgumentError } from '../../src/base/index.ts'
 import { StateIdentityMismatchError } from '../../src/kv/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { backends, fileAdapter, lmdbAdapter, startStore } from './adapters.ts'
-import { bytes, nextBatch, put } from './files/fixtures.ts'
+import { bytes, nextBatch, put } from './file-state/fixtures.ts'
 
 describe.each(backends)('$name', (adapter) => {
   test('scans a Buffer prefix without modifying it', async () => {

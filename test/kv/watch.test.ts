@@ -10,11 +10,10 @@ import {
   remove,
   touch,
 } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
-import { FailpointRegistry } from '../../failpoints/index.ts'
+import { FailpointRegistry, SeededRandom } from '../../failpoints/index.ts'
 import { PoisonedError } from '../../src/base/index.ts'
 import type { WatchEvent } from '../../src/kv/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
-import { SeededRandom } from '../seeded-random.ts'
 import { backends, fileAdapter, startStore } from './adapters.ts'
 import { applySteps, transfer } from './expectations.ts'
 import { LogGenerator } from './history.ts'

@@ -7,7 +7,7 @@ import { CorruptionError } from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
-import { openCorruptLog } from '../../src/log/journal/corrupt-log.ts'
+import { openCorruptLog } from '../../src/log/journal-log/corrupt-log.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf, thrownBy } from '../thrown-by.ts'
 

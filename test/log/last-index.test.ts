@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { describe, onTestFinished, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../src/log/index.ts'
-import { openLmdbLog } from '../../src/log/lmdb/index.ts'
+import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
 import { removeDirectory, temporaryDirectory } from './temporary-directories.ts'
 
 const last = Number.MAX_SAFE_INTEGER

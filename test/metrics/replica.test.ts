@@ -30,7 +30,7 @@ async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {
     machine,
     id: 1,
     memberIds: () => [1],
-    checkpointAfterEntries: 1,
+    controlRecordAfterEntries: 1,
     runtime: { ...systemRuntime, now: () => clock.now },
     observer: createMetrics({ registry }),
     failpoints,
@@ -61,7 +61,7 @@ test('exports pending bytes, and the commands and time of each batch', async () 
   expect(await value('replica_applied_index')).toBe(1)
   expect(await value('applied_commands_total')).toBe(3)
   expect(await value('apply_seconds_total')).toBe(0.25)
-  expect(await value('replica_checkpoint_index')).toBeUndefined()
+  expect(await value('replica_control_record_index')).toBeUndefined()
 })
 
 test('measures the latency of each proposal from its own submission', async () => {
@@ -79,15 +79,15 @@ test('exports the version in force before and after an upgrade', async () => {
   expect(await value('machine_version')).toBe(2)
 })
 
-test('a successful checkpoint clears the failure of an earlier one', async () => {
+test('a successful control record clears the failure of an earlier one', async () => {
   const { failpoints, commit, value } = await openLeader({ disk })
-  const age = () => value('last_failure_age_seconds', 'op="replica_checkpoint",reason="no_space"')
-  failpoints.arm('replica.checkpoint.synced', '1*return(ENOSPC)')
+  const age = () => value('last_failure_age_seconds', 'op="replica_control_record",reason="no_space"')
+  failpoints.arm('replica.control_record.synced', '1*return(ENOSPC)')
   await commit('a')
   await vi.waitUntil(age, 60_000)
-  expect(await value('replica_checkpoint_index')).toBe(0)
+  expect(await value('replica_control_record_index')).toBe(0)
   await commit('b')
-  expect(await vi.waitUntil(() => value('replica_checkpoint_index'), 60_000)).toBe(2)
+  expect(await vi.waitUntil(() => value('replica_control_record_index'), 60_000)).toBe(2)
   expect(await age()).toBeUndefined()
 })
 

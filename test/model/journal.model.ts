@@ -3,16 +3,15 @@ import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { Path } from '../../src/files/index.ts'
 import {
   CorruptionError,
   type LogOp,
   type LogStore,
   openLog,
-  type SetMetaOp,
   WriteFailedError,
-} from '../../src/index.ts'
+} from '../../src/api/holdfast.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
+import { Path } from '../../src/files/index.ts'
 import {
   type JournalRecord,
   listSegments,
@@ -21,6 +20,7 @@ import {
   segmentName,
 } from '../../src/journal/index.ts'
 import { loadSegment } from '../../src/journal/read-segment.ts'
+import type { SetMetaOp } from '../../src/log/index.ts'
 import { openCorruptLog } from '../../src/log/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { thrownBy } from '../thrown-by.ts'
@@ -189,7 +189,7 @@ test('salvage applies exactly the whole commits that are intact and not part of 
       }
     }
 
-    // The tail's checkpoint stands for the commits of earlier segments.
+    // The tail's summary stands for the commits of earlier segments.
     const tail = segments.at(-1)?.commits ?? []
     const recordsOf = (at: number) => tail[at - history.length + tail.length]?.records ?? []
     const lastProvingBatch = history.findLast((_, at) =>

@@ -86,15 +86,15 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'value written on the event loop': [
     eventLoop,
-    'log/journal/journal-backend.ts',
+    'log/journal-log/journal-backend.ts',
     'journal.hasAmpleSpace(value.length)',
     'false',
   ],
-  'background value not flushed': [eventLoop, 'log/journal/value-files.ts', 'await file.flush()', ''],
-  'stale read cursor': [reads, 'log/journal/entry-reader.ts', ' || cursor.region.range !== range', ''],
+  'background value not flushed': [eventLoop, 'log/journal-log/value-files.ts', 'await file.flush()', ''],
+  'stale read cursor': [reads, 'log/journal-log/entry-reader.ts', ' || cursor.region.range !== range', ''],
   'copied files keep their shared blocks': [
     fullDisk,
-    'journal/stabilize-tail.ts',
+    'journal/journal.ts',
     '  claimPreallocatedFiles(directory, found)',
     '',
   ],
@@ -116,15 +116,15 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'ifAccessible(() => flushDirectorySync(path.parent))',
     '',
   ],
-  'binary search among replaced entries': [
+  'a scan indexes replaced entries': [
     reads,
-    'log/journal/bisect-segment.ts',
-    '[range.startOffset, range.endOffset, range.startOffset]',
-    '[128, range.endOffset, 128]',
+    'log/journal-log/entry-reader.ts',
+    'const segment = this.#readSegment(sequence, startOffset, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, startOffset, endOffset))',
+    'const segment = this.#readSegment(sequence, 128, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, 128, endOffset))',
   ],
   'a corrupt length hides later records': [
     replaced,
-    'log/journal/entry-reader.ts',
+    'log/journal-log/entry-reader.ts',
     ' ?? searchPastCorruption(region, from, index)',
     '',
   ],
@@ -137,13 +137,13 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'salvage keeps a torn tail': [wholeCommits, 'journal/salvage.ts', 'if (offset > durableEnd) break', ''],
   'salvage reads records of a damaged commit': [
     wholeCommits,
-    'log/journal/corrupt-log.ts',
+    'log/journal-log/corrupt-log.ts',
     'content.entries.endRange()',
     '{}',
   ],
   'replacements outgrow the reserve': [
     manyRanges,
-    'log/journal/checkpoint-budget.ts',
+    'log/journal-log/summary-budget.ts',
     "priority === 'replacement'",
     'false',
   ],
@@ -161,7 +161,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'values deleted before the tail is durable': [
     log,
-    'log/journal/open-log.ts',
+    'log/journal-log/open-log.ts',
     'const journal: Journal =',
     'values.removeOrphans(content.meta.values()); const journal: Journal =',
   ],
@@ -197,11 +197,11 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '|| reserve.fileBytes < reserveBytes',
     '',
   ],
-  'segments ignore the checkpoint size': [
+  'segments ignore the summary size': [
     usage,
     'journal/journal.ts',
     'this.#nextFile({ minBytes, preferredBytes, priority }, allocation)',
-    '((this.#checkpointBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, allocation))',
+    '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, allocation))',
   ],
   'backup ignores a concurrent purge': [backup, 'cli/stores/capture.ts', 'reconcile(node, earlier)', 'node'],
   'pinned segments recycled': [
@@ -248,7 +248,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'segment name not flushed': [log, 'journal/segment-allocator.ts', '!this.#next?.isNameDurable', 'false'],
   'tail not rewritten': [
     log,
-    'journal/stabilize-tail.ts',
+    'journal/journal.ts',
     'segment, durableBefore, tornEnd)',
     'segment, end, tornEnd)',
   ],
@@ -260,7 +260,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'the read cursor outlives its buffer': [
     reads,
-    'log/journal/open-log.ts',
+    'log/journal-log/open-log.ts',
     'onIdle: () => content.resetReadCursor(),',
     '',
   ],
@@ -271,8 +271,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'Math.min(to, open?.imageFrom ?? to)',
     'to',
   ],
-  'torn records not erased': [discarded, 'journal/stabilize-tail.ts', 'tornEnd > end', 'false'],
-  'torn next segment not erased': [discarded, 'journal/stabilize-tail.ts', 'nextTornEnd > 0', 'false'],
+  'torn records not erased': [discarded, 'journal/journal.ts', 'tornEnd > end', 'false'],
+  'torn next segment not erased': [discarded, 'journal/journal.ts', 'nextTornEnd > 0', 'false'],
   'later records marked durable': [
     log,
     'journal/journal.ts',
@@ -300,7 +300,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'short synchronous write': [log, 'files/read-write.ts', 'while (written < bytes.length)', 'while (false)'],
   'short asynchronous write': [log, 'files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
-  'value file not flushed': [log, 'log/journal/value-files.ts', 'file.flushSync()', ''],
+  'value file not flushed': [log, 'log/journal-log/value-files.ts', 'file.flushSync()', ''],
   'snapshots removed before the log is flushed': [
     retention,
     'snapshots/snapshot-store.ts',
@@ -369,28 +369,33 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'log.durable.index',
     'log.lastIndex',
   ],
-  'R2: checkpoint without a sync': [replica, 'replica/compactor.ts', 'machine.disk?.sync()', 'undefined'],
+  'R2: control record without a sync': [replica, 'replica/compactor.ts', 'machine.disk?.sync()', 'undefined'],
   'R3: purge behind the machine without a record': [
     replica,
     'replica/compactor.ts',
-    'key: replicaCheckpointKey',
+    'key: controlRecordKey',
     "key: 'unused'",
   ],
   'R4: restore before the log is durable': [replica, 'replica/apply-loop.ts', 'await log.flush(index)', ''],
   'value file name not flushed': [
     log,
-    'log/journal/value-files.ts',
+    'log/journal-log/value-files.ts',
     'flushDirectorySync(this.#directory)',
     '',
   ],
   'value file deleted early': [
     log,
-    'log/journal/journal-backend.ts',
+    'log/journal-log/journal-backend.ts',
     'journal.whenDurable(() => values.remove(file))',
     'values.remove(file)',
   ],
-  'a replacement extends the truncated range': [log, 'log/journal/entry-index.ts', 'this.endRange()', '{}'],
-  'backup ignores a concurrent checkpoint': [
+  'a replacement extends the truncated range': [
+    log,
+    'log/journal-log/entry-index.ts',
+    'this.endRange()',
+    '{}',
+  ],
+  'backup ignores a concurrent control record': [
     backup,
     'snapshots/recovery.ts',
     '&& record.index <= state.index',
@@ -402,7 +407,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '(target, file.info)',
     '(target, { ...file.info, control: undefined })',
   ],
-  'checkpoint not rebuilt': [repair, 'cli/stores/repair.ts', '{ ...request, checkpoint }', 'request'],
+  'control record not rebuilt': [repair, 'cli/stores/repair.ts', '{ ...request, controlRecord }', 'request'],
   'revision not taken from the state': [
     repair,
     'cli/stores/repair.ts',

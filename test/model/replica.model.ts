@@ -27,7 +27,7 @@ const histories = fc.record({
   seed: fc.nat(),
   isOnDisk: fc.boolean(),
   snapshotAfterBytes: fc.constantFrom(1, 400, 100_000),
-  checkpointAfterEntries: fc.constantFrom(1, 4, 1000),
+  controlRecordAfterEntries: fc.constantFrom(1, 4, 1000),
   delayTicks: fc.constantFrom(0, 2, 8),
   history: fc.array(fc.tuple(fc.constantFrom(...steps), fc.nat(7)), { maxLength: 30, size: 'max' }),
 })

@@ -2,13 +2,22 @@
 import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
-import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../src/index.ts'
+import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../src/api/holdfast.ts'
 import { type Command, decodeCommand, encodeCommand, FileStateMachine } from '../../src/kv/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
-import { RaftStorage, SnapshotStore } from '../../src/raft/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
 import { stampEnvelope } from '../../src/replica/envelope.ts'
-import { paxosLog, Replica, type ReplicaLog, raftLog, type StateMachine } from '../../src/replica/index.ts'
-import { decodeControlRecord, replicaCheckpointKey, replicaStoreIdKey } from '../../src/replica/internal.ts'
+import {
+  controlRecordKey,
+  decodeControlRecord,
+  paxosLog,
+  Replica,
+  type ReplicaLog,
+  raftLog,
+  replicaStoreIdKey,
+  type StateMachine,
+} from '../../src/replica/index.ts'
+import { SnapshotStore } from '../../src/snapshots/index.ts'
 import { replicaEntry } from '../cli/replica-entry.ts'
 
 export const nodeShape = fc.record({
@@ -137,9 +146,8 @@ export class TestedNode {
   /** Starts the node as an engine would, verifies all committed data, and returns the commit index. */
   async start(): Promise<number> {
     const [storage, log] = [this.#storage, this.#replicaLog]
-    const checkpoint = this.log.getMeta(replicaCheckpointKey)
-    if (checkpoint)
-      expect(decodeControlRecord(checkpoint, 'log').position.index).toBeLessThanOrEqual(this.count)
+    const record = this.log.getMeta(controlRecordKey)
+    if (record) expect(decodeControlRecord(record, 'log').position.index).toBeLessThanOrEqual(this.count)
     await this.#openReplica()
     if (this.#replica) {
       const index = log.committedIndex
@@ -161,7 +169,7 @@ export class TestedNode {
   }
 
   /**
-   * Closes the stores without a final checkpoint, so that the state can be ahead of the last checkpoint.
+   * Closes the stores without a final control record, so that the state can be ahead of the last one.
    */
   async close(): Promise<void> {
     this.#replica?.simulateCrash()
@@ -171,7 +179,8 @@ export class TestedNode {
 
   async #openReplica(): Promise<void> {
     const [log, snapshots, machine] = [this.#replicaLog, this.#snapshots, this.#machine]
-    if (machine) this.#replica = await Replica.open({ log, snapshots, machine, checkpointAfterEntries: 10 })
+    if (machine)
+      this.#replica = await Replica.open({ log, snapshots, machine, controlRecordAfterEntries: 10 })
   }
 
   #purge(): void {

@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../conformance/src/core/draw.ts'
+import { HoldfastError, openLogView } from '../../src/api/holdfast.ts'
 import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
 import { createBackup, restoreBackup, salvageStores } from '../../src/cli/copy-stores.ts'
 import { exitCodeForError, exitCodes } from '../../src/cli/exit-codes.ts'
@@ -15,7 +16,6 @@ import {
   readFileSync,
   removeTree,
 } from '../../src/files/index.ts'
-import { HoldfastError, openLogView } from '../../src/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 
@@ -23,7 +23,7 @@ const seed = fc.noBias(fc.nat())
 const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 20, size: 'max' })
 /**
  * The final actions before corruption is injected. They determine whether the lost entries are covered by the
- * state, by a checkpoint or not at all.
+ * state, by a control record or not at all.
  */
 const endings: readonly (readonly Action[])[] = [[], ['apply', 'append'], ['apply', 'append', 'apply']]
 const pick = <T>(items: readonly T[], random: Source): T => items[random(items.length)] as T
@@ -63,7 +63,7 @@ function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: S
   const purges = random(2) === 0
   let budget = 8
   let working = Promise.resolve()
-  // A purge would hide a checkpoint that is ahead of the copied state, so some races have none.
+  // A purge would hide a control record that is ahead of the copied state, so some races have none.
   const round = (): readonly Action[] =>
     purges ? ['append', pick(actions, random), 'apply', 'purge'] : ['append', 'append', 'append', 'apply']
   const work = async (): Promise<void> => {
@@ -189,7 +189,7 @@ test('a backup of busy nodes restores everything that was committed before it be
       makeDirectoryDurable(at(disk, `${root}/lost+found`))
     mountVolumes()
     const nodes: TestedNode[] = []
-    // Random steps rarely purge behind a checkpoint without also taking a snapshot.
+    // Random steps rarely purge behind a control record without also taking a snapshot.
     const prelude = pick<readonly Action[]>(
       [[], ['append', 'append', 'append', 'apply', 'purge']],
       seeded(seed + 1),
@@ -297,7 +297,7 @@ test('salvage accounts for every entry of a corrupt log, and restore yields a no
     async (seed, shape, steps, corruption) => {
       const disk = new SimulatedDisk({ seed })
       const random = seeded(seed)
-      // The final appends span several segments, so that one segment checkpoint remains intact.
+      // The final appends span several segments, so that one segment summary remains intact.
       const node = await buildNode(disk, '/node', shape, [
         ...steps.filter((step) => step !== 'largeValue'),
         ...(corruption === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),

@@ -1,13 +1,7 @@
 /** Fixtures for the Raft storage tests. */
 import { MemoryLog } from '../../src/log/index.ts'
-import {
-  MemorySnapshotStore,
-  type RaftEntry,
-  type RaftLogOptions,
-  RaftStorage,
-  type SnapshotInfo,
-  type SnapshotMeta,
-} from '../../src/raft/index.ts'
+import { type RaftEntry, type RaftLogOptions, RaftStorage } from '../../src/raft/index.ts'
+import { MemorySnapshotStore, type SnapshotInfo, type SnapshotMeta } from '../../src/snapshots/index.ts'
 
 /** In-memory Raft storage. `crash()` simulates a power failure and returns the reopened store. */
 export class MemoryNode extends RaftStorage {

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { HoldfastError } from '../../src/base/index.ts'
+import { HoldfastError, type LogId } from '../../src/base/index.ts'
 import { MemoryLog } from '../../src/log/index.ts'
-import { type LogId, MemorySnapshotStore, type RaftEntry, RaftStorage } from '../../src/raft/index.ts'
+import { type RaftEntry, RaftStorage } from '../../src/raft/index.ts'
+import { MemorySnapshotStore } from '../../src/snapshots/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { publish } from './fixtures.ts'
 

@@ -1,18 +1,12 @@
 import { buffer } from 'node:stream/consumers'
 import { expect, test, vi } from 'vitest'
+import { FormatVersionError, MemoryLog } from '../../src/api/holdfast.ts'
+import { PurgeRefusedError } from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { FormatVersionError, MemoryLog } from '../../src/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
-import {
-  MachineFailedError,
-  type OutgoingSnapshot,
-  PurgeRefusedError,
-  paxosLog,
-  Replica,
-  ResultLostError,
-} from '../../src/replica/index.ts'
-import { MemorySnapshotStore } from '../../src/snapshots/index.ts'
+import { MachineFailedError, paxosLog, Replica, ResultLostError } from '../../src/replica/index.ts'
+import { MemorySnapshotStore, type OutgoingSnapshot } from '../../src/snapshots/index.ts'
 import { ListMachine, openLeader, openTestReplica, type TestReplicaOptions } from './test-replica.ts'
 
 /** Opens a leader with an on-disk machine and applies a, b and c. */
@@ -93,9 +87,9 @@ test('protects the snapshot that covers the purged entries of an in-memory machi
   await expect(storage.snapshots.remove(id)).rejects.toThrow('no other usable snapshot')
 })
 
-test('does not purge uncovered entries, even after a failed checkpoint', async () => {
-  const { replica, failpoints, run } = await populated({ checkpointAfterEntries: 4 })
-  failpoints.arm('replica.checkpoint.captured', 'return(ENOSPC)')
+test('does not purge uncovered entries, even after a failed control record', async () => {
+  const { replica, failpoints, run } = await populated({ controlRecordAfterEntries: 4 })
+  failpoints.arm('replica.control_record.captured', 'return(ENOSPC)')
   await run('d')
   expect(() => replica.purge(1)).toThrow(PurgeRefusedError)
 })
@@ -233,12 +227,12 @@ test('stops if applyBatch returns promises, which only the proposer would await'
   await expect(node.run('a')).rejects.toThrow(/must await each result/)
 })
 
-test('does not credit a rebuilt state with the checkpoint of the lost one', async () => {
+test('does not credit a rebuilt state with the control record of the lost one', async () => {
   const { replica, logDisk } = await populated()
   await replica.close()
   const state = new SimulatedDisk()
   const rebuilt = await openLeader({ logDisk: logDisk.kill(), machine: new ListMachine(state) })
-  // The rebuilt state reaches the old checkpoint, but has never been synced.
+  // The rebuilt state reaches the old control record, but has never been synced.
   const node = await reopen(rebuilt.logDisk, state)
   expect([node.replica.applied.index, node.replica.coveredIndex]).toEqual([3, 0])
 })

@@ -3,7 +3,8 @@ import { buffer } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
 import { CorruptionError } from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { MachineSnapshotError, type OutgoingSnapshot } from '../../src/replica/index.ts'
+import { MachineSnapshotError } from '../../src/replica/index.ts'
+import type { OutgoingSnapshot } from '../../src/snapshots/index.ts'
 import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
 
 class RepeatableMachine extends ListMachine {

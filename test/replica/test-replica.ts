@@ -8,7 +8,6 @@ import { type RaftEntry, RaftStorage } from '../../src/raft/index.ts'
 import {
   type CommittedCommand,
   type MachineDisk,
-  type OutgoingSnapshot,
   type Position,
   Replica,
   type ReplicaOptions,
@@ -16,6 +15,7 @@ import {
   type StateMachine,
   type StoredPosition,
 } from '../../src/replica/index.ts'
+import type { OutgoingSnapshot } from '../../src/snapshots/index.ts'
 
 /**
  * Records every command with its position, and returns its revision. With a disk, it is an on-disk machine.

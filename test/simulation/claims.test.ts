@@ -1,8 +1,8 @@
 /** Checks `assertDurable` against real stores, with changes on each side of their flush. */
 import { AssertionError } from 'node:assert'
 import { describe, expect, test } from 'vitest'
+import { createCborCodec, InvalidArgumentError, LogNotFoundError } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { createCborCodec, InvalidArgumentError, LogNotFoundError } from '../../src/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { assertDurable, type PaxosClaim, type RaftClaim } from '../../src/simulation/index.ts'

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { NoQuorumError, openMember } from '../../src/cluster/index.ts'
+import { openMember } from '../../src/cluster/index.ts'
+import { NoQuorumError } from '../../src/replica/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import type { Transport } from '../../src/transport/index.ts'
 import { engineTest } from '../engines/engine-test.ts'

@@ -17,25 +17,25 @@ interface ClusterBug {
 }
 
 const syncMachine = 'await callMachine(index, () => machine.disk?.sync())'
-const writeCheckpoint =
-  "log.metadata.defer([{ kind: 'setMeta', key: replicaCheckpointKey, value: record }], 'set_metadata')"
+const writeRecord =
+  "log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }], 'set_metadata')"
 const notDurable = /before (they were|that .* was) durable/
 
 export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
-  'R2: a checkpoint is written before the machine is synced': {
-    edits: [['replica/compactor.ts', syncMachine, `${writeCheckpoint}; ${syncMachine}`]],
-    violation: /on a healthy disk: .*older than the last checkpoint/,
-    search: { machine: 'disk', members: 2, faults: ['crash in checkpoint'], seed: 20 },
+  'R2: a control record is written before the machine is synced': {
+    edits: [['replica/compactor.ts', syncMachine, `${writeRecord}; ${syncMachine}`]],
+    violation: /on a healthy disk: .*older than the last control record/,
+    search: { machine: 'disk', members: 2, faults: ['crash in control record'], seed: 20 },
   },
-  "R3: the log is purged to the machine's durable index, without a checkpoint": {
-    edits: [['replica/compactor.ts', writeCheckpoint, '']],
+  "R3: the log is purged to the machine's durable index, without a control record": {
+    edits: [['replica/compactor.ts', writeRecord, '']],
     violation: /on a healthy disk: .*no local snapshot covers the gap/,
     search: { machine: 'disk', faults: ['crash'] },
   },
   'a reopened log trusts a second fsync after a failed one': {
     edits: [
       [
-        'journal/stabilize-tail.ts',
+        'journal/journal.ts',
         'rewrite(sequence, segment, durableBefore, tornEnd)',
         "if (tornEnd > end) rewrite(sequence, segment, end, tornEnd); directory.join(segmentName(sequence)).withFile('write', (file) => file.flushSync())",
       ],
@@ -251,7 +251,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'one volume from a drill retires the healthy members': {
     edits: [
-      ['cluster/peer-check.ts', 'if (evidence === undefined) return', 'if (true) return'],
+      ['cluster/peers.ts', 'if (evidence === undefined) return', 'if (true) return'],
       ['cluster/accusations.ts', 'witnesses.length > voters.length / 2', 'true'],
     ],
     violation: /stopped: .*is stale/,

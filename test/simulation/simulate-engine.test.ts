@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto'
 import { setImmediate as nextTurn, scheduler, setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { InvalidArgumentError } from '../../src/index.ts'
+import { InvalidArgumentError } from '../../src/api/holdfast.ts'
 import { type RaftEngineOptions, SimulationError, simulateEngine } from '../../src/simulation/index.ts'
 import { engineBugs } from './engine-bugs.ts'
 import { smallPaxos } from './small-paxos.ts'

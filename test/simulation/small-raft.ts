@@ -1,5 +1,6 @@
 /** A minimal Raft without snapshots for the tests of `simulateEngine`, with optional bugs. It runs on `clock`. */
-import type { LogId, RaftEntry, RaftStorage } from '../../src/raft/index.ts'
+import type { LogId } from '../../src/base/index.ts'
+import type { RaftEntry, RaftStorage } from '../../src/raft/index.ts'
 import type { EngineContext, EngineNode, RaftEngineOptions } from '../../src/simulation/index.ts'
 
 export type RaftBug =

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { TlsIdentity } from '../../src/cluster/index.ts'
+import type { TlsIdentity } from '../../src/transport/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']

@@ -6,7 +6,7 @@ import {
   type TcpTransportOptions,
   type Transport,
   tcpTransport,
-} from '../../src/cluster/index.ts'
+} from '../../src/transport/index.ts'
 
 export interface TestMember {
   readonly transport: TcpTransport

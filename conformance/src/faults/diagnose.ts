@@ -1,7 +1,7 @@
 /** Checks a crash state, and traces a violation to the lost changes that cause it. */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { DiskChange, DiskState, FileSystemModel, Survivors } from 'holdfast/disk'
+import type { DiskChange, DiskState, FileSystemModel, Survivors } from 'holdfast/internal'
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'

@@ -3,7 +3,7 @@
  * the disk model from `holdfast/disk`.
  */
 
-import type { DiskState } from 'holdfast/disk'
+import type { DiskState } from 'holdfast/internal'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'

@@ -4,7 +4,7 @@
  */
 
 import { join } from 'node:path'
-import type { DiskState } from 'holdfast/disk'
+import type { DiskState } from 'holdfast/internal'
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'

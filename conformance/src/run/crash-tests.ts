@@ -1,5 +1,5 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
-import type { FileSystemModel } from 'holdfast/disk'
+import type { FileSystemModel } from 'holdfast/internal'
 import { CommandLineError, parseFileSystem, parsePositive } from './options.ts'
 
 export interface CrashTest {

@@ -1,6 +1,6 @@
 /** Command-line parsing and help text. */
 import { parseArgs } from 'node:util'
-import type { FileSystemModel } from 'holdfast/disk'
+import type { FileSystemModel } from 'holdfast/internal'
 
 /** Invalid command-line usage. Results in exit code 2. */
 export class CommandLineError extends Error {}

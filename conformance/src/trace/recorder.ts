@@ -1,5 +1,5 @@
 /** Turns a trace into crash points and a timeline. */
-import type { DiskState } from 'holdfast/disk'
+import type { DiskState } from 'holdfast/internal'
 import { FileRoles } from './file-roles.ts'
 import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'
 import type { TracedCall } from './traced-call.ts'

@@ -1,15 +1,7 @@
 /** Replays traced system calls into a `DiskState`. */
 import { posix } from 'node:path'
-import {
-  Content,
-  Directory,
-  type DiskChange,
-  type DiskState,
-  type FileSync,
-  type Inode,
-  type Link,
-  rootInode,
-} from 'holdfast/disk'
+import type { FileSync, Link } from 'holdfast/internal'
+import { Content, Directory, type DiskChange, type DiskState, type Inode, rootInode } from 'holdfast/internal'
 import { SymbolicLink } from './disk-image.ts'
 import { isWithin, Layout } from './layout.ts'
 import { type PermissionHistory, parsePermissionChange, permissionCalls } from './permissions.ts'

@@ -1,5 +1,5 @@
 /** Records an unmodified program, and makes sure that its checker can tell whether data was lost. */
-import { type DiskState, rootInode } from 'holdfast/disk'
+import { type DiskState, rootInode } from 'holdfast/internal'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import { printRemedy } from './acknowledgements.ts'

@@ -1,7 +1,7 @@
 /** Runs the setup and the workload, and turns the workload's trace into crash points. */
 import { chmodSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import type { DiskState } from 'holdfast/disk'
+import type { DiskState } from 'holdfast/internal'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { loadDisk, SymbolicLink, storeName } from '../trace/disk-image.ts'

@@ -8,11 +8,11 @@
  * included.
  *
  * A replica also needs a control record at or before its state, but the log keeps only the latest one. If the
- * node writes a checkpoint during the capture, the record comes from the first view.
+ * node writes a control record during the capture, the record comes from the first view.
  */
 
 import { type Path, PinLostError, readLockFile } from '../../files/index.ts'
-import { InconclusiveError } from '../usage-error.ts'
+import { InconclusiveError } from '../errors.ts'
 import { asUnreadable } from './bad-sectors.ts'
 import type { CutRequest } from './engines.ts'
 import { type DiscoveredStores, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
@@ -111,9 +111,9 @@ async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStor
 }
 
 function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][number] {
-  const checkpointIndex = ({ engine }: LogOnDisk) => engine.replica?.checkpoint?.position.index
+  const controlRecordIndex = ({ engine }: LogOnDisk) => engine.replica?.controlRecord?.position.index
   const isSameStart = earlier.view.firstIndex === node.log.view.firstIndex
-  if (isSameStart && checkpointIndex(earlier) === checkpointIndex(node.log)) return node
+  if (isSameStart && controlRecordIndex(earlier) === controlRecordIndex(node.log)) return node
   if (!node.state && node.snapshots.length === 0) return { ...node, log: earlier }
   // The indexes of a plain log have no known relation to its state or snapshots.
   const start = earlier.engine.positions?.purgeBoundary.index
@@ -129,10 +129,10 @@ function reconcile(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][numbe
 function reconcileReplica(node: NodeStores, earlier: LogOnDisk): Capture['nodes'][number] {
   const { view } = node.log
   const { positions, replica } = earlier.engine
-  if (replica?.checkpoint && !findInconsistency(node, replica.checkpoint))
+  if (replica?.controlRecord && !findInconsistency(node, replica.controlRecord))
     return {
       ...node,
-      rebase: { from: view.firstIndex, to: view.nextIndex, checkpoint: replica.checkpoint.bytes },
+      rebase: { from: view.firstIndex, to: view.nextIndex, controlRecord: replica.controlRecord.bytes },
     }
   // The first view cannot be advanced to the state, because the entries in between determine its control
   // record.

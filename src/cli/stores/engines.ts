@@ -1,13 +1,12 @@
 /** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
 
+import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import { identityCodec, identityKey } from '../../cluster/internal.ts'
+import { identityCodec, identityKey } from '../../cluster/index.ts'
 import { createCborCodec } from '../../codec/index.ts'
 import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { readCodecName } from '../../log/index.ts'
-import { PaxosStorage } from '../../paxos/index.ts'
-import { paxosMetaKeys as paxosKeys } from '../../paxos/internal.ts'
-import type { LogId } from '../../raft/index.ts'
+import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../paxos/index.ts'
 import {
   committedIndex,
   decodeEntryHeader,
@@ -21,14 +20,18 @@ import {
   noLogId,
   type RaftState,
   raftMetaKeys,
-} from '../../raft/internal.ts'
+} from '../../raft/index.ts'
 import type { ReplicaEntry } from '../../replica/index.ts'
 import { describeTermlessLog, type LogTermView } from '../../snapshots/index.ts'
-import { readMeta } from './read-meta.ts'
-import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
-import { type Item, isIntegrityError, tryRead } from './store.ts'
+import {
+  decodeReplicaEntry,
+  type ReplicaRecords,
+  type ReplicaReplacements,
+  readReplicaRecords,
+} from './replica-records.ts'
+import { type Item, isIntegrityError, readMeta, tryRead } from './store.ts'
 
-export interface CutRequest {
+export interface CutRequest extends ReplicaReplacements {
   readonly from: number
   readonly to: number
   /** The state or snapshot that covers everything before `from`, if the log's start moves. */
@@ -37,10 +40,6 @@ export interface CutRequest {
   readonly newClusterAfterTerm?: number | undefined
   /** An index that a state or snapshot proves to be committed. */
   readonly minCommitted?: number | undefined
-  /** A control record that replaces the replica's checkpoint. */
-  readonly checkpoint?: Uint8Array | undefined
-  /** The replica's store ID, in case the log has lost it. */
-  readonly storeId?: string | undefined
 }
 
 /** A log in a state machine's numbering. */

@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { CorruptionError } from '../../base/index.ts'
 import { hasStoreId, lockFileName, type Path, parseNumberedNames } from '../../files/index.ts'
 import { identifyJournal } from '../../journal/index.ts'
-import { generationName, listGenerations, readCurrent } from '../../kv/internal.ts'
+import { generationName, listGenerations, readCurrent } from '../../kv/index.ts'
 import { parseSnapshotId } from '../../snapshots/index.ts'
-import { CliUsageError, InconclusiveError } from '../usage-error.ts'
+import { CliUsageError, InconclusiveError } from '../errors.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
@@ -89,7 +89,7 @@ async function storesIn(
   if (has(/^(data|lock)\.mdb$/)) {
     if (/[\\/]gen-\d{8}$/.test(directory.absolute))
       return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
-    const { listLmdbDatabases } = await import('../../log/lmdb/index.ts')
+    const { listLmdbDatabases } = await import('../../log/lmdb-log/index.ts')
     try {
       const databases = listLmdbDatabases(directory.absolute)
       others.push(...databases.others.map((name) => `${join(relativePath, 'data.mdb')}, database "${name}"`))

@@ -214,13 +214,14 @@ const createLog: CreateLog = ({ absolute, fileSystem }) => {
 }
 
 export async function openLogInLmdb(directory: Path, name: string): Promise<LogOnDisk> {
-  const { openLmdbLogView } = await import('../../log/lmdb/index.ts')
+  const { openLmdbLogView } = await import('../../log/lmdb-log/index.ts')
   return new LogOnDisk(openLmdbLogView(directory.absolute, { name }), await lmdbCreator(name))
 }
 
 /** Returns a function that adds the log to an LMDB environment, which may already hold others. */
 async function lmdbCreator(name: string): Promise<CreateLog> {
-  const { LmdbEnvironment, openLmdbLogIn } = await import('../../log/lmdb/index.ts')
+  const { LmdbEnvironment } = await import('../../lmdb/index.ts')
+  const { openLmdbLogIn } = await import('../../log/lmdb-log/index.ts')
   return (directory) => {
     const environment = LmdbEnvironment.open(directory.absolute, { create: true })
     // Closing the environment also closes the log. A copy leaves no deferred writes to flush.

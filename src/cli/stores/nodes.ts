@@ -1,13 +1,14 @@
 /** Finds the state machine and snapshots of each log, and checks that the node can start. */
 
 import { basename, dirname, join, sep } from 'node:path'
+import type { LogId } from '../../base/index.ts'
 import { CorruptionError, ReplicaMismatchError } from '../../base/index.ts'
-import type { LogId, SnapshotInfo } from '../../raft/index.ts'
-import { assertRaftStateIntact, toRecoveryLog } from '../../raft/internal.ts'
+import { assertRaftStateIntact, toRecoveryLog } from '../../raft/index.ts'
 import type { ReplicaEntry } from '../../replica/index.ts'
-import { decodeControlRecord, replayControlState } from '../../replica/internal.ts'
+import { decodeControlRecord, replayControlState } from '../../replica/index.ts'
+import type { SnapshotInfo } from '../../snapshots/index.ts'
 import { planRecovery } from '../../snapshots/index.ts'
-import { CliUsageError, InconclusiveError } from '../usage-error.ts'
+import { CliUsageError, InconclusiveError } from '../errors.ts'
 import type { CutRequest, LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { StoreLocation } from './find-stores.ts'
@@ -82,18 +83,18 @@ export function lacksLog({ relativePath, role }: StoreLocation, stores: readonly
 /**
  * Returns the error that the node would fail to start with, if any.
  *
- * @param checkpoint Replaces the replica's checkpoint.
+ * @param controlRecord Replaces the log's control record.
  */
 export function findInconsistency(
   node: NodeStores,
-  checkpoint: ReplicaRecords['checkpoint'] = node.log.engine.replica?.checkpoint,
+  controlRecord: ReplicaRecords['controlRecord'] = node.log.engine.replica?.controlRecord,
 ): IntegrityError | undefined {
-  return tryRead(() => assertRecovers(node, checkpoint)) ?? undefined
+  return tryRead(() => assertRecovers(node, controlRecord)) ?? undefined
 }
 
 function assertRecovers(
   { log, state, snapshots: candidates }: NodeStores,
-  checkpoint: ReplicaRecords['checkpoint'],
+  controlRecord: ReplicaRecords['controlRecord'],
 ): void {
   const { raft, positions: view, replica, hasOwnSnapshot } = log.engine
   if (view === undefined) return
@@ -107,7 +108,7 @@ function assertRecovers(
     return
   }
   const plan = planRecovery(
-    { kind: 'replica', view, checkpoint: checkpoint?.position },
+    { kind: 'replica', view, controlRecord: controlRecord?.position },
     { candidates },
     state,
   )
@@ -122,7 +123,7 @@ function assertRecovers(
   replayControlState(settings, {
     log: view,
     // Decode a copy, because the replay changes the record.
-    checkpoint: checkpoint && decodeControlRecord(checkpoint.bytes, view.name),
+    controlRecord: controlRecord && decodeControlRecord(controlRecord.bytes, view.name),
     snapshot: plan.snapshot,
     stored: state,
     entries: (index) => [readEntry(log, view, index)],
@@ -157,7 +158,7 @@ export function needsExternalState(node: NodeStores): boolean {
   const { replica } = node.log.engine
   return (
     node.state === undefined &&
-    (replica === undefined || replica.checkpoint !== undefined) &&
+    (replica === undefined || replica.controlRecord !== undefined) &&
     isGap(findInconsistency(node))
   )
 }
@@ -176,14 +177,14 @@ export function assertSelfContained(node: NodeStores): void {
 
 /** Describes the state that a node needs if it {@link needsExternalState}. */
 export function describeExternalState({ log: { engine } }: NodeStores): string {
-  const from = engine.replica?.checkpoint?.position ?? engine.positions?.purgeBoundary
+  const from = engine.replica?.controlRecord?.position ?? engine.positions?.purgeBoundary
   return `the node can start only with a state kept elsewhere, whose applied index is from ${from?.index} to ${engine.positions?.lastIndex}`
 }
 
-/** Represents a replica's own database by the last checkpoint, which the database is known to include. */
+/** Represents a replica's own database by the last control record, which the database is known to include. */
 export function withExternalState(node: NodeStores): NodeStores {
-  const checkpoint = node.log.engine.replica?.checkpoint
-  return checkpoint && !node.state ? { ...node, state: checkpoint.position } : node
+  const controlRecord = node.log.engine.replica?.controlRecord
+  return controlRecord && !node.state ? { ...node, state: controlRecord.position } : node
 }
 
 /** Returns the highest position covered by the node's state machine or snapshots. */

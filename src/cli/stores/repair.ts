@@ -1,6 +1,6 @@
 /** Plans how to truncate a corrupt log so that its node can start again. */
-import { reduceMembership } from '../../cluster/internal.ts'
-import { type ControlRecord, ControlState, decodeControlRecord } from '../../replica/internal.ts'
+import { reduceMembership } from '../../cluster/index.ts'
+import { type ControlRecord, ControlState, decodeControlRecord } from '../../replica/index.ts'
 import type { CutRequest, LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { Gap } from './log-store.ts'
@@ -30,25 +30,25 @@ export function planRepair(node: NodeStores, gaps: readonly Gap[]): RepairPlan {
   const boundary = (request.base ?? positions.purgeBoundary).index
   const [record] = node.snapshots
     .flatMap(({ control }) => (control ? [decodeControlRecord(control, positions.name)] : []))
-    .concat(replica?.checkpoint ? [decodeControlRecord(replica.checkpoint.bytes, positions.name)] : [])
+    .concat(replica?.controlRecord ? [decodeControlRecord(replica.controlRecord.bytes, positions.name)] : [])
     .filter(({ position }) => position.index <= state.index)
     .sort((a, b) => b.position.index - a.position.index)
   const recordIndex = record?.position.index ?? 0
   if (state.index < boundary || recordIndex >= boundary) return { request, lost: [] }
-  const { checkpoint, isExact } = rebuildCheckpoint(node, positions, state, record)
+  const { controlRecord, isExact } = rebuildControlRecord(node, positions, state, record)
   const loss =
     `the state includes entries ${recordIndex + 1} to ${state.index}, but some of their idempotency keys, ` +
     'upgrades and membership changes may be lost, so a retried command can be applied again'
-  return { request: { ...request, checkpoint }, lost: isExact ? [] : [loss] }
+  return { request: { ...request, controlRecord }, lost: isExact ? [] : [loss] }
 }
 
 /** Replays the readable entries after `record`, and takes the position from the state. */
-function rebuildCheckpoint(
+function rebuildControlRecord(
   { log: { view, engine } }: NodeStores,
   { name, indexAfter, toEntry }: LogPositions,
   state: InspectedState,
   record: ControlRecord | undefined,
-): { checkpoint: Uint8Array; isExact: boolean } {
+): { controlRecord: Uint8Array; isExact: boolean } {
   let isExact = true
   const reduce = (current: Uint8Array | undefined, change: Uint8Array, index: number) => {
     if (engine.isClusterMember) return current && reduceMembership(current, change, index)
@@ -76,5 +76,5 @@ function rebuildCheckpoint(
   skipTo(state.index)
   const { term, time, revision } = state
   control.skipTo({ ...control.position, term, time, revision })
-  return { checkpoint: control.encode(), isExact }
+  return { controlRecord: control.encode(), isExact }
 }

@@ -2,33 +2,40 @@
 import type { LogView } from '../../log/index.ts'
 import {
   type ControlRecord,
+  controlRecordKey,
   decodeCompaction,
   decodeControlRecord,
   decodeEnvelope,
-  replicaCheckpointKey,
   replicaCompactionKey,
   replicaStoreIdKey,
-} from '../../replica/internal.ts'
-import type { CutRequest } from './engines.ts'
-import { readMeta } from './read-meta.ts'
+} from '../../replica/index.ts'
 import type { Item, ReportFields } from './store.ts'
+import { readMeta } from './store.ts'
 
 export interface ReplicaRecords {
   /** The ID by which an on-disk machine recognizes this log. */
   readonly storeId: string | undefined
-  /** The control record of the last checkpoint. Only on-disk machines have one. */
-  readonly checkpoint: (ControlRecord & { readonly bytes: Uint8Array }) | undefined
+  /** The log's control record. Only on-disk machines have one. */
+  readonly controlRecord: (ControlRecord & { readonly bytes: Uint8Array }) | undefined
   readonly compactionIndex: number | undefined
 }
 
 export const replicaPrefix = 'replica.'
+
+/** Values for a copy of a log, in place of those that it has. */
+export interface ReplicaReplacements {
+  /** A control record that replaces the log's. */
+  readonly controlRecord?: Uint8Array | undefined
+  /** The replica's store ID, in case the log has lost it. */
+  readonly storeId?: string | undefined
+}
 
 /** Returns `undefined` if no replica has opened the log. */
 export function readReplicaRecords(view: LogView): ReplicaRecords | undefined {
   if (!view.metaKeys().some((key) => key.startsWith(replicaPrefix))) return undefined
   return {
     storeId: readMeta(view, replicaStoreIdKey, (bytes) => Buffer.from(bytes).toString()),
-    checkpoint: readMeta(view, replicaCheckpointKey, (bytes) => ({
+    controlRecord: readMeta(view, controlRecordKey, (bytes) => ({
       ...decodeControlRecord(bytes, view.name),
       bytes,
     })),
@@ -36,12 +43,12 @@ export function readReplicaRecords(view: LogView): ReplicaRecords | undefined {
   }
 }
 
-export function summarizeReplica({ storeId, checkpoint, compactionIndex }: ReplicaRecords): ReportFields {
-  const membership = checkpoint?.membership
+export function summarizeReplica({ storeId, controlRecord, compactionIndex }: ReplicaRecords): ReportFields {
+  const membership = controlRecord?.membership
   return {
     storeId,
-    checkpoint: checkpoint && summarizeControl(checkpoint),
-    ...(membership && { checkpointMembers: { index: membership.index, data: membership.bytes } }),
+    controlRecord: controlRecord && summarizeControl(controlRecord),
+    ...(membership && { controlRecordMembers: { index: membership.index, data: membership.bytes } }),
     lastCompaction: compactionIndex,
   }
 }
@@ -80,13 +87,13 @@ export function decodeReplicaEntry(data: Uint8Array, log: string, index: number)
  * because recovery would accept it once different entries had reached its index.
  */
 export function cutReplicaRecords(
-  { checkpoint, compactionIndex = 0 }: Partial<ReplicaRecords>,
+  { controlRecord, compactionIndex = 0 }: Partial<ReplicaRecords>,
   lastIndex: number,
-  { checkpoint: newCheckpoint, storeId }: Partial<CutRequest>,
+  { controlRecord: newControlRecord, storeId }: ReplicaReplacements,
 ): Map<string, Uint8Array | undefined> {
   const meta = new Map<string, Uint8Array | undefined>()
-  if (newCheckpoint || (checkpoint?.position.index ?? 0) > lastIndex)
-    meta.set(replicaCheckpointKey, newCheckpoint)
+  if (newControlRecord || (controlRecord?.position.index ?? 0) > lastIndex)
+    meta.set(controlRecordKey, newControlRecord)
   if (compactionIndex > lastIndex) meta.set(replicaCompactionKey, undefined)
   if (storeId) meta.set(replicaStoreIdKey, Buffer.from(storeId))
   return meta

@@ -1,9 +1,15 @@
 import { createHash } from 'node:crypto'
 import { SnapshotError } from '../../base/index.ts'
 import { hasCode, makeDirectoryDurable, type Path } from '../../files/index.ts'
-import { type SnapshotFile, type SnapshotInfo, SnapshotStore } from '../../raft/index.ts'
-import { decodeControlRecord } from '../../replica/internal.ts'
-import { listSnapshotDirectories, StagedDirectory, stripStateSuffix } from '../../snapshots/index.ts'
+import { decodeControlRecord } from '../../replica/index.ts'
+import {
+  listSnapshotDirectories,
+  type SnapshotFile,
+  type SnapshotInfo,
+  SnapshotStore,
+  StagedDirectory,
+  stripStateSuffix,
+} from '../../snapshots/index.ts'
 import type { Progress } from '../progress.ts'
 import { summarizeControl } from './replica-records.ts'
 import {

@@ -2,8 +2,8 @@
 
 import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
-import type { Row, StateOnDisk } from '../../kv/internal.ts'
-import { openFileState, openLmdbState, salvageFileState } from '../../kv/internal.ts'
+import type { Row, StateOnDisk } from '../../kv/index.ts'
+import { openFileState, openLmdbState, salvageFileState } from '../../kv/index.ts'
 import { type IntegrityError, isIntegrityError, type Store } from './store.ts'
 
 const rowsPerStep = 1000

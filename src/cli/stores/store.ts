@@ -1,7 +1,8 @@
-import type { DiscardedTail } from '../../base/index.ts'
-import { CorruptionError, HoldfastError, ReplicaMismatchError } from '../../base/index.ts'
+import type { LogId } from '../../base/index.ts'
+import { CorruptionError, type DiscardedTail, HoldfastError, ReplicaMismatchError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
-import type { LogId, SnapshotInfo } from '../../raft/index.ts'
+import type { LogView } from '../../log/index.ts'
+import type { SnapshotInfo } from '../../snapshots/index.ts'
 import type { Progress } from '../progress.ts'
 
 /** The position of an on-disk state machine. */
@@ -103,4 +104,10 @@ export async function tryReadAsync<T>(read: () => T | Promise<T>): Promise<T | I
 /** Reads each field separately, so that one unreadable field does not hide the others. */
 export function readSummary(readers: Readonly<Record<string, () => unknown>>): ReportFields {
   return Object.fromEntries(Object.entries(readers).map(([name, read]) => [name, tryRead(read)]))
+}
+
+/** Decodes a metadata value. Treats a corrupt one as absent, because the store reports it separately. */
+export function readMeta<T>(view: LogView, key: string, decode: (bytes: Uint8Array) => T): T | undefined {
+  const bytes = tryRead(() => view.getMeta(key))
+  return bytes === undefined || isIntegrityError(bytes) ? undefined : decode(bytes)
 }

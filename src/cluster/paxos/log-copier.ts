@@ -6,8 +6,8 @@
  * source holds nothing for it. If the source has trimmed the entries, it sends a snapshot instead.
  */
 import type { LogId } from '../../base/index.ts'
-import type { IncomingSnapshot } from '../../transport/index.ts'
-import type { MemberParts } from '../driver.ts'
+import type { IncomingSnapshot } from '../../snapshots/index.ts'
+import type { MemberParts } from '../driver-setup.ts'
 import type { MemberContext } from '../member-context.ts'
 import { type Control, decodeControl, encodeControl, type LogPosition } from './control.ts'
 import type { DecidedLog, Piece, SnapshotOrigin } from './decided-log.ts'

@@ -13,7 +13,7 @@
 import assert from 'node:assert/strict'
 import type { LogId } from '../../base/index.ts'
 import type { StartOmniPaxos } from '../../engines/index.ts'
-import type { IncomingSnapshot } from '../../transport/index.ts'
+import type { IncomingSnapshot } from '../../snapshots/index.ts'
 import type { Backlog, Driver } from '../driver.ts'
 import { Forwarding } from '../forwarding.ts'
 import type { LeaderView, MemberContext } from '../member-context.ts'

@@ -4,8 +4,10 @@ import { bytesCodec } from '../../codec/index.ts'
 import { loadOmniPaxos } from '../../engines/index.ts'
 import type { LogStore } from '../../log/index.ts'
 import { PaxosStorage } from '../../paxos/index.ts'
-import { paxosLog, type ReplicaLog, type SnapshotStore } from '../../replica/index.ts'
-import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
+import { paxosLog, type ReplicaLog } from '../../replica/index.ts'
+import type { SnapshotStore } from '../../snapshots/index.ts'
+import type { StoreSettings } from '../driver.ts'
+import type { CreateDriver, DriverSettings, MemberStore } from '../driver-setup.ts'
 import type { RestoreFloors } from '../restore-floors.ts'
 import { decodeControl, encodeControl } from './control.ts'
 import { DecidedLog, type SnapshotOrigin } from './decided-log.ts'
@@ -13,7 +15,7 @@ import { StepLoop } from './step-loop.ts'
 
 const maxPiecesPerMessage = 8
 
-export class PaxosStore implements ProtocolStore {
+export class PaxosStore implements MemberStore {
   readonly protocol = 'paxos'
   readonly storage: PaxosStorage<Uint8Array>
   readonly logStore: LogStore

@@ -4,15 +4,17 @@ import { encodeFields, FieldReader } from '../../codec/index.ts'
 import { type ConsensusEngine, type EngineMembers, startEtcdRaft } from '../../engines/index.ts'
 import type { LogStore } from '../../log/index.ts'
 import { asEtcdRaftStorage, RaftStorage } from '../../raft/index.ts'
-import { type Replica, type ReplicaLog, raftLog, type SnapshotStore } from '../../replica/index.ts'
-import type { CreateDriver, DriverSettings, ProtocolStore, StoreSettings } from '../driver.ts'
+import { type Replica, type ReplicaLog, raftLog } from '../../replica/index.ts'
+import type { SnapshotStore } from '../../snapshots/index.ts'
+import type { StoreSettings } from '../driver.ts'
+import type { CreateDriver, DriverSettings, MemberStore } from '../driver-setup.ts'
 import { resolveMemberLimits } from '../member-tuning.ts'
 import { membershipCodec, votersOf } from '../membership.ts'
 import type { RestoreFloors } from '../restore-floors.ts'
 import { LogWriter } from './log-writer.ts'
 import { ReadyLoop } from './ready-loop.ts'
 
-export class RaftStore implements ProtocolStore {
+export class RaftStore implements MemberStore {
   readonly protocol = 'raft'
   readonly storage: RaftStorage
   readonly logStore: LogStore

@@ -2,10 +2,10 @@
 import { FormatVersionError, SnapshotError, TimeSlice } from '../../base/index.ts'
 import { crc32, readU32 } from '../../codec/index.ts'
 import type { StateBuilder } from '../backend.ts'
-import { maxKeyBytes } from '../core/limits.ts'
-import { decodeRow } from '../core/row-codec.ts'
-import { countsBytes, encodeCounts, RowCounter } from '../core/row-counter.ts'
-import { type AppliedState, appliedBytes, decodeApplied, emptyCounts, type Row } from '../core/values.ts'
+import { maxKeyBytes } from '../commands/limits.ts'
+import { decodeRow } from '../commands/row-codec.ts'
+import { countsBytes, encodeCounts, RowCounter } from '../commands/row-counter.ts'
+import { type AppliedState, appliedBytes, decodeApplied, emptyCounts, type Row } from '../commands/values.ts'
 import {
   blockHeaderBytes,
   blockKinds,

@@ -3,8 +3,8 @@
 import { CorruptionError, TimeSlice } from '../../base/index.ts'
 import { crc32, GrowingBuffer, writeU32 } from '../../codec/index.ts'
 import type { PinnedState, StateReader } from '../backend.ts'
-import { rowBytes, writeRow } from '../core/row-codec.ts'
-import { encodeCounts, RowCounter } from '../core/row-counter.ts'
+import { rowBytes, writeRow } from '../commands/row-codec.ts'
+import { encodeCounts, RowCounter } from '../commands/row-counter.ts'
 import {
   emptyCounts,
   encodeApplied,
@@ -12,7 +12,7 @@ import {
   keyAfter,
   type Row,
   type StoredCounts,
-} from '../core/values.ts'
+} from '../commands/values.ts'
 import {
   type BlockKind,
   blockHeaderBytes,

@@ -1,7 +1,8 @@
 /** A key-value member that its parent can query, isolate, and have killed at a failpoint. */
 import { writeSync } from 'node:fs'
-import { openKeyValue, tcpTransport } from 'holdfast/cluster'
+import { tcpTransport } from 'holdfast/cluster'
 import { failpoints } from 'holdfast/failpoints'
+import { openKeyValue } from 'holdfast/kv'
 
 let isIsolated = false
 let logStats
@@ -28,7 +29,7 @@ const opening = openKeyValue({
   transport: isolatableTransport(),
   timeoutMs: 2000,
   electionTimeoutMs: 500,
-  checkpointAfterEntries: 5,
+  controlRecordAfterEntries: 5,
   snapshotAfterBytes: 20_000,
   maxRetainedLogBytes: 0,
   observer: { onOpen: ({ store, stats }) => (logStats = store === 'log' ? stats : logStats) },

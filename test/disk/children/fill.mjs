@@ -1,5 +1,5 @@
 /** Appends batches until the disk is full, then checks that the log remains usable. */
-import { openLmdbLog } from '../../../dist/src/log/lmdb/index.js'
+import { openLmdbLog } from '../../../dist/src/log/lmdb-log/index.js'
 import { errorFields, send } from './send.mjs'
 
 const [directory, entries, bytes] = process.argv.slice(2).map((word, at) => (at === 0 ? word : Number(word)))

@@ -7,6 +7,6 @@ if (process.argv[2] === 'use') {
   try {
     failpoints.hit('any.site')
   } catch (error) {
-    writeSync(1, `${error.code} ${error.column}\n`)
+    writeSync(1, `${error.code} ${/column (\d+)/.exec(error.message)?.[1]}\n`)
   }
 }

@@ -1,6 +1,6 @@
 // Opens a log in the directory argv[2] with the default registry, and prints a line after each of 3 commits.
 import { writeSync } from 'node:fs'
-import { openLog } from '../../../dist/src/index.js'
+import { openLog } from '../../../dist/src/api/holdfast.js'
 
 const log = openLog(process.argv[2], { create: true })
 for (let commit = 1; commit <= 3; commit++) {

@@ -2,7 +2,7 @@
 import { closeSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { openLog } from '../../../dist/src/index.js'
+import { openLog } from '../../../dist/src/api/holdfast.js'
 
 const [, , scenario, directory] = process.argv
 const print = (value) => writeSync(1, `${JSON.stringify(value)}\n`)

@@ -1,0 +1,66 @@
+/**
+ * Compares the declarations of both packages with the report in `test/api`, so that a review shows every change
+ * of the public API. The report includes the types that are reachable without being exported.
+ *
+ *     node scripts/api-report.mjs [--update]
+ */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { Extractor, ExtractorConfig } from '@microsoft/api-extractor'
+
+const { update } = parseArgs({ options: { update: { type: 'boolean', default: false } } }).values
+const root = fileURLToPath(new URL('..', import.meta.url))
+const scratch = join(root, 'reports/api')
+
+/** API Extractor takes one entry point, so write a module that exports each as a namespace. */
+function writeEntryPoint(directory, { name, exports }) {
+  const entries = Object.entries(exports).filter(([path, { types }]) => types && path !== './internal')
+  const lines = entries.map(([path, { types }]) => {
+    const namespace = path.replace('.', name).replace(/\W/g, '_')
+    const file = join('../..', directory, types.replace(/\.d\.ts$/, '.js'))
+    return `import * as ${namespace} from '${file}'\nexport { ${namespace} }\n`
+  })
+  const path = join(scratch, `${name}.d.ts`)
+  writeFileSync(path, lines.join(''))
+  return path
+}
+
+function compare(directory) {
+  const packageJsonFullPath = join(root, directory, 'package.json')
+  const manifest = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
+  const mainEntryPointFilePath = writeEntryPoint(directory, manifest)
+  const compilerOptions = { module: 'nodenext', target: 'esnext', types: ['node'], skipLibCheck: true }
+  const silent = { default: { logLevel: 'none' } }
+  const configObject = {
+    projectFolder: root,
+    mainEntryPointFilePath,
+    newlineKind: 'lf',
+    compiler: { overrideTsconfig: { compilerOptions, files: [mainEntryPointFilePath] } },
+    apiReport: {
+      enabled: true,
+      reportFileName: manifest.name,
+      reportFolder: join(root, 'test/api'),
+      reportTempFolder: scratch,
+      includeForgottenExports: true,
+    },
+    messages: {
+      compilerMessageReporting: { default: { logLevel: 'error' } },
+      extractorMessageReporting: silent,
+      tsdocMessageReporting: silent,
+    },
+  }
+  const config = ExtractorConfig.prepare({
+    configObject,
+    configObjectFullPath: undefined,
+    packageJsonFullPath,
+  })
+  return Extractor.invoke(config, { localBuild: update, printApiReportDiff: !update }).succeeded
+}
+
+mkdirSync(scratch, { recursive: true })
+if (!['.', 'conformance'].map(compare).every(Boolean)) {
+  process.stderr.write('The public API has changed. If that is intended, run: npm run api -- --update\n')
+  process.exitCode = 1
+}

@@ -1,0 +1,21 @@
+/**
+ * Named locations in the code where tests inject faults. Start with {@link failpoints}.
+ * @module holdfast/failpoints
+ */
+export {
+  type FailpointServer,
+  type FailpointServerOptions,
+  serveFailpoints,
+} from '../../failpoints/http/index.ts'
+export {
+  type ArmedFailpoint,
+  type FailpointCallback,
+  FailpointError,
+  type FailpointEvent,
+  FailpointRegistry,
+  type FailpointRegistryOptions,
+  type FailpointSite,
+  FailpointUsageError,
+  failpoints,
+  startFailpoints,
+} from '../../failpoints/index.ts'

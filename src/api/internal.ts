@@ -1,0 +1,21 @@
+/**
+ * What `holdfast-conformance` of the same version needs besides the public API. Any release may change it.
+ * @module holdfast/internal
+ */
+export { createRandom } from '../../failpoints/index.ts'
+export {
+  Content,
+  Directory,
+  type DiskChange,
+  DiskState,
+  type FileSync,
+  type FileSystemModel,
+  type Inode,
+  type Link,
+  numberOutcomes,
+  partialSurvivors,
+  rootInode,
+  type Survival,
+  type Survivors,
+} from '../disk/index.ts'
+export type { Awaitable } from '../replica/index.ts'

@@ -1,0 +1,16 @@
+/**
+ * Logs in LMDB, which can share an environment with your own data. Start with {@link openLmdbLog}.
+ * @module holdfast/lmdb
+ */
+export {
+  type LmdbDatabase,
+  LmdbEnvironment,
+  type LmdbEnvironmentOptions,
+  type Transaction,
+} from '../lmdb/index.ts'
+export {
+  type LmdbLogInOptions,
+  type LmdbLogOptions,
+  openLmdbLog,
+  openLmdbLogIn,
+} from '../log/lmdb-log/index.ts'

@@ -1,0 +1,69 @@
+/** The default failpoint registry, and the sites of Raft and Paxos storage. */
+import { type FailpointRegistry, failpoints, startFailpoints } from '../../failpoints/index.ts'
+
+let isStarted = false
+
+/**
+ * Returns `registry` if defined, and otherwise the process-wide registry, initializing it on first use.
+ *
+ * @throws {FailpointUsageError} If the registry was configured with a misspelled site.
+ */
+export function resolveFailpoints(registry: FailpointRegistry | undefined): FailpointRegistry {
+  if (registry === undefined && !isStarted) {
+    isStarted = true
+    startFailpoints()
+  }
+  const resolved = registry ?? failpoints
+  resolved.assertNonePending()
+  return resolved
+}
+
+/**
+ * Failpoint sites common to Raft and Paxos storage: one per write operation, one for all deferred writes, and
+ * one for all reads.
+ */
+export interface EngineSites {
+  /** Returns the name of the site that precedes `operation`. */
+  readonly siteFor: (operation: string) => string
+  readonly deferredWrite: string
+  readonly read: string
+}
+
+function createEngineSites(prefix: 'raft' | 'paxos'): EngineSites {
+  const siteFor = (operation: string): string => `${prefix}.${operation}`
+  return { siteFor, deferredWrite: siteFor('deferred_write'), read: siteFor('read') }
+}
+
+/** The name of each write operation in metrics, errors and failpoint sites. */
+export const raftOperations = [
+  'append',
+  'replace_suffix',
+  'truncate',
+  'purge',
+  'install_snapshot',
+  'save_hard_state',
+  'save',
+] as const
+
+/** The name of a write to Raft storage. */
+export type RaftOperation = (typeof raftOperations)[number]
+
+export const raftEngineSites: EngineSites = createEngineSites('raft')
+
+/** The name of each write operation in metrics, errors and failpoint sites. */
+export const paxosOperationNames = {
+  appendEntry: 'append_entry',
+  appendEntries: 'append_entries',
+  appendOnPrefix: 'append_on_prefix',
+  setPromise: 'set_promise',
+  setAcceptedRound: 'set_accepted_round',
+  setStopsign: 'set_stopsign',
+  setDecidedIdx: 'set_decided_idx',
+  setCompactedIdx: 'set_compacted_idx',
+  trim: 'trim',
+  setSnapshot: 'set_snapshot',
+} as const
+
+export const paxosAtomicWriteName = 'write_atomically'
+
+export const paxosEngineSites: EngineSites = createEngineSites('paxos')

@@ -1,0 +1,178 @@
+/**
+ * The in-memory state of a journal-backed log: cursor, metadata and entry locations. It is rebuilt from the
+ * tail segment on open, and updated by each commit.
+ */
+
+import { type Commit, commitsFrom, type FoundJournal, recordBytes } from '../../journal/index.ts'
+import type { LogWrites } from '../backend.ts'
+import { afterAppend, type Cursor, cursorsEqual, emptyCursor } from '../cursor.ts'
+import {
+  decodeChange,
+  encodeChange,
+  isFile,
+  type LogChange,
+  type MetaValue,
+  type ValueFile,
+} from './change.ts'
+import { EntryIndex, type EntryRange } from './entry-index.ts'
+import { EntryReader, type ReadSegment } from './entry-reader.ts'
+import { readIndex, readPart, writeIndex } from './entry-records.ts'
+import { budgetOf, rangeBudget } from './summary-budget.ts'
+
+const rangeBytes = 40
+/** The `truncateFrom` of a commit without a truncation. It is above every entry index. */
+const nothingTruncated: number = Number.MAX_SAFE_INTEGER
+
+export const emptyLogSummary: Uint8Array = encodeLogSummary(emptyCursor, new Map(), [])
+
+/** The files that a change made obsolete. */
+export interface ObsoleteFiles {
+  /** Segments that no longer hold any entry. */
+  readonly sequences: readonly number[]
+  readonly files: readonly ValueFile[]
+}
+
+export class LogContent {
+  readonly #entries: EntryIndex
+  readonly #reader: EntryReader
+  readonly #meta: Map<string, MetaValue>
+  #metaBudget = 0
+  #cursor: Cursor
+
+  /** @param body The body of the segment summary to start from. */
+  constructor(log: string, readSegment: ReadSegment, body: Uint8Array) {
+    const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
+    const { cursor, meta, end } = decodeChange(bytes)
+    const ranges: EntryRange[] = []
+    for (let at = end; at < bytes.length; at += rangeBytes)
+      ranges.push({
+        sequence: readIndex(bytes, at),
+        from: readIndex(bytes, at + 8),
+        to: readIndex(bytes, at + 16),
+        startOffset: readIndex(bytes, at + 24),
+        endOffset: readIndex(bytes, at + 32),
+      })
+    this.#cursor = cursor
+    this.#meta = meta as Map<string, MetaValue>
+    for (const [key, value] of meta) this.#metaBudget += budgetOf(key, value)
+    this.#entries = new EntryIndex(ranges)
+    this.#reader = new EntryReader(log, readSegment)
+  }
+
+  get cursor(): Cursor {
+    return this.#cursor
+  }
+
+  get meta(): ReadonlyMap<string, MetaValue> {
+    return this.#meta
+  }
+
+  get entries(): EntryIndex {
+    return this.#entries
+  }
+
+  /** An upper bound on the size of the next summary, including the journal's headers and segment table. */
+  get summaryBudget(): number {
+    return 512 + this.#metaBudget + rangeBudget * this.#entries.ranges.length
+  }
+
+  /** Encodes the cursor, metadata and entry ranges for the next segment's summary. */
+  encodeSummary(): Uint8Array {
+    return encodeLogSummary(this.#cursor, this.#meta, this.#entries.ranges)
+  }
+
+  /** Applies a commit recovered from segment `sequence`. */
+  replay(sequence: number, { records }: Commit): void {
+    let onlyAppends = true
+    for (const { offset, body } of records) {
+      if (body.length === 0) continue
+      const { change, from, count } = readPart(body)
+      if (change !== undefined) {
+        onlyAppends = false
+        this.change(decodeChange(change))
+      }
+      if (onlyAppends) this.#cursor = afterAppend(this.#cursor, count)
+      this.addEntries(sequence, offset, body.length, from, count)
+    }
+  }
+
+  /** Returns whether the commit is a plain append, which needs no encoded change. */
+  onlyAppends({ cursor, truncateFrom, runs, meta }: LogWrites): boolean {
+    const [run, another] = runs
+    return (
+      run !== undefined &&
+      another === undefined &&
+      truncateFrom === nothingTruncated &&
+      meta.size === 0 &&
+      cursorsEqual(cursor, afterAppend(this.#cursor, run.entries.length))
+    )
+  }
+
+  /** Advances the cursor after a plain append. */
+  moveTo(cursor: Cursor): void {
+    this.#cursor = cursor
+  }
+
+  change({ cursor, truncateFrom, meta }: LogChange): ObsoleteFiles {
+    const files: ValueFile[] = []
+    for (const [key, value] of meta) {
+      const before = this.#meta.get(key)
+      this.#metaBudget += budgetOf(key, value) - budgetOf(key, before)
+      if (isFile(before)) files.push(before)
+      if (value === undefined) this.#meta.delete(key)
+      else this.#meta.set(key, value)
+    }
+    this.#cursor = cursor
+    return { sequences: this.#entries.cut(cursor.first, truncateFrom), files }
+  }
+
+  /** Invalidates the read cursor, so that an older segment's buffer can be reused. */
+  resetReadCursor(): void {
+    this.#reader.resetReadCursor()
+  }
+
+  /** Indexes the record at `offset` of segment `sequence`, which holds `count` entries starting at `from`. */
+  addEntries(sequence: number, offset: number, bodyBytes: number, from: number, count: number): void {
+    // The commit that appended these entries may also have trimmed some of them.
+    const trimmed = Math.max(0, this.#cursor.first - from)
+    if (count <= trimmed) return
+    const range = this.#entries.add({
+      sequence,
+      from: from + trimmed,
+      to: from + count,
+      startOffset: offset,
+      endOffset: offset + recordBytes(bodyBytes),
+    })
+    this.#reader.addRecord(range, offset, from)
+  }
+
+  /**
+   * Returns a copy of entry `index`, if any.
+   * @throws {CorruptionError} If its record is corrupt.
+   */
+  entry(index: number): Uint8Array | undefined {
+    const range = this.#entries.rangeOf(index)
+    return range && this.#reader.read(range, index)
+  }
+}
+
+/** Rebuilds the content by replaying the tail segment's commits on top of its summary. */
+export function recoverLogContent(log: string, readSegment: ReadSegment, found: FoundJournal): LogContent {
+  const content = new LogContent(log, readSegment, found.segmentSummary.body)
+  for (const commit of commitsFrom(found.segment, found.segmentSummary.end))
+    content.replay(found.sequence, commit)
+  return content
+}
+
+export function encodeLogSummary(
+  cursor: Cursor,
+  meta: ReadonlyMap<string, MetaValue>,
+  ranges: readonly Readonly<EntryRange>[],
+): Uint8Array {
+  const change = encodeChange({ cursor, truncateFrom: nothingTruncated, meta })
+  const bytes = Buffer.alloc(change.length + ranges.length * rangeBytes)
+  let at = change.copy(bytes)
+  for (const { sequence, from, to, startOffset, endOffset } of ranges)
+    for (const number of [sequence, from, to, startOffset, endOffset]) at = writeIndex(bytes, number, at)
+  return bytes
+}

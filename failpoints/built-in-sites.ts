@@ -1,5 +1,5 @@
 /**
- * Holdfast's own sites, which every registry declares. The table in `docs/failpoints.md` is generated from
+ * Holdfast's own sites, which every registry declares. The table in `docs/reference/failpoints.md` is generated from
  * this one, and `test/failpoints/built-in-sites.test.ts` checks each effect.
  */
 

@@ -103,7 +103,7 @@ interface SiteState {
 
 /**
  * Tracks failpoint sites and their armed actions. Holdfast's own sites are declared from the start. See
- * `docs/failpoints.md` for the syntax.
+ * `docs/reference/failpoints.md` for the syntax.
  */
 export class FailpointRegistry {
   readonly #sites = new Map<string, SiteState>()
@@ -339,7 +339,7 @@ export class FailpointRegistry {
 
   /**
    * Returns the sorted names of sites that are configured but not declared. Once all sites are declared,
-   * these are misspellings, and {@link nearestDeclared} suggests corrections.
+   * these are misspellings, and `nearestDeclared` suggests corrections.
    */
   pending(): readonly string[] {
     this.#readEnvironment()

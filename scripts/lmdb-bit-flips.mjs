@@ -1,6 +1,6 @@
 // Measures what happens when one bit flips in the data file of an LmdbStateMachine, including in LMDB's own page
 // structure, which has no checksums. A child process opens each damaged copy, reads it, takes a snapshot and
-// writes to it. The results are in docs/state-machine.md.
+// writes to it. The results are in docs/reference/kv.md.
 //
 // Usage, after `npm run build`: node scripts/lmdb-bit-flips.mjs [FLIPS [SEED]]
 import { fork } from 'node:child_process'

@@ -14,6 +14,12 @@ export function snippets(name: string): string[] {
   return Array.from(blocks, ([, code = '']) => code).filter((code) => /from 'holdfast['/]/.test(code))
 }
 
+/** Returns the block labeled `output` that follows `code` before any other program, if there is one. */
+export function documentedOutput(name: string, code: string): string | undefined {
+  const [, after = ''] = read(name).split(code)
+  return /^```text output\n(.*?)^```$/ms.exec(after.split('```js')[0] ?? '')?.[1]
+}
+
 /** Extracts the JavaScript block that is labeled with a file name. Such a block cannot run by itself. */
 export function namedSnippet(name: string, file: string): string {
   const [, code] = read(name).split(`\`\`\`js ${file}\n`)
@@ -40,9 +46,9 @@ export function newProject(): string {
 }
 
 /** Creates a project with a store initialized as in the README. */
-export function userProject(): string {
+export function userProject(store = 'node-1'): string {
   const directory = newProject()
-  spawnSync(process.execPath, [join(root, 'dist/src/cli/main.js'), 'init', 'node-1'], { cwd: directory })
+  spawnSync(process.execPath, [join(root, 'dist/src/cli/main.js'), 'init', store], { cwd: directory })
   return directory
 }
 

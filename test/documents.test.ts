@@ -1,9 +1,18 @@
 /** Runs the code examples in the documentation and checks its links. */
-import { spawnSync } from 'node:child_process'
-import { accessSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { lacksEngine, newProject, read, root, run, snippets, userProject } from './document-examples.ts'
+import {
+  documentedOutput,
+  lacksEngine,
+  newProject,
+  read,
+  root,
+  run,
+  snippets,
+  userProject,
+} from './document-examples.ts'
 
 /** Extracts the `npx holdfast` commands from shell blocks. */
 function commands(name: string): string[] {
@@ -13,35 +22,27 @@ function commands(name: string): string[] {
     .filter((line) => line.startsWith('npx holdfast '))
 }
 
-const documents = [
-  'README.md',
-  'SECURITY.md',
-  ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`),
-].filter((name) => name.endsWith('.md'))
-const runnable = documents.flatMap((name) =>
-  snippets(name).map((code, at) => [`${name} ${at + 1}`, code] as const),
+const pages = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) =>
+  name.endsWith('.md'),
 )
+const documents = ['README.md', ...pages.map((name) => `docs/${name}`)]
+const runnable = documents.flatMap((name) => snippets(name).map((code, at) => [name, at + 1, code] as const))
 
 test('finds runnable examples in the documentation', () => {
   expect(runnable.length).toBeGreaterThanOrEqual(4)
 })
 
-/** The expected output of examples that document it. */
-const printed: Readonly<Record<string, string>> = {
-  'README.md 2': 'fast\n',
-  'docs/cluster.md 1': '5\n',
-  'docs/embed.md 1': 'starting in term 0 after entry 0\nsending ack for entry 1\n',
-  'docs/key-value.md 1': 'fast\nreset\nput\nexpire\n',
-  'docs/log.md 1': "[ 'a', 'b', 'c' ]\n",
-  'docs/paxos.md 1': '5\n',
-  'docs/snapshots.md 1': 'true 4211 19\n19\n',
-  'docs/state-machine.md 1': 'OK\nOK\nCAS_MISMATCH\n4\n',
-}
-
-test.for(runnable)('runs example %s', ([name, code], { skip }) => {
+test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
   skip(lacksEngine(code), 'requires Go or Rust')
-  const { status, stdout, stderr } = run(code, userProject())
-  expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed[name] ?? stdout, stderr: '' })
+  const { status, stdout, stderr } = run(
+    code,
+    userProject(code.includes("'member-1'") ? 'member-1' : 'node-1'),
+  )
+  expect({ status, stdout, stderr }).toEqual({
+    status: 0,
+    stdout: documentedOutput(name, code) ?? stdout,
+    stderr: '',
+  })
 })
 
 test.each(['README.md', 'docs/embed.md', 'docs/operate.md'])('runs the commands in %s in order', (name) => {
@@ -53,8 +54,8 @@ test.each(['README.md', 'docs/embed.md', 'docs/operate.md'])('runs the commands 
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })
 
-test('the command in docs/failpoints.md kills a program at its seventh commit', () => {
-  const [, command = ''] = /^```sh\n(.*?)^```$/ms.exec(read('docs/failpoints.md')) ?? []
+test('the command in docs/reference/failpoints.md kills a program at its seventh commit', () => {
+  const [, command = ''] = /^```sh\n(.*?)^```$/ms.exec(read('docs/reference/failpoints.md')) ?? []
   const project = newProject()
   writeFileSync(
     join(project, 'server.js'),
@@ -77,6 +78,15 @@ describe('the README', () => {
     expect(run(first, project).stdout).toBe('{ index: 1, term: 1 } node-2\n')
     expect(run(first, project).stdout).toBe('{ index: 2, term: 2 } node-2\n')
   })
+
+  test('shows the output of each program', () => {
+    for (const code of snippets('README.md')) expect(documentedOutput('README.md', code), code).toBeDefined()
+  })
+
+  test('quotes the finding of the crash test tutorial, which `tutorial.slow.ts` reproduces', () => {
+    const [, finding = 'none'] = /my-adapter\.mjs\n(my store: .*?)```/s.exec(read('README.md')) ?? []
+    expect(read('docs/crash-tests.md')).toContain(finding)
+  })
 })
 
 /** Returns the GitHub anchors of a page's headings. */
@@ -89,21 +99,74 @@ function anchorsIn(path: string): string[] {
   )
 }
 
-test('all links point to existing files and headings', () => {
-  const links = documents.flatMap((name) =>
-    Array.from(read(name).matchAll(/\]\(([^)#:]*)(?:#([^)]*))?\)/g), ([, file = '', anchor]) => ({
-      name,
-      file,
-      anchor,
-    })),
+/** Lists the files that `npm pack` takes from the package in `directory`. */
+function packedFiles(directory: string): string[] {
+  const command = ['pack', '--dry-run', '--json', '--ignore-scripts']
+  const output = execFileSync('npm', command, {
+    cwd: join(root, directory),
+    encoding: 'utf8',
+    maxBuffer: 2 ** 24,
+  })
+  const [{ files }] = Object.values(JSON.parse(output)) as [{ files: { path: string }[] }]
+  return files.map(({ path }) => path)
+}
+
+test.each(['.', 'conformance'])('all links work inside the tarball of %s', (directory) => {
+  const packed = packedFiles(directory)
+  const links = packed
+    .filter((name) => name.endsWith('.md'))
+    .flatMap((name) =>
+      Array.from(
+        read(join(directory, name)).matchAll(/\]\(([^)#:]*)(?:#([^)]*))?\)/g),
+        ([, file, anchor]) => ({
+          name,
+          target: file ? join(name, '..', file) : name,
+          anchor,
+        }),
+      ),
+    )
+  const broken = links.filter(({ target, anchor }) =>
+    anchor === undefined
+      ? !packed.some((path) => path === target || path.startsWith(`${target}/`))
+      : !packed.includes(target) || !anchorsIn(join(root, directory, target)).includes(anchor),
   )
-  expect(links.length).toBeGreaterThan(5)
-  for (const { name, file, anchor } of links) {
-    const target = file === '' ? join(root, name) : join(root, name, '..', file)
-    expect(() => accessSync(target), `${name} links to ${file}`).not.toThrow()
-    if (anchor !== undefined)
-      expect(anchorsIn(target), `${name} links to ${file}#${anchor}`).toContain(anchor)
-  }
+  expect(links.length).toBeGreaterThan(0)
+  expect(broken).toEqual([])
+})
+
+test('the tests and scripts that the documentation names exist', () => {
+  const text = [...documents, 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md'].map(read).join('')
+  const paths = Array.from(text.matchAll(/`((?:src|test|scripts)\/[\w./-]+\.\w+)`/g), ([, path = '']) => path)
+  expect(paths.length).toBeGreaterThan(0)
+  expect(paths.filter((path) => !existsSync(join(root, path)))).toEqual([])
+})
+
+describe('the entry points', () => {
+  const entries = ['.', 'conformance'].flatMap((directory) => {
+    const { name, exports } = JSON.parse(read(join(directory, 'package.json')))
+    return Object.entries<{ default?: string }>(exports)
+      .filter(([path, target]) => target.default && path !== './internal')
+      .map(([path, target]) => ({
+        name: path.replace('.', name),
+        file: join(root, directory, target.default ?? ''),
+      }))
+  })
+  const program = `for (const file of process.argv.slice(1)) console.log(Object.keys(await import(file)).join('\\n'))`
+  const command = ['--input-type=module', '-e', program, ...entries.map(({ file }) => file)]
+  const values = execFileSync(process.execPath, command, { encoding: 'utf8' }).trim().split('\n')
+
+  test('export each value once, and the documentation uses it', () => {
+    const text = documents.map(read).join('')
+    expect(values).toEqual([...new Set(values)])
+    expect(values.filter((value) => !new RegExp(`(\`|import \\{.*)\\b${value}\\b`).test(text))).toEqual([])
+  })
+
+  test('each have a reference page', () => {
+    const titles = documents.map((name) => read(name).split('\n')[0])
+    const missing = entries.filter(({ name }) => !titles.includes(`# \`${name}\``))
+    // This one has two functions, which the page of its package covers.
+    expect(missing.map(({ name }) => name)).toEqual(['holdfast-conformance/holdfast'])
+  })
 })
 
 test('both packages carry the license', () => {
@@ -111,8 +174,7 @@ test('both packages carry the license', () => {
 })
 
 test('docs/README.md links to every page', () => {
-  const pages = documents
-    .filter((name) => /^docs\/(?!README)/.test(name))
-    .map((name) => name.slice('docs/'.length))
-  expect(pages.filter((page) => !read('docs/README.md').includes(`](${page})`))).toEqual([])
+  expect(
+    pages.filter((page) => page !== 'README.md' && !read('docs/README.md').includes(`](${page})`)),
+  ).toEqual([])
 })

@@ -4,6 +4,7 @@
  */
 export {
   type CommittedCommand,
+  encodeRevisionJump,
   type Machine,
   type MachineDisk,
   type MachineSnapshot,

@@ -133,6 +133,7 @@ export type ProposalOutcome = (typeof proposalOutcomes)[number]
 /** The kinds of store that report when they open and close. */
 export type StoreKind = 'log' | 'state' | 'replica' | 'member'
 
+/** A store that has opened, and a function that reads its statistics. */
 interface Opened<Store extends StoreKind, Stats> {
   /** The name of the store. A replica or member has the name of its log. */
   readonly log: string
@@ -141,6 +142,7 @@ interface Opened<Store extends StoreKind, Stats> {
   readonly stats: () => Stats
 }
 
+/** What the recovery of a store took and found. */
 interface Recovered {
   /** The time taken to open the store, including recovery. */
   readonly durationMs: number
@@ -164,6 +166,7 @@ export interface CloseEvent {
   readonly wasOpening?: boolean
 }
 
+/** An operation that has succeeded. */
 interface Completed<Kind extends string> {
   readonly log: string
   readonly kind: Kind
@@ -208,7 +211,7 @@ export interface FailureEvent {
   readonly log: string
   /** The store that detected the failure. */
   readonly store: StoreKind | 'snapshots'
-  /** The operation that failed, such as `open`, `read` or `set_promise`. See `docs/metrics.md`. */
+  /** The operation that failed, such as `open`, `read` or `set_promise`. See `docs/reference/metrics.md`. */
   readonly operation: string
   /**
    * The distinct operations that a failed write to a log held, including deferred ones. If present, metrics

@@ -1,4 +1,4 @@
-/** State machine replication with Raft or Paxos. See `docs/cluster.md`. */
+/** State machine replication with Raft or Paxos. See `docs/reference/cluster.md`. */
 
 export { type AdminRequest, askMember } from './admin-socket.ts'
 export type { ProtocolStore } from './driver.ts'

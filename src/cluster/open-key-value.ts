@@ -1,4 +1,4 @@
-/** A replicated key-value store. See `docs/key-value.md`. */
+/** A replicated key-value store. See `docs/reference/kv.md`. */
 import { join } from 'node:path'
 import {
   checkDirectory,

@@ -1,4 +1,4 @@
-/** A simulated disk for crash tests, and the model of durability behind it. See `docs/simulated-disk.md`. */
+/** A simulated disk for crash tests, and the model of durability behind it. See `docs/reference/disk.md`. */
 
 export { Content } from './content.ts'
 export { Directory } from './directory.ts'

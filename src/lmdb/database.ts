@@ -5,6 +5,7 @@
 import { AssertionError } from 'node:assert/strict'
 import type { NativeDatabase, NativeTransaction } from './native.ts'
 
+/** A half-open range of keys. */
 export interface LmdbKeyRange {
   /** Inclusive. */
   readonly from: Uint8Array
@@ -32,6 +33,7 @@ interface DatabaseAccess {
 const bytesPerKey = 3 * 4096
 const appendOptions = { append: true } as const
 
+/** A named database of an environment, with keys in byte order. Write to it only inside `transact`. */
 export class LmdbDatabase {
   readonly #database: NativeDatabase
   readonly #readOptions: { readonly transaction?: NativeTransaction }

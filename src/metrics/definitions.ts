@@ -27,7 +27,7 @@ export interface MetricDefinition {
   readonly observes?: (event: OperationEvent) => boolean
 }
 
-/** All metrics, in the order of `docs/metrics.md`. */
+/** All metrics, in the order of `docs/reference/metrics.md`. */
 export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...gauge('failed', 'max', ['log', 'store']),

@@ -1,4 +1,4 @@
-/** The OmniPaxos storage contract. See `docs/paxos.md`. */
+/** The OmniPaxos storage contract. See `docs/reference/paxos.md`. */
 
 export type { Ballot } from './ballot.ts'
 export { checkBallot, compareBallots, formatBallot } from './ballot.ts'

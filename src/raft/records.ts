@@ -40,6 +40,7 @@ export function decodeRaftLogMetadata(bytes: Uint8Array): RaftLogMetadata | unde
 /** Server ID: a safe integer >= 0, or a string of 1 to 255 UTF-8 bytes. */
 export type ServerId = number | string
 
+/** A term, and the vote that was cast in it. */
 export interface Vote {
   /** The latest term that the node has seen. A safe integer >= 0. */
   readonly currentTerm: number

@@ -93,7 +93,7 @@ export function encodeEnvelope(envelope: Omit<Envelope, keyof LeaderStamp>): Uin
 export const minRevisionJump = 1e9
 
 /**
- * Encodes an entry that advances the revision to `minRevision`, and by at least {@link minRevisionJump}. Append
+ * Encodes an entry that advances the revision to `minRevision`, and by at least 10^9. Append
  * it to a log that was restored from a backup, so that no fencing token is issued twice.
  *
  * @param minVersion The machine's `minVersion`, which takes effect if the log has no command yet.

@@ -113,7 +113,7 @@ export interface ReplicaOptions<C, R> extends ReplicaTuning {
   readonly initialMembership?: ReplicaMembership | undefined
   /** Default: each change replaces the membership. */
   readonly reduceMembership?: MembershipReducer | undefined
-  /** Default: {@link systemRuntime}. */
+  /** Default: the system's clocks and randomness. */
   readonly runtime?: ReplicaRuntime | undefined
 }
 

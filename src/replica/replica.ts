@@ -1,4 +1,4 @@
-/** Joins a consensus log with a state machine. See `docs/replica.md`. */
+/** Joins a consensus log with a state machine. See `docs/reference/replica.md`. */
 import assert from 'node:assert/strict'
 import {
   checkIndex,

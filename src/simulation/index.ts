@@ -1,6 +1,6 @@
 /**
  * Deterministic simulation testing for application state machines and consensus engines. See
- * `docs/simulation.md` and `docs/embed.md`.
+ * `docs/reference/simulation.md` and `docs/embed.md`.
  */
 
 export { assertDurable, type PaxosClaim, type RaftClaim } from './claims.ts'

@@ -22,6 +22,7 @@ export interface SeedOptions<Fault> {
 
 export const seedOptionNames: readonly string[] = ['faults', 'seeds', 'seed', 'shrink']
 
+/** A failed check, and the events that led to it. */
 export interface ScheduleViolation {
   readonly message: string
   readonly trace: string

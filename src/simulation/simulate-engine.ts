@@ -25,6 +25,7 @@ import {
   seedOptionNames,
 } from './seeds.ts'
 
+/** The faults that apply to any engine. */
 const engineFaults = [
   'crash',
   'crash in write',

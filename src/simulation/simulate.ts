@@ -1,4 +1,4 @@
-/** Tests an application's state machine in simulated clusters. See `docs/simulation.md`. */
+/** Tests an application's state machine in simulated clusters. See `docs/reference/simulation.md`. */
 import { randomInt } from 'node:crypto'
 import { createRandom } from '../../failpoints/index.ts'
 import { checkFunction, checkIndex, checkOptions, checkPositive } from '../base/index.ts'

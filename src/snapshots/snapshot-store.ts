@@ -110,6 +110,10 @@ export class SnapshotStore {
   #isClosed = false
 
   /** Internal. Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
+  /** Use {@link SnapshotStore.open}. */
+  protected constructor(openBackend: never, options: never)
+  /** @internal */
+  protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions)
   protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions) {
     checkStoreOptions(options, ['name', 'observer', 'failpoints', 'fileSystem'])
     const { name = 'log', observer = silentObserver } = options

@@ -10,6 +10,7 @@ import type { StagedDirectory } from './staged-directory.ts'
 /** Buffered bytes at which the stream applies backpressure. */
 const maxBufferedBytes = 1024 * 1024
 
+/** The callback of a stream operation. */
 type WriteCallback = (error: Error | null | undefined) => void
 
 interface SnapshotWriterDeps {

@@ -3,7 +3,7 @@ import { expect } from 'vitest'
 import type { SimulatedDisk } from '../../src/disk/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { Puts } from './puts.ts'
-import { addressesOf, TestCluster } from './test-cluster.ts'
+import { TestCluster } from './test-cluster.ts'
 import { TestNode } from './test-node.ts'
 
 function meetAll(cluster: TestCluster, ids: readonly number[]): Promise<void> {
@@ -20,10 +20,10 @@ forEachProtocol((protocol, test) => {
       await cluster.node(id).start({ address: `new-${id}`, members: new Map([[1, 'new-1']]) })
     await meetAll(cluster, ids)
     expect(await cluster.write(3)).toBe(2)
-    const moved = new Map(ids.map((id) => [id, `new-${id}`]))
-    expect(cluster.member(2).status).toMatchObject({ members: addressesOf(...ids), moved })
-    for (const [id, address] of moved) await cluster.change(2, { kind: 'update', id, address })
-    expect(cluster.member(2).status).toMatchObject({ members: moved, moved: new Map() })
+    const moved = { 1: 'new-1', 2: 'new-2', 3: 'new-3' }
+    expect(cluster.member(2).status).toMatchObject({ members: { 1: '1', 2: '2', 3: '3' }, moved })
+    for (const id of ids) await cluster.change(2, { kind: 'update', id, address: `new-${id}` })
+    expect(cluster.member(2).status).toEqual(expect.objectContaining({ members: moved, moved: {} }))
   })
 
   test('two members swap their addresses', async () => {

@@ -125,15 +125,16 @@ forEachProtocol((protocol, test) => {
       await sick.put('a', '1')
       const watch = sick.watch()
       await watch.next()
-      const watchError = caught(watch.next())
+      const resumed = watch.next()
       failpoints.arm('log.commit.before', 'return(EIO)')
       await healthy.put('b', '2')
-      expect(await watchError).toBeInstanceOf(MemberFailedError)
+      await eventually(() => expect(sick.member.status.state).toBe('failed'))
       await expect(sick.put('c', '3')).rejects.toThrow(MemberFailedError)
       const { status } = await askMember(join(directory, '1'), { kind: 'status', timeoutMs: 60_000 })
       expect(status).toMatchObject({ state: 'failed', failure: { reason: 'io' } })
       failpoints.disarmAll()
       await eventually(() => expect(sick.member.status).toMatchObject({ state: 'ready', failure: undefined }))
+      expect((await resumed).value).toMatchObject({ kind: 'reset', entries: { length: 2 } })
       await sick.put('c', '4')
       expect((await sick.scan()).entries.map(({ key, value }) => `${key}${value}`)).toEqual([
         'a1',

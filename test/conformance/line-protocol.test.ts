@@ -1,5 +1,5 @@
 /**
- * Generates docs/line-protocol.md from the call tables. To update the page, run `npx vitest run
+ * Generates docs/reference/line-protocol.md from the call tables. To update the page, run `npx vitest run
  * test/conformance/line-protocol.test.ts --update`.
  */
 import { readFileSync } from 'node:fs'
@@ -55,7 +55,7 @@ failure, then restart it on the surviving files and check that no acknowledged w
 
 - \`hello\` is the handshake. Reply with the store's \`name\`, its \`kind\` (\`${Object.keys(storageKinds).join('`, `')}\`),
   and \`calls\`, a list of the optional calls it supports (marked * below). The reply may also set the
-  [adapter options](crash-tests.md#adapter-options), such as \`isAtomic\` and \`binaryValues\`.
+  [adapter options](conformance.md#adapter-options), such as \`isAtomic\` and \`binaryValues\`.
 - \`open\` passes an existing \`directory\`. If it is empty, create a new store in it. If the store rotates files,
   make it do so every \`segmentBytes\`.
 - \`close\` closes the store. Another \`open\` may follow, for the same directory or a different one.
@@ -69,7 +69,7 @@ failure, then restart it on the surviving files and check that no acknowledged w
 
 ## Go
 
-The module in [conformance/go](../conformance/go) is part of the npm package. Its \`raftstore\` package tests any
+The module in \`holdfast-conformance/go\` is part of the npm package. Its \`raftstore\` package tests any
 \`LogStore\` and \`StableStore\` of hashicorp/raft. This is the entire adapter for raft-wal:
 
 \`\`\`go
@@ -84,7 +84,7 @@ npx holdfast-conformance --command ./adapter
 \`\`\`
 
 The \`kvstore\` package tests any key-value store. Wrap yours in a type with these methods, as the adapter for
-[bbolt](../scripts/third-party/go/bbolt/main.go) does, and call \`kvstore.Serve("my store", open)\`. Like the
+bbolt (\`scripts/third-party/go/bbolt/main.go\`) does, and call \`kvstore.Serve("my store", open)\`. Like the
 function above, \`open\` takes the directory and the segment size. It returns your type.
 
 | Method | Required | Description |
@@ -97,13 +97,13 @@ function above, \`open\` takes the directory and the segment size. It returns yo
 | \`Get(key string) ([]byte, error)\` | no | Returns the value of an existing key. |
 
 For other interfaces, use the \`protocol\` package, as the adapters for
-[etcd](../scripts/third-party/go/etcd-wal/main.go) and
-[tidwall/wal](../scripts/third-party/go/tidwall-wal/main.go) do. Without it, call \`runtime.LockOSThread()\`,
+etcd (\`scripts/third-party/go/etcd-wal/main.go\`) and
+tidwall/wal (\`scripts/third-party/go/tidwall-wal/main.go\`) do. Without it, call \`runtime.LockOSThread()\`,
 because faults are aimed by counting the system calls of a thread.
 
 ## Rust
 
-Copy the [example](../conformance/examples/rust/src/main.rs) and replace its \`Store\`. Pass the built program
+Copy the example (\`holdfast-conformance/examples/rust/src/main.rs\`) and replace its \`Store\`. Pass the built program
 rather than \`cargo run\`, because it is started hundreds of times.
 
 \`\`\`sh
@@ -132,8 +132,8 @@ ${Object.entries(storageKinds)
 
 ## A log in Python
 
-[log.py](../conformance/examples/log.py), shown below, is a minimal crash-safe log.
-[raft.mjs](../conformance/examples/raft.mjs) is a Raft store in Node.js.
+\`holdfast-conformance/examples/log.py\`, shown below, is a minimal crash-safe log.
+\`holdfast-conformance/examples/raft.mjs\` is a Raft store in Node.js.
 
 \`\`\`python
 ${example('log.py')}
@@ -152,6 +152,6 @@ ${example('log.py')}
 After creating or renaming a file, also sync its parent directory.
 `
 
-test('docs/line-protocol.md is up to date', async () => {
-  await expect(page).toMatchFileSnapshot('../../docs/line-protocol.md')
+test('docs/reference/line-protocol.md is up to date', async () => {
+  await expect(page).toMatchFileSnapshot('../../docs/reference/line-protocol.md')
 })

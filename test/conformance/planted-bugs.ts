@@ -127,7 +127,7 @@ const raft: Bugs = {
     'suffix === undefined',
   ],
   'hard state is dropped when saved with entries': [
-    'raft/save.ts',
+    'raft/raft-storage.ts',
     'hardState === undefined ? before : withVote(before, hardState)',
     'before',
   ],

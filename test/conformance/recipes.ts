@@ -1,4 +1,4 @@
-/** Runs the recipes of docs/workloads.md as they are written. */
+/** Runs the recipes of docs/crash-tests.md as they are written. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -7,7 +7,7 @@ import { projectPath } from './command.ts'
 
 /** @param change Text in the recipe's code, and its replacement. */
 export function runRecipe(heading: string, effort: number, change?: readonly [string, string]) {
-  const sections = readFileSync(projectPath('docs/workloads.md'), 'utf8').split(/^#+ /m)
+  const sections = readFileSync(projectPath('docs/crash-tests.md'), 'utf8').split(/^#+ /m)
   const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? ''
   const blocks = Array.from(section.matchAll(/^```\w+\n(.*?)^```/gms), ([, code = '']) =>
     change === undefined ? code : code.replace(...change),

@@ -38,7 +38,7 @@ test('has a scenario for every site', () => {
   expect(new Set(scenarios.map(({ site }) => site))).toEqual(new Set(builtInSites.map(({ name }) => name)))
 })
 
-test('docs/failpoints.md has the current table', () => {
+test('docs/reference/failpoints.md has the current table', () => {
   const { status, stderr } = spawnSync(process.execPath, ['scripts/failpoint-table.mjs', '--check'], {
     encoding: 'utf8',
   })

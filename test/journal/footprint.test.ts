@@ -89,23 +89,23 @@ test.each([0, 3, 10, 30])(
 )
 
 test.each([
-  { bytes: 1000, perCommit: 1, maxBytes: 128 * kibibyte },
+  { bytes: 1000, perCommit: 1, maxBytes: 32 * kibibyte },
   { bytes: 256, perCommit: 1000, maxBytes: 512 * kibibyte },
   { bytes: 500 * kibibyte, perCommit: 1, maxBytes: 640 * kibibyte },
-])('a cold read of $bytes bytes loads a fraction of its segment', ({ bytes, perCommit, maxBytes }) => {
+])('only the first read of $bytes bytes scans a sealed segment', ({ bytes, perCommit, maxBytes }) => {
   const disk = new SimulatedDisk()
   const written = open(disk, 4 * mebibyte)
   while (written.nextIndex * bytes < 4 * mebibyte) append(written, bytes, perCommit)
   const count = written.nextIndex
   written.close()
-  for (const fraction of [0, 0.31, 0.85]) {
+  using log = open(disk)
+  log.read(0, 1)
+  for (const fraction of [0.85, 0.31]) {
     const index = Math.floor(fraction * count)
-    const log = open(disk)
     const bytesRead = countReads(disk)
     expect(Buffer.concat(log.read(index, index + 1)).equals(entry(index, bytes))).toBe(true)
     expect(bytesRead()).toBeGreaterThan(bytes)
     expect(bytesRead()).toBeLessThan(maxBytes)
-    log.close()
   }
 })
 

@@ -129,7 +129,9 @@ describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtoo
 
   test('every query returns data from the documented series', () => {
     const series: Record<string, string> = { [`up{${target(1)}}`]: '1x9' }
-    const table = read('docs/metrics.md').matchAll(/^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|/gm)
+    const table = read('docs/reference/metrics.md').matchAll(
+      /^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|/gm,
+    )
     for (const [, name, type, names = ''] of table) {
       const labels = [target(1), ...(names.match(/\w+/g) ?? []).map((label) => `${label}="a"`)].join(', ')
       if (type !== 'histogram') series[`holdfast_${name}{${labels}}`] = '1+1x9'

@@ -14,19 +14,19 @@ test('packageVersion is the version in package.json', () => {
   expect(packageVersion).toBe(JSON.parse(text('package.json')).version)
 })
 
-test('the table in docs/metrics.md matches the definitions', () => {
+test('the table in docs/reference/metrics.md matches the definitions', () => {
   const rows = metricDefinitions.map(
     ({ name, type, labels, help }) => `| \`${name}\` | ${type} | ${labels.join(', ')} | ${help} |`,
   )
-  const found = text('docs/metrics.md').match(/^\| `\w+` \| (counter|gauge|histogram) \|.*$/gm)
+  const found = text('docs/reference/metrics.md').match(/^\| `\w+` \| (counter|gauge|histogram) \|.*$/gm)
   expect(found).toStrictEqual(rows)
 })
 
-test('docs/embed.md and docs/operate.md list every failure reason', () => {
-  for (const page of ['docs/embed.md', 'docs/operate.md']) {
-    const found = [...text(page).matchAll(/^\| `([a-z_]+)` \|/gm)].map(([, reason]) => reason)
-    expect([page, ...found]).toStrictEqual([page, ...failureReasons])
-  }
+test('docs/reference/holdfast.md lists every failure reason', () => {
+  const [, section = ''] = /^### Reasons$(.*?)^## /ms.exec(text('docs/reference/holdfast.md')) ?? []
+  expect([...section.matchAll(/^\| `([a-z_]+)` \|/gm)].map(([, reason]) => reason)).toStrictEqual([
+    ...failureReasons,
+  ])
 })
 
 test('each alert links to its own section of docs/operate.md', () => {

@@ -1,4 +1,4 @@
-/** Runs the program of docs/embed.md that keeps a failure visible. */
+/** Runs the program of docs/write-failures.md that keeps a failure visible. */
 import { spawn } from 'node:child_process'
 import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -21,7 +21,7 @@ const engine = `export async function runEngine(storage) {
 }`
 
 async function startNode(project: string, variables: Readonly<Record<string, string>> = {}) {
-  writeFileSync(join(project, 'node.mjs'), namedSnippet('docs/embed.md', 'node.mjs'))
+  writeFileSync(join(project, 'node.mjs'), namedSnippet('docs/write-failures.md', 'node.mjs'))
   writeFileSync(join(project, 'my-engine.mjs'), engine)
   const url = new URL(`http://${await freeAddress()}/metrics`)
   const env = { ...process.env, METRICS_PORT: url.port, ...variables }

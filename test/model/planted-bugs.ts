@@ -34,12 +34,7 @@ const repair = ['tools', 'salvage accounts'] as const
 
 export const plantedBugs: Readonly<Record<string, Bug>> = {
   // Each of these reverts the fix of a real bug.
-  'cached hard state returned': [
-    raft,
-    'raft/hard-state-store.ts',
-    'hardState && { ...hardState }',
-    'hardState',
-  ],
+  'cached hard state returned': [raft, 'raft/raft-storage.ts', 'hardState && { ...hardState }', 'hardState'],
   'cached term start returned': [
     raft,
     'raft/raft-log.ts',
@@ -366,7 +361,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'R1: entries applied before they are durable': [
     replica,
     'replica/replica-log.ts',
-    'log.durable.index',
+    'storage.durable.index',
     'log.lastIndex',
   ],
   'R2: control record without a sync': [replica, 'replica/compactor.ts', 'machine.disk?.sync()', 'undefined'],

@@ -13,6 +13,7 @@ import {
   UnavailableError,
   WriteFailedError,
 } from '../../src/base/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { RaftStorage, type RaftStorageOptions } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -141,28 +142,16 @@ describe('save()', () => {
   })
 
   test('flushes a repeated write while the original is still in flight', async () => {
-    const node = new MemoryNode()
-    const log = node.logStore
-    let flush = (): void => undefined
-    const operations: string[] = []
-    log.write = (ops) => {
-      log.defer(ops as [])
-      return new Promise((resolve) => {
-        flush = resolve
-      })
-    }
-    const { commit } = log
-    log.commit = (ops, operation = '') => {
-      operations.push(operation)
-      commit.call(log, ops, operation)
-    }
+    const fileSystem = new SimulatedDisk()
+    using node = RaftStorage.open('/node', { fileSystem, create: true })
     const saving = node.save({ hardState: first })
     node.saveSync({ hardState: first })
-    expect(operations).toEqual(['save'])
-    flush()
+    using recovered = RaftStorage.open('/node', { fileSystem: fileSystem.crash({ unsynced: 'lost' }) })
+    expect(recovered.hardState).toEqual(first)
     await saving
+    const { flushes } = fileSystem
     node.saveSync({ hardState: first })
-    expect(operations).toHaveLength(1)
+    expect(fileSystem.flushes).toBe(flushes)
   })
 
   test('does not make a concurrent purge wait for a flush', async () => {

@@ -38,7 +38,7 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   readonly cause: string
   readonly violation: NonNullable<Trial['violation']>
   readonly occurrences: number
-  /** From 0 to 15, where higher is worse. See "Findings" in `docs/crash-tests.md`. */
+  /** From 0 to 15, where higher is worse. See "Findings" in `docs/reference/conformance.md`. */
   readonly severity: number
   /** The file system models that allow it. */
   readonly fileSystems: readonly FileSystemModel[]

@@ -1,4 +1,4 @@
-/** Key-value commands and their encoding in the log. See `docs/state-machine-format.md`. */
+/** Key-value commands and their encoding in the log. See `docs/formats.md`. */
 import { checkIndex, findUnknownField, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import { type Codec, readU32, readU64, writeU32, writeU64 } from '../../codec/index.ts'
 

@@ -1,6 +1,7 @@
 /**
  * Adapters for stores that implement Holdfast's own interfaces. To add a storage kind, create a subject in
  * this folder and list its name in `core/adapter.ts`.
+ * @module holdfast-conformance/holdfast
  */
 import type { Adapter } from '../../core/adapter.ts'
 import { logSubject, type OpenLog } from './log.ts'

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Packs both packages with their engines, and checks that they work once installed.
+#
+#     scripts/pack-release.sh TAG DIRECTORY
+set -euo pipefail
+[ $# = 2 ] || { echo "Usage: $0 TAG DIRECTORY" >&2 && exit 2; }
+tag=$1
+mkdir -p "$2"
+directory=$(cd "$2" && pwd)
+cd "$(dirname "$0")/.."
+
+for manifest in package.json conformance/package.json; do
+  version=$(node -p "require('./$manifest').version")
+  [ "v$version" = "$tag" ] || { echo "The tag is $tag, but $manifest has the version $version" >&2 && exit 1; }
+done
+
+npm run --silent prepublishOnly
+npm pack --silent --ignore-scripts --workspaces --include-workspace-root --pack-destination "$directory"
+(cd "$directory" && sha256sum holdfast-*.tgz >SHA256SUMS)
+
+project=$(mktemp -d)
+trap 'rm -rf "$project"' EXIT
+cd "$project"
+echo '{ "private": true }' >package.json
+npm install --silent --ignore-scripts --no-audit --no-fund "$directory"/holdfast-*.tgz
+node_modules/.bin/holdfast-conformance --version
+node --input-type=module -e "
+  import { openKeyValue } from 'holdfast/kv'
+  import { MemoryNetwork } from 'holdfast/simulation'
+  for (const protocol of ['raft', 'paxos']) {
+    const transport = new MemoryNetwork().transport()
+    const options = { protocol, transport, directory: protocol, id: 1, members: { 1: 'a:1' } }
+    const kv = await openKeyValue({ ...options, backend: 'lmdb', create: 'if-cluster-is-new' })
+    await kv.put('key', 'value')
+    await kv.close()
+    console.log(protocol, 'works')
+  }"

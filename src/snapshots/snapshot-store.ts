@@ -109,8 +109,7 @@ export class SnapshotStore {
   #log = noLog
   #isClosed = false
 
-  /** Internal. Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
-  /** Use {@link SnapshotStore.open}. */
+  /** Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
   protected constructor(openBackend: never, options: never)
   /** @internal */
   protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions)

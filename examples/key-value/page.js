@@ -42,13 +42,14 @@ function renderMember(member, newest) {
   find('button', card).textContent = `${state === 'stopped' ? 'Start' : 'Stop'} member ${id}`
 }
 
-/** Offers only the running members, and moves the selection away from one that has stopped. */
+/** Moves the form's selection away from a member that has stopped. */
 function renderTargets() {
   const select = find('[name=member]')
-  for (const option of select.options) option.disabled = members.get(Number(option.value)).state !== 'running'
-  const firstRunning = [...select.options].find(({ disabled }) => !disabled)
-  if (select.selectedOptions[0].disabled && firstRunning) firstRunning.selected = true
-  find('[type=submit]').disabled = firstRunning === undefined
+  for (const option of select.options) option.disabled = members.get(Number(option.value)).state === 'stopped'
+  const available = [...select.options].find(({ disabled }) => !disabled)
+  if (select.selectedOptions[0].disabled && available) available.selected = true
+  for (const button of document.querySelectorAll('[type=submit], #writes button'))
+    button.disabled = !available
 }
 
 function summarize(statuses) {
@@ -119,19 +120,21 @@ const outcomeLabels = {
 }
 
 /** Sends a write and displays its outcome in `item`. */
-async function submitWrite(change, item) {
+async function submitWrite(change, item, isRetry = false) {
   const title = document.createElement('strong')
   title.textContent = 'Writing …'
   item.className = ''
   item.replaceChildren(title, ` ${change.key} = ${change.value}, through member ${change.member} `)
-  const { outcome = 'unknown' } = await write(change)
+  const { outcome: reported = 'unknown' } = await write(change)
+  // A rejected retry says nothing about the first attempt, which may still commit.
+  const outcome = isRetry && reported === 'rejected' ? 'unknown' : reported
   item.className = outcome
   title.textContent = outcomeLabels[outcome]
   if (outcome !== 'unknown') return
   const retryButton = document.createElement('button')
   retryButton.textContent = 'Retry (applied at most once)'
   retryButton.addEventListener('click', () =>
-    submitWrite({ ...change, member: find('[name=member]').value }, item),
+    submitWrite({ ...change, member: find('[name=member]').value }, item, true),
   )
   item.append(retryButton)
 }

@@ -5,6 +5,7 @@
 export {
   type ConditionOptions,
   type KeyValue,
+  type KeyValueData,
   type KeyValueOptions,
   type KeyValuePage,
   type KeyValueScanOptions,

@@ -8,14 +8,17 @@ export {
   asEtcdRaftStorage,
   type DEngineStorage,
   type DurableState,
+  type EntryKind,
   type EtcdRaftStorage,
   type HardState,
+  type LogMatch,
   type RaftEntry,
   type RaftLog,
   type RaftRecovery,
   type RaftSave,
   RaftStorage,
   type RaftStorageOptions,
+  type ServerId,
 } from '../raft/index.ts'
 export {
   MemorySnapshotStore,

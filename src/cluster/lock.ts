@@ -48,12 +48,31 @@ export interface LockKey {
   watch(signal: AbortSignal): AsyncIterable<WatchEvent>
 }
 
+/** Lets one call per key contend at a time. Otherwise each release would cost one write for every waiter. */
+export class LockQueues {
+  /** For each key, a promise that resolves when all queued calls have had their turn. */
+  readonly #tails = new Map<string, Promise<unknown>>()
+
+  async take<T>(key: Uint8Array, signal: AbortSignal, turn: () => Promise<T>): Promise<T> {
+    const name = Buffer.from(key).toString('latin1')
+    const previous = this.#tails.get(name) ?? Promise.resolve()
+    const result = abortable(previous, signal).then(turn)
+    const tail: Promise<unknown> = Promise.allSettled([previous, result]).then(() => {
+      if (this.#tails.get(name) === tail) this.#tails.delete(name)
+    })
+    this.#tails.set(name, tail)
+    return await result
+  }
+}
+
 const minTtlMs = 100
 /** The longest delay of a Node.js timer. */
 const maxDelayMs = 2 ** 31 - 1
 /** The share of the TTL on which a holder relies. The rest allows for clock drift and late timers. */
 const trustedShare = 0.9
 const renewalsPerTtl = 3
+/** An election can delay a grant. If it happens this often, writes are too slow for the TTL. */
+const maxSlowGrants = 3
 
 export class Lock {
   readonly #key: LockKey
@@ -65,6 +84,7 @@ export class Lock {
   #holder = ''
   /** When the latest successful grant or renewal was sent. */
   #confirmedAt = 0
+  #slowGrants = 0
   #isHeld = false
   #lost: LockLostError | undefined
 
@@ -81,13 +101,13 @@ export class Lock {
     this.#ttlMs = ttlMs
   }
 
-  async run<T>(work: LockTask<T>): Promise<T> {
+  async run<T>(work: LockTask<T>, queues: LockQueues): Promise<T> {
     checkFunction('work', work)
     const { signal } = this.#options
     const abort = (): void => this.#stop.abort(signal?.reason)
     signal?.addEventListener('abort', abort)
     try {
-      return await this.#hold(await this.#acquire(), work)
+      return await this.#hold(await this.#acquire(queues), work)
     } finally {
       signal?.removeEventListener('abort', abort)
     }
@@ -95,7 +115,7 @@ export class Lock {
 
   /** Ends the wait, or aborts the work. The key is left to expire, because the work may still be running. */
   abandon(closed: Error): void {
-    if (this.#isHeld) this.#lose('its member was closed', closed)
+    if (this.#isHeld) this.#lose('its member has stopped', closed)
     else this.#stop.abort(closed)
   }
 
@@ -104,19 +124,26 @@ export class Lock {
   }
 
   /** Returns the fencing token. */
-  async #acquire(): Promise<number> {
+  async #acquire(queues: LockQueues): Promise<number> {
     const { timeoutMs } = this.#options
     const { signal } = this.#stop
     const expire = (ms: number): void =>
-      this.#stop.abort(new MemberTimeoutError(ms, 'the lock. It has another holder, or there is no quorum'))
+      this.#stop.abort(
+        new MemberTimeoutError(ms, 'the lock. It may have another holder, or the cluster no quorum'),
+      )
     const timer = timeoutMs === undefined ? undefined : setTimeout(expire, timeoutMs, timeoutMs)
     try {
-      for (;;) {
-        await this.#waitUntilFree()
-        signal.throwIfAborted()
-        const token = await this.#tryToAcquire()
-        if (token !== undefined) return token
-      }
+      return await queues.take(this.#key.key, signal, async () => {
+        for (;;) {
+          await this.#waitUntilFree()
+          signal.throwIfAborted()
+          const token = await this.#tryToAcquire()
+          if (token !== undefined) return token
+          if (this.#slowGrants === maxSlowGrants)
+            this.#lose(`each grant took more than half of its TTL, so raise ttlMs above ${this.#ttlMs}`)
+          signal.throwIfAborted()
+        }
+      })
     } finally {
       clearTimeout(timer)
     }
@@ -138,7 +165,9 @@ export class Lock {
     try {
       const { ok, revision } = await abortable(creating, signal)
       if (!ok) return undefined
-      if (this.#remainingMs > 0) return revision
+      // Do not start the work unless there is time for a renewal.
+      if (performance.now() - this.#confirmedAt < this.#ttlMs / 2) return revision
+      this.#slowGrants += 1
       withdraw()
     } catch (error) {
       withdraw()
@@ -163,10 +192,7 @@ export class Lock {
     this.#isHeld = false
     // The timer has not fired yet if the work blocked the event loop.
     if (this.#remainingMs <= 0) this.#lose('it was not renewed within its TTL')
-    // A holder that has lost the lock is probably cut off, so do not make it wait for the release.
-    const releasing = this.#release(this.#holder)
-    const released = this.#lost ? undefined : await releasing
-    if (released?.changed === false && this.#remainingMs > 0) this.#lose('its key was changed or deleted')
+    await this.#releaseAfterWork()
 
     if (outcome.status === 'rejected' && !(this.#lost && outcome.reason?.cause === this.#lost))
       throw outcome.reason
@@ -199,6 +225,17 @@ export class Lock {
       }
     }
     clearTimeout(timer)
+  }
+
+  /** Waits for the release only for as long as the lock would last, because the member may be cut off. */
+  async #releaseAfterWork(): Promise<void> {
+    const releasing = this.#release(this.#holder)
+    if (this.#lost) return
+    const expiry = new AbortController()
+    const timer = setTimeout(() => expiry.abort(), this.#remainingMs)
+    const released = await abortable(releasing, expiry.signal).catch(() => undefined)
+    clearTimeout(timer)
+    if (released?.changed === false && this.#remainingMs > 0) this.#lose('its key was changed or deleted')
   }
 
   /** Never rejects, because a key that cannot be deleted expires. */

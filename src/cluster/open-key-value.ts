@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import {
   checkDirectory,
+  checkFunction,
   checkIndex,
   checkObject,
   checkOptions,
@@ -28,7 +29,8 @@ import {
   type WatchOptions,
 } from '../kv/index.ts'
 import { maxCommandBytes, type ProposeOptions } from '../replica/index.ts'
-import { Lock, type LockKey, type LockOptions, type LockTask } from './lock.ts'
+import { warnOfProblem } from './events.ts'
+import { Lock, type LockKey, type LockOptions, LockQueues, type LockTask } from './lock.ts'
 import { type Member, type MemberOptions, openMember } from './open-member.ts'
 import { isTransient, retryMs, sleep } from './retry.ts'
 import type { CallOptions } from './waits.ts'
@@ -129,10 +131,12 @@ export interface KeyValue extends AsyncDisposable {
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
   /**
    * Waits for the lock `key`, calls `work`, renews the lock until `work` has settled, and releases it. The lock
-   * is neither reentrant nor fair. Do not use its key for anything else.
+   * is not reentrant. Do not use its key for anything else. A pause or a clock that jumps can give it to another
+   * holder unnoticed, so only the fencing token makes it safe.
    *
    * @returns The result of `work`. If `work` throws, the call rejects with that error.
-   * @throws {LockLostError} If the lock was lost before `work` had settled, even if `work` succeeded.
+   * @throws {LockLostError} If the lock was found lost before `work` had settled, even if `work` succeeded, or
+   *   if writes are too slow for `ttlMs`.
    * @throws {MemberTimeoutError} If the lock was not acquired within `timeoutMs`.
    * @throws {MemberClosedError} If the member stops during the wait.
    * @throws {QuotaExceededError} If the store has no room for the key.
@@ -153,9 +157,10 @@ export interface KeyValue extends AsyncDisposable {
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
   checkObject('options', options, '{ directory, id, members }')
-  const { backend = 'file', isTtlEnabled, ...memberOptions } = options
+  const { backend = 'file', isTtlEnabled, onEvent = warnOfProblem, ...memberOptions } = options
   const { directory, cluster = 'cluster', id, observer, failpoints, allowUnlocked } = memberOptions
   checkDirectory(directory)
+  checkFunction('onEvent', onEvent)
   if (backend !== 'file' && backend !== 'lmdb')
     throw new InvalidArgumentError(
       'backend',
@@ -172,7 +177,17 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
     allowUnlocked,
   }
   const machine = new Store(join(directory, 'state'), storeOptions)
-  return new ReplicatedKeyValue(await openMember({ ...memberOptions, machine }), machine)
+  let kv: ReplicatedKeyValue | undefined
+  const member = await openMember({
+    ...memberOptions,
+    machine,
+    onEvent(event) {
+      if (event.kind === 'shutdown') kv?.abandonLocks(event.error)
+      return onEvent(event)
+    },
+  })
+  kv = new ReplicatedKeyValue(member, machine)
+  return kv
 }
 
 const limits = {
@@ -186,6 +201,7 @@ class ReplicatedKeyValue implements KeyValue {
   readonly member: Member<Command, ApplyResult>
   readonly store: KeyValueStore
   readonly #locks = new Set<Lock>()
+  readonly #lockQueues = new LockQueues()
   #isClosed = false
 
   constructor(member: Member<Command, ApplyResult>, store: KeyValueStore) {
@@ -256,7 +272,7 @@ class ReplicatedKeyValue implements KeyValue {
     const lock = new Lock(operations, options)
     if (this.#isClosed) throw new MemberClosedError(this.member.status.id)
     this.#locks.add(lock)
-    return await lock.run(work).finally(() => this.#locks.delete(lock))
+    return await lock.run(work, this.#lockQueues).finally(() => this.#locks.delete(lock))
   }
 
   async digest() {
@@ -266,12 +282,16 @@ class ReplicatedKeyValue implements KeyValue {
 
   close() {
     this.#isClosed = true
-    for (const lock of this.#locks) lock.abandon(new MemberClosedError(this.member.status.id))
+    this.abandonLocks()
     return this.member.close()
   }
 
   [Symbol.asyncDispose]() {
     return this.close()
+  }
+
+  abandonLocks(cause?: unknown): void {
+    for (const lock of this.#locks) lock.abandon(new MemberClosedError(this.member.status.id, cause))
   }
 
   async *#watch(keys: WatchedKeys, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {

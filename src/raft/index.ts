@@ -6,13 +6,14 @@ export {
   type EtcdRaftStorage,
 } from './as-etcd-raft-storage.ts'
 export type { RaftLogOptions } from './core.ts'
+export type { EntryKind } from './entry.ts'
 export {
   decodeEntryHeader,
   entryData,
   entryOverheadBytes,
   type RaftEntry,
 } from './entry.ts'
-export type { RaftLog } from './raft-log.ts'
+export type { LogMatch, RaftLog } from './raft-log.ts'
 export { committedIndex, type RaftState } from './raft-state.ts'
 export {
   type DurableState,

@@ -159,7 +159,7 @@ export class Compactor {
     const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
     const { index } = control.position
     if (machine.disk === undefined || index === this.#controlRecordIndex) return
-    assert(index === this.#deps.appliedIndex(), 'a controlRecord is taken between two batches')
+    assert(index === this.#deps.appliedIndex(), 'a control record is captured between two batches')
     this.#controlRecordAttemptIndex = index
     const startedAt = runtime.now()
     // Rule R2: sync before writing the record, so that it is never ahead of the machine's durable state.

@@ -117,6 +117,41 @@ test.for([
   await expect(renewing.finish()).rejects.toThrow(LockLostError)
 })
 
+test('starts the work only on a prompt grant, and gives up if writes are too slow for the TTL', async () => {
+  const failpoints = new FailpointRegistry()
+  const kv = await createCluster([1], { failpoints, electionTimeoutMs: 10_000 }).open()
+  await kv.put('ready', '')
+  failpoints.arm('log.journal.write', '1*delay(1700)')
+  // Revisions 2 and 3 are the slow grant and its release.
+  expect(await kv.withLock('lock', ({ fencingToken }) => fencingToken, { ttlMs: 3000 })).toBeGreaterThan(3)
+  failpoints.arm('log.journal.write', 'delay(100)')
+  await expect(kv.withLock('lock', () => expect.fail(), { ttlMs: 100 })).rejects.toThrow(
+    'raise ttlMs above 100',
+  )
+})
+
+test('serves the waiters of one member in order, with two writes each', async () => {
+  const kv = await createCluster([1]).open()
+  const calls = Array.from({ length: 50 }, () =>
+    kv.withLock('lock', ({ fencingToken }) => fencingToken, long),
+  )
+  expect(await Promise.all(calls)).toEqual(calls.map((_, position) => 2 * position + 1))
+})
+
+test('waits for a release without a quorum only until the lock has run out', async () => {
+  const { network, follower } = await startThree({ timeoutMs: long.ttlMs })
+  const work = () => void network.isolate(follower.member.status.id)
+  await expect(follower.withLock('lock', work, { ttlMs: 3000 })).resolves.toBeUndefined()
+})
+
+test('aborts the holder when its member stops', async () => {
+  const kv = await createCluster([1]).open()
+  const lock = await hold(kv)
+  await kv.member.close()
+  expect(await aborted(lock.signal)).toBeInstanceOf(LockLostError)
+  await expect(lock.finish()).rejects.toThrow(LockLostError)
+})
+
 test('reports a lock that ran out while its work blocked the event loop', async () => {
   const kv = await createCluster([1]).open()
   const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)

@@ -21,7 +21,7 @@ const repeatLastEntry = {
         ...last,
         index: from + offset,
       }))
-      storage.saveSync({ entries, hardState: { ...hardState, commit: entries.at(-1).index } })
+      storage.saveSync({ entries, hardState: { ...storage.hardState, commit: entries.at(-1).index } })
     }
     storage.close()
   },

@@ -1,6 +1,6 @@
 /**
- * Holdfast's own sites, which every registry declares. The table in `docs/reference/failpoints.md` is generated from
- * this one, and `test/failpoints/built-in-sites.test.ts` checks each effect.
+ * Holdfast's own sites, which every registry declares. The table in `docs/reference/failpoints.md` is
+ * generated from this one, and `test/failpoints/built-in-sites.test.ts` checks each effect.
  */
 
 /** What an injected error does to an operation and its store. */

@@ -29,7 +29,10 @@ export class FailpointUsageError extends Error {
   }
 }
 
-/** @param column The 1-based position in UTF-16 code units. It is `text.length + 1` if the input ended too early. */
+/**
+ * @param column The 1-based position in UTF-16 code units. It is `text.length + 1` if the input ended too
+ * early.
+ */
 export function syntaxError(text: string, column: number, reason: string): FailpointUsageError {
   return new FailpointUsageError(
     'FAILPOINT_SYNTAX',

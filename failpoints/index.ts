@@ -1,4 +1,6 @@
-/** Failpoints: named locations in the code where tests can inject faults. See `docs/reference/failpoints.md`. */
+/**
+ * Failpoints: named locations in the code where tests can inject faults. See `docs/reference/failpoints.md`.
+ */
 
 export type { FailpointCallback, FailpointReturn } from './actions.ts'
 export { type BuiltInSite, builtInSites } from './built-in-sites.ts'

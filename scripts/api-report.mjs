@@ -1,6 +1,6 @@
 /**
- * Compares the declarations of both packages with the report in `test/api`, so that a review shows every change
- * of the public API. The report includes the types that are reachable without being exported.
+ * Compares the declarations of both packages with the report in `test/api`, so that a review shows every
+ * change of the public API. The report includes the types that are reachable without being exported.
  *
  *     node scripts/api-report.mjs [--update]
  */

@@ -1,5 +1,5 @@
-// Writes the table of built-in sites to docs/reference/failpoints.md. With --check, fails if the table is stale.
-// Usage: npm run build && node scripts/failpoint-table.mjs [--check]
+// Writes the table of built-in sites to docs/reference/failpoints.md. With --check, fails if the table is
+// stale. Usage: npm run build && node scripts/failpoint-table.mjs [--check]
 import { readFileSync, writeFileSync } from 'node:fs'
 import { builtInSites } from '../dist/failpoints/index.js'
 

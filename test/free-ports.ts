@@ -1,9 +1,9 @@
 /**
  * Reserves loopback ports until this process exits, so that a test can stop a server and start it again.
  *
- * A port from `listen(0)` is not safe, because the kernel may give it to any connection once it is closed. These
- * ports are below the ephemeral range. Other test processes skip them, because this one holds the UDP ports with
- * the same numbers.
+ * A port from `listen(0)` is not safe, because the kernel may give it to any connection once it is closed.
+ * These ports are below the ephemeral range. Other test processes skip them, because this one holds the UDP
+ * ports with the same numbers.
  */
 import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'

@@ -35,7 +35,8 @@ export {
   UnavailableError,
   WriteFailedError,
 } from '../base/index.ts'
-// The errors of higher layers come from their own files, so that a program that needs only a log loads no more.
+// The errors of higher layers come from their own files, so that a program that needs only a log loads no
+// more.
 export {
   LockLostError,
   MemberDamagedError,

@@ -1,5 +1,6 @@
 /**
- * Deterministic simulation of your state machine, with {@link simulate}, or your engine, with {@link simulateEngine}.
+ * Deterministic simulation of your state machine, with {@link simulate}, or your engine, with
+ * {@link simulateEngine}.
  * @module holdfast/simulation
  */
 export {

@@ -36,7 +36,10 @@ export type MemberEvent =
       readonly error?: unknown
     }
   | { readonly kind: 'snapshot-installed'; readonly index: number }
-  /** A snapshot or control record could not be written. The member keeps running, keeps its log, and tries again with backoff. */
+  /**
+   * A snapshot or control record could not be written. The member keeps running, keeps its log, and tries
+   * again with backoff.
+   */
   | { readonly kind: 'snapshot-failed'; readonly error: unknown }
   /** The state at `index` differs from that of `peers`, and no majority agrees. Nothing is discarded. */
   | { readonly kind: 'state-disputed'; readonly index: number; readonly peers: readonly number[] }

@@ -1,8 +1,8 @@
 /**
  * One call of `kv.withLock`. The lock is a key with a TTL, whose value identifies its holder.
  *
- * The cluster counts the TTL from the moment at which the leader receives a request. The holder counts from the
- * moment at which it sent it, and gives up a little early, so it is the first to consider the lock lost:
+ * The cluster counts the TTL from the moment at which the leader receives a request. The holder counts from
+ * the moment at which it sent it, and gives up a little early, so it is the first to consider the lock lost:
  *
  *     holder    sends ───── renews ───── ... ───── gives up
  *     cluster      stamps ─────────────────────────────────── expires ── grants it to another
@@ -25,7 +25,9 @@ export interface LockOptions {
    * election timeouts, so that the lock survives an election. Default: 10,000.
    */
   readonly ttlMs?: number | undefined
-  /** Limit on the wait for the lock: up to 2^31 - 1 milliseconds. It does not limit the work. Default: none. */
+  /**
+   * Limit on the wait for the lock: up to 2^31 - 1 milliseconds. It does not limit the work. Default: none.
+   */
   readonly timeoutMs?: number | undefined
   /** Ends the wait, or else aborts the work's signal. The lock is kept until the work returns. */
   readonly signal?: AbortSignal | undefined
@@ -33,7 +35,10 @@ export interface LockOptions {
 
 /** The work that is done under a lock. */
 export type LockTask<T> = (lock: {
-  /** Higher than that of every earlier holder. The protected resource must reject a lower one than it has seen. */
+  /**
+   * Higher than that of every earlier holder. The protected resource must reject a lower one than it has
+   * seen.
+   */
   readonly fencingToken: number
   /** Aborts when the lock is lost, with a `LockLostError`, or when the caller's signal aborts. */
   readonly signal: AbortSignal
@@ -80,7 +85,9 @@ export class Lock {
   readonly #ttlMs: number
   /** Its signal ends the wait, and is later passed to the work. */
   readonly #stop = new AbortController()
-  /** The value of the key. Each attempt has its own, because one that timed out may still be committed later. */
+  /**
+   * The value of the key. Each attempt has its own, because one that timed out may still be committed later.
+   */
   #holder = ''
   /** When the latest successful grant or renewal was sent. */
   #confirmedAt = 0
@@ -129,7 +136,10 @@ export class Lock {
     const { signal } = this.#stop
     const expire = (ms: number): void =>
       this.#stop.abort(
-        new MemberTimeoutError(ms, 'the lock. It may have another holder, or the cluster no quorum'),
+        new MemberTimeoutError(
+          ms,
+          'the lock. Check whether it has another holder, and that there is a quorum',
+        ),
       )
     const timer = timeoutMs === undefined ? undefined : setTimeout(expire, timeoutMs, timeoutMs)
     try {

@@ -130,9 +130,9 @@ export interface KeyValue extends AsyncDisposable {
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
   /**
-   * Waits for the lock `key`, calls `work`, renews the lock until `work` has settled, and releases it. The lock
-   * is not reentrant. Do not use its key for anything else. A pause or a clock that jumps can give it to another
-   * holder unnoticed, so only the fencing token makes it safe.
+   * Waits for the lock `key`, calls `work`, renews the lock until `work` has settled, and releases it. The
+   * lock is not reentrant. Do not use its key for anything else. A pause or a clock that jumps can give it to
+   * another holder unnoticed, so only the fencing token makes it safe.
    *
    * @returns The result of `work`. If `work` throws, the call rejects with that error.
    * @throws {LockLostError} If the lock was found lost before `work` had settled, even if `work` succeeded, or

@@ -55,8 +55,8 @@ import { defaultSegmentBytes, maxCommitBytes, maxReserveBytes } from './segment-
 let closedPort: MessagePort | undefined
 
 /**
- * Returns the memory of `buffer` to the system, and leaves every view of it empty. Dropping the references would
- * not do, because an idle process may never collect its garbage.
+ * Returns the memory of `buffer` to the system, and leaves every view of it empty. Dropping the references
+ * would not do, because an idle process may never collect its garbage.
  *
  * @param buffer A buffer with memory of its own, as from `Buffer.allocUnsafeSlow`.
  */

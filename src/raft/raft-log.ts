@@ -38,7 +38,8 @@ export type LogMatch =
   | { readonly kind: 'conflict'; readonly first: LogId }
 
 /**
- * The log of one Raft node, which is `RaftStorage.log`. Indexes are safe integers starting at 1, and terms never decrease.
+ * The log of one Raft node, which is `RaftStorage.log`. Indexes are safe integers starting at 1, and terms
+ * never decrease.
  *
  * A failed write changes nothing, unless its error is marked `inDoubt`. Any method may throw:
  * - `LogClosedError` after `close()`.

@@ -90,7 +90,10 @@ export interface ReplicaListener {
    * local clock. Default: the runtime's `wallTime`.
    */
   wallTime?(): number
-  /** Called when a snapshot or control record has failed without harm. The log is kept, and a compaction is retried. */
+  /**
+   * Called when a snapshot or control record has failed without harm. The log is kept, and a compaction is
+   * retried.
+   */
   onCompactionFailed?(error: unknown): void
   /** Called once if the replica stops on an error. Close it afterward. */
   onFailed?(error: unknown): void

@@ -109,8 +109,8 @@ export function discardControlRecord(log: ReplicaLog): void {
 }
 
 /**
- * Returns the newest membership in the log's control record and the snapshots that are readable, without opening the machine.
- * The log may hold later changes.
+ * Returns the newest membership in the log's control record and the snapshots that are readable, without
+ * opening the machine. The log may hold later changes.
  */
 export function storedMembership(log: ReplicaLog, snapshots: SnapshotStore): ReplicaMembership | undefined {
   const records = snapshots.list().map(({ control }) => control)
@@ -125,8 +125,8 @@ export function storedMembership(log: ReplicaLog, snapshots: SnapshotStore): Rep
 }
 
 /**
- * Deletes a control record that is ahead of the machine, because it describes a state that was lost. If it were
- * kept, the rebuilt state would count as durable on reaching that index, without a sync (rule R2).
+ * Deletes a control record that is ahead of the machine, because it describes a state that was lost. If it
+ * were kept, the rebuilt state would count as durable on reaching that index, without a sync (rule R2).
  */
 export function discardLostControlRecord(
   { log, name, machine }: ReplicaSettings,

@@ -25,8 +25,8 @@ export interface ReplicaLog extends LogTermView {
   /** Makes the log start after a received snapshot. Durable after the next flush. */
   install(id: LogId): void
   /**
-   * Removes the entries through `id`, which a control record or a snapshot covers. Absent if only the engine may
-   * trim the log.
+   * Removes the entries through `id`, which a control record or a snapshot covers. Absent if only the engine
+   * may trim the log.
    */
   purge?(id: LogId, coveredBy: 'control record' | 'snapshot'): void
 }

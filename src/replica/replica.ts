@@ -398,8 +398,8 @@ export class Replica<C, R> {
   }
 
   /**
-   * Rejects pending proposals and reads, writes a control record, and closes an on-disk machine. The log and the
-   * snapshot store stay open. Idempotent.
+   * Rejects pending proposals and reads, writes a control record, and closes an on-disk machine. The log and
+   * the snapshot store stay open. Idempotent.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -534,7 +534,8 @@ export class Replica<C, R> {
       await log.flush(applied.index)
     } catch (error) {
       reportFailure(observer, { log: name, store: 'replica', operation: 'replica_control_record', error })
-      // Closing must work on a full disk. Without the control record, the next start only replays more entries.
+      // Closing must work on a full disk. Without the control record, the next start only replays more
+      // entries.
       if (!isRecoverable(error)) throw error
     } finally {
       this.#reportClose()

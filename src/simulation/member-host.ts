@@ -389,7 +389,9 @@ class MemberProcess implements HostProcess {
     if (host.volume.repair()) host.world.report.manualRepairs += 1
   }
 
-  /** Corrects the diverged state if a dispute lasts, because the members that could settle it need a snapshot. */
+  /**
+   * Corrects the diverged state if a dispute lasts, because the members that could settle it need a snapshot.
+   */
   #watchDispute(): void {
     const { machine } = this
     const isDisputed = this.#isAlive && machine?.hasDiverged && this.serving?.status.isStateDisputed

@@ -18,7 +18,9 @@ import { replicaEntry } from './replica-entry.ts'
 const success = { code: 0, stderr: '' }
 const newPath = (): string => join(temporaryDirectory(), 'copy')
 
-/** Starts a node whose log is purged to a control record at index 20, and whose state is durable at index 30. */
+/**
+ * Starts a node whose log is purged to a control record at index 20, and whose state is durable at index 30.
+ */
 async function purgedNode(options: NodeOptions = {}) {
   const first = await startNode(options)
   await first.add(20)

@@ -1,6 +1,6 @@
 /**
- * Thirty clients in three processes share one lock while its holders and the other members are killed and paused.
- * HOLDFAST_SEED seeds the faults, but timing still varies between runs.
+ * Thirty clients in three processes share one lock while its holders and the other members are killed and
+ * paused. HOLDFAST_SEED seeds the faults, but timing still varies between runs.
  */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -109,10 +109,14 @@ forEachProtocol((protocol, test) => {
         }
       })
       if (fault !== 'kill all') await progress()
+      const rejectedBefore = counter.rejected.size
       for (const victim of victims) {
         if (victim.isStopped) victim.signal('SIGCONT')
         else await victim.exited.then(() => victim.start())
       }
+      // The paused holder must be fenced off when it continues.
+      if (fault === 'pause the holder')
+        await vi.waitFor(() => expect(counter.rejected.size, seed).toBeGreaterThan(rejectedBefore), 120_000)
       await progress()
     }
 
@@ -120,9 +124,6 @@ forEachProtocol((protocol, test) => {
     process.stdout.write(`${seed}: ${writes} writes, ${lost} locks lost, ${rejected.size} tokens rejected\n`)
     expect(violations, seed).toEqual([])
     expect(count, `${seed}: an increment was lost`).toBe(writes)
-    expect(rejected.size, `${seed}: each paused holder must have been fenced off`).toBeGreaterThanOrEqual(
-      rounds,
-    )
     expect(processes.filter(({ isRunning }) => !isRunning).map(({ stderr }) => stderr)).toEqual([])
   })
 })

@@ -123,8 +123,8 @@ const raft: Bugs = {
   ],
   'a vote is deferred until the next write': [
     'raft/core.ts',
-    'suffix === undefined && isSameVote(before.hardState, state.hardState)',
-    'suffix === undefined',
+    "operation === 'save_hard_state' && isCommitOnly",
+    "operation === 'save' && suffix === undefined",
   ],
   'hard state is dropped when saved with entries': [
     'raft/raft-storage.ts',

@@ -52,10 +52,13 @@ impl Receiver<'_> {
         match message {
             PaxosMsg::PrepareReq(_) | PaxosMsg::NotAccepted(_) => true,
             PaxosMsg::Prepare(prepare) => {
-                self.is_ballot_of(prepare.n, from) && prepare.decided_idx <= prepare.accepted_idx
+                self.is_ballot_of(prepare.n, from)
+                    && self.is_accepted_round(prepare.n_accepted)
+                    && prepare.decided_idx <= prepare.accepted_idx
             }
             PaxosMsg::Promise(promise) => {
-                promise.decided_idx <= promise.accepted_idx
+                self.is_accepted_round(promise.n_accepted)
+                    && promise.decided_idx <= promise.accepted_idx
                     && (!self.awaits_sync(promise.n) || self.can_adopt(promise))
             }
             PaxosMsg::AcceptSync(accept) => {
@@ -88,6 +91,12 @@ impl Receiver<'_> {
 
     fn is_ballot_of(&self, ballot: Ballot, pid: u64) -> bool {
         ballot.pid == pid && self.is_ballot(ballot)
+    }
+
+    /// OmniPaxos orders ballots without their configuration, but includes it when it tests for equality. It would
+    /// take the decided index of a promise with another configuration, but not the log that goes with it.
+    fn is_accepted_round(&self, ballot: Ballot) -> bool {
+        ballot == Ballot::default() || ballot.config_id == self.cluster.configuration_id
     }
 
     /// Returns whether a log that is offered in round `ballot` would replace this node's.

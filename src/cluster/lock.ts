@@ -13,10 +13,10 @@
  */
 import { randomUUID } from 'node:crypto'
 import { checkFunction, checkOptions, invalidArgument, MemberTimeoutError } from '../base/index.ts'
-import type { ApplyResult, WatchEvent } from '../kv/index.ts'
+import { type ApplyResult, keyToString, type WatchEvent } from '../kv/index.ts'
 import { LockLostError } from './errors.ts'
-import { abortable, isTransient, retryMs, sleep } from './retry.ts'
-import { checkCallOptions } from './waits.ts'
+import { isTransient, retryMs, sleep } from './retry.ts'
+import { abortable, checkCallOptions } from './waits.ts'
 
 /** Options of `KeyValue.withLock`. */
 export interface LockOptions {
@@ -59,7 +59,7 @@ export class LockQueues {
   readonly #tails = new Map<string, Promise<unknown>>()
 
   async take<T>(key: Uint8Array, signal: AbortSignal, turn: () => Promise<T>): Promise<T> {
-    const name = Buffer.from(key).toString('latin1')
+    const name = keyToString(key)
     const previous = this.#tails.get(name) ?? Promise.resolve()
     const result = abortable(previous, signal).then(turn)
     const tail: Promise<unknown> = Promise.allSettled([previous, result]).then(() => {

@@ -7,6 +7,7 @@ import {
   OverloadedError,
   ResultLostError,
 } from '../replica/index.ts'
+import { abortable } from './waits.ts'
 
 export const retryMs = 100
 
@@ -24,16 +25,6 @@ const transientErrors = [
 
 export function isTransient(error: unknown): boolean {
   return transientErrors.some((type) => error instanceof type)
-}
-
-/** Settles like `promise`, but rejects with the signal's reason as soon as it aborts. */
-export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal?.reason)
-    if (signal?.aborted) abort()
-    signal?.addEventListener('abort', abort)
-    void promise.then(resolve, reject).finally(() => signal?.removeEventListener('abort', abort))
-  })
 }
 
 /** Resolves after `ms`, or rejects with the signal's reason. */

@@ -27,6 +27,16 @@ export function checkCallOptions(options: CallOptions): void {
   signal?.throwIfAborted()
 }
 
+/** Settles like `promise`, but rejects with the signal's reason as soon as it aborts. */
+export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal?.reason)
+    if (signal?.aborted) abort()
+    signal?.addEventListener('abort', abort)
+    void promise.then(resolve, reject).finally(() => signal?.removeEventListener('abort', abort))
+  })
+}
+
 /** A call in progress. */
 export interface LimitedCall {
   /** Aborts when the call times out, its caller gives up, or the member stops. */
@@ -90,10 +100,7 @@ export class Waits {
     this.#checks.add(check)
     this.#calls.add(controller)
     try {
-      return await new Promise((resolve, reject) => {
-        call.signal.addEventListener('abort', () => reject(call.signal.reason))
-        work(call).then(resolve, reject)
-      })
+      return await abortable(work(call), call.signal)
     } finally {
       signal?.removeEventListener('abort', abort)
       this.#checks.delete(check)

@@ -169,7 +169,7 @@ export class RaftCore<T> {
 
   #mayDefer(operation: RaftOperation, before: RaftState, { state, suffix }: RaftChange<T>): boolean {
     if (operation === 'purge') return true
-    // A repeated vote must still flush if the original is pending, because the caller will acknowledge it.
+    // Only recovery writes as `save_hard_state`. It can raise the commit index again after a crash.
     const isCommitOnly = suffix === undefined && isSameVote(before.hardState, state.hardState)
     return operation === 'save_hard_state' && isCommitOnly && !this.log.hasPendingWrites
   }

@@ -47,6 +47,17 @@ const ignored: FailpointEffect = { ...reportedAsFailed, error: undefined }
 const canHold = true
 const staysOnDisk = 'After a failure it stays on disk for now.'
 
+/** The name of each write to Raft storage in metrics, errors and failpoint sites. */
+export const raftOperations = [
+  'append',
+  'replace_suffix',
+  'truncate',
+  'purge',
+  'install_snapshot',
+  'save_hard_state',
+  'save',
+] as const
+
 /** Holdfast's own sites. Every registry declares them, so they can be armed before a store opens. */
 export const builtInSites: readonly BuiltInSite[] = [
   site('log.open', 'After the owner lock is acquired, before the log is handed to its caller.', openFails),
@@ -79,15 +90,7 @@ export const builtInSites: readonly BuiltInSite[] = [
   site('log.close', 'Before `close()` flushes the pending writes.', { ...rejected, store: 'closed' }),
   site('log.read', 'Before an entry or a metadata value is read.', corrupt),
 
-  ...engineSites('raft', [
-    'append',
-    'replace_suffix',
-    'truncate',
-    'purge',
-    'install_snapshot',
-    'save_hard_state',
-    'save',
-  ]),
+  ...engineSites('raft', raftOperations),
   ...engineSites('paxos', [
     'append_entry',
     'append_entries',

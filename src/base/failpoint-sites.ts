@@ -1,5 +1,10 @@
 /** The default failpoint registry, and the sites of Raft and Paxos storage. */
-import { type FailpointRegistry, failpoints, startFailpoints } from '../../failpoints/index.ts'
+import {
+  type FailpointRegistry,
+  failpoints,
+  type raftOperations,
+  startFailpoints,
+} from '../../failpoints/index.ts'
 
 let isStarted = false
 
@@ -33,17 +38,6 @@ function createEngineSites(prefix: 'raft' | 'paxos'): EngineSites {
   const siteFor = (operation: string): string => `${prefix}.${operation}`
   return { siteFor, deferredWrite: siteFor('deferred_write'), read: siteFor('read') }
 }
-
-/** The name of each write operation in metrics, errors and failpoint sites. */
-export const raftOperations = [
-  'append',
-  'replace_suffix',
-  'truncate',
-  'purge',
-  'install_snapshot',
-  'save_hard_state',
-  'save',
-] as const
 
 /** The name of a write to Raft storage. */
 export type RaftOperation = (typeof raftOperations)[number]

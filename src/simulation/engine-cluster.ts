@@ -255,7 +255,7 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
       history.leaders.size === 0
         ? `no node became the leader ${limit}. ${noLeaderAdvice}. At the end`
         : `${subject} did not apply new commands on each node ${limit}`
-    await this.until(violation, () => {
+    await this.advanceUntil(violation, () => {
       const steps = timeline.step - start
       if (proposed.size < count || steps % retrySteps === 0)
         for (const command of this.proposeToLeaders()) proposed.add(command)

@@ -31,7 +31,7 @@ export class MemberCluster extends SimulatedCluster<MemberHost, MemberWorld> {
         isDone = true
       }),
     )
-    await this.until(violation, () => isDone)
+    await this.advanceUntil(violation, () => isDone)
   }
 
   protected override stepHosts(): void {

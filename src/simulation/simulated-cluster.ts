@@ -75,7 +75,7 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
   }
 
   /** Advances until `isDone`. Reports `violation` if that takes longer than `maxSteps`. */
-  async until(
+  async advanceUntil(
     violation: string | (() => string),
     isDone: () => boolean,
     maxSteps: number = patienceSteps,

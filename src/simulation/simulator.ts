@@ -90,7 +90,7 @@ async function checkLiveness(cluster: MemberCluster): Promise<void> {
     await probeQuorum(cluster, quorum, probes.repeated)
     // Followers can commit without their leader's disk, but only until its queue of unwritten entries is
     // full.
-    await cluster.until('a broken member still leads', () =>
+    await cluster.advanceUntil('a broken member still leads', () =>
       quorum.includes(findLeader(cluster.world) as MemberHost),
     )
     report.livenessChecks += 1
@@ -148,13 +148,16 @@ async function converge(cluster: MemberCluster, probe: ClientRequest): Promise<v
   const { world, clients } = cluster
   cluster.note(`all faults end, and every member proposes ${formatRequest(probe)}`)
   cluster.heal()
-  await cluster.until(
+  await cluster.advanceUntil(
     'the cluster did not recover',
     () => clients.waiting === 0 && findLeader(world) !== undefined,
   )
   await cluster.finish('a membership change did not complete', cluster.operator.tidyUp())
   for (const host of world.hosts.values()) clients.spawn(clients.probe(host, probe))
-  await cluster.until('the members did not converge', () => clients.waiting === 0 && hasConverged(world))
+  await cluster.advanceUntil(
+    'the members did not converge',
+    () => clients.waiting === 0 && hasConverged(world),
+  )
 }
 
 function hasConverged(world: MemberWorld): boolean {
@@ -180,23 +183,26 @@ function checkHousekeeping({ id, status, process, world }: MemberHost): void {
 async function restartLeader(cluster: MemberCluster): Promise<void> {
   const { world, clients } = cluster
   cluster.perform({ at: 0, member: 'leader', kind: 'snapshot' })
-  await cluster.until('the snapshot did not finish', () => clients.waiting === 0 && hasConverged(world))
+  await cluster.advanceUntil(
+    'the snapshot did not finish',
+    () => clients.waiting === 0 && hasConverged(world),
+  )
   for (const host of world.hosts.values()) checkHousekeeping(host)
   const leader = findLeader(world) as MemberHost
   cluster.perform({ at: 0, member: leader.id, kind: 'restart', durationSteps: 0 })
   if (world.hosts.size >= 3)
-    await cluster.until(
+    await cluster.advanceUntil(
       `member ${leader.id} closed without handing over`,
       () => findLeader(world) !== undefined,
       maxHandoverSteps,
     )
-  await cluster.until(`member ${leader.id} did not restart`, () => leader.status !== undefined)
+  await cluster.advanceUntil(`member ${leader.id} did not restart`, () => leader.status !== undefined)
   for (const host of world.hosts.values()) checkHousekeeping(host)
 }
 
 async function shutDown(cluster: MemberCluster): Promise<void> {
   const hosts = [...cluster.world.hosts.values()]
-  await cluster.until('a member did not close', () => {
+  await cluster.advanceUntil('a member did not close', () => {
     for (const host of hosts) void host.process?.shutDown(forever)
     return hosts.every(({ process }) => process === undefined)
   })

@@ -20,13 +20,13 @@ async function runDrill(
     await drill.add(id)
     // Use up some random numbers, so that the drill does not repeat the run ids of production.
     await drill.node(id).restart()
-    drill.node(id).crash(disk.crash())
+    drill.node(id).powerOff(disk.crash())
   }
   for (const node of drill.nodes.values()) await node.start()
   await drill.ready()
   await exercise(drill)
   await drill.ticks(10)
-  for (const node of drill.nodes.values()) node.crash()
+  for (const node of drill.nodes.values()) node.powerOff()
   return (id) => drill.node(id).disk
 }
 
@@ -67,7 +67,7 @@ forEachProtocol((protocol, test) => {
     const right = cluster.node(3).disk.crash()
     await cluster.node(3).restart(drilled(3))
     await cluster.ticks(30)
-    cluster.node(3).crash(right)
+    cluster.node(3).powerOff(right)
     await cluster.ticks(30)
     await expect(cluster.write(1)).rejects.toThrow(NotCommittedError)
     expect(cluster.member(1).status.rejected[3]).toContain('holdfast reinstate')
@@ -80,12 +80,12 @@ forEachProtocol((protocol, test) => {
     const cluster = await start()
     const [witness, copied, unaware] = await cluster.ready()
     const copy = copied.disk.crash()
-    unaware.crash()
+    unaware.powerOff()
     await copied.restart()
     await cluster.write(witness.id)
     await copied.restart(copy)
     await cluster.ticks(10)
-    witness.crash()
+    witness.powerOff()
     await copied.restart()
     await unaware.start()
     await expect(cluster.write(unaware.id)).rejects.toThrow(NotCommittedError)
@@ -115,13 +115,13 @@ forEachProtocol((protocol, test) => {
     await cluster.node(4).restart(drilled(4))
     await cluster.while(() => !(4 in cluster.member(1).status.rejected))
     await cluster.ticks(10)
-    cluster.node(4).crash()
+    cluster.node(4).powerOff()
     expect(await cluster.write(1)).toBe(1)
   })
 
   test('members of another cluster do not retire a founder whose address they still dial', async () => {
     const old = await start()
-    for (const node of old.nodes.values()) node.crash()
+    for (const node of old.nodes.values()) node.powerOff()
     const members = new Map([...addressesOf(1), [2, 'new-2'], [3, 'new-3']])
     for (const id of [2, 3]) await old.node(id).start()
     old.node(1).disk = new SimulatedDisk()
@@ -129,7 +129,7 @@ forEachProtocol((protocol, test) => {
     await old.while(() => Object.keys(old.member(1).status.rejected).length < 2)
     for (const id of [2, 3]) {
       const settings = { protocol, members, address: `new-${id}` }
-      const founder = new TestNode(id, old.network, () => ({ ...settings, machine: new Puts() }))
+      const founder = new TestNode(old.world, id, () => ({ ...settings, machine: new Puts() }))
       old.nodes.set(-id, founder)
       await founder.start()
     }
@@ -150,7 +150,7 @@ forEachProtocol((protocol, test) => {
         await cluster.change(1, { kind: 'add', id, address: `${id}` })
       }
       await cluster.change(2, { kind: 'remove', id: 1 })
-      founder.crash(disk)
+      founder.powerOff(disk)
       for (const id of [2, 3]) await cluster.node(id).restart()
       await cluster.ticks(50)
       await founder.start()

@@ -15,7 +15,7 @@ forEachProtocol((protocol, test) => {
     const ids = [1, 2, 3]
     const cluster = await TestCluster.start(protocol, ...ids)
     await cluster.write(1)
-    for (const id of ids) cluster.node(id).crash()
+    for (const id of ids) cluster.node(id).powerOff()
     for (const id of ids)
       await cluster.node(id).start({ address: `new-${id}`, members: new Map([[1, 'new-1']]) })
     await meetAll(cluster, ids)
@@ -29,7 +29,7 @@ forEachProtocol((protocol, test) => {
   test('two members swap their addresses', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     await cluster.ready()
-    for (const id of [2, 3]) cluster.node(id).crash()
+    for (const id of [2, 3]) cluster.node(id).powerOff()
     for (const id of [2, 3]) await cluster.node(id).start({ address: `${5 - id}` })
     await meetAll(cluster, [1, 2, 3])
     expect(await cluster.write(2)).toBe(1)
@@ -38,7 +38,7 @@ forEachProtocol((protocol, test) => {
   test("three members move to each other's addresses", async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     await cluster.ready()
-    for (const id of [1, 2, 3]) cluster.node(id).crash()
+    for (const id of [1, 2, 3]) cluster.node(id).powerOff()
     for (const id of [1, 2, 3]) await cluster.node(id).start({ address: `${(id % 3) + 1}` })
     await meetAll(cluster, [1, 2, 3])
     expect(await cluster.write(2)).toBe(1)
@@ -47,7 +47,7 @@ forEachProtocol((protocol, test) => {
   test('a cluster of two records a move once it has found the member', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2)
     await cluster.ready()
-    cluster.node(2).crash()
+    cluster.node(2).powerOff()
     await cluster.node(2).start({ address: 'new' })
     await meetAll(cluster, [1, 2])
     await cluster.change(1, { kind: 'update', id: 2, address: 'new' })
@@ -61,7 +61,7 @@ forEachProtocol((protocol, test) => {
       address,
       members: new Map([[1, cluster.member(1).status.moved[1] ?? '1']]),
     }
-    const impostor = new TestNode(2, cluster.network, () => ({ ...settings, machine: new Puts() }))
+    const impostor = new TestNode(cluster.world, 2, () => ({ ...settings, machine: new Puts() }))
     impostor.disk = disk
     cluster.nodes.set(-2, impostor)
     await impostor.start()
@@ -71,7 +71,7 @@ forEachProtocol((protocol, test) => {
     // The store ids of a test depend only on the member ids, so the same founders would derive the same id.
     const foreign = await TestCluster.start(protocol, 1, 2, 3)
     await foreign.ready()
-    for (const node of foreign.nodes.values()) node.crash()
+    for (const node of foreign.nodes.values()) node.powerOff()
     return foreign.node(2).disk
   }
 
@@ -96,7 +96,7 @@ forEachProtocol((protocol, test) => {
     const disk = kind === 'on an old copy' ? real.disk.crash() : await foreignDisk()
     await real.restart()
     await cluster.write(2)
-    real.crash()
+    real.powerOff()
     await startImpostor(cluster, disk, address)
     await cluster.while(() => !(2 in cluster.member(1).status.rejected))
     await real.start({ address: address === '2' ? 'new' : '2' })
@@ -107,7 +107,7 @@ forEachProtocol((protocol, test) => {
   test('a member that cannot dial is found although another process keeps claiming its id', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2)
     await cluster.ready()
-    for (const id of [1, 2]) cluster.node(id).crash()
+    for (const id of [1, 2]) cluster.node(id).powerOff()
     await cluster.node(1).start({ address: 'new' })
     await startImpostor(cluster, await foreignDisk(), 'elsewhere')
     await cluster.while(() => !(2 in cluster.member(1).status.rejected))

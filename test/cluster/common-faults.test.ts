@@ -1,6 +1,7 @@
 /** Mistakes and faults that would otherwise affect all members together. */
 import { expect } from 'vitest'
 import { MachineSnapshotError } from '../../src/replica/index.ts'
+import { epochMs } from '../../src/simulation/timeline.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { Puts } from './puts.ts'
 import { caught, TestCluster } from './test-cluster.ts'
@@ -41,7 +42,7 @@ forEachProtocol((protocol, test) => {
     await cluster.add(1)
     const node = cluster.node(1)
     await cluster.write(1)
-    node.crash()
+    node.powerOff()
     expect(String(await caught(node.start({ clock: undefined })))).toContain("Pass `clock: 'uptime'`")
     await node.start()
     const peer = await cluster.add(2, { clock: 'wall' })
@@ -57,14 +58,14 @@ forEachProtocol((protocol, test) => {
     async function years(): Promise<number> {
       await cluster.ticks(10)
       await cluster.write(leader.id)
-      return Math.round(leader.machine.time / yearMs)
+      return Math.round((leader.machine.time - epochMs) / yearMs)
     }
-    leader.clockOffsetMs = 5 * yearMs
+    leader.skewMs = 5 * yearMs
     expect(await years()).toBe(0)
-    leader.clockOffsetMs = 0
-    second.clockOffsetMs = yearMs
+    leader.skewMs = 0
+    second.skewMs = yearMs
     expect(await years()).toBe(0)
-    third.clockOffsetMs = yearMs
+    third.skewMs = yearMs
     expect(await years()).toBe(1)
   })
 })

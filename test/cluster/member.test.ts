@@ -34,7 +34,7 @@ forEachProtocol((protocol, test) => {
     const cluster = await TestCluster.start(protocol, 1)
     expect(await cluster.until(cluster.member(1).propose(put('a')))).toBe(1)
     expect(await cluster.until(cluster.member(1).propose(put('b')))).toBe(2)
-    cluster.node(1).crash()
+    cluster.node(1).powerOff()
     await cluster.node(1).start()
     expect(await cluster.until(cluster.member(1).read(() => [...cluster.machine(1).values.keys()]))).toEqual([
       'a',
@@ -72,7 +72,7 @@ forEachProtocol((protocol, test) => {
     await cluster.until(cluster.member(1).propose(put('first')))
     const leader = cluster.member(1).status.leader as number
     const [other] = [1, 2, 3].filter((id) => id !== leader) as [number]
-    cluster.node(leader).crash()
+    cluster.node(leader).powerOff()
     // Write enough for more than two snapshots, so that the entries the crashed member needs are purged.
     for (let at = 0; at < 60; at++)
       await cluster.until(cluster.member(other).propose(put(`${at}`, 'x'.repeat(1000))))
@@ -141,7 +141,7 @@ forEachProtocol((protocol, test) => {
     // Retry on both members, including the one that did not submit the original proposal.
     for (const id of [leader, other])
       expect(await cluster.until(cluster.member(id).propose(put('b'), { idempotencyKey: 'b' }))).toBe(2)
-    cluster.node(other).crash()
+    cluster.node(other).powerOff()
     await cluster.node(other).start()
     expect(await cluster.until(cluster.member(other).propose(put('d')))).toBe(3)
   })
@@ -153,7 +153,7 @@ forEachProtocol((protocol, test) => {
       expect(await cluster.until(cluster.member(1).propose(command, options))).toBe(1)
     for (let at = 0; at < 12; at++) await cluster.until(cluster.member(1).propose(put('a', 'x'.repeat(1000))))
     await cluster.while(() => cluster.node(1).store.snapshots.list()[0]?.index === 1)
-    cluster.node(1).crash()
+    cluster.node(1).powerOff()
     await cluster.node(1).start()
     expect(await caught(cluster.until(cluster.member(1).propose(command, options)))).toBeInstanceOf(
       ResultLostError,
@@ -201,15 +201,15 @@ forEachProtocol((protocol, test) => {
         member.change({ kind: 'add', id: 1, address: '1' }),
       ]
       const settled = Promise.allSettled(calls)
-      for (let step = 0; step < steps; step++) await cluster.step(step % 5 === 4)
+      for (let step = 0; step < steps; step++) await cluster.step()
       void caught(member.takeSnapshot())
       await cluster.until(Promise.all([member.close(), member.close()]))
       for (const [at, call] of (await settled).entries())
         if (call.status === 'rejected') expect(call.reason).toBeInstanceOf(HoldfastError)
         else if (at < 3) acked += 1
-      node.crash()
+      node.powerOff()
       await node.start()
-      await cluster.step(true)
+      await cluster.ticks(1)
     }
     expect(acked).toBeGreaterThan(0)
     expect(node.machine.count).toBeGreaterThanOrEqual(acked)
@@ -218,7 +218,7 @@ forEachProtocol((protocol, test) => {
   test('rejects the store of another member', async () => {
     const cluster = await TestCluster.start(protocol, 1)
     const node = cluster.node(1)
-    node.crash()
+    node.powerOff()
     expect(await caught(node.start({ id: 2 }))).toBeInstanceOf(IdentityMismatchError)
   })
 
@@ -226,9 +226,9 @@ forEachProtocol((protocol, test) => {
     const cluster = await TestCluster.start(protocol, 1)
     for (let steps = 0; steps < 20; steps++) {
       const count = await cluster.until(cluster.member(1).propose(put('a')))
-      cluster.node(1).crash()
+      cluster.node(1).powerOff()
       await cluster.node(1).start()
-      for (let step = 0; step < steps; step++) await cluster.step(false)
+      for (let step = 0; step < steps; step++) await cluster.deliver()
       expect(await cluster.until(cluster.member(1).read(() => cluster.machine(1).count))).toBe(count)
     }
   })
@@ -277,7 +277,7 @@ forEachProtocol((protocol, test) => {
     await cluster.add(1, onDisk(disk))
     await cluster.write(1)
     await cluster.until(cluster.member(1).takeSnapshot())
-    cluster.node(1).crash()
+    cluster.node(1).powerOff()
     await cluster.ticks(20)
     await cluster.node(1).start(onDisk(disk.crash()))
     await cluster.add(2, onDisk(new SimulatedDisk()))
@@ -298,7 +298,7 @@ forEachProtocol((protocol, test) => {
       startIndexes: [0],
     })
     node.store.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
-    node.crash()
+    node.powerOff()
     expect(await caught(node.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })
   })
 })
@@ -318,7 +318,7 @@ engineTest('does not reuse ReadIndex contexts after a restart', async () => {
     return engine
   }
   for (const _ of ['first run', 'second run']) {
-    node.crash()
+    node.powerOff()
     await node.start({ startRaft })
     await cluster.until(cluster.member(1).read(() => undefined))
   }
@@ -329,7 +329,7 @@ engineTest('does not reuse ReadIndex contexts after a restart', async () => {
 engineTest('stops writing after a failed write, even while an earlier write is in flight', async () => {
   const cluster = await TestCluster.start('raft', 1)
   const node = cluster.node(1)
-  node.crash()
+  node.powerOff()
   let now = 0
   // Simulate a slow disk, so that writes are asynchronous.
   await node.start({ runtime: { now: () => (now += 3), wallTime: () => 0, random: () => 1 } })
@@ -342,7 +342,7 @@ engineTest('stops writing after a failed write, even while an earlier write is i
     .mockRejectedValueOnce(full)
   for (const key of ['b', 'c', 'd']) {
     void caught(cluster.member(1).propose(put(key)))
-    await cluster.step(false)
+    await cluster.deliver()
   }
   // Closing only flushes the commit index.
   expect(save.mock.calls.filter(([{ entries }]) => entries?.length)).toHaveLength(2)
@@ -365,10 +365,10 @@ engineTest('the leader takes only one snapshot for a new member, even if saving 
   const save = vi.spyOn(cluster.machine(1), 'save').mockImplementation(slowly as never)
   await cluster.add(2)
   const added = cluster.member(1).change({ kind: 'add', id: 2, address: '2' }, { timeoutMs: 60_000 })
-  for (let steps = 0; steps < 100; steps++) await cluster.step(true)
+  await cluster.ticks(100)
   finish()
   await cluster.until(added)
   expect(await cluster.until(cluster.member(2).read(() => cluster.machine(2).count))).toBe(1)
-  for (let steps = 0; steps < 100; steps++) await cluster.step(true)
+  await cluster.ticks(100)
   expect(save).toHaveBeenCalledTimes(1)
 })

@@ -44,7 +44,7 @@ forEachProtocol((protocol, test) => {
   test('rejects the second of two concurrent removals that together lose the quorum', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3, 4)
     const [leader, ...others] = await cluster.ready()
-    others.pop()?.crash()
+    others.pop()?.powerOff()
     const errors = await cluster.until(
       Promise.all(others.map(({ id }) => caught(leader.member.change({ kind: 'remove', id })))),
     )
@@ -65,16 +65,16 @@ forEachProtocol((protocol, test) => {
   test('a moved member and a follower that missed the commit of the move form a quorum', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     const [leader, moved, behind] = await cluster.ready()
-    moved.crash()
+    moved.powerOff()
     await moved.start({ address: 'new' })
     await cluster.ticks(5)
     // A change begins with a read, which is a log entry under Paxos.
     const index = leader.store.replicaLog.lastIndex + (protocol === 'raft' ? 1 : 2)
     const updated = leader.member.change({ kind: 'update', id: moved.id, address: 'new' })
-    while (behind.store.replicaLog.lastIndex < index) await cluster.step(false)
+    while (behind.store.replicaLog.lastIndex < index) await cluster.deliver()
     cluster.network.inject({ kind: 'drop', from: leader.id, to: behind.id })
     await cluster.until(updated)
-    leader.crash()
+    leader.powerOff()
     expect(await cluster.write(behind.id)).toBe(1)
   })
 
@@ -82,7 +82,7 @@ forEachProtocol((protocol, test) => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     const [leader, dead] = await cluster.ready()
     const change = { kind: 'add', id: 4, address: `${dead.id}` } as const
-    dead.crash()
+    dead.powerOff()
     await expect(cluster.change(leader.id, change)).rejects.toThrow(InvalidArgumentError)
     await cluster.change(leader.id, { kind: 'remove', id: dead.id })
     await cluster.add(4, { address: change.address })
@@ -93,7 +93,7 @@ forEachProtocol((protocol, test) => {
   test('a member that was removed while it was down finds out and stops', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     const [leader, removed] = await cluster.ready()
-    removed.crash()
+    removed.powerOff()
     await cluster.change(leader.id, { kind: 'remove', id: removed.id })
     await removed.start()
     await cluster.ticks(10)
@@ -158,7 +158,7 @@ forEachProtocol((protocol, test) => {
     // Once it has caught up, an absent member no longer holds the log back.
     await cluster.add(3)
     await cluster.change(1, { kind: 'add', id: 3, address: '3' })
-    cluster.node(2).crash()
+    cluster.node(2).powerOff()
     const { applied } = cluster.member(1).status
     await fill()
     expect(store.replicaLog.purgeBoundary.index).toBeGreaterThan(applied)
@@ -184,7 +184,7 @@ forEachProtocol((protocol, test) => {
     const cluster = await TestCluster.start(protocol, 1)
     await cluster.add(2, { members: new Map() })
     const added = cluster.member(1).change({ kind: 'add', id: 2, address: '2' })
-    while (cluster.member(2).status.clusterId === undefined) await cluster.step(false)
+    while (cluster.member(2).status.clusterId === undefined) await cluster.deliver()
     cluster.network.inject({ kind: 'delay', delaySteps: 1e6 })
     await cluster.ticks(30)
     cluster.network.heal()
@@ -202,11 +202,11 @@ engineTest(
     const [leader, removed] = await cluster.ready()
     const index = leader.store.replicaLog.lastIndex + 1
     void caught(leader.member.change({ kind: 'remove', id: removed.id }))
-    while (leader.store.replicaLog.lastIndex < index) await cluster.step(false)
+    while (leader.store.replicaLog.lastIndex < index) await cluster.deliver()
     // The leader announces the commit, but loses power before it has stored it.
     leader.disk.onCall = ({ syscall }) => (syscall === 'write' ? { kind: 'hang' } : undefined)
     await cluster.while(() => removed.id in removed.member.status.members)
-    for (const node of [leader, removed]) node.crash()
+    for (const node of [leader, removed]) node.powerOff()
     for (const node of [leader, removed]) await node.start()
     expect(Object.keys(leader.member.status.members).length).toBe(2)
     expect(await cluster.write(leader.id)).toBe(1)
@@ -220,10 +220,10 @@ engineTest('a voter that missed the commit of a change learns of it without a le
   const [leader, informed, unaware, ...others] = await cluster.ready()
   const index = leader.store.replicaLog.lastIndex + 1
   void caught(leader.member.change({ kind: 'add', id: 6, address: '6' }))
-  while (unaware.store.replicaLog.lastIndex < index) await cluster.step(false)
+  while (unaware.store.replicaLog.lastIndex < index) await cluster.deliver()
   cluster.network.isolate(unaware.id)
   await cluster.while(() => !(6 in informed.member.status.members))
-  for (const node of [leader, ...others]) node.crash()
+  for (const node of [leader, ...others]) node.powerOff()
   expect(unaware.member.status.learners).toEqual([])
   cluster.network.heal()
   await cluster.ticks(30)

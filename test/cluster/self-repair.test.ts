@@ -44,7 +44,7 @@ const damages: Readonly<Record<string, (disk: SimulatedDisk) => void>> = {
 }
 
 async function restartWithoutSnapshots(node: TestNode, overrides?: NodeSettings): Promise<void> {
-  node.crash()
+  node.powerOff()
   removeTree(new Path('/node/snapshots', node.disk))
   await node.start(overrides)
 }
@@ -53,7 +53,7 @@ forEachProtocol((protocol, test) => {
   test.for(Object.keys(damages))('repairs %s under its own id', async (name) => {
     const { cluster, leader, victim, other } = await startThree(protocol)
     await fillLog(cluster, victim)
-    victim.crash()
+    victim.powerOff()
     damages[name]?.(victim.disk)
     await victim.start()
     await cluster.while(() => victim.count('reopened') === 0)
@@ -71,7 +71,7 @@ forEachProtocol((protocol, test) => {
       ...withoutCompaction,
       pieceBytes: 4096,
     })
-    other.crash()
+    other.powerOff()
     await fillLog(cluster, leader)
     // Raft reads the entries on the leader, and Paxos on a follower.
     const source = protocol === 'raft' ? leader : victim
@@ -90,7 +90,7 @@ forEachProtocol((protocol, test) => {
     const { cluster, leader, victim, other } = await startThree(protocol)
     const heal = cluster.network.isolate(other.id)
     expect(await cluster.write(leader.id, 'acknowledged')).toBe(2)
-    leader.crash()
+    leader.powerOff()
     await restartWithoutSnapshots(victim)
     heal()
     expect(await cluster.write(other.id).catch(() => cluster.write(other.id))).toBe(3)
@@ -99,7 +99,7 @@ forEachProtocol((protocol, test) => {
 
   test('waits for a peer without serving or counting toward a quorum, and can be closed meanwhile', async () => {
     const { cluster, leader, victim, other } = await startThree(protocol)
-    other.crash()
+    other.powerOff()
     const { term } = victim.store
     await restartWithoutSnapshots(victim)
     victim.intercept(({ kind, body }) => (kind === 'repair' ? undefined : body))
@@ -124,7 +124,7 @@ forEachProtocol((protocol, test) => {
     first.machine.save = () => {
       throw new Error('cannot save')
     }
-    victim.crash()
+    victim.powerOff()
     victim.disk.unlinkSync(firstSegment(victim.disk))
     await victim.start()
     await cluster.ready()
@@ -135,7 +135,7 @@ forEachProtocol((protocol, test) => {
   test('survives a power failure at any step of a repair', async () => {
     const { cluster, victim } = await startThree(protocol)
     await fillLog(cluster, victim)
-    victim.crash()
+    victim.powerOff()
     victim.disk.flipBit(firstSegment(victim.disk), 20_000)
     await victim.start()
     const images: SimulatedDisk[] = []
@@ -168,7 +168,7 @@ forEachProtocol((protocol, test) => {
     const cluster = await TestCluster.start(protocol, 1)
     const node = cluster.node(1)
     await cluster.write(1)
-    node.crash()
+    node.powerOff()
     corruptSnapshots(node.disk, 'data')
     const before = node.disk.readdirSync('/node/snapshots')
     await expect(node.start()).rejects.toThrow(/it has no peer.*holdfast salvage/)
@@ -217,7 +217,7 @@ forEachProtocol((protocol, test) => {
   async function startDispute() {
     const nodes = await startThree(protocol)
     const { cluster, leader, victim, other } = nodes
-    other.crash()
+    other.powerOff()
     victim.machine.count += 100
     await cluster.write(leader.id)
     await cluster.ticks(100)
@@ -237,12 +237,12 @@ forEachProtocol((protocol, test) => {
 
   test('a diverged leader does not outvote a healthy member by passing its state to a third', async () => {
     const { cluster, leader, victim: healthy, other } = await startThree(protocol, { maxRetainedLogBytes: 0 })
-    other.crash()
+    other.powerOff()
     leader.machine.count += 100
     await fillLog(cluster, leader)
     await cluster.ticks(50)
     // The dispute must outlast a restart, and the absence of the peer.
-    healthy.crash()
+    healthy.powerOff()
     await leader.restart()
     await other.start()
     await cluster.ticks(100)
@@ -259,7 +259,7 @@ forEachProtocol((protocol, test) => {
 
   test('keeps the log during a dispute, so that an absent member can settle it', async () => {
     const { cluster, leader, victim: healthy, other } = await startThree(protocol, {})
-    other.crash()
+    other.powerOff()
     leader.machine.count += 100
     await cluster.write(leader.id)
     await cluster.while(() => healthy.count('state-disputed') === 0)

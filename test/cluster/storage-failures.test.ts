@@ -104,7 +104,7 @@ forEachProtocol((protocol, test) => {
   test('a store that was replaced by an empty one meanwhile ends the member', async () => {
     const { cluster, sick } = await withFailedFollower(protocol)
     sick.disk.onCall = undefined
-    await cluster.until(sick.member.released, false)
+    await cluster.withoutTicks(sick.member.released)
     new Path('/node', sick.disk).renameTo(new Path('/old', sick.disk))
     await cluster.until(sick.supervisor.ended)
     expect(sick.failure).toBeInstanceOf(StaleStoreError)
@@ -115,7 +115,7 @@ forEachProtocol((protocol, test) => {
     for (let steps = 0; steps < 24; steps += 2) {
       const { cluster, sick } = await withFailedFollower(protocol)
       sick.disk.onCall = undefined
-      for (let step = 0; step < steps; step++) await cluster.step(step % 5 === 4)
+      for (let step = 0; step < steps; step++) await cluster.step()
       await cluster.until(sick.supervisor.close())
       await cluster.ticks(10)
       expect(sick.events.at(-1)).toEqual({ kind: 'shutdown', reason: 'closed' })

@@ -1,9 +1,14 @@
-/** An in-process cluster without random faults. Simulated time advances only while a test waits. */
-import { setImmediate } from 'node:timers/promises'
+/** The simulator's cluster, which follows the script of a test instead of a random schedule. */
+import assert from 'node:assert/strict'
 import type { Protocol } from '../../src/cluster/index.ts'
 import type { MemberChange } from '../../src/cluster/membership.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
+import { formatEvent } from '../../src/simulation/fault-schedule.ts'
+import { generateSchedule } from '../../src/simulation/generate-schedule.ts'
+import type { Environment } from '../../src/simulation/host.ts'
 import { MemoryNetwork } from '../../src/simulation/memory-network.ts'
+import { type OwnEvent, SimulatedCluster } from '../../src/simulation/simulated-cluster.ts'
+import { stepsPerTick, Timeline } from '../../src/simulation/timeline.ts'
 import { type Put, Puts } from './puts.ts'
 import { type NodeSettings, TestNode } from './test-node.ts'
 
@@ -12,13 +17,38 @@ export function addressesOf(...ids: readonly number[]): Map<number, string> {
   return new Map(ids.map((id) => [id, `${id}`]))
 }
 
-export class TestCluster {
-  readonly network = new MemoryNetwork({ manual: true })
-  readonly nodes = new Map<number, TestNode>()
+/** Simulated time advances only while a test waits. */
+export class TestCluster extends SimulatedCluster<TestNode, Environment<TestNode>> {
   readonly #settings: NodeSettings
+  #isFrozen = false
 
   constructor(protocol: Protocol, founders: readonly number[], settings: NodeSettings = {}) {
+    const schedule = generateSchedule(0, { protocol, commands: () => undefined, faults: [] })
+    const world = {
+      schedule: { ...schedule, events: [], maxSkewMs: 0, turnsPerStep: 1 },
+      timeline: new Timeline(),
+      network: new MemoryNetwork({ manual: true }),
+      history: { failure: undefined, fail: (message: string) => assert.fail(message) },
+      report: { messages: 0, crashes: 0, crashesInWrites: 0 },
+      hosts: new Map<number, TestNode>(),
+    }
+    super(world, 'member')
     this.#settings = { protocol, members: addressesOf(...founders), ...settings }
+  }
+
+  get network(): MemoryNetwork {
+    return this.world.network
+  }
+
+  get nodes(): Map<number, TestNode> {
+    return this.world.hosts
+  }
+
+  override get leader(): TestNode | undefined {
+    const leaders = [...this.nodes.values()].filter(
+      (node) => node.process && node.member?.status.role === 'leader',
+    )
+    return leaders.sort((a, b) => b.member.status.term - a.member.status.term)[0]
   }
 
   static async start(protocol: Protocol, ...ids: readonly number[]): Promise<TestCluster> {
@@ -29,7 +59,7 @@ export class TestCluster {
 
   /** Starts a new node. `overrides` apply to its first run only. */
   async add(id: number, overrides?: NodeSettings): Promise<RunningMember<Put, number>> {
-    this.nodes.set(id, new TestNode(id, this.network, () => ({ ...this.#settings, machine: new Puts() })))
+    this.nodes.set(id, new TestNode(this.world, id, () => ({ ...this.#settings, machine: new Puts() })))
     return await this.node(id).start(overrides)
   }
 
@@ -62,37 +92,49 @@ export class TestCluster {
   }
 
   async ticks(count: number): Promise<void> {
-    for (let steps = 0; steps < 5 * count; steps++) await this.step(steps % 5 === 4)
-  }
-
-  /** Delivers messages until `work` settles, while the clock stands still. */
-  withoutTicks<T>(work: Promise<T>): Promise<T> {
-    return this.until(work, false)
+    for (let steps = 0; steps < stepsPerTick * count; steps++) await this.step()
   }
 
   /** Advances the simulation until `work` settles. */
-  async until<T>(work: Promise<T>, isTicking = true): Promise<T> {
+  async until<T>(work: Promise<T>): Promise<T> {
     let isSettled = false
     const settle = (): void => {
       isSettled = true
     }
     work.then(settle, settle)
-    await this.while(() => !isSettled, isTicking)
+    await this.while(() => !isSettled)
     return await work
   }
 
-  /** A tick takes five steps. Otherwise, messages and flushes would be slow enough to cause elections. */
-  async while(predicate: () => boolean, isTicking = true): Promise<void> {
-    for (let steps = 0; predicate(); steps++) {
-      if (steps === 10_000) throw new Error('Timed out after 10,000 steps')
-      await this.step(isTicking && steps % 5 === 4)
-    }
+  while(predicate: () => boolean): Promise<void> {
+    return this.advanceUntil('The test waited in vain', () => !predicate(), 10_000)
   }
 
-  async step(isTick: boolean): Promise<void> {
-    if (isTick) for (const node of this.nodes.values()) node.tick()
-    this.network.step()
-    await setImmediate()
+  /** Delivers messages until `work` settles, while the members' timers stand still. */
+  withoutTicks<T>(work: Promise<T>): Promise<T> {
+    return this.#frozen(() => this.until(work))
+  }
+
+  /** Delivers the messages of one step, while the members' timers stand still. */
+  deliver(): Promise<void> {
+    return this.#frozen(() => this.step())
+  }
+
+  protected override stepHosts(): void {
+    if (!this.#isFrozen) super.stepHosts()
+  }
+
+  protected override performOwn(_: TestNode, event: OwnEvent): void {
+    assert.fail(`Call the member instead of scheduling this event: ${formatEvent(event, 'member')}`)
+  }
+
+  async #frozen<T>(advance: () => Promise<T>): Promise<T> {
+    this.#isFrozen = true
+    try {
+      return await advance()
+    } finally {
+      this.#isFrozen = false
+    }
   }
 }
 

@@ -1,7 +1,6 @@
-/** A member on a simulated disk, network and clock. */
+/** A simulated host whose member a test starts, configures and tampers with. */
 import assert from 'node:assert/strict'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { createRandom } from '../../failpoints/random.ts'
 import type { MemberStore } from '../../src/cluster/driver-setup.ts'
 import type { MemberEvent } from '../../src/cluster/index.ts'
 import { resolveProtocol } from '../../src/cluster/member-tuning.ts'
@@ -10,10 +9,12 @@ import { openStore } from '../../src/cluster/open-store.ts'
 import type { RunningMember } from '../../src/cluster/running-member.ts'
 import { type MemberSettings, startMember } from '../../src/cluster/start-member.ts'
 import type { Supervisor } from '../../src/cluster/supervisor.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
+import type { SimulatedDisk } from '../../src/disk/index.ts'
 import { EtcdRaftFactory } from '../../src/engines/index.ts'
 import { type Machine, toStateMachine } from '../../src/replica/index.ts'
-import type { MemoryNetwork } from '../../src/simulation/memory-network.ts'
+import { type Environment, Host, type HostProcess } from '../../src/simulation/host.ts'
+import { forever } from '../../src/simulation/simulated-cluster.ts'
+import { stepMs, tickMs } from '../../src/simulation/timeline.ts'
 import type { Transport } from '../../src/transport/index.ts'
 import type { Put, Puts } from './puts.ts'
 
@@ -21,30 +22,33 @@ export type NodeSettings = Partial<
   Omit<MemberSettings<Put, number>, 'machine'> & { machine: Machine<Put, number> }
 >
 
-export class TestNode {
-  readonly id: number
+export class TestNode extends Host {
   readonly failpoints: FailpointRegistry = new FailpointRegistry({ seed: 0 })
   readonly events: MemberEvent[] = []
-  disk: SimulatedDisk = new SimulatedDisk()
   /** The parts of the latest run. */
   store!: MemberStore
   machine!: Puts
   supervisor!: Supervisor<Put, number>
   /** The last fatal error, if any. */
   failure: unknown
-  clockOffsetMs = 0
-  readonly #network: MemoryNetwork
   readonly #settings: () => NodeSettings & { machine: Puts }
-  readonly #random: () => number
   readonly #engines = new EtcdRaftFactory()
   #transport: Transport | undefined
-  #now = 0
+  #nowMs = 0
 
-  constructor(id: number, network: MemoryNetwork, settings: () => NodeSettings & { machine: Puts }) {
-    this.id = id
-    this.#network = network
+  constructor(world: Environment, id: number, settings: () => NodeSettings & { machine: Puts }) {
+    super(world, id)
     this.#settings = settings
-    this.#random = createRandom(id, 'member')
+    // The test decides when the member starts.
+    this.inject('down', forever)
+  }
+
+  get disk(): SimulatedDisk {
+    return this.volume.disk
+  }
+
+  set disk(disk: SimulatedDisk) {
+    this.volume.disk = disk
   }
 
   /** The latest run. */
@@ -53,39 +57,14 @@ export class TestNode {
   }
 
   async start(overrides: NodeSettings = {}): Promise<RunningMember<Put, number>> {
-    const { id, failpoints, disk } = this
-    const settings = this.#settings()
-    this.machine = settings.machine
-    const transport = this.#network.transport()
-    this.supervisor = await startMember({
-      id,
-      cluster: 'simulated',
-      address: `${id}`,
-      members: new Map(),
-      openStore: () => {
-        const options = { name: 'node', fileSystem: disk, create: true, segmentBytes: 65_536, failpoints }
-        this.store = openStore(resolveProtocol(overrides.protocol ?? settings.protocol), '/node', options)
-        return this.store
-      },
-      transport,
-      snapshotAfterBytes: 10_000,
-      startRaft: (options) => this.#engines.start({ ...options, now: () => 0 }),
-      runtime: {
-        // The generator yields 32 bits. A larger scale would zero the low bits, which seed the engine.
-        random: () => Math.floor(this.#random() * 2 ** 32),
-        now: () => this.#now,
-        wallTime: () => this.#now + this.clockOffsetMs,
-      },
-      onEvent: (event) => this.events.push(event),
-      onFailed: (error) => {
-        this.failure = error
-      },
-      ...settings,
-      ...overrides,
-      machine: toStateMachine(overrides.machine ?? settings.machine),
-    })
-    this.#transport = transport
+    const process = this.createProcess(overrides)
+    await process.start()
+    this.process = process
     return this.member
+  }
+
+  override describe(): string {
+    return this.process ? JSON.stringify(this.supervisor.status) : 'down'
   }
 
   /** Until the next crash, replaces the body of each outgoing message. `undefined` drops the message. */
@@ -120,26 +99,76 @@ export class TestNode {
     }
   }
 
-  tick(): void {
-    this.#now += 100
-    if (this.#transport) this.supervisor?.tick()
-  }
-
-  /** Simulates a power failure. The next start uses `disk`, by default the current disk after a crash. */
-  crash(disk: SimulatedDisk = this.disk.crash()): void {
-    void this.#transport?.close()
-    this.#transport = undefined
-    this.supervisor.simulateCrash()
+  /** Simulates a power failure. The next start uses `disk`, by default the current disk after the failure. */
+  powerOff(disk?: SimulatedDisk): void {
+    this.halt(true)
     this.failpoints.disarmAll()
-    this.disk = disk
+    if (disk) this.disk = disk
   }
 
   async restart(disk?: SimulatedDisk): Promise<void> {
-    this.crash(disk)
+    this.powerOff(disk)
     await this.start()
   }
 
   count(kind: MemberEvent['kind']): number {
     return this.events.filter((event) => event.kind === kind).length
+  }
+
+  protected override createProcess(overrides: NodeSettings = {}): HostProcess {
+    return {
+      start: () => this.#open(overrides),
+      step: () => {
+        this.#nowMs += stepMs
+        this.disk.advanceTime(stepMs)
+        if (this.isTickDue) this.supervisor.tick()
+      },
+      rush: (ticks) => {
+        for (let tick = 0; tick < ticks; tick++) {
+          this.#nowMs += tickMs
+          this.supervisor.tick()
+        }
+      },
+      shutDown: () => this.supervisor.close(),
+      abandon: () => {
+        void this.#transport?.close()
+        this.#transport = undefined
+        this.supervisor.simulateCrash()
+      },
+    }
+  }
+
+  async #open(overrides: NodeSettings): Promise<void> {
+    const { id, failpoints, disk } = this
+    const settings = this.#settings()
+    this.machine = settings.machine
+    const transport = this.world.network.transport()
+    this.supervisor = await startMember({
+      id,
+      cluster: 'simulated',
+      address: `${id}`,
+      members: new Map(),
+      openStore: () => {
+        const options = { name: 'node', fileSystem: disk, create: true, segmentBytes: 65_536, failpoints }
+        this.store = openStore(resolveProtocol(overrides.protocol ?? settings.protocol), '/node', options)
+        return this.store
+      },
+      transport,
+      snapshotAfterBytes: 10_000,
+      startRaft: (options) => this.#engines.start({ ...options, now: () => 0 }),
+      runtime: {
+        random: () => this.random.integer(0, 2 ** 32 - 1),
+        now: () => this.#nowMs,
+        wallTime: () => this.wallTime,
+      },
+      onEvent: (event) => this.events.push(event),
+      onFailed: (error) => {
+        this.failure = error
+      },
+      ...settings,
+      ...overrides,
+      machine: toStateMachine(overrides.machine ?? settings.machine),
+    })
+    this.#transport = transport
   }
 }

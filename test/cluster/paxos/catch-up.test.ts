@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { expect, vi } from 'vitest'
 import type { Piece } from '../../../src/cluster/paxos/decided-log.ts'
+import { stepsPerTick } from '../../../src/simulation/timeline.ts'
 import { paxosTest as test } from '../../engines/engine-test.ts'
 import { fill, filterControl, startThree, storageOf } from './three-members.ts'
 
@@ -11,7 +12,7 @@ const withoutSnapshots = { pieceBytes, snapshotAfterBytes: 1e9 }
 /** Returns a cluster in which `other` is down, and lacks more than the engine may send at once. */
 async function withLaggingMember() {
   const members = await startThree(withoutSnapshots)
-  members.other.crash()
+  members.other.powerOff()
   await fill(members.cluster, members.leader, 24)
   return members
 }
@@ -42,7 +43,7 @@ test('a catch-up comes in bounded pieces, and keeps its progress across a restar
 
 test('a lagging member cannot be elected, even with the highest ballot', async () => {
   const { cluster, leader, follower, other } = await withLaggingMember()
-  leader.crash()
+  leader.powerOff()
   await other.start()
   const ballot = storageOf(other).getPromise() ?? assert.fail('it has promised')
   storageOf(other).setPromise({ ...ballot, n: ballot.n + 5, pid: other.id })
@@ -69,7 +70,7 @@ test('a learner joins from an old snapshot, and no member writes one for a chang
   await cluster.change(leader.id, { kind: 'add', id: 4, address: '4' })
   // The founders' snapshot is two configurations old by now.
   expect(cluster.node(4).events).toContainEqual({ kind: 'snapshot-installed', index: 1 })
-  follower.crash()
+  follower.powerOff()
   expect(await cluster.write(4)).toBe(5)
   for (const save of saves) expect(save).not.toHaveBeenCalled()
 })
@@ -79,7 +80,7 @@ test("a member durably promises its source's ballot before it applies a copied d
   const count = await cluster.write(leader.id)
   await cluster.while(() => other.machine.count < count)
   // The power failure keeps the accepted entry, but loses the decided index.
-  other.crash()
+  other.powerOff()
   await cluster.until(leader.member.transferLeadership(follower.id))
   const { term } = follower.member.status
   // In another configuration, no engine can make the member promise.
@@ -105,9 +106,9 @@ test('a distant member catches up although more than a piece is written during e
   await other.start()
   const writes: Promise<unknown>[] = []
   for (let ticks = 0; ticks < 100 && other.member.status.state !== 'ready'; ticks++) {
-    for (let step = 0; step < 5; step++) {
+    for (let step = 0; step < stepsPerTick; step++) {
       if (step % 2 === 1) writes.push(leader.member.propose({ key: 'a', value: 'b'.repeat(500) }))
-      await cluster.step(step === 4)
+      await cluster.step()
     }
   }
   expect(other.count('fell-behind')).toBeGreaterThan(0)

@@ -14,7 +14,7 @@ test('elects a leader although a round trip takes longer than a heartbeat round'
   const { cluster, leader, follower, other } = await startThree()
   // A round trip takes eight ticks, and a round initially four.
   cluster.network.inject({ kind: 'delay', delaySteps: 19 })
-  leader.crash()
+  leader.powerOff()
   await cluster.while(() => ![follower, other].some(isLeader))
   expect(await cluster.write(follower.id)).toBe(2)
 })
@@ -25,7 +25,7 @@ test('elects a leader although a flush takes longer than a session may be silent
   const survivors = [follower, other]
   const resumeAt = new Map<TestNode, number>()
   let ticks = 0
-  leader.crash()
+  leader.powerOff()
   for (const node of survivors)
     node.disk.onCall = ({ syscall }) => {
       if (syscall !== 'fsync') return undefined
@@ -130,7 +130,7 @@ test('ignores malformed packets and control messages from an admitted peer', asy
   const eventCount = leader.events.length
   for (const [kind, body] of messages) {
     leader.member.message(follower.id, encodeMessage({ kind, runId, body }))
-    await cluster.step(false)
+    await cluster.deliver()
   }
   expect(await cluster.write(leader.id)).toBe(2)
   expect(leader.events.slice(eventCount)).toEqual([])

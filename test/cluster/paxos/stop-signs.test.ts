@@ -47,7 +47,7 @@ test('decides a stop sign that every member accepted before a power failure', as
   void caught(leader.member.change({ kind: 'remove', id: other.id }))
   await cluster.while(() => !nodes.every(hasStopSign))
   await cluster.ticks(1)
-  for (const node of nodes) node.crash()
+  for (const node of nodes) node.powerOff()
   for (const node of nodes) await node.start()
   expect(nodes.map(configurationOf)).toEqual([1, 1, 1])
   expect(await cluster.write(follower.id)).toBe(2)
@@ -60,7 +60,7 @@ test('a voter that missed a stop sign learns of it without a leader, and complet
   const [leader, informed, unaware, removed = assert.fail('there are four')] = await cluster.ready()
   cluster.network.isolate(unaware.id)
   await cluster.change(informed.id, { kind: 'remove', id: removed.id })
-  for (const node of [leader, removed]) node.crash()
+  for (const node of [leader, removed]) node.powerOff()
   expect([informed, unaware].map(configurationOf)).toEqual([2, 1])
   cluster.network.heal()
   expect(await cluster.write(unaware.id)).toBe(1)
@@ -70,7 +70,7 @@ test('a voter that missed a stop sign learns of it without a leader, and complet
 async function skipTo(node: TestNode, index: number): Promise<void> {
   const snapshot = node.store.snapshots.list()[0] ?? assert.fail('it has a snapshot')
   const record = decodeControlRecord(snapshot.control ?? new Uint8Array(), 'log')
-  node.crash()
+  node.powerOff()
   using storage = PaxosStorage.open('/node', { fileSystem: node.disk, entryCodec: bytesCodec })
   const settings = { ...record, name: 'log', initialMembership: undefined, reduceMembership }
   const control = new ControlState(settings, record)

@@ -9,14 +9,14 @@ const snapshotAfterBytes = 3000
 test('trims past a dead member, which returns through a snapshot and votes again', async () => {
   const { cluster, leader, follower, other } = await startThree({ snapshotAfterBytes })
   const { lastIndex } = other.store.replicaLog
-  other.crash()
+  other.powerOff()
   await fill(cluster, leader, 14)
   for (const { store } of [leader, follower])
     expect(store.replicaLog.purgeBoundary.index).toBeGreaterThan(lastIndex)
   await other.start()
   await cluster.ready()
   expect(other.count('snapshot-installed')).toBe(1)
-  leader.crash()
+  leader.powerOff()
   expect(await cluster.write(other.id)).toBe(16)
 })
 
@@ -46,7 +46,7 @@ test('recovers from the older snapshot after a trim, if the newer one is corrupt
   await cluster.ticks(5)
   const [newer] = node.store.snapshots.list()
   expect(node.store.replicaLog.purgeBoundary.index).toBeGreaterThan(1)
-  node.crash()
+  node.powerOff()
   node.disk.flipBit(`/node/snapshots/${newer?.id}/data`, 1, 0)
   await node.start()
   expect(await cluster.write(1)).toBe(15)

@@ -1,0 +1,31 @@
+import { expect } from 'vitest'
+import { paxosTest } from './engine-test.ts'
+import { type PaxosNode, settle, startPaxosNodes } from './nodes.ts'
+
+/** A promise has a u32 length, four bytes that name its kind and its nodes, and four for the promised ballot. */
+const acceptedConfigurationOffset = 12
+
+paxosTest(
+  'a lagging candidate refuses a promise whose accepted round names another configuration',
+  async () => {
+    const nodes = await startPaxosNodes(1, 2, 3)
+    const [leader, follower, candidate] = nodes as [PaxosNode, PaxosNode, PaxosNode]
+    leader.engine.campaign()
+    settle(nodes)
+    leader.propose(Buffer.from('a'))
+    settle([leader, follower])
+
+    candidate.engine.campaign()
+    for (const { to, data } of candidate.work()) if (to === follower.id) follower.receive(candidate.id, data)
+    const promises = follower.work().map(({ data }) => data)
+    expect(promises.map((promise) => promise[acceptedConfigurationOffset])).toEqual([1])
+    const promise = promises[0] as Buffer
+    const forged = Buffer.from(promise)
+    forged[acceptedConfigurationOffset] = 2
+
+    expect(candidate.receive(follower.id, forged)).toBe(false)
+    expect(candidate.receive(follower.id, promise)).toBe(true)
+    settle([follower, candidate])
+    expect(candidate.applied).toEqual(['a'])
+  },
+)

@@ -58,6 +58,22 @@ export const raftOperations = [
   'save',
 ] as const
 
+/** The name of each write to Paxos storage in metrics, errors and failpoint sites. */
+export const paxosOperationNames = {
+  appendEntry: 'append_entry',
+  appendEntries: 'append_entries',
+  appendOnPrefix: 'append_on_prefix',
+  setPromise: 'set_promise',
+  setAcceptedRound: 'set_accepted_round',
+  setStopsign: 'set_stopsign',
+  setDecidedIdx: 'set_decided_idx',
+  setCompactedIdx: 'set_compacted_idx',
+  trim: 'trim',
+  setSnapshot: 'set_snapshot',
+} as const
+
+export const paxosAtomicWriteName = 'write_atomically'
+
 /** Holdfast's own sites. Every registry declares them, so they can be armed before a store opens. */
 export const builtInSites: readonly BuiltInSite[] = [
   site('log.open', 'After the owner lock is acquired, before the log is handed to its caller.', openFails),
@@ -91,19 +107,7 @@ export const builtInSites: readonly BuiltInSite[] = [
   site('log.read', 'Before an entry or a metadata value is read.', corrupt),
 
   ...engineSites('raft', raftOperations),
-  ...engineSites('paxos', [
-    'append_entry',
-    'append_entries',
-    'append_on_prefix',
-    'set_promise',
-    'set_accepted_round',
-    'set_stopsign',
-    'set_decided_idx',
-    'set_compacted_idx',
-    'trim',
-    'set_snapshot',
-    'write_atomically',
-  ]),
+  ...engineSites('paxos', [...Object.values(paxosOperationNames), paxosAtomicWriteName]),
 
   site('snapshot.create', 'Before the staging directory of a snapshot is created.', rejected),
   site('snapshot.write', 'In the write of each chunk of snapshot data.', rejected, { canHold }),

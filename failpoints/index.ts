@@ -3,7 +3,13 @@
  */
 
 export type { FailpointCallback, FailpointReturn } from './actions.ts'
-export { type BuiltInSite, builtInSites, raftOperations } from './built-in-sites.ts'
+export {
+  type BuiltInSite,
+  builtInSites,
+  paxosAtomicWriteName,
+  paxosOperationNames,
+  raftOperations,
+} from './built-in-sites.ts'
 export { cannotHoldError, FailpointError, FailpointUsageError } from './errors.ts'
 export { failpoints, startFailpoints } from './failpoints.ts'
 export { createRandom, SeededRandom } from './random.ts'

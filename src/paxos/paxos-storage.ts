@@ -5,7 +5,7 @@
  * @see OmniPaxos, `omnipaxos/src/storage/mod.rs`, trait `Storage`
  */
 import { join } from 'node:path'
-import type { FailpointRegistry } from '../../failpoints/index.ts'
+import { type FailpointRegistry, paxosAtomicWriteName, paxosOperationNames } from '../../failpoints/index.ts'
 import type { StoreObserver } from '../base/index.ts'
 import {
   checkDirectory,
@@ -15,9 +15,7 @@ import {
   formatValue,
   InvalidArgumentError,
   isThenable,
-  paxosAtomicWriteName,
   paxosEngineSites,
-  paxosOperationNames,
   reportOpenFailure,
   WriteFailedError,
 } from '../base/index.ts'

@@ -40,8 +40,8 @@ test.for([
       `starting in term ${round - 1} after entry ${round - 1}\nsending ack for entry ${round}\n`,
   },
   {
-    name: 'the Paxos cluster of docs/reference/cluster.md',
-    code: snippets('docs/reference/cluster.md')[0],
+    name: 'the Paxos cluster of docs/cluster.md',
+    code: snippets('docs/cluster.md').find((code) => code.includes('MemoryNetwork')),
     store: 'paxos-1',
     fillsSegments: true,
     countEntries: paxosEntries,
@@ -50,8 +50,8 @@ test.for([
     printed: sum,
   },
   {
-    name: 'the storage of docs/reference/paxos.md',
-    code: snippets('docs/reference/paxos.md')[0],
+    name: 'the Paxos storage of docs/building-blocks.md',
+    code: snippets('docs/building-blocks.md').find((code) => code.includes('setCompactedIdx')),
     store: 'node-1',
     countEntries: paxosEntries,
     maxEntries: 0,

@@ -155,10 +155,23 @@ describe('the entry points', () => {
   const command = ['--input-type=module', '-e', program, ...entries.map(({ file }) => file)]
   const values = execFileSync(process.execPath, command, { encoding: 'utf8' }).trim().split('\n')
 
-  test('export each value once, and the documentation uses it', () => {
-    const text = documents.map(read).join('')
+  test('export each value once', () => {
     expect(values).toEqual([...new Set(values)])
-    expect(values.filter((value) => !new RegExp(`(\`|import \\{.*)\\b${value}\\b`).test(text))).toEqual([])
+  })
+
+  test('export only errors that the guide to errors explains', () => {
+    const guide = read('docs/errors.md')
+    expect(values.filter((value) => value.endsWith('Error') && !guide.includes(`\`${value}\``))).toEqual([])
+  })
+
+  test('export only functions and classes that a program in a guide or an example imports', () => {
+    const guides = documents.filter((name) => !name.startsWith('docs/reference/'))
+    const examples = packedFiles('.').filter((name) => name.startsWith('examples/') && name.endsWith('.mjs'))
+    const imports = [...guides, ...examples].flatMap((name) => [
+      ...read(name).matchAll(/^import \{([^}]*)\} from 'holdfast/gm),
+    ])
+    const imported = imports.flatMap(([, names = '']) => names.split(/[\s,]+/))
+    expect(values.filter((value) => !value.endsWith('Error') && !imported.includes(value))).toEqual([])
   })
 
   test('each have a reference page', () => {

@@ -4,10 +4,12 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { namedSnippet } from '../document-examples.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const page = readFileSync(join(root, 'docs/crash-tests.md'), 'utf8')
+const pageName = 'docs/crash-tests.md'
+const page = readFileSync(join(root, pageName), 'utf8')
 
 /** The code blocks that start with a file name comment, in page order. */
 const files = Array.from(
@@ -29,7 +31,7 @@ function project(): { write: (name: string, version?: number) => void; run: (...
     symlinkSync(join(root, target), join(directory, 'node_modules', name))
   return {
     write(name, version = 0) {
-      const code = files.filter((file) => file.name === name)[version]?.code ?? ''
+      const code = files.filter((file) => file.name === name)[version]?.code ?? namedSnippet(pageName, name)
       writeFileSync(join(directory, name), code)
     },
     run(...args) {
@@ -73,4 +75,12 @@ test.each([
   const output = run(...args)
   expect(output).toContain('open failed')
   expect(output).toMatch(/exit code 1$/)
+})
+
+test.each(['log-adapter.mjs', 'machine-adapter.mjs'])('%s passes', (name) => {
+  const { write, run } = project()
+  write(name)
+  expect(run(command, `./${name}`, '--fault', 'power-loss', '--seed', '1', '--effort', '0.1')).toMatch(
+    /exit code 0$/,
+  )
 })

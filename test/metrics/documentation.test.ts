@@ -23,7 +23,7 @@ test('the table in docs/reference/metrics.md matches the definitions', () => {
 })
 
 test('docs/reference/holdfast.md lists every failure reason', () => {
-  const [, section = ''] = /^### Reasons$(.*?)^## /ms.exec(text('docs/reference/holdfast.md')) ?? []
+  const [, section = ''] = /^## Reasons$(.*?)^## /ms.exec(text('docs/reference/holdfast.md')) ?? []
   expect([...section.matchAll(/^\| `([a-z_]+)` \|/gm)].map(([, reason]) => reason)).toStrictEqual([
     ...failureReasons,
   ])

@@ -239,7 +239,7 @@ export class Lock {
 
   /** Waits for the release only for as long as the lock would last, because the member may be cut off. */
   async #releaseAfterWork(): Promise<void> {
-    const releasing = this.#release(this.#holder)
+    const releasing = this.#release(this.#holder, performance.now() + this.#remainingMs)
     if (this.#lost) return
     const expiry = new AbortController()
     const timer = setTimeout(() => expiry.abort(), this.#remainingMs)
@@ -248,9 +248,18 @@ export class Lock {
     if (released?.changed === false && this.#remainingMs > 0) this.#lose('its key was changed or deleted')
   }
 
-  /** Never rejects, because a key that cannot be deleted expires. */
-  #release(holder: string): Promise<ApplyResult | undefined> {
-    return this.#key.delete(holder).catch(() => undefined)
+  /**
+   * Resolves after one attempt, and repeats a failed one in the background until the time `retryUntil`. Never
+   * rejects, because a key that cannot be deleted expires.
+   */
+  async #release(holder: string, retryUntil = 0): Promise<ApplyResult | undefined> {
+    try {
+      return await this.#key.delete(holder)
+    } catch (error) {
+      if (isTransient(error) && performance.now() < retryUntil)
+        setTimeout(() => this.#release(holder, retryUntil), retryMs).unref()
+      return undefined
+    }
   }
 
   #lose(detail: string, cause?: unknown): void {

@@ -144,6 +144,15 @@ test('waits for a release without a quorum only until the lock has run out', asy
   await expect(follower.withLock('lock', work, { ttlMs: 3000 })).resolves.toBeUndefined()
 })
 
+test('releases the lock although the first attempt is refused', async () => {
+  const kv = await createCluster([1], { maxPendingBytes: 4096 }).open()
+  const lock = await hold(kv)
+  const flood = Promise.allSettled(Array.from({ length: 200 }, () => kv.delete('k')))
+  await lock.finish()
+  expect((await flood).at(-1)).toMatchObject({ reason: { code: 'HOLDFAST_OVERLOADED' } })
+  await (await hold(kv, { ...long, timeoutMs: 30_000 })).finish()
+})
+
 test('aborts the holder when its member stops', async () => {
   const kv = await createCluster([1]).open()
   const lock = await hold(kv)

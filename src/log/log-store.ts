@@ -179,7 +179,12 @@ export interface LogStore {
   /** Reads every stored entry, and reports those that are corrupt, missing or beyond the end of the log. */
   audit(): readonly AuditFinding[]
 
-  /** Flushes the log, unless it is poisoned, and closes it even if the flush throws. Idempotent. */
+  /**
+   * Flushes the log, unless it is poisoned, and closes it even if the flush throws. Idempotent.
+   *
+   * A poisoned log keeps its lock until a write that is still in flight has ended. Until then, opening it
+   * throws `LogLockedError`, so reopen with backoff.
+   */
   close(): void
 
   /** Closes the log as SIGKILL would: drops deferred operations and releases the lock without flushing. */

@@ -20,9 +20,9 @@ const engine = `export async function runEngine(storage) {
   await new Promise(() => {})
 }`
 
-async function startNode(project: string, variables: Readonly<Record<string, string>> = {}) {
+async function startNode(project: string, variables: Readonly<Record<string, string>> = {}, code = engine) {
   writeFileSync(join(project, 'node.mjs'), namedSnippet('docs/write-failures.md', 'node.mjs'))
-  writeFileSync(join(project, 'my-engine.mjs'), engine)
+  writeFileSync(join(project, 'my-engine.mjs'), code)
   const url = new URL(`http://${await freeAddress()}/metrics`)
   const env = { ...process.env, METRICS_PORT: url.port, ...variables }
   const child = spawn(process.execPath, ['node.mjs'], {
@@ -54,6 +54,29 @@ test.each([
     await node.exports(/^holdfast_failed\{.*\} 0$/m)
   },
 )
+
+/** A write that hangs keeps the lock after `close()`. This engine takes the lock instead, until a reopen has failed. */
+const lockingEngine = `import { RaftStorage } from 'holdfast/raft'
+let runs = 0
+export async function runEngine(storage) {
+  console.log('run', ++runs)
+  if (runs > 1) await new Promise(() => {})
+  setImmediate(() => {
+    const holder = RaftStorage.open('node-1')
+    console.error = (message) => message.includes('has it open') && holder.close()
+  })
+  await storage.save({ hardState: { currentTerm: 1, votedFor: 1 } })
+}`
+
+test('stays up if the store is still locked after a failure', async () => {
+  const node = await startNode(
+    userProject(),
+    { FAILPOINTS: 'log.commit.before=1*return(EIO)' },
+    lockingEngine,
+  )
+  await node.prints('run 1\nrun 2\n')
+  await node.exports(/^holdfast_failures_total\{.*reason="io".*\} 1$/m)
+})
 
 test('reports a missing store until its volume is mounted', async () => {
   const project = userProject()

@@ -2,6 +2,7 @@
 import { expect, vi } from 'vitest'
 import { InvalidArgumentError, MemberTimeoutError } from '../../src/base/index.ts'
 import { NoQuorumError, OverloadedError } from '../../src/replica/index.ts'
+import { stepsPerTick } from '../../src/simulation/timeline.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 
@@ -127,8 +128,8 @@ forEachProtocol((protocol, test) => {
       timeoutMs: 60_000,
     })
     for (const id of [1, 2]) await cluster.add(id)
-    // `until` ticks on every fifth step, so each message takes 1.2 seconds.
-    cluster.network.inject({ kind: 'delay', delaySteps: 60 })
+    // Each message takes 1.2 seconds.
+    cluster.network.inject({ kind: 'delay', delaySteps: 12 * stepsPerTick })
     await cluster.write(1)
     const follower = cluster.member(3 - (cluster.member(1).status.leader ?? 0))
     const errors = await cluster.until(Promise.all([1, 2, 3, 4].map(() => caught(follower.read(() => 0)))))

@@ -4,6 +4,7 @@ import { expect } from 'vitest'
 import { encodeMessage, type MessageKind } from '../../../src/cluster/message.ts'
 import { encodeControl } from '../../../src/cluster/paxos/control.ts'
 import { decodePacket, encodePacket } from '../../../src/cluster/paxos/packet.ts'
+import { stepsPerTick } from '../../../src/simulation/timeline.ts'
 import { paxosTest as test } from '../../engines/engine-test.ts'
 import type { TestNode } from '../test-node.ts'
 import { startThree, storageOf } from './three-members.ts'
@@ -13,7 +14,7 @@ const isLeader = ({ member }: TestNode): boolean => member.status.role === 'lead
 test('elects a leader although a round trip takes longer than a heartbeat round', async () => {
   const { cluster, leader, follower, other } = await startThree()
   // A round trip takes eight ticks, and a round initially four.
-  cluster.network.inject({ kind: 'delay', delaySteps: 19 })
+  cluster.network.inject({ kind: 'delay', delaySteps: 4 * stepsPerTick - 1 })
   leader.powerOff()
   await cluster.while(() => ![follower, other].some(isLeader))
   expect(await cluster.write(follower.id)).toBe(2)

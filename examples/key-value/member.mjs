@@ -34,7 +34,7 @@ async function write(key, value, { id: idempotencyKey, ttl }) {
     if (error instanceof InvalidArgumentError) return [400, { outcome: 'rejected', error: error.message }]
     if (error instanceof NotCommittedError) return [503, { outcome: 'rejected' }]
     if (error instanceof OutcomeUnknownError) return [504, { outcome: 'unknown' }]
-    // ResultLostError means that an earlier attempt succeeded.
+    // ResultLostError means that an earlier attempt was applied. Without a quota, a put then succeeded.
     if (!(error instanceof ResultLostError)) throw error
   }
   return [200, { outcome: 'written' }]

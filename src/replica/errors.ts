@@ -44,7 +44,10 @@ export class OutcomeUnknownError extends HoldfastError {
   }
 }
 
-/** The command was applied exactly once, but this replica does not have its result. Do not retry. */
+/**
+ * The command was applied exactly once, but this replica does not have its result, which may have been a
+ * refusal. Do not retry.
+ */
 export class ResultLostError extends HoldfastError {
   readonly code = 'HOLDFAST_RESULT_LOST'
   readonly reason = 'other'

@@ -9,7 +9,8 @@ import { SimulatedDisk } from '../../src/disk/index.ts'
 import { snapshotSubject } from './snapshot-subject.ts'
 
 type HistoryEvent =
-  | { readonly kind: 'returns' | 'throws'; readonly call: object }
+  /** A call `throws` because of a fault, and `is rejected` because it is invalid. */
+  | { readonly kind: 'returns' | 'throws' | 'is rejected'; readonly call: object }
   | { readonly kind: 'disk fills' }
   /** The next system call on a matching path fails with EIO. */
   | { readonly kind: 'fault'; readonly path: RegExp }
@@ -26,7 +27,7 @@ async function replay(subject: AnySubject, events: readonly HistoryEvent[]): Pro
     else {
       oracle.record({ kind: 'started', at, action: { kind: 'call', call: event.call, choices: [] } })
       const result = await attempt(() => store.perform(event.call))
-      expect(result).toHaveProperty(event.kind === 'throws' ? 'threw' : 'returned')
+      expect(result).toHaveProperty(event.kind === 'returns' ? 'returned' : 'threw')
       const read = await attempt(() => store.observe())
       const observation = 'returned' in read && { observed: read.returned as never }
       oracle.record({ kind: 'ended', result, isFaulted: event.kind === 'throws', ...observation })
@@ -53,6 +54,18 @@ test('the writes before the rejected one in a Paxos batch take effect', async ()
   await replay(log.subjects.paxos as AnySubject, [
     { kind: 'disk fills' },
     { kind: 'throws', call: { kind: 'batch', ops: [promise, append] } },
+  ])
+})
+
+test('an atomic Paxos write that is invalid in two ways changes nothing', async () => {
+  const ops = [
+    { kind: 'appendOnPrefix', from: 3, entries: ['v2.0:16'] },
+    { kind: 'setDecidedIdx', index: 1 },
+    { kind: 'appendOnPrefix', from: 0, entries: [] },
+  ]
+  await replay(log.subjects.paxos as AnySubject, [
+    { kind: 'returns', call: { kind: 'appendEntries', entries: ['v1.0:16'] } },
+    { kind: 'is rejected', call: { kind: 'writeAtomically', ops } },
   ])
 })
 

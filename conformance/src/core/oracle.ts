@@ -389,7 +389,8 @@ const isSame = (a: ObservedState, b: ObservedState): boolean =>
   Object.keys(a).length === Object.keys(b).length && isSubset(a, b)
 
 function isSameResult(expected: CallResult, actual: CallResult): boolean {
-  if ('threw' in expected) return 'threw' in actual && expected.threw === actual.threw
+  if ('threw' in expected)
+    return 'threw' in actual && [expected.threw, expected.orThrew].includes(actual.threw)
   return (
     'returned' in expected &&
     'returned' in actual &&

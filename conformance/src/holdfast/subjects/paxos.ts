@@ -152,7 +152,12 @@ export const paxosModel: Model<ModelLog, Call> = {
       return read(log.entries.filter(({ index }) => index >= call.from).map(({ value }) => value))
     const writes = 'ops' in call ? call.ops : [call]
     const state = applyOps(log, writes.map(toLogOp))
-    if (typeof state === 'string') return { state: log, result: { threw: state }, isDurable: false }
+    if (typeof state === 'string') {
+      // The writes after a rejected one have no state to continue, so they may also break an invariant.
+      const continuesAfterRejection = typeof applyOps(log, writes.slice(0, -1).map(toLogOp)) === 'string'
+      const orThrew = continuesAfterRejection ? 'InvalidArgumentError' : undefined
+      return { state: log, result: { threw: state, orThrew }, isDurable: false }
+    }
     const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
     // Deferred writes at the end of a batch may stay deferred.
     const deciding = call.kind === 'batch' ? writes.slice(-1) : writes

@@ -209,7 +209,9 @@ forEachProtocol((protocol, test) => {
         else if (at < 3) acked += 1
       node.powerOff()
       await node.start()
-      await cluster.ticks(1)
+      // One tick in a single step, so that the next calls meet a member that has barely started.
+      node.process?.rush(1)
+      await cluster.deliver()
     }
     expect(acked).toBeGreaterThan(0)
     expect(node.machine.count).toBeGreaterThanOrEqual(acked)

@@ -87,8 +87,8 @@ export class TestCluster extends SimulatedCluster<TestNode, Environment<TestNode
   async ready(): Promise<[TestNode, TestNode, TestNode, ...TestNode[]]> {
     const nodes = [...this.nodes.values()] as [TestNode, TestNode, TestNode]
     await this.while(() => nodes.some(({ supervisor }) => supervisor.status.state !== 'ready'))
-    const rank = ({ member }: TestNode): number => Number(member.status.role !== 'leader')
-    return nodes.sort((a, b) => rank(a) - rank(b))
+    const { leader } = this
+    return nodes.sort((a, b) => Number(b === leader) - Number(a === leader))
   }
 
   async ticks(count: number): Promise<void> {

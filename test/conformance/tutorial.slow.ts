@@ -1,15 +1,13 @@
 /** Follows the tutorial in docs/crash-tests.md by writing its code blocks to files and running them. */
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { namedSnippet } from '../document-examples.ts'
+import { namedSnippet, read, root } from '../document-examples.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
 const pageName = 'docs/crash-tests.md'
-const page = readFileSync(join(root, pageName), 'utf8')
+const page = read(pageName)
 
 /** The code blocks that start with a file name comment, in page order. */
 const files = Array.from(

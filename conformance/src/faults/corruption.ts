@@ -99,7 +99,6 @@ export const corruptionMode: FaultMode = {
   name: 'corruption',
   requiredCounts: ['corruptions'],
   shrinkAttempts: 10,
-  effortIfSimulated: 0.25,
   async skipReason(target) {
     const { detectsCorruption } = await loadAdapter(target.adapterUrl)
     return detectsCorruption

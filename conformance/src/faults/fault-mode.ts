@@ -68,8 +68,6 @@ export interface FaultMode {
   /** The number of replays that a test may spend on shrinking. */
   readonly shrinkAttempts: number
   readonly needsStrace?: boolean
-  /** Scales the effort for stores that the much faster simulated disk covers too. Default: 1. */
-  readonly effortIfSimulated?: number
   /** Returns why the mode does not apply, such as "the store is in-memory", or `undefined` if it does. */
   skipReason(target: Target): Promise<string | undefined>
   /**

@@ -87,7 +87,6 @@ const replay: FaultMode['replay'] = async (target, steps, faultParams) => {
 const shared = {
   requiredCounts: ['acknowledged writes'],
   shrinkAttempts: 150,
-  effortIfSimulated: 0.35,
   replay,
 }
 

@@ -110,7 +110,6 @@ export const killMode: FaultMode = {
   name: 'kill',
   requiredCounts: ['kills', 'acknowledged writes'],
   shrinkAttempts: 12,
-  effortIfSimulated: 0.25,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)

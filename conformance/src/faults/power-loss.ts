@@ -177,7 +177,6 @@ export const powerLossMode: FaultMode = {
   requiredCounts: ['crash states', 'acknowledged writes'],
   shrinkAttempts: 40,
   needsStrace: true,
-  effortIfSimulated: 0.08,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)

@@ -32,7 +32,7 @@ export const simulatedDiskMode: FaultMode = {
     const replies = on(worker, 'message', { close: ['exit'] })
     const seeds = seeded(seed)
     try {
-      for (let at = 0; at < 20 * effort; at++) {
+      for (let at = 0; at < 100 * effort; at++) {
         const runSeed = seeds(2 ** 32)
         const stepSeeds = Array.from({ length: stepsPerHistory }, () => seeds(2 ** 32))
         worker.postMessage({ runSeed, stepSeeds } satisfies HistoryRequest)

@@ -319,7 +319,6 @@ const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor):
   requiredCounts: ['faults after open', 'acknowledged writes'],
   shrinkAttempts: 6,
   needsStrace: true,
-  effortIfSimulated: 0.05,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {
     const injections: Injection[][] = []

@@ -24,13 +24,25 @@ export function formatText(report: RunReport): string {
   return [
     ...details,
     index.join('\n'),
-    formatTable(toTable(report.results)),
+    ...splitTable(toTable(report.results)).map(formatTable),
     notes.join('\n'),
     formatVerdict(report),
   ]
     .filter((section) => section !== '')
     .join('\n\n')
 }
+
+/** More columns would not fit into a terminal. */
+const storesPerTable = 4
+
+const splitTable = ({ stores, rows }: Table): Table[] =>
+  Array.from({ length: Math.ceil(stores.length / storesPerTable) }, (_, part) => {
+    const range = [part * storesPerTable, (part + 1) * storesPerTable]
+    return {
+      stores: stores.slice(...range),
+      rows: rows.map((row) => ({ ...row, cells: row.cells.slice(...range) })),
+    }
+  })
 
 function formatTable({ stores, rows }: Table): string {
   const heading = ['Fault mode', 'Checked', ...stores]

@@ -2,12 +2,12 @@
 /** Entry point of the `holdfast-conformance` command. */
 import { accessSync, constants, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { availableParallelism, release } from 'node:os'
-import { dirname, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { dirname, relative, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
 import { adoptChildren } from '../core/cleanup.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
-import { faultModes } from '../faults/index.ts'
+import { faultModes, type Target } from '../faults/index.ts'
 import { workloadMode } from '../faults/workload.ts'
 import { cases, listCases, supportsCases } from '../holdfast/cases/index.ts'
 import {
@@ -18,6 +18,7 @@ import {
   verdictOf,
   writers,
 } from '../report/index.ts'
+import { builtInAdapterUrls, listBuiltInModes, sampleWarning } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
@@ -40,11 +41,16 @@ async function main(args: readonly string[]): Promise<number> {
   adoptChildren()
   createOutputDirectories(options)
   const known = readKnownFindings(options.known)
-  const replayCommand = (token: string): string => formatReplayCommand(options, token)
+  const replayCommand = (token: string, { adapterUrl }: Target): string => {
+    // A token names only a kind, which several built-in stores share.
+    const adapter = options.isBuiltIn ? relative('.', fileURLToPath(adapterUrl)) : options.adapter
+    return formatReplayCommand({ ...options, adapter }, token)
+  }
   const results = await run(options, { ...options, known, replayCommand })
   const warnings = findAbsent(known, results).map(
     (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
   )
+  if (options.isBuiltIn && options.effort < 1) warnings.push(sampleWarning)
   writeReports({ results, warnings, host: describeHost(options) }, options)
   return exitCodes[verdictOf(results)]
 }
@@ -113,26 +119,24 @@ async function listCaseTests(jobs: readonly Job[]): Promise<Test[]> {
 }
 
 async function listJobs(options: Options): Promise<Job[]> {
-  const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem } = options
+  const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem, isBuiltIn } = options
   if (workload !== undefined && check !== undefined) {
     const mode = workloadMode({ workload, check, setup, volatileFiles, dataDirectories: options.data })
-    return [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', isSimulated: false, fileSystem }]
+    return [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', fileSystem }]
   }
   const skipped = options.skip?.map(findFaultMode) ?? []
-  const modes = (options.fault?.map(findFaultMode) ?? faultModes).filter((mode) => !skipped.includes(mode))
+  const chosen = options.fault?.map(findFaultMode) ?? (isBuiltIn ? listBuiltInModes() : faultModes)
+  const modes = chosen.filter((mode) => !skipped.includes(mode))
   const targets = await loadTargets(await resolveAdapterUrls(options), options.kind)
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
   // Order by mode, so that the most effective mode runs on every target first.
-  return modes.flatMap((mode) => targets.map((target) => ({ ...target, mode, fileSystem })))
+  return modes.flatMap((mode) => targets.map((target) => ({ ...target, mode, fileSystem, isBuiltIn })))
 }
 
-async function resolveAdapterUrls({ adapter, command }: Options): Promise<string[]> {
+async function resolveAdapterUrls({ adapter, command }: Options): Promise<readonly string[]> {
   const url = command === undefined ? adapter && toModuleUrl(adapter) : await commandUrl(command)
-  if (url === undefined)
-    return ['log', 'file-state-machine'].map(
-      (name) => new URL(`../holdfast/stores/${name}.js`, import.meta.url).href,
-    )
+  if (url === undefined) return builtInAdapterUrls
   await checkAdapter(url)
   return [url]
 }

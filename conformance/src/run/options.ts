@@ -19,7 +19,7 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --skip MODE         leave out this fault mode (repeatable)
   --kind KIND         test only this storage kind (repeatable)
   --filesystem MODEL  what a power failure can leave: posix (default) or ext4
-  --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1)
+  --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1; 0.05 for Holdfast's stores)
   --timeout SECONDS   time limit for one call (default: 30)
   --seed N            seed for generating histories (default: random, printed in the summary)
   --bail              stop at the first new finding
@@ -51,8 +51,12 @@ export function parseOptions(args: readonly string[]) {
   const { values, positionals } = parse(args)
   if (positionals.length > 1)
     throw new CommandLineError(`Expected at most one adapter, got ${positionals.join(' and ')}`)
-  if ([positionals[0], values.command, values.workload].filter((value) => value !== undefined).length > 1)
+  const stores = [positionals[0], values.command, values.workload].filter((value) => value !== undefined)
+  if (stores.length > 1)
     throw new CommandLineError('Specify only one of an adapter, --command and --workload')
+  const isBuiltIn = stores.length === 0
+  if (isBuiltIn && values.replay !== undefined)
+    throw new CommandLineError('--replay requires a store. Copy the complete command from the report')
   const isProgram = values.workload !== undefined
   if (isProgram && values.check === undefined) throw new CommandLineError('--workload requires --check')
   for (const name of isProgram ? ['fault', 'skip', 'kind'] : programOptions)
@@ -61,8 +65,9 @@ export function parseOptions(args: readonly string[]) {
   return {
     ...values,
     adapter: positionals[0],
+    isBuiltIn,
     filesystem: parseFileSystem('--filesystem', values.filesystem),
-    effort: parsePositive('--effort', values.effort) ?? 1,
+    effort: parsePositive('--effort', values.effort) ?? (isBuiltIn ? 0.05 : 1),
     timeout: parsePositive('--timeout', values.timeout),
     seed: parseIntegerOption('seed', values.seed, Math.floor(Math.random() * 2 ** 32)),
   }

@@ -24,14 +24,14 @@ export interface JobOptions {
   /** Stops the search for violations. */
   readonly signal?: AbortSignal | undefined
   /** Builds the shell command that replays a token. */
-  readonly replayCommand: (token: string) => string
+  readonly replayCommand: (token: string, target: Target) => string
   readonly onProgress?: ((search: Search) => void) | undefined
 }
 
 export interface NamedTarget extends Target {
   readonly storage: string
-  /** Whether the simulated disk can test the store. */
-  readonly isSimulated: boolean
+  /** Whether the store is part of the run without an adapter. */
+  readonly isBuiltIn?: boolean
 }
 
 export interface Job extends NamedTarget {
@@ -45,9 +45,8 @@ export async function loadTargets(
 ): Promise<NamedTarget[]> {
   const targets: NamedTarget[] = []
   for (const adapterUrl of adapterUrls) {
-    const { name: storage, subjects, acceptsFileSystem: isSimulated = false } = await loadAdapter(adapterUrl)
-    for (const kind of Object.keys(subjects) as Kind[])
-      targets.push({ kind, adapterUrl, storage, isSimulated })
+    const { name: storage, subjects } = await loadAdapter(adapterUrl)
+    for (const kind of Object.keys(subjects) as Kind[]) targets.push({ kind, adapterUrl, storage })
   }
   return targets.filter(({ kind }) => kinds?.includes(kind) ?? true)
 }
@@ -61,9 +60,9 @@ export function findFaultMode(name: string): FaultMode {
   )
 }
 
-/** Returns the reason to skip a job, if any. Stores that run on the simulated disk do not require strace. */
+/** Returns the reason to skip a job, if any. The run without an adapter does not require strace. */
 export const skipReasonOf = async (job: Job): Promise<string | undefined> =>
-  (await job.mode.skipReason(job)) ?? (job.isSimulated && job.mode.needsStrace ? straceProblem() : undefined)
+  (await job.mode.skipReason(job)) ?? (job.isBuiltIn && job.mode.needsStrace ? straceProblem() : undefined)
 
 export async function runJob(job: Job, options: JobOptions): Promise<TestResult> {
   const { mode, kind } = job
@@ -77,7 +76,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
-    effort: options.effort * (job.isSimulated ? (mode.effortIfSimulated ?? 1) : 1),
+    effort: options.effort,
     onProgress: options.onProgress,
     stopsAfter: (trial) => options.signal?.aborted === true || (options.bail === true && isNew(trial)),
   })
@@ -130,7 +129,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     trace,
     timeline,
     known: options.known[id],
-    replay: options.replayCommand(token),
+    replay: options.replayCommand(token, target),
   }
   if (options.keep === undefined || disk === undefined) return [finding]
   mkdirSync(options.keep, { recursive: true })

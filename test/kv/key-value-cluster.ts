@@ -1,13 +1,15 @@
-/** Runs `openKeyValue` on real files and an in-memory network. Only the wall clock is faked. */
+/** Runs `openKeyValue` on real files, with an in-memory network and a fake clock. */
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { type KeyValue, type KeyValueOptions, openKeyValue } from '../../src/cluster/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { skipIdleTime } from './skip-idle-time.ts'
 
 /** Creates the stores of a cluster in which members with odd IDs use LMDB by default. */
 export function createCluster(ids: readonly number[], options: Partial<KeyValueOptions> = {}) {
+  skipIdleTime()
   const home = temporaryDirectory()
   const network = new MemoryNetwork()
   const members = Object.fromEntries(ids.map((id) => [id, `member-${id}:1`]))
@@ -37,10 +39,6 @@ export async function startThree(options?: Partial<KeyValueOptions>) {
   return { all, network, follower, other: all.find((kv) => kv !== follower) as KeyValue }
 }
 
-const realNow = Date.now
-
 export function advanceWallClock(offsetMs: number): void {
-  const before = Date.now() - realNow()
-  const clock = vi.spyOn(Date, 'now').mockImplementation(() => realNow() + before + offsetMs)
-  onTestFinished(() => clock.mockRestore())
+  vi.setSystemTime(Date.now() + offsetMs)
 }

@@ -163,7 +163,9 @@ test('aborts the holder when its member stops', async () => {
 
 test('reports a lock that ran out while its work blocked the event loop', async () => {
   const kv = await createCluster([1]).open()
-  const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
+  const now = performance.now.bind(performance)
+  // Time passes, but no timer fires.
+  const block = () => void vi.spyOn(performance, 'now').mockImplementation(() => now() + 500)
   await expect(kv.withLock('lock', block, { ttlMs: 500 })).rejects.toThrow(LockLostError)
 })
 

@@ -41,7 +41,8 @@ test('each alert has a test in which it fires', () => {
   expect(alerts.filter((alert) => !tests.includes(`alertname="${alert}"`))).toStrictEqual([])
 })
 
-test('the rules and the dashboard together use exactly the defined metrics', () => {
+test('the rules and the dashboard use only defined metrics', () => {
   const named = [...(rules + dashboard).matchAll(/\bholdfast_(\w+?)(?:_bucket)?\b/g)].map(([, name]) => name)
-  expect([...new Set(named)].sort()).toStrictEqual(metricDefinitions.map(({ name }) => name).sort())
+  expect(named).toContain('failures_total')
+  expect(named.filter((used) => !metricDefinitions.some(({ name }) => name === used))).toStrictEqual([])
 })

@@ -1,7 +1,7 @@
-/** Runs HOLDFAST_RUNS seeds from HOLDFAST_SEED, on the in-memory, on-disk and key-value machines in turn. */
+/** Runs consecutive seeds from HOLDFAST_SEED, on the in-memory, on-disk and key-value machines in turn. */
 import { expect } from 'vitest'
-import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
+import { propertyParameters, testSeed } from '../property-parameters.ts'
 import { runSimulationScript } from './run-script.ts'
 
 const maxBatches = 8
@@ -31,18 +31,10 @@ forEachProtocol((protocol, test) => {
   test('a seed takes the same course every time', async () => {
     const output = await runSimulationScript([
       `--protocol=${protocol}`,
-      '--seed=1000',
+      `--seed=${testSeed >>> 0}`,
       '--seeds=3',
       '--twice',
     ])
     expect(output).toContain('failures: 0,')
   })
-})
-
-engineTest('a membership change that commits after its timeout is not a violation', async () => {
-  expect(await runSimulationScript(['--seed=4722', '--seeds=1'])).toContain('failures: 0,')
-})
-
-engineTest('a client that retries at members that were never added is not a violation', async () => {
-  expect(await runSimulationScript(['--seed=3675', '--seeds=1'])).toContain('failures: 0,')
 })

@@ -3,40 +3,44 @@
  * others. On failure, fast-check prints the seed and the shrink path. To replay it, or to run more cases:
  *
  *     HOLDFAST_SEED=-12345 HOLDFAST_PATH=17:2:0 npx vitest run test/codec/frame.property.ts -t 'test name'
- *     HOLDFAST_RUNS=100000 npx vitest run --project property
+ *     HOLDFAST_EFFORT=100 npx vitest run test/codec
  */
+import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect } from 'vitest'
 
-interface PropertyParameters {
-  readonly numRuns: number
-  readonly seed: number
-  readonly path?: string
-  readonly endOnFailure?: boolean
-  readonly interruptAfterTimeLimit?: number
-  readonly markInterruptAsFailure?: boolean
-}
+type PropertyParameters<T> = fc.Parameters<T> & { readonly numRuns: number; readonly seed: number }
+
+const { HOLDFAST_SEED, HOLDFAST_EFFORT, HOLDFAST_PATH, HOLDFAST_BUG } = process.env
 
 /** The seed of every generated test. */
-export const testSeed = Number(process.env['HOLDFAST_SEED'] || 20)
+export const testSeed = Number(HOLDFAST_SEED || 20)
+assert(Number.isSafeInteger(testSeed), `Invalid HOLDFAST_SEED "${HOLDFAST_SEED}": expected an integer`)
 
-/** Shorter than the timeout of a model test, so that slow shrinking reports its counterexample and not a timeout. */
-const timeLimit = { interruptAfterTimeLimit: 15 * 60_000, markInterruptAsFailure: true }
+const effort = Number(HOLDFAST_EFFORT || 1)
+assert(effort > 0, `Invalid HOLDFAST_EFFORT "${HOLDFAST_EFFORT}": expected a positive number`)
 
-/** Returns fast-check parameters. HOLDFAST_RUNS overrides `numRuns`. */
-export function propertyParameters(numRuns: number): PropertyParameters {
-  const { HOLDFAST_RUNS, HOLDFAST_PATH, HOLDFAST_BUG } = process.env
+/** Multiplies an amount of work by HOLDFAST_EFFORT. */
+export const scaled = (count: number): number => Math.ceil(count * effort)
+
+/** Returns fast-check parameters that run the `examples`, and then `runs` generated cases. */
+export function propertyParameters<T>(runs: number, examples: NoInfer<T>[] = []): PropertyParameters<T> {
   return {
-    ...(HOLDFAST_RUNS ? { numRuns: Number(HOLDFAST_RUNS) } : { numRuns, ...timeLimit }),
-    // A planted bug only has to be found, not shrunk.
-    ...(HOLDFAST_BUG && { endOnFailure: true }),
+    // fast-check counts the examples as runs.
+    numRuns: examples.length + scaled(runs),
+    examples,
     seed: testSeed,
+    // Shorter than the timeout of a test, so that slow shrinking reports its counterexample and not a timeout.
+    interruptAfterTimeLimit: 240_000 * Math.max(1, effort),
+    markInterruptAsFailure: true,
+    // A planted bug only has to be found, unless this is a longer search for a history to keep.
+    ...(HOLDFAST_BUG && !HOLDFAST_EFFORT && { endOnFailure: true }),
     ...(HOLDFAST_PATH && { path: HOLDFAST_PATH }),
   }
 }
 
 /** Generous, because it only ends the search for a state that no history reaches. */
-const maxExtraRounds = 30
+const maxExtraRounds = 100
 
 /**
  * Asserts `property`, and that its histories reach rare states. While `unreached()` names any, the property
@@ -44,7 +48,7 @@ const maxExtraRounds = 30
  */
 export async function assertReaching<T>(
   property: fc.IAsyncProperty<T>,
-  parameters: PropertyParameters & { readonly examples?: T[] },
+  parameters: PropertyParameters<T>,
   unreached: () => readonly string[],
 ): Promise<void> {
   await fc.assert(property, parameters)

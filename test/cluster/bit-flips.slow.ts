@@ -1,5 +1,5 @@
 /**
- * Flips HOLDFAST_RUNS random bits in the files of real key-value processes under load, in one member at a time.
+ * Flips random bits in the files of real key-value processes under load, in one member at a time.
  * HOLDFAST_SEED seeds the choices, but timing and so the contents of the files still vary between runs.
  */
 import { closeSync, openSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'

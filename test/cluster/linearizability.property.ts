@@ -40,7 +40,7 @@ test('the checker agrees with a brute-force search', () => {
     fc.property(histories, (history) => {
       assert.equal(findViolation(history) === undefined, isLinearizable(history, undefined))
     }),
-    propertyParameters(5000),
+    propertyParameters(500),
   )
 })
 

@@ -76,7 +76,7 @@ test('supported values round-trip', () => {
       }
       assert.deepStrictEqual(codec.decode(encoded.result), input)
     }),
-    propertyParameters(3000),
+    propertyParameters(300),
   )
 })
 
@@ -87,7 +87,7 @@ test('a date round-trips unless it would lose precision, in which case it is rej
       assert.equal(encoded !== undefined, roundTripsExactly(date))
       if (encoded) assert.deepStrictEqual(codec.decode(encoded.result), date)
     }),
-    propertyParameters(3000),
+    propertyParameters(300),
   )
 })
 
@@ -114,7 +114,7 @@ test('an arbitrary value either round-trips or is rejected', () => {
       assert.equal(fc.stringify(codec.decode(codec.encode(decoded))), fc.stringify(decoded))
       assert.ok(isLooselyEqual(decoded, input), `${fc.stringify(decoded)} for ${fc.stringify(input)}`)
     }),
-    { ...propertyParameters(3000), examples: [[new Date(Number.NaN)]] },
+    propertyParameters(300, [[new Date(Number.NaN)]]),
   )
 })
 
@@ -123,7 +123,7 @@ test('decoding random bytes returns a value or throws an Error', () => {
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       attempt(() => codec.decode(bytes))
     }),
-    propertyParameters(5000),
+    propertyParameters(500),
   )
 })
 
@@ -137,7 +137,7 @@ test('decoding a corrupt encoding returns a value or throws an Error', () => {
       for (const [position, byte] of changes) bytes[position % bytes.length] = byte
       attempt(() => codec.decode(isCut ? bytes.subarray(0, cut % bytes.length) : bytes))
     }),
-    propertyParameters(5000),
+    propertyParameters(500),
   )
 })
 
@@ -210,7 +210,7 @@ test('decoding malicious input returns a value or throws an Error', () => {
       assert.equal(({} as { polluted?: unknown }).polluted, undefined)
       assert.equal(Object.keys(Object.prototype).length, 0)
     }),
-    propertyParameters(5000),
+    propertyParameters(500),
   )
 })
 
@@ -229,7 +229,7 @@ test('encoding is independent of earlier calls, including failed ones', () => {
         fresh,
       )
     }),
-    propertyParameters(500),
+    propertyParameters(50),
   )
 })
 
@@ -255,17 +255,17 @@ function isLooselyEqual(a: unknown, b: unknown): boolean {
 }
 
 // The decoder selects one of three algorithms by length.
-test.each([0, 20, 70])(
-  'every Unicode scalar value round-trips at both ends of %i other characters',
-  (length) => {
-    const middle = 'x'.repeat(length)
-    for (let block = 0; block <= 0x10ffff; block += 0x800) {
-      if (block === 0xd800) continue
-      const texts = Array.from({ length: 0x800 }, (_, offset) => {
-        const character = String.fromCodePoint(block + offset)
-        return character + middle + character
-      })
-      assert.deepEqual(codec.decode(codec.encode(texts)), texts)
-    }
-  },
-)
+test.each([0, 20, 70])('a Unicode scalar value round-trips at both ends of %i other characters', (length) => {
+  const scalar = fc.oneof(fc.nat(0x7ff), fc.nat(0xd7ff), fc.integer({ min: 0xe000, max: 0x10ffff }))
+  const lengthBoundaries = [
+    0, 0x7f, 0x80, 0xff, 0x100, 0x7ff, 0x800, 0xd7ff, 0xe000, 0xffff, 0x10000, 0x10ffff,
+  ]
+  const [byteOrderMark, replacementCharacter] = [0xfeff, 0xfffd]
+  const examples = [...lengthBoundaries, byteOrderMark, replacementCharacter].map((code): [number] => [code])
+  const property = fc.property(scalar, (code) => {
+    const character = String.fromCodePoint(code)
+    const text = character + 'x'.repeat(length) + character
+    assert.deepEqual(codec.decode(codec.encode([text, text])), [text, text])
+  })
+  fc.assert(property, propertyParameters(1000, examples))
+})

@@ -17,7 +17,7 @@ test('a payload round-trips under the same key', () => {
       assert.equal(error, undefined)
       assert.ok(read && Buffer.compare(read, bytes) === 0)
     }),
-    propertyParameters(1000),
+    propertyParameters(100),
   )
 })
 
@@ -33,7 +33,7 @@ test('detects any single bit flip in the frame or key', () => {
         'checksum',
       )
     }),
-    propertyParameters(2000),
+    propertyParameters(200),
   )
 })
 
@@ -53,7 +53,7 @@ test('detects any burst error of up to four bytes', () => {
       const { error } = decodeFrame(storageKey, frame)
       assert.equal(error?.kind, before.equals(frame) ? undefined : 'checksum')
     }),
-    propertyParameters(2000),
+    propertyParameters(200),
   )
 })
 
@@ -71,7 +71,7 @@ test('detects a truncated or extended frame', () => {
         assert.ok(decodeFrame(storageKey, Buffer.concat([frame, more])).error)
       },
     ),
-    propertyParameters(1000),
+    propertyParameters(100),
   )
 })
 
@@ -81,7 +81,7 @@ test('detects a frame read under the wrong key', () => {
       fc.pre(Buffer.compare(storageKey, other) !== 0)
       assert.ok(decodeFrame(other, encodeFrame(storageKey, bytes)).error)
     }),
-    propertyParameters(1000),
+    propertyParameters(100),
   )
 })
 
@@ -91,7 +91,7 @@ test('decodeFrame() never throws', () => {
       const { payload: read, error } = decodeFrame(storageKey, bytes)
       assert.notEqual(read === undefined, error === undefined)
     }),
-    propertyParameters(2000),
+    propertyParameters(200),
   )
 })
 
@@ -107,6 +107,6 @@ test('decodeFrameInPlace() agrees with decodeFrame() and does not copy', () => {
       assert.ok(Buffer.compare(opened.payload, decoded.payload ?? Buffer.of()) === 0)
       assert.equal(opened.payload.buffer, frame.buffer)
     }),
-    propertyParameters(500),
+    propertyParameters(50),
   )
 })

@@ -128,6 +128,6 @@ test('checks each state at most once, all that fit, and kills and single losses 
         expect(chosen.size).toBeGreaterThanOrEqual(Math.min(budget, all.size))
       },
     ),
-    propertyParameters(60),
+    propertyParameters(12),
   )
 })

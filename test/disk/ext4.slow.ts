@@ -16,6 +16,7 @@ import {
   rootInode,
   type Survivors,
 } from '../../src/disk/index.ts'
+import { propertyParameters } from '../property-parameters.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { canMount } from '../tmpfs.ts'
 
@@ -305,11 +306,9 @@ const canCrashExt4 = canMount() && existsSync('/dev/fuse') && existsSync('/dev/l
 test.skipIf(!canCrashExt4)(
   'allows every state that ext4 leaves (needs permission to mount)',
   async ({ annotate }) => {
-    const seed = Number(process.env['HOLDFAST_SEED'] ?? 1)
+    const { seed, numRuns } = propertyParameters(15)
     const draw = seeded(seed)
-    const sequences = Array.from({ length: Number(process.env['HOLDFAST_RUNS'] ?? 15) }, () =>
-      drawOperations(draw),
-    )
+    const sequences = Array.from({ length: numRuns }, () => drawOperations(draw))
     const [lossy, reordered] = [new Set<string>(), new Set<string>()]
     for (const [at, crashes] of crashOnExt4(sequences).entries()) {
       const operations = sequences[at] as Operation[]

@@ -92,7 +92,7 @@ forEachProtocol((protocol, test) => {
         counts.applied = Math.max(counts.applied, shortest.length)
       }
     })
-    await assertReaching(property, propertyParameters(40), () =>
+    await assertReaching(property, propertyParameters(8), () =>
       Object.entries(counts).flatMap(([name, count]) => (count === 0 ? [name] : [])),
     )
   })

@@ -1,4 +1,4 @@
-/** Runs the timestamp oracle as real processes. HOLDFAST_RUNS sets the number of SIGKILLs. */
+/** Runs the timestamp oracle as real processes. HOLDFAST_EFFORT multiplies the number of SIGKILLs. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'

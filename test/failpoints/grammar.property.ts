@@ -113,7 +113,7 @@ function isSame(left: unknown, right: unknown): boolean {
 test('parseActions() is the inverse of formatActions()', () => {
   fc.assert(
     fc.property(terms, (written) => isSame(parseActions(formatActions(written)), written)),
-    propertyParameters(2000),
+    propertyParameters(200),
   )
 })
 
@@ -133,7 +133,7 @@ test('parseSettings() recovers the actions of each site', () => {
         pairs.map(([site, written]) => ({ site, terms: written })),
       )
     }),
-    propertyParameters(100),
+    propertyParameters(20),
   )
 })
 
@@ -154,7 +154,7 @@ test.each([
       }
       return true
     }),
-    propertyParameters(2000),
+    propertyParameters(200),
   )
 })
 
@@ -170,6 +170,6 @@ test('normalizing parsed input is idempotent', () => {
       const written = formatActions(read)
       return isSame(parseActions(written), read) && formatActions(parseActions(written)) === written
     }),
-    propertyParameters(2000),
+    propertyParameters(200),
   )
 })

@@ -67,7 +67,7 @@ function callsOf(action: () => void): string[] {
 }
 
 function openDescriptors(): number {
-  return readdirSync('/proc/self/fd').length
+  return readdirSync('/dev/fd').length
 }
 
 /** Runs `action` without root privileges, so that file permissions apply. */
@@ -212,7 +212,7 @@ test.each([
   expect((error as Error).message).toContain('choose another directory')
 })
 
-test.runIf(existsSync('/proc/self/fd'))('file operations do not leak descriptors', () => {
+test('file operations do not leak descriptors', () => {
   const directory = temporaryDirectory()
   const before = openDescriptors()
   makeDirectoryDurable(join(directory, 'a', 'b'))

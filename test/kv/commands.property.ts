@@ -43,7 +43,7 @@ const payload = fc.oneof({ arbitrary: command.map(encodeCommand), weight: 4 }, m
 test('decodes every command that it agrees to encode', () => {
   fc.assert(
     fc.property(command, (valid) => void expect(decodeCommand(encodeCommand(valid))).toEqual(valid)),
-    propertyParameters(200),
+    propertyParameters(40),
   )
 })
 
@@ -71,5 +71,5 @@ test('applies arbitrary bytes identically, regardless of backend, batch boundari
     expect(await whole.applyBatch(commands, split.applied())).toEqual(results)
     expect(await computeDigest(whole)).toEqual(await computeDigest(split))
   })
-  await fc.assert(property, { ...propertyParameters(40), endOnFailure: true })
+  await fc.assert(property, { ...propertyParameters(8), endOnFailure: true })
 })

@@ -7,7 +7,7 @@ import type { ModelEntry } from '../../conformance/src/holdfast/subjects/state-m
 import { SeededRandom } from '../../failpoints/index.ts'
 import type { KeyValueStore } from '../../src/kv/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { fastDirectory } from '../temporary-directory.ts'
 import type { StateMachineAdapter } from './adapters.ts'
 import { fileAdapter, lmdbAdapter } from './adapters.ts'
 import { computeDigest, transfer } from './expectations.ts'
@@ -54,7 +54,7 @@ test('replicas agree at each index regardless of batching, crashes, garbage coll
         length,
       )
       // Crashes are simulated in-process, so tmpfs preserves data as well as a disk would.
-      const home = temporaryDirectory('/dev/shm')
+      const home = fastDirectory()
       const replicas: Replica[] = []
       try {
         const adapters = [lmdbAdapter, fileAdapter, fileAdapter, lmdbAdapter]

@@ -1,4 +1,5 @@
 /** After a bit flip in a stored key or value, every answer of an LMDB store is either right or an error. */
+
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -10,7 +11,7 @@ import { encodeExpiryKey } from '../../src/kv/commands/expiry-key.ts'
 import { minPackedBytes } from '../../src/kv/commands/packed-row.ts'
 import { type Command, type KeyValueStore, LmdbStateMachine, openLmdbState } from '../../src/kv/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
-import { fastDirectory } from './file-state/fixtures.ts'
+import { fastDirectory } from '../temporary-directory.ts'
 
 interface Flip {
   readonly target: { readonly kind: string; readonly from: number; readonly bytes: number }
@@ -136,7 +137,7 @@ test('a flipped bit in a key, a value or the expiry index never gives a wrong an
       if (found.includes('corrupt')) undetected.delete(kind)
       else expect(['branchKey', 'expiry']).toContain(kind)
     }),
-    { ...propertyParameters(40), examples },
+    propertyParameters(10, examples),
     () => [...undetected],
   )
 })

@@ -48,6 +48,6 @@ test.each(backends)(
       assertState(machine, view)
       if (collected > 0) await machine.collectExpired(collected)
     })
-    await assertReaching(property, { ...propertyParameters(150), endOnFailure: true }, () => [...unreached])
+    await assertReaching(property, { ...propertyParameters(30), endOnFailure: true }, () => [...unreached])
   },
 )

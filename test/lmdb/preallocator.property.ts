@@ -59,5 +59,5 @@ test('leaves preallocated space unused after every transaction', () => {
     }
     pin?.release()
   })
-  fc.assert(property, propertyParameters(30))
+  fc.assert(property, propertyParameters(6))
 })

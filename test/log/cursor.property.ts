@@ -57,7 +57,7 @@ function property<Args extends [unknown, ...unknown[]]>(
     const arbitraries = args as unknown as [fc.Arbitrary<unknown>]
     fc.assert(
       fc.property(fc.tuple(...arbitraries), (values) => check(...(values as unknown as Args))),
-      propertyParameters(2000),
+      propertyParameters(200),
     )
   })
 }

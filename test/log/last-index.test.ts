@@ -4,17 +4,13 @@ import { describe, onTestFinished, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
-import { removeDirectory, temporaryDirectory } from './temporary-directories.ts'
+import { fastDirectory } from '../temporary-directory.ts'
 
 const last = Number.MAX_SAFE_INTEGER
 
 function openLmdb(): LogStore {
-  const directory = temporaryDirectory()
-  const log = openLmdbLog(join(directory, 'log'), { create: true })
-  onTestFinished(() => {
-    log.simulateCrash()
-    removeDirectory(directory)
-  })
+  const log = openLmdbLog(join(fastDirectory(), 'log'), { create: true })
+  onTestFinished(() => log.simulateCrash())
   return log
 }
 

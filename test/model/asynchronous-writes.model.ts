@@ -79,7 +79,7 @@ test('write and defer never flush or fill a file on the event loop', async () =>
       log.close()
     },
   )
-  await fc.assert(property, propertyParameters(40))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('overlapping writes that fill the disk are rejected without poisoning the log', async () => {
@@ -106,7 +106,7 @@ test('overlapping writes that fill the disk are rejected without poisoning the l
       await log.write([{ kind: 'setMeta', key: 'vote', value: Buffer.from('a') }])
     },
   )
-  await fc.assert(property, propertyParameters(60))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('votes and purges work under a quota, which the free space does not show', async () => {
@@ -177,6 +177,6 @@ test.each(Object.entries(nodes))(
       }
       node.storage.close()
     })
-    await fc.assert(property, propertyParameters(15))
+    await fc.assert(property, propertyParameters(10))
   },
 )

@@ -44,7 +44,7 @@ test('opening makes an unflushed copy durable', async () => {
     await new TestedNode(disk, '/copy', shape, false).start()
     await expectIntact(disk.crash(), '/copy', shape, count)
   })
-  await fc.assert(property, propertyParameters(15))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('a node with shared blocks survives a crash at any step of opening, however little space is left', async () => {

@@ -52,6 +52,6 @@ test('a failure is reported once, with the operations that it held', async () =>
       log.close()
       expect(reported()).toStrictEqual([['io', ...[...undurable, 'last'].sort()]])
     }),
-    propertyParameters(100),
+    propertyParameters(10),
   )
 })

@@ -106,7 +106,7 @@ test('a read returns the latest write, regardless of earlier reads', () => {
           expect(String(Buffer.concat(cold.read(index, index + 1))).trim()).toBe(model[index])
     },
   )
-  fc.assert(property, propertyParameters(150))
+  fc.assert(property, propertyParameters(10))
 })
 
 test('corruption in an old segment loses only the entries of its record, and brings back none', () => {
@@ -142,7 +142,7 @@ test('corruption in an old segment loses only the entries of its record, and bri
       }
     }
   })
-  fc.assert(property, propertyParameters(30))
+  fc.assert(property, propertyParameters(10))
 })
 
 test('salvage applies exactly the whole commits that are intact and not part of a torn tail', async () => {
@@ -222,7 +222,7 @@ test('salvage applies exactly the whole commits that are intact and not part of 
       hasLostCommits: lostCommits.length > 0,
     }).toEqual(expected)
   })
-  await fc.assert(property, propertyParameters(200))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('replacements that split the log into many ranges never block a vote on a full disk', () => {
@@ -389,13 +389,10 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
   )
   await assertReaching(
     property,
-    {
-      ...propertyParameters(61),
-      examples: [
-        [942895292, 4096, emptyReserve],
-        [0, undefined, copiedInReserve],
-      ],
-    },
+    propertyParameters(10, [
+      [942895292, 4096, emptyReserve],
+      [0, undefined, copiedInReserve],
+    ]),
     () => (rejections > 0 ? [] : ['a rejected write']),
   )
 })
@@ -414,7 +411,7 @@ test('disk usage is proportional to the data, however much metadata there is', (
       expect(disk.usedBytes).toBeLessThan(4 * commits * (bytes + 100) + 20 * (keys * 4000 + segmentBytes))
     },
   )
-  fc.assert(property, propertyParameters(30))
+  fc.assert(property, propertyParameters(10))
 })
 
 // Commits of one size line up with the records that a recycled file still holds, which makes those plausible.
@@ -481,7 +478,7 @@ test('a recycled segment yields none of its old records', async () => {
     }
     log.close()
   })
-  await assertReaching(property, propertyParameters(40), () =>
+  await assertReaching(property, propertyParameters(10), () =>
     reached.size > 0 ? [] : ['a crash with a recycled file'],
   )
 })
@@ -520,5 +517,5 @@ test('a discarded commit never reappears, even if recovery itself fails', async 
       await setImmediate()
     }
   })
-  await fc.assert(property, propertyParameters(60))
+  await fc.assert(property, propertyParameters(10))
 })

@@ -1,22 +1,21 @@
+/** Checks that the model tests find each planted bug with exactly the settings of `npm test`. */
 import { execFile } from 'node:child_process'
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { plantedBugs } from './planted-bugs.ts'
 
-// Each bug keeps one core busy in a process of its own.
-vi.setConfig({ maxConcurrency: 2 })
+const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'))
 
-test.concurrent.for(Object.entries(plantedBugs))(
-  'the generated tests find: %s',
-  async ([bug, [[file, name]]], { annotate }) => {
-    const { HOLDFAST_TEST_REPORT: _, ...inherited } = process.env
-    const env = { ...inherited, HOLDFAST_BUG: bug, HOLDFAST_RUNS: '2000', NO_COLOR: '1' }
-    const args = ['node_modules/vitest/vitest.mjs', 'run', `test/model/${file}.model.ts`, '-t', name]
-    const output = await new Promise<string>((resolve) =>
-      execFile(process.execPath, args, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
-    )
-    // Any other failure, such as a bug that no longer applies, does not count.
-    const failure = /Property failed after \d+ tests/
-    expect(output).toMatch(failure)
-    await annotate(`${failure.exec(output)}, ${/tests [\d.]+m?s/.exec(output)}`)
-  },
-)
+test.for(Object.entries(plantedBugs))('npm test finds: %s', async ([bug, [[file, name]]], { annotate }) => {
+  const env = { ...Object.fromEntries(inherited), HOLDFAST_BUG: bug, NO_COLOR: '1' }
+  const path = `test/model/${file}.model.ts`
+  const args = ['node_modules/vitest/vitest.mjs', 'run', path, '-t', name]
+  const output = await new Promise<string>((resolve) =>
+    execFile(process.execPath, args, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
+  )
+  // Any other failure, such as a bug that no longer applies, does not count.
+  const failure = /Property failed after \d+ tests/
+  const search = `HOLDFAST_BUG='${bug}' HOLDFAST_EFFORT=200 npx vitest run ${path} -t '${name}'`
+  expect(output, `Add the counterexample of this command to the examples: ${search}`).toMatch(failure)
+  expect(output).not.toMatch(/ReferenceError|is not a function|is not defined/)
+  await annotate(`${failure.exec(output)}`)
+})

@@ -1,6 +1,6 @@
 /**
  * Bugs that the generated tests must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest run
- * --project model`.
+ * --project quick test/model`.
  */
 import assert from 'node:assert/strict'
 import type { Plugin } from 'vitest/config'

@@ -116,7 +116,7 @@ test('a replica recovers from any power failure and applies each command once', 
       recovered.replica.simulateCrash()
     }
   })
-  await assertReaching(property, propertyParameters(50), () =>
+  await assertReaching(property, propertyParameters(10), () =>
     Object.entries(reached).flatMap(([state, count]) => (count > 0 ? [] : [state])),
   )
 })

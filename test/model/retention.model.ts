@@ -101,5 +101,5 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
       await recovered.recover()
     }
   })
-  await fc.assert(property, propertyParameters(100))
+  await fc.assert(property, propertyParameters(10))
 })

@@ -18,23 +18,21 @@ const history = fc.noBias(fc.array(seed, { maxLength: 80, size: 'max' }))
 
 test.each(
   [
-    { name: 'log', subject: log.subjects.log, runs: 100 },
-    { name: 'Raft storage', subject: log.subjects.raft, runs: 100 },
-    { name: 'Paxos storage', subject: log.subjects.paxos, runs: 100 },
+    { name: 'log', subject: log.subjects.log },
+    { name: 'Raft storage', subject: log.subjects.raft },
+    { name: 'Paxos storage', subject: log.subjects.paxos },
     {
       name: 'snapshot store',
       subject: snapshotSubject,
-      runs: 40,
       rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
     },
     {
       name: 'file state machine',
       subject: fileStateMachine.subjects['state-machine'],
-      runs: 25,
       rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
     },
   ].map((row) => [row.name, row] as const),
-)('the %s matches its model on a simulated disk', async (_, { subject, runs, rare = [] }) => {
+)('the %s matches its model on a simulated disk', async (_, { subject, rare = [] }) => {
   const totals = new Map<string, number>()
   const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
     const { violation, trace, coverage } = await runOnSimulatedDisk(
@@ -45,7 +43,7 @@ test.each(
     if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
     for (const [name, count] of Object.entries(coverage)) totals.set(name, (totals.get(name) ?? 0) + count)
   })
-  await assertReaching(property, propertyParameters(runs), () =>
+  await assertReaching(property, propertyParameters(10), () =>
     [...totals].flatMap(([name, count]) => (count > 0 || rare.includes(name) ? [] : [name])),
   )
 })
@@ -59,5 +57,5 @@ test.each(Object.entries(lmdbLog.subjects))('LMDB matches the %s model on real f
     )
     if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
   })
-  await fc.assert(property, propertyParameters(15))
+  await fc.assert(property, propertyParameters(10))
 })

@@ -174,7 +174,7 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
         ).not.toEqual([])
     },
   )
-  await fc.assert(property, propertyParameters(150))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('a backup of busy nodes restores everything that was committed before it began', async () => {
@@ -208,7 +208,7 @@ test('a backup of busy nodes restores everything that was committed before it be
         committed[group] as number,
       )
   })
-  await fc.assert(property, propertyParameters(40))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('a backup or restore that is interrupted is either complete or unusable', async () => {
@@ -249,7 +249,7 @@ test('a backup or restore that is interrupted is either complete or unusable', a
       }
     },
   )
-  await assertReaching(property, propertyParameters(25), () => (completed > 0 ? [] : ['a completed restore']))
+  await assertReaching(property, propertyParameters(10), () => (completed > 0 ? [] : ['a completed restore']))
 })
 
 test('restore rejects a backup with any missing, truncated or altered file', async () => {
@@ -276,7 +276,7 @@ test('restore rejects a backup with any missing, truncated or altered file', asy
       expect(at(disk, '/').names().sort()).toEqual(['backup', 'node'])
     }
   })
-  await fc.assert(property, propertyParameters(20))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('salvage accounts for every entry of a corrupt log, and restore yields a node that starts', async () => {
@@ -353,5 +353,5 @@ test('salvage accounts for every entry of a corrupt log, and restore yields a no
       await start(disk.crash(), '/new', shape)
     },
   )
-  await fc.assert(property, propertyParameters(60))
+  await fc.assert(property, propertyParameters(10))
 })

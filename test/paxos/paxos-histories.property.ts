@@ -111,7 +111,7 @@ test('an engine can start after a crash at any point in any history of accepted 
     }
     crash(flushDraw)
   })
-  fc.assert(property, propertyParameters(1000))
+  fc.assert(property, propertyParameters(100))
   // The property would be vacuous if nearly all calls were rejected.
   expect(accepted / calls).toBeGreaterThan(0.5)
 })

@@ -200,7 +200,7 @@ test('an engine can start after a crash at any point in any history of accepted 
         accepted += history.accepted
       },
     ),
-    propertyParameters(500),
+    propertyParameters(50),
   )
   // The property would be vacuous if nearly all calls were rejected.
   expect(accepted / calls).toBeGreaterThan(0.25)

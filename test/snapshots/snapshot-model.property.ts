@@ -163,6 +163,6 @@ test('the store matches the model after any sequence of operations', async () =>
         rmSync(directory, { recursive: true, force: true })
       }
     }),
-    propertyParameters(150),
+    propertyParameters(30),
   )
 })

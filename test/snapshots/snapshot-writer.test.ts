@@ -203,7 +203,7 @@ describe('abort()', () => {
 
   test('closes its files', async () => {
     const store = openStore()
-    const count = () => readdirSync('/proc/self/fd').length
+    const count = () => readdirSync('/dev/fd').length
     const before = count()
     for (let iteration = 0; iteration < 20; iteration++) {
       const writer = store.create(first)

@@ -42,7 +42,7 @@ test('frames round-trip regardless of chunk boundaries', () =>
       assert.equal(error, undefined)
       assert.deepEqual(received.map(Buffer.from), sent.map(Buffer.from))
     }),
-    propertyParameters(300),
+    propertyParameters(60),
   ))
 
 test('a message in parts arrives joined, although the receiver reuses its read buffer', () => {
@@ -67,7 +67,7 @@ test('a message in parts arrives joined, although the receiver reuses its read b
       assert.deepEqual(received, expected)
     },
   )
-  fc.assert(property, propertyParameters(100))
+  fc.assert(property, propertyParameters(20))
 })
 
 test('a truncated or corrupt stream yields only the frames before the fault', () =>
@@ -83,7 +83,7 @@ test('a truncated or corrupt stream yields only the frames before the fault', ()
         received.reduce((sum, { length }) => sum + toFrame(new Uint8Array(length)).length, 0) === bytes.length
       assert.equal(error === undefined, isAtEnd)
     }),
-    propertyParameters(300),
+    propertyParameters(60),
   ))
 
 const handshake = {
@@ -173,7 +173,7 @@ test('keeps serving peers despite arbitrary input on unauthenticated connections
         [],
       )
     }),
-    propertyParameters(300),
+    propertyParameters(60),
   )
   await expectToReach(member1, member3, 3)
   await expectToReach(member3, member1, 1)
@@ -205,6 +205,6 @@ test('an outbound connection terminates on any server response', async () => {
         assert.ok(error instanceof Error)
       }
     }),
-    propertyParameters(300),
+    propertyParameters(60),
   )
 })

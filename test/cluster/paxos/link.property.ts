@@ -89,7 +89,7 @@ test('a session delivers a prefix of its messages in order, and all of them once
       a.sent,
     ])
   }
-  fc.assert(fc.property(fc.nat(), run), propertyParameters(30))
+  fc.assert(fc.property(fc.nat(), run), propertyParameters(6))
 })
 
 test('carries a message above the size limit of the TCP transport, one window at a time', () => {

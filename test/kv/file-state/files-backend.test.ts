@@ -16,16 +16,8 @@ import type { PinnedState } from '../../../src/kv/backend.ts'
 import type { FilesBackend } from '../../../src/kv/file-state/files-backend.ts'
 import { decodeRecoveryPoint, fileStateVersion } from '../../../src/kv/file-state/recovery-point.ts'
 import { encodeState } from '../../../src/kv/snapshot/encode-state.ts'
-import {
-  applyCommands,
-  bytes,
-  eventually,
-  fastDirectory,
-  filesIn,
-  openBackend,
-  put,
-  serializeState,
-} from './fixtures.ts'
+import { fastDirectory } from '../../temporary-directory.ts'
+import { applyCommands, bytes, eventually, filesIn, openBackend, put, serializeState } from './fixtures.ts'
 
 const later = { index: 50, term: 3, time: 7, revision: 40, rollingChecksum: 1, quotaBytes: 9000 }
 

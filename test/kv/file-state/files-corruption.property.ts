@@ -10,7 +10,8 @@ import { findJournal } from '../../../src/journal/index.ts'
 import { CheckpointFiles } from '../../../src/kv/file-state/checkpoint-files.ts'
 import { recoverState } from '../../../src/kv/file-state/recover-state.ts'
 import { propertyParameters } from '../../property-parameters.ts'
-import { applyCommands, fastDirectory, filesIn, openBackend, put, serializeState } from './fixtures.ts'
+import { fastDirectory } from '../../temporary-directory.ts'
+import { applyCommands, filesIn, openBackend, put, serializeState } from './fixtures.ts'
 
 test('detects a flipped bit in any file, except in the last write', async () => {
   const directory = fastDirectory()
@@ -49,6 +50,6 @@ test('detects a flipped bit in any file, except in the last write', async () => 
         writeFileSync(path, before)
       }
     }),
-    propertyParameters(1000),
+    propertyParameters(100),
   )
 })

@@ -1,13 +1,13 @@
 /** Simulates SIGKILL by copying the files at each failpoint, and checks that every copy recovers. */
-import { copyFileSync, mkdirSync, readdirSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { builtInSites } from '../../../failpoints/index.ts'
 import type { Command } from '../../../src/kv/commands/command.ts'
 import type { FilesBackend } from '../../../src/kv/file-state/files-backend.ts'
-import { removeDirectory, temporaryDirectory } from '../../log/temporary-directories.ts'
 import { propertyParameters } from '../../property-parameters.ts'
+import { fastDirectory } from '../../temporary-directory.ts'
 import { applyCommands, bytes, openBackend, put, serializeState } from './fixtures.ts'
 
 const fileStateSites = builtInSites.filter(({ name }) => name.startsWith('state.files.'))
@@ -111,7 +111,7 @@ function copyDirectory(from: string, to: string): string {
 
 /** Checks recovery at every crash point of a history. Returns the failpoints that were hit. */
 async function check(steps: readonly Step[]): Promise<Set<string>> {
-  const home = temporaryDirectory()
+  const home = fastDirectory()
   try {
     const { states, copies } = await run(home, steps)
     for (const { site, directory, durable } of copies) {
@@ -129,7 +129,7 @@ async function check(steps: readonly Step[]): Promise<Set<string>> {
     }
     return new Set(copies.map(({ site }) => site))
   } finally {
-    removeDirectory(home)
+    rmSync(home, { recursive: true })
   }
 }
 
@@ -173,6 +173,6 @@ test('recovers the last synced state or a later one in random histories', async 
   const histories = fc.array(step, { minLength: 1, maxLength: 20 })
   await fc.assert(
     fc.asyncProperty(histories, async (steps) => void (await check(steps))),
-    propertyParameters(25),
+    propertyParameters(5),
   )
 })

@@ -10,7 +10,6 @@ import { planBatch } from '../../../src/kv/commands/plan-batch.ts'
 import { encodeApplied, isVisible, type StatePosition } from '../../../src/kv/commands/values.ts'
 import { FilesBackend, type FilesBackendOptions } from '../../../src/kv/file-state/files-backend.ts'
 import type { BatchCommand } from '../../../src/kv/index.ts'
-import { removeDirectory, temporaryDirectory } from '../../log/temporary-directories.ts'
 
 interface OpenedBackend {
   readonly backend: FilesBackend
@@ -85,16 +84,6 @@ export function filesIn(directory: string): string[] {
   return readdirSync(directory)
     .filter((name) => name !== 'holdfast.lock')
     .sort()
-}
-
-/**
- * Creates a temporary directory, on tmpfs if available. Flushes are free there, and tests of process crashes
- * do not need a real disk.
- */
-export function fastDirectory(): string {
-  const directory = temporaryDirectory()
-  onTestFinished(() => removeDirectory(directory))
-  return directory
 }
 
 /** Retries `check` until it passes. The timeout is generous to tolerate loaded machines. */

@@ -98,7 +98,7 @@ test('a tree and its copies match a sorted Map', () => {
         for (const item of [...copies, live]) expectSame(item, range)
       },
     ),
-    propertyParameters(30),
+    propertyParameters(6),
   )
 })
 

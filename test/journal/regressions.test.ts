@@ -53,8 +53,10 @@ test('a failed recovery keeps the value that an unflushed commit replaced', () =
   disk.onCall = ({ syscall, path }) => (syscall === 'fsync' && path === firstSegment ? eio : undefined)
   expect(() => log.commit([largeValue(2)])).toThrow(WriteFailedError)
   log.close()
+  // Fail the rewrite of the tail. A failed fsync would stop the open before it has read the journal.
+  disk.onCall = ({ syscall, path }) => (syscall === 'write' && path === firstSegment ? eio : undefined)
   expect(() => open(disk)).toThrow(WriteFailedError)
-  for (let crash = 0; crash < 20; crash++) expect(open(disk.crash()).getMeta('large')).toHaveLength(5000)
+  expect(open(disk.crash({ unsynced: 'lost' })).getMeta('large')).toEqual(new Uint8Array(5000).fill(1))
 })
 
 test('entries that one commit appends and trims do not keep their segment alive', () => {

@@ -274,10 +274,11 @@ forEachProtocol((protocol, test) => {
           (candidate) => (candidate === leader) === (role === 'leader'),
         ) as MemberProcess
         const before = cluster.acked.length
-        await cluster.pause(member, () => setTimeout(pauseMs))
-        // The other members must have made progress.
+        await cluster.pause(member, async () => {
+          // The others must acknowledge this write. The regular clients may all be waiting for the paused member.
+          await Promise.all([cluster.write(), setTimeout(pauseMs)])
+        })
         cluster.counters[`writes without the ${role}`] = cluster.acked.length - before
-        expect(cluster.acked.length).toBeGreaterThan(before)
         await member.request('read', { key: '' })
       }
     })

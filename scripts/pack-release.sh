@@ -14,8 +14,8 @@ for manifest in package.json conformance/package.json; do
   [ "v$version" = "$tag" ] || { echo "The tag is $tag, but $manifest has the version $version" >&2 && exit 1; }
 done
 
-npm run --silent prepublishOnly
-npm pack --silent --ignore-scripts --workspaces --include-workspace-root --pack-destination "$directory"
+npm run --silent build
+npm pack --silent --workspaces --include-workspace-root --pack-destination "$directory"
 (cd "$directory" && sha256sum holdfast-*.tgz >SHA256SUMS)
 
 project=$(mktemp -d)

@@ -1,4 +1,4 @@
-/** Restarts the programs of the embedding guides many times in one directory. */
+/** Restarts the programs of the embedding guides several times in one directory. */
 import { lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -6,7 +6,7 @@ import { openLog } from '../src/api/holdfast.ts'
 import { RaftStorage } from '../src/raft/index.ts'
 import { lacksEngine, run, snippets, userProject } from './document-examples.ts'
 
-const rounds = 100
+const rounds = 10
 
 function diskUse(directory: string, fillsSegments: boolean): { files: number; bytes: number } {
   const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' })

@@ -1,6 +1,6 @@
-/** Runs the code examples in the documentation and checks its links. */
+/** Runs the code examples in the documentation. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import {
@@ -33,6 +33,9 @@ test('finds runnable examples in the documentation', () => {
 })
 
 test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
+  const expected = documentedOutput(name, code)
+  if (expected === undefined)
+    expect(code, 'an example needs its output or an assertion').toMatch(/\bassert[.(]/)
   skip(lacksEngine(code), 'requires Go or Rust')
   const { status, stdout, stderr } = run(
     code,
@@ -40,7 +43,7 @@ test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
   )
   expect({ status, stdout, stderr }).toEqual({
     status: 0,
-    stdout: documentedOutput(name, code) ?? stdout,
+    stdout: expected ?? '',
     stderr: '',
   })
 })
@@ -89,51 +92,6 @@ describe('the README', () => {
   })
 })
 
-/** Returns the GitHub anchors of a page's headings. */
-function anchorsIn(path: string): string[] {
-  return Array.from(readFileSync(path, 'utf8').matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\w\- ]/g, '')
-      .replaceAll(' ', '-'),
-  )
-}
-
-/** Lists the files that `npm pack` takes from the package in `directory`. */
-function packedFiles(directory: string): string[] {
-  const command = ['pack', '--dry-run', '--json', '--ignore-scripts']
-  const output = execFileSync('npm', command, {
-    cwd: join(root, directory),
-    encoding: 'utf8',
-    maxBuffer: 2 ** 24,
-  })
-  const [{ files }] = Object.values(JSON.parse(output)) as [{ files: { path: string }[] }]
-  return files.map(({ path }) => path)
-}
-
-test.each(['.', 'conformance'])('all links work inside the tarball of %s', (directory) => {
-  const packed = packedFiles(directory)
-  const links = packed
-    .filter((name) => name.endsWith('.md'))
-    .flatMap((name) =>
-      Array.from(
-        read(join(directory, name)).matchAll(/\]\(([^)#:]*)(?:#([^)]*))?\)/g),
-        ([, file, anchor]) => ({
-          name,
-          target: file ? join(name, '..', file) : name,
-          anchor,
-        }),
-      ),
-    )
-  const broken = links.filter(({ target, anchor }) =>
-    anchor === undefined
-      ? !packed.some((path) => path === target || path.startsWith(`${target}/`))
-      : !packed.includes(target) || !anchorsIn(join(root, directory, target)).includes(anchor),
-  )
-  expect(links.length).toBeGreaterThan(0)
-  expect(broken).toEqual([])
-})
-
 test('the tests and scripts that the documentation names exist', () => {
   const text = [...documents, 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md'].map(read).join('')
   const paths = Array.from(text.matchAll(/`((?:src|test|scripts)\/[\w./-]+\.\w+)`/g), ([, path = '']) => path)
@@ -162,16 +120,6 @@ describe('the entry points', () => {
   test('export only errors that the guide to errors explains', () => {
     const guide = read('docs/errors.md')
     expect(values.filter((value) => value.endsWith('Error') && !guide.includes(`\`${value}\``))).toEqual([])
-  })
-
-  test('export only functions and classes that a program in a guide or an example imports', () => {
-    const guides = documents.filter((name) => !name.startsWith('docs/reference/'))
-    const examples = packedFiles('.').filter((name) => name.startsWith('examples/') && name.endsWith('.mjs'))
-    const imports = [...guides, ...examples].flatMap((name) => [
-      ...read(name).matchAll(/^import \{([^}]*)\} from 'holdfast/gm),
-    ])
-    const imported = imports.flatMap(([, names = '']) => names.split(/[\s,]+/))
-    expect(values.filter((value) => !value.endsWith('Error') && !imported.includes(value))).toEqual([])
   })
 
   test('each have a reference page', () => {

@@ -1,0 +1,107 @@
+/** Packs a release once, and checks its tarballs. */
+import { execFileSync, spawnSync } from 'node:child_process'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { beforeAll, expect } from 'vitest'
+import { read, root } from './document-examples.ts'
+import { bothEnginesTest as test } from './engines/engine-test.ts'
+
+const packages = ['holdfast', 'holdfast-conformance']
+const { version, exports } = JSON.parse(read('package.json'))
+
+/** Holds the tarballs, and has them unpacked in its `node_modules`. */
+let project: string
+const tarball = (name: string): string => `${name}-${version}.tgz`
+const installed = (name: string): string => join(project, 'node_modules', name)
+
+beforeAll(() => {
+  project = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
+  execFileSync(join(root, 'scripts/pack-release.sh'), [`v${version}`, project])
+  for (const name of packages) {
+    mkdirSync(installed(name), { recursive: true })
+    execFileSync('tar', ['xzf', tarball(name), '-C', installed(name), '--strip-components=1'], {
+      cwd: project,
+    })
+  }
+  for (const name of readdirSync(join(root, 'node_modules')))
+    if (!packages.includes(name)) symlinkSync(join(root, 'node_modules', name), installed(name))
+  return () => rmSync(project, { recursive: true })
+}, 600_000)
+
+function expectSuccess(tool: string, ...args: string[]): void {
+  const { status, stdout, stderr } = spawnSync(installed(`.bin/${tool}`), args, {
+    cwd: project,
+    encoding: 'utf8',
+  })
+  expect(status, stdout + stderr).toBe(0)
+}
+
+test('the manifest and the types pass their linters', () => {
+  expectSuccess('publint', 'run', tarball('holdfast'), '--strict')
+  expectSuccess('attw', tarball('holdfast'), '--profile', 'esm-only')
+})
+
+test.each([
+  ['nodenext', 'nodenext'],
+  ['bundler', 'esnext'],
+])('the type declarations are self-contained with %s resolution', (moduleResolution, module) => {
+  const imports = Object.keys(exports)
+    .filter((entry) => entry !== './package.json')
+    .map((entry, at) => `export * as entry${at} from '${entry.replace('.', 'holdfast')}'`)
+  const compilerOptions = {
+    module,
+    moduleResolution,
+    strict: true,
+    skipLibCheck: false,
+    target: 'es2022',
+    lib: ['es2023', 'esnext.disposable'],
+    types: ['node'],
+  }
+  writeFileSync(join(project, 'consumer.mts'), imports.join('\n'))
+  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['consumer.mts'] }))
+  expectSuccess('tsc', '--noEmit')
+})
+
+/** Returns the GitHub anchors of a page's headings. */
+function anchorsIn(path: string): string[] {
+  return Array.from(readFileSync(path, 'utf8').matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w\- ]/g, '')
+      .replaceAll(' ', '-'),
+  )
+}
+
+test.each(packages)('all links work inside the tarball of %s', (name) => {
+  const links = readdirSync(installed(name), { recursive: true, encoding: 'utf8' })
+    .filter((page) => page.endsWith('.md'))
+    .map((page) => join(installed(name), page))
+    .flatMap((page) =>
+      Array.from(
+        readFileSync(page, 'utf8').matchAll(/\]\(([^)#:]*)(?:#([^)]*))?\)/g),
+        ([, file, anchor]) => ({
+          page,
+          target: file ? join(page, '..', file) : page,
+          anchor,
+        }),
+      ),
+    )
+  const broken = links.filter(
+    ({ target, anchor }) =>
+      !target.startsWith(`${installed(name)}/`) ||
+      !existsSync(target) ||
+      (anchor !== undefined && !anchorsIn(target).includes(anchor)),
+  )
+  expect(links.length).toBeGreaterThan(0)
+  expect(broken).toEqual([])
+})

@@ -1,4 +1,4 @@
-/** Runs the property and model tests on random seeds: `npm run test:random -- [COUNT] [FILE...]`. */
+/** Runs the tests of `npm test` on random seeds: `npm run test:random -- [COUNT] [FILE...]`. */
 import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 
@@ -8,8 +8,9 @@ if (!/^[1-9]\d*$/.test(count)) {
   process.exit(2)
 }
 
-const command = ['vitest', 'run', '--project', 'property', '--project', 'model', ...files]
-const replay = (seed) => `HOLDFAST_SEED=${seed} npx ${command.join(' ')}`
+const command = ['vitest', 'run', '--project', 'quick', ...files]
+const effort = process.env.HOLDFAST_EFFORT || 1
+const replay = (seed) => `HOLDFAST_SEED=${seed} HOLDFAST_EFFORT=${effort} npx ${command.join(' ')}`
 const failed = []
 for (let run = 1; run <= Number(count); run++) {
   const seed = randomInt(2 ** 31)

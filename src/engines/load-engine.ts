@@ -31,7 +31,7 @@ async function compile(name: string, toolchain: string): Promise<object> {
   const root = dirname(resolveInstalled('holdfast/package.json'))
   const file = join(root, `dist/engines/${name}.wasm`)
   const bytes = await readFile(file).catch((cause) => {
-    const message = `Cannot start the ${name} engine: failed to read ${file}. Install ${toolchain} and rebuild or reinstall Holdfast`
+    const message = `Cannot start the ${name} engine: failed to read ${file}. Install ${toolchain} and run "npm run build:engines" in a clone of Holdfast, or install a release tarball`
     throw new FeatureDisabledError(name, message, { cause })
   })
   return await WebAssembly.compile(bytes)

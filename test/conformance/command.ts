@@ -1,5 +1,5 @@
 /** Runs the `holdfast-conformance` command. */
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -7,9 +7,6 @@ import type { TestResult } from '../../conformance/src/report/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 export const projectPath = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url))
-
-/** The interpreter itself, because version managers wrap it in slow shell scripts. */
-export const python = `${String(execFileSync('python3', ['-c', 'import sys; print(sys.executable)'])).trim()} -S`
 
 export function crashTest(args: readonly string[], env = process.env) {
   const report = join(temporaryDirectory(), 'report.json')

@@ -3,10 +3,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { crashTest, projectPath, python } from './command.ts'
-
-const store = (bugs: string): string =>
-  `${python} '${projectPath('test/conformance/planted-segments.py')}' ${bugs}`
+import { crashTest, projectPath } from './command.ts'
+import { python, store } from './python.ts'
 
 const workload = (setup: string, program: string, check: string, ...args: string[]) =>
   crashTest(['--setup', setup, '--workload', program, '--check', check, ...args])

@@ -1,4 +1,4 @@
-/** Checks that function-based cases detect their bugs. For histories, see planted-bugs.slow.ts. */
+/** Checks that function-based cases detect their bugs. For histories, see planted-bugs.full.ts. */
 
 import { type LogOp, type LogStore, MemoryLog } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'

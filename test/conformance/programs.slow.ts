@@ -5,7 +5,8 @@ import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { recordProgram } from '../../conformance/dist/workload/record-program.js'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { crashTest, isRunning, projectPath, python } from './command.ts'
+import { crashTest, isRunning, projectPath } from './command.ts'
+import { python } from './python.ts'
 
 const appendLines = (path: string, sync = `sync ${path}`): string =>
   `for n in 1 2 3; do echo $n >> ${path}; ${sync}; echo $n; done`

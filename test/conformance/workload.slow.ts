@@ -1,6 +1,7 @@
 /** Checks `--workload`, and through it the model of each way to write and sync a file. */
 import { expect, test } from 'vitest'
-import { crashTest, python } from './command.ts'
+import { crashTest } from './command.ts'
+import { python } from './python.ts'
 
 test('gives the checker the output of a workload that reopens /dev/stdout', () => {
   const { status, output } = crashTest([

@@ -1,18 +1,8 @@
-/** Runs `examples/embed`, and plants bugs in its glue that `simulateEngine` must find with every seed. */
-import { execFile } from 'node:child_process'
-import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { promisify } from 'node:util'
 import { beforeAll, expect, test } from 'vitest'
-import { testSeed } from '../property-parameters.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
 
-const execute = promisify(execFile)
-const example = resolve('examples/embed')
+import { example, execute, installExample } from './embed-example.ts'
 
-beforeAll(async () => {
-  if (!existsSync(join(example, 'node_modules'))) await execute('npm', ['run', 'example:install-embed'])
-}, 600_000)
+beforeAll(installExample, 600_000)
 
 test('a node of the example recovers from a failed write on real files', async ({ signal }) => {
   const { stdout } = await execute(process.execPath, ['main.mjs'], { cwd: example, signal })
@@ -28,65 +18,3 @@ test('the test of the example passes', async ({ signal }) => {
   const { stdout } = await execute('npm', ['test'], { cwd: example, env, signal })
   expect(stdout).toMatch(/Tests +1 passed/)
 })
-
-const persist = 'await persist(ready, received)'
-const sendEarly = 'ready.messages.splice(0).forEach(transmit)'
-
-const bugs: Record<string, readonly [find: string, replace: string, violation: RegExp]> = {
-  'sends before the flush': [persist, `${sendEarly}; ${persist}`, /before that vote was durable/],
-  'acknowledges a snapshot early': [
-    persist,
-    `if (received) ${sendEarly}; ${persist}`,
-    /acknowledged the entries through .* before they were durable|before that term was durable/,
-  ],
-  'does not save its vote': [
-    'votedFor: vote || undefined',
-    'votedFor: undefined',
-    /node \d granted its vote in term \d+ before that vote was durable/,
-  ],
-  'does not save its term': ['term === 0 ?', 'true ?', /before that vote was durable/],
-  'swallows a write error': [
-    persist,
-    `${persist}.catch(() => {})`,
-    /before (they were|that \w+ was) durable|while it was durable on/,
-  ],
-  'purges before the snapshot': [
-    "await writeSnapshot(next, 'create')",
-    "storage.log.purge({ index, term }); await writeSnapshot(next, 'create')",
-    /stopped on a healthy disk: Cannot purge/,
-  ],
-  'does not wait for its own flush as the leader': [
-    persist,
-    `const saved = persist(ready, received); if (!isLeader()) await saved`,
-    /while it was durable on|before that term was durable/,
-  ],
-  'does not load a received snapshot': [
-    '[received, [...received.data],',
-    '[received, commands,',
-    /where node \d had applied|did not apply/,
-  ],
-}
-
-const searchScript = `
-import { simulateEngine } from 'holdfast/simulation'
-import { engine } from './simulated.mjs'
-for (let seed = ${testSeed >>> 0}, left = 10; left > 0; left--, seed++) {
-  const outcome = await simulateEngine({ ...engine, seed, seeds: 1, shrink: false }).catch((error) => error)
-  console.log(outcome.message?.split('\\n')[0] ?? \`seed \${seed} passed\`)
-}`
-
-test.for(Object.entries(bugs))(
-  'each of ten seeds finds a node that %s',
-  async ([, [find, replace, violation]], { signal }) => {
-    const cwd = temporaryDirectory()
-    for (const file of ['engine.mjs', 'simulated.mjs']) cpSync(join(example, file), join(cwd, file))
-    symlinkSync(join(example, 'node_modules'), join(cwd, 'node_modules'))
-    const parts = readFileSync(join(example, 'node.mjs'), 'utf8').split(find)
-    expect(parts).toHaveLength(2)
-    writeFileSync(join(cwd, 'node.mjs'), parts.join(replace))
-    writeFileSync(join(cwd, 'search.mjs'), searchScript)
-
-    const { stdout } = await execute(process.execPath, ['search.mjs'], { cwd, signal })
-    expect(stdout.trimEnd().split('\n')).toEqual(Array(10).fill(expect.stringMatching(violation)))
-  },
-)

@@ -1,0 +1,47 @@
+/** Checks the run without an adapter, which `npm start` makes. */
+import { expect, test } from 'vitest'
+import type { TestResult } from '../../conformance/src/report/index.ts'
+import { runWithEdits } from '../mutation.ts'
+import { crashTest } from './command.ts'
+
+const storesThatPass = (results: readonly TestResult[], mode: string): string[] =>
+  results
+    .filter(({ id, outcome }) => id.startsWith(`${mode} `) && outcome === 'passed')
+    .map(({ storage }) => storage)
+
+test('cuts the power and fails the I/O of every backend, and says that this is a sample', () => {
+  const { status, output, results } = crashTest([
+    '--kind=log',
+    '--kind=state-machine',
+    '--skip=in-process',
+    '--effort=0.01',
+  ])
+  expect(status, output).toBe(0)
+  for (const mode of ['power-loss', 'io-errors'])
+    expect(storesThatPass(results, mode)).toEqual([
+      'log',
+      'file-state-machine',
+      'lmdb-log',
+      'lmdb-state-machine',
+    ])
+  expect(output).not.toContain('kill')
+  expect(output).toMatch(/quick sample.*npm start -- --effort 1/)
+})
+
+test('kills real processes instead if there is no strace', () => {
+  const { status, output, results } = crashTest(['--kind=paxos', '--effort=0.01'], { PATH: '/nowhere' })
+  expect(status, output).toBe(0)
+  expect(storesThatPass(results, 'kill')).toEqual(['log', 'lmdb-log'])
+  expect(output).toMatch(/power-loss, io-errors.*: strace is not installed/)
+})
+
+test('replays a finding on the store that had it', async () => {
+  const run = (...args: string[]) =>
+    runWithEdits('conformance/dist/run/main.js', args, [
+      ['log/lmdb-log/lmdb-backend.ts', 'this.#putCursor(cursor)', ''],
+    ])
+  const output = await run('--kind=log', '--fault=in-process', '--seed=1')
+  const [, replay = ''] = /Replay: npx holdfast-conformance (.*)/.exec(output) ?? []
+  expect(replay, output).toContain('lmdb-log.js')
+  expect(await run(...replay.split(' '))).toContain('FAILED: 1 finding')
+})

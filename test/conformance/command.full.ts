@@ -1,0 +1,97 @@
+/** Checks that the command finds planted bugs, and tests real stores in Go and Rust. */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { commandUrl } from '../../conformance/dist/adapters/index.js'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { crashTest, projectPath } from './command.ts'
+import { find } from './find.ts'
+import { powerLoss, store } from './python.ts'
+
+test.each([
+  ['partial-checksum', 'power-loss'],
+  ['keep-torn-tail', 'power-loss'],
+  ['no-recovery-sync', 'power-loss'],
+  ['stuck-rotation', 'syscall-kills'],
+  ['ignore-sync-error', 'io-errors'],
+  ['ignore-short-write', 'io-errors'],
+  ['read-error-is-end', 'io-errors'],
+])('detects the bug %s in mode %s', async (bug, mode) => {
+  expect(await find(mode, 'log', await commandUrl(store(bug)))).toBeDefined()
+})
+
+test.each(['1', '2', '3'])('finds a reply that precedes its sync, with seed %s', (seed) => {
+  const { findings } = powerLoss('late-sync', '--seed', seed)
+  expect(findings).toMatchObject([
+    { violation: { rule: 'lost' }, cause: expect.stringContaining('store/#.log') },
+  ])
+})
+
+test.each(['1', '2', '3'])('finds a JavaScript store that does not await its sync, with seed %s', (seed) => {
+  const url = new URL('planted-file.mjs?bug=unawaited-sync', import.meta.url).href
+  const { findings } = crashTest([url, '--fault', 'power-loss', '--effort', '0.04', '--seed', seed])
+  expect(findings).toContainEqual(
+    expect.objectContaining({ cause: expect.stringContaining('no directory sync') }),
+  )
+})
+
+test('passes a correct store after the same work, however slow it is', () => {
+  const [fast, slow] = ['', 'slow'].map((speed) => {
+    const { status, output, results } = crashTest(['--command', store(speed), '--effort', '0.05'])
+    expect(status, output).toBe(0)
+    expect(output).not.toContain('never rotated')
+    return Object.fromEntries(results.map(({ id, counts }) => [id, counts]))
+  })
+  expect(slow).toEqual(fast)
+})
+
+test('passes the Rust example, and warns that it never rotates a file', () => {
+  const cwd = projectPath('conformance/examples/rust')
+  const target = projectPath('node_modules/.cache/rust-example')
+  execFileSync('cargo', ['build', '--quiet', '--target-dir', target], { cwd })
+  const run = crashTest(['--command', `'${target}/debug/holdfast-example'`, '--effort', '0.05'])
+  expect(run).toMatchObject({ status: 0, output: expect.stringContaining('never rotated') })
+})
+
+function buildGoAdapter(name: string): string {
+  const program = join(temporaryDirectory(), 'adapter')
+  execFileSync('go', ['build', '-o', program, `./${name}`], { cwd: projectPath('scripts/third-party/go') })
+  return program
+}
+
+test('passes bbolt through the Go package, unless it skips its syncs', () => {
+  const program = buildGoAdapter('bbolt')
+  const hello = JSON.parse(String(execFileSync(program, { input: '{"call":"hello"}' })))
+  expect(hello).toMatchObject({ kind: 'key-value', calls: ['delete', 'setAll', 'get'] })
+  const options = ['--fault', 'power-loss', '--effort', '0.1']
+  const safe = crashTest(['--command', program, ...options])
+  expect(safe.status, safe.output).toBe(0)
+  const unsafe = crashTest(['--command', `${program} -no-sync`, ...options])
+  expect(unsafe.status, unsafe.output).toBe(1)
+  expect(unsafe.output).toContain('write to store/bolt.db')
+})
+
+test('the Go package rejects an optional method with the wrong signature', () => {
+  const source = join(temporaryDirectory(), 'main.go')
+  writeFileSync(
+    source,
+    `package main
+    import "holdfast/conformance/kvstore"
+    type store struct{ kvstore.Store }
+    func (store) Delete(key []byte) error { return nil }
+    func main() { kvstore.Serve("mine", func(string, int) (store, error) { return store{}, nil }) }`,
+  )
+  const { stderr } = spawnSync('go', ['run', source], {
+    cwd: projectPath('conformance/go'),
+    encoding: 'utf8',
+  })
+  expect(stderr).toContain('the method Delete of main.store must have the type func(string) error')
+})
+
+test('finds the sealed segment of raft-wal through the Go package', () => {
+  const program = buildGoAdapter('raft-wal')
+  const { output } = crashTest(['--command', program, '--fault', 'power-loss', '--effort', '0.15'])
+  // It rotates in the background, so a close can interrupt the rotation just as a crash does.
+  expect(output).toMatch(/\d\. append.* threw Error: segment is sealed/)
+})

@@ -106,7 +106,21 @@ test('overlapping writes that fill the disk are rejected without poisoning the l
       await log.write([{ kind: 'setMeta', key: 'vote', value: Buffer.from('a') }])
     },
   )
-  await fc.assert(property, propertyParameters(10))
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'promised space spent'.
+      [
+        undefined,
+        835080,
+        [
+          { isValue: false, bytes: 450000 },
+          { isValue: true, bytes: 100000 },
+          { isValue: false, bytes: 450000 },
+        ],
+      ],
+    ]),
+  )
 })
 
 test('votes and purges work under a quota, which the free space does not show', async () => {

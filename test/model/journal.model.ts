@@ -142,7 +142,19 @@ test('corruption in an old segment loses only the entries of its record, and bri
       }
     }
   })
-  fc.assert(property, propertyParameters(10))
+  fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'a corrupt length hides later records'.
+      [
+        0,
+        [
+          { removed: 0, added: 1, isAtomic: false },
+          { removed: 0, added: 1, isAtomic: false },
+        ],
+      ],
+    ]),
+  )
 })
 
 test('salvage applies exactly the whole commits that are intact and not part of a torn tail', async () => {
@@ -222,7 +234,49 @@ test('salvage applies exactly the whole commits that are intact and not part of 
       hasLostCommits: lostCommits.length > 0,
     }).toEqual(expected)
   })
-  await fc.assert(property, propertyParameters(10))
+  const adds = (...sizes: (20 | 33_000)[]) => ({ removed: 0 as const, sizes, hasVote: false })
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'salvage applies the rest of a commit'.
+      [
+        0,
+        262144,
+        [
+          [adds(33_000, 33_000), adds()],
+          [adds(), adds(), adds(33_000, 33_000)],
+          [adds(), adds()],
+          [adds(33_000, 33_000, 33_000), adds()],
+          [adds()],
+        ],
+      ],
+      // Finds 'salvage keeps a torn tail'.
+      [
+        0,
+        262144,
+        [
+          [adds(), adds()],
+          [adds(), adds(), adds()],
+          [adds(), adds(), adds()],
+          [adds(), adds(33_000, 33_000), adds()],
+        ],
+      ],
+      // Finds 'salvage reads records of a damaged commit'.
+      [
+        0,
+        262144,
+        [
+          [adds(33_000), adds(33_000, 33_000), adds(33_000, 33_000)],
+          [adds()],
+          [
+            adds(33_000, 33_000, 33_000),
+            { removed: 'as many as added', sizes: [33_000, 33_000], hasVote: false },
+          ],
+          [adds(20)],
+        ],
+      ],
+    ]),
+  )
 })
 
 test('replacements that split the log into many ranges never block a vote on a full disk', () => {
@@ -392,6 +446,39 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
     propertyParameters(10, [
       [942895292, 4096, emptyReserve],
       [0, undefined, copiedInReserve],
+      // Finds 'appends use the reserve'.
+      [
+        0,
+        4096,
+        toHistory(
+          ['append', 1],
+          ['replace', 1, 4000],
+          ['unawaitedVote', 48],
+          ['append', 2, 4000],
+          ['fullDirectory', 33],
+          ['asyncVote', 1],
+          ['append', 11],
+          ['vote', 1],
+          ['fullDirectory', 13],
+          ['unawaitedVote', 37],
+        ),
+      ],
+      // Finds 'reserve files of unequal size'.
+      [
+        0,
+        4096,
+        toHistory(
+          ['defer', 12],
+          ['grow', 41],
+          ['append', 6, 400],
+          ['unawaitedVote', 58],
+          ['crash', 1],
+          ['defer', 4, 4000],
+          ['fullDirectory', 11],
+          ['defer', 4, 4000],
+          ['vote', 15],
+        ),
+      ],
     ]),
     () => (rejections > 0 ? [] : ['a rejected write']),
   )
@@ -517,5 +604,23 @@ test('a discarded commit never reappears, even if recovery itself fails', async 
       await setImmediate()
     }
   })
-  await fc.assert(property, propertyParameters(10))
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'erasure leaves no tag'.
+      [
+        297287005,
+        [
+          { writes: 1, failingFlush: 0 },
+          { writes: 2, failingFlush: 0 },
+          { writes: 1, failingFlush: 0 },
+          { writes: 4, failingFlush: 0 },
+          { writes: 1, failingFlush: 0 },
+          { writes: 4, failingFlush: 0 },
+          { writes: 1, failingFlush: 2 },
+          { writes: 1, failingFlush: 0 },
+        ],
+      ],
+    ]),
+  )
 })

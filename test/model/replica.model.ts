@@ -116,7 +116,40 @@ test('a replica recovers from any power failure and applies each command once', 
       recovered.replica.simulateCrash()
     }
   })
-  await assertReaching(property, propertyParameters(10), () =>
-    Object.entries(reached).flatMap(([state, count]) => (count > 0 ? [] : [state])),
+  await assertReaching(
+    property,
+    propertyParameters(10, [
+      // Finds 'R2: control record without a sync'.
+      [
+        {
+          seed: 1495345894,
+          isOnDisk: true,
+          snapshotAfterBytes: 1,
+          controlRecordAfterEntries: 1,
+          delayTicks: 0,
+          history: [
+            ['snapshot', 0],
+            ['crash', 0],
+            ['propose', 1],
+            ['propose', 0],
+          ],
+        },
+      ],
+      // Finds 'R4: restore before the log is durable'.
+      [
+        {
+          seed: 1339015178,
+          isOnDisk: true,
+          snapshotAfterBytes: 1,
+          controlRecordAfterEntries: 1,
+          delayTicks: 8,
+          history: [
+            ['propose', 1],
+            ['install', 0],
+          ],
+        },
+      ],
+    ]),
+    () => Object.entries(reached).flatMap(([state, count]) => (count > 0 ? [] : [state])),
   )
 })

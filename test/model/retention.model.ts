@@ -101,5 +101,61 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
       await recovered.recover()
     }
   })
-  await fc.assert(property, propertyParameters(10))
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'snapshots removed before the log is flushed'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['receive', 0],
+        ],
+      ],
+      // Finds 'snapshots below the purge boundary kept'.
+      [
+        0,
+        true,
+        [
+          ['snapshot', 0],
+          ['append', 0],
+          ['purge', 0],
+          ['retain', 0],
+        ],
+      ],
+      // Finds 'retain trusts the newest snapshot'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['snapshot', 0],
+          ['data', 0],
+          ['retain', 0],
+        ],
+      ],
+      // Finds 'overlapping removals rely on each other'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['snapshot', 0],
+          ['removeAll', 0],
+        ],
+      ],
+      // Finds 'remove trusts the surviving snapshot'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['snapshot', 0],
+          ['data', 0],
+          ['removeAll', 0],
+        ],
+      ],
+    ]),
+  )
 })

@@ -18,7 +18,14 @@ const history = fc.noBias(fc.array(seed, { maxLength: 80, size: 'max' }))
 
 test.each(
   [
-    { name: 'log', subject: log.subjects.log },
+    {
+      name: 'log',
+      subject: log.subjects.log,
+      examples: [
+        // Finds 'values deleted before the tail is durable'.
+        [2129661434, [565056079, 1643524873, 972843356, 1185719806]],
+      ] satisfies [number, number[]][],
+    },
     { name: 'Raft storage', subject: log.subjects.raft },
     { name: 'Paxos storage', subject: log.subjects.paxos },
     {
@@ -32,7 +39,7 @@ test.each(
       rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
     },
   ].map((row) => [row.name, row] as const),
-)('the %s matches its model on a simulated disk', async (_, { subject, rare = [] }) => {
+)('the %s matches its model on a simulated disk', async (_, { subject, examples, rare = [] }) => {
   const totals = new Map<string, number>()
   const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
     const { violation, trace, coverage } = await runOnSimulatedDisk(
@@ -43,7 +50,7 @@ test.each(
     if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
     for (const [name, count] of Object.entries(coverage)) totals.set(name, (totals.get(name) ?? 0) + count)
   })
-  await assertReaching(property, propertyParameters(10), () =>
+  await assertReaching(property, propertyParameters(10, examples), () =>
     [...totals].flatMap(([name, count]) => (count > 0 || rare.includes(name) ? [] : [name])),
   )
 })

@@ -174,7 +174,22 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
         ).not.toEqual([])
     },
   )
-  await fc.assert(property, propertyParameters(10))
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'verify ignores the time of a state'.
+      [0, { engine: 'raft', machine: 'keyValue' }, [[], []], { snapshots: 'none', state: 'clone' }],
+      // Finds 'verify counts a corrupt snapshot'.
+      [
+        0,
+        { engine: 'raft', machine: 'database' },
+        [['append', 'apply'], ['purge']],
+        { snapshots: 'flipBit', state: 'none' },
+      ],
+      // Finds 'verify passes a node without its state'.
+      [0, { engine: 'raft', machine: 'database' }, [[], []], { snapshots: 'flipBit', state: 'none' }],
+    ]),
+  )
 })
 
 test('a backup of busy nodes restores everything that was committed before it began', async () => {
@@ -208,7 +223,13 @@ test('a backup of busy nodes restores everything that was committed before it be
         committed[group] as number,
       )
   })
-  await fc.assert(property, propertyParameters(10))
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'pinned segments recycled'.
+      [1274800174, [[{ engine: 'raft', machine: 'keyValue' }, ['append', 'append']]], false],
+    ]),
+  )
 })
 
 test('a backup or restore that is interrupted is either complete or unusable', async () => {
@@ -353,5 +374,13 @@ test('salvage accounts for every entry of a corrupt log, and restore yields a no
       await start(disk.crash(), '/new', shape)
     },
   )
-  await fc.assert(property, propertyParameters(10))
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'repair needs a term record'.
+      [0, { engine: 'raft', machine: 'none' }, [], 'firstEntry'],
+      // Finds 'salvage needs a header'.
+      [1364716040, { engine: 'raft', machine: 'keyValue' }, [], 'header'],
+    ]),
+  )
 })

@@ -6,9 +6,9 @@ on:
   pull_request:
   workflow_call:
     inputs:
-      seed:
-        description: Seed of the generated tests. By default, they use a fixed one.
-        type: string
+      full:
+        description: Whether to add the planted bugs and the long runs, on a random seed.
+        type: boolean
 
 permissions:
   contents: read
@@ -16,7 +16,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ inputs.full && 180 || 45 }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -29,6 +29,22 @@ jobs:
         with:
           go-version-file: engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
-      - run: .ci/run
-        env:
-          HOLDFAST_SEED: ${{ inputs.seed }}
+      - run: .ci/run ${{ inputs.full && '--full' || '' }}
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: engines/etcd-raft/go.mod
+          cache-dependency-path: "**/go.sum"
+      - run: npm ci && npm start
+      - run: npm test

@@ -9,25 +9,10 @@ permissions:
   contents: read
 
 jobs:
-  seeds:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    outputs:
-      seeds: ${{ steps.draw.outputs.seeds }}
-    steps:
-      - id: draw
-        run: echo "seeds=[$(shuf -i 1-1000000000 -n 3 | paste -sd,)]" >>"$GITHUB_OUTPUT"
-
-  # Replay a failure with the seed in the job's name: HOLDFAST_SEED=N .ci/run
   test:
-    needs: seeds
-    strategy:
-      fail-fast: false
-      matrix:
-        seed: ${{ fromJSON(needs.seeds.outputs.seeds) }}
     uses: ./.github/workflows/ci.yml
     with:
-      seed: ${{ format('{0}', matrix.seed) }}
+      full: true
 
   random:
     runs-on: ubuntu-24.04

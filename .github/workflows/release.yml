@@ -10,6 +10,8 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+    with:
+      full: true
 
   # Builds without permission to write, because it runs the code of dependencies.
   pack:

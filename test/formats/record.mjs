@@ -1,6 +1,6 @@
 /**
  * Records the stored and wire formats of the current build in test/formats/fixtures/NAME.json.gz.
- * Usage: npm run build && node test/formats/record.mjs NAME
+ * Usage: npm run build:all && node test/formats/record.mjs NAME
  */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'

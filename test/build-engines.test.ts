@@ -1,6 +1,6 @@
 /** Runs the engine build in a copy of its script, with stand-ins for the toolchains. */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -49,4 +49,15 @@ test('adds the WebAssembly target with rustup before it compiles', () => {
 
 test('the Raft engine names a Go release, which an older Go can download', () => {
   expect(readFileSync('engines/etcd-raft/go.mod', 'utf8')).toMatch(/^go 1\.\d+\.\d+$/m)
+})
+
+test('npm pack fails without the engines', () => {
+  const { root } = build({})
+  const { prepack } = JSON.parse(readFileSync('package.json', 'utf8')).scripts
+  symlinkSync(process.execPath, join(root, 'bin/node'))
+  const options = { cwd: root, env: { PATH: join(root, 'bin') }, shell: true, encoding: 'utf8' } as const
+  expect(spawnSync(prepack, options)).toMatchObject({
+    status: 1,
+    stderr: expect.stringContaining('Install Go'),
+  })
 })

@@ -1,12 +1,11 @@
-import { accessSync, constants, mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { accessSync, constants, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 
 /** Creates a temporary directory that is removed when the current test finishes. */
 export function temporaryDirectory(parent: string = tmpdir()): string {
-  // On macOS, the parent is behind a symbolic link.
-  const directory = realpathSync(mkdtempSync(join(parent, 'holdfast-test-')))
+  const directory = mkdtempSync(join(parent, 'holdfast-test-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
   return directory
 }

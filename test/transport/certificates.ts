@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import type { TlsIdentity } from '../../src/transport/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
-const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
+// The LibreSSL of macOS can default to explicit curve parameters and SHA-1, which Node refuses.
+const curve = ['-pkeyopt', 'ec_paramgen_curve:prime256v1', '-pkeyopt', 'ec_param_enc:named_curve']
+const newKey = ['-newkey', 'ec', ...curve, '-nodes', '-sha256']
 
 /** A certificate authority private to the current test. */
 export class Authority {
@@ -20,7 +22,7 @@ export class Authority {
     writeFileSync(join(this.#directory, 'extensions'), `subjectAltName=IP:${host}`)
     this.#openssl('req', ...newKey, '-subj', '/CN=member', '-keyout', 'member.key', '-out', 'member.csr')
     const signingArgs = ['-CA', 'ca.pem', '-CAkey', 'ca.key', '-CAcreateserial', '-extfile', 'extensions']
-    this.#openssl('x509', '-req', '-in', 'member.csr', ...signingArgs, '-out', 'member.pem')
+    this.#openssl('x509', '-req', '-sha256', '-in', 'member.csr', ...signingArgs, '-out', 'member.pem')
     return { key: this.#read('member.key'), cert: this.#read('member.pem'), ca: this.#read('ca.pem') }
   }
 

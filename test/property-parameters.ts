@@ -20,14 +20,11 @@ assert(Number.isSafeInteger(testSeed), `Invalid HOLDFAST_SEED "${HOLDFAST_SEED}"
 const effort = Number(HOLDFAST_EFFORT || 1)
 assert(effort > 0, `Invalid HOLDFAST_EFFORT "${HOLDFAST_EFFORT}": expected a positive number`)
 
-/** Multiplies an amount of work by HOLDFAST_EFFORT. */
-export const scaled = (count: number): number => Math.ceil(count * effort)
-
-/** Returns fast-check parameters that run the `examples`, and then `runs` generated cases. */
+/** Returns fast-check parameters that run the `examples`, and then `runs` times HOLDFAST_EFFORT generated cases. */
 export function propertyParameters<T>(runs: number, examples: NoInfer<T>[] = []): PropertyParameters<T> {
   return {
     // fast-check counts the examples as runs.
-    numRuns: examples.length + scaled(runs),
+    numRuns: examples.length + Math.ceil(runs * effort),
     examples,
     seed: testSeed,
     // Shorter than the timeout of a test, so that slow shrinking reports its counterexample and not a timeout.

@@ -12,6 +12,7 @@ export const skipReporter: Reporter = {
       !existsSync('dist/engines/omnipaxos.wasm') && 'Skipped the tests of the Paxos engine, which need Rust.',
       isStraceMissing && 'Skipped the tests of system calls, which need strace.',
       isOpensslMissing && 'Skipped the tests of TLS, which need openssl.',
+      process.platform !== 'linux' && 'Skipped the tests that need Linux.',
       process.getuid?.() !== 0 && 'Skipped the tests that need root privileges.',
     ]
     for (const note of notes) if (note) process.stdout.write(`${note}\n`)

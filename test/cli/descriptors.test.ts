@@ -17,21 +17,25 @@ function createLog(directory: string, entries: number, fileSystem?: FileSystem):
   return log
 }
 
-test('inspect, verify and backup work on a log with more segments than descriptors', () => {
-  const [node, backup] = [join(temporaryDirectory(), 'node'), join(temporaryDirectory(), 'backup')]
-  createLog(node, 130).close()
-  expect(readdirSync(node).length).toBeGreaterThan(128)
-  for (const args of [
-    ['inspect', node],
-    ['verify', node],
-    ['backup', node, backup],
-  ]) {
-    const limited = ['-c', 'ulimit -n 128; exec "$@"', 'bash', process.execPath, main, ...args]
-    expect(spawnSync('bash', limited, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' })
-  }
-  using copy = openLogView(backup)
-  expect(copy.nextIndex).toBe(130)
-})
+// Holdfast knows the limit only on Linux.
+test.runIf(process.platform === 'linux')(
+  'inspect, verify and backup work on a log with more segments than descriptors',
+  () => {
+    const [node, backup] = [join(temporaryDirectory(), 'node'), join(temporaryDirectory(), 'backup')]
+    createLog(node, 130).close()
+    expect(readdirSync(node).length).toBeGreaterThan(128)
+    for (const args of [
+      ['inspect', node],
+      ['verify', node],
+      ['backup', node, backup],
+    ]) {
+      const limited = ['-c', 'ulimit -n 128; exec "$@"', 'bash', process.execPath, main, ...args]
+      expect(spawnSync('bash', limited, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' })
+    }
+    using copy = openLogView(backup)
+    expect(copy.nextIndex).toBe(130)
+  },
+)
 
 test('a view does not mistake a trimmed segment that it could not pin for corruption', () => {
   const disk = new SimulatedDisk()

@@ -14,6 +14,7 @@ import { encodeFrame } from '../../src/codec/index.ts'
 import { LmdbEnvironment } from '../../src/lmdb/index.ts'
 import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
 import { entryKey } from '../../src/log/records.ts'
+import { pageSizeOf } from '../lmdb/page-size.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'
 
@@ -114,7 +115,7 @@ describe('bit flips', () => {
     const file = join(directory, 'data.mdb')
     const data = readFileSync(file)
     // Offsets of the transaction ID in the two meta pages.
-    const [first, second] = [152, 4096 + 152]
+    const [first, second] = [152, pageSizeOf(data) + 152]
     const at = data.readBigUInt64LE(first) > data.readBigUInt64LE(second) ? first : second
     for (let bit = 0; bit < 64; bit++) {
       const changed = Buffer.from(data)
@@ -302,12 +303,13 @@ describe('invalid directories', () => {
   test('reports the expected and actual size of a truncated data file', () => {
     const directory = createLog()
     const file = join(directory, 'data.mdb')
-    const originalBytes = readFileSync(file).length
-    truncateSync(file, 12_288)
+    const original = readFileSync(file)
+    const actualBytes = 3 * pageSizeOf(original)
+    truncateSync(file, actualBytes)
     const error = errorOf(() => openLmdbLog(directory))
     expect(error).toBeInstanceOf(CorruptionError)
-    expect(error).toMatchObject({ actualBytes: 12_288 })
-    expect((error as CorruptionError).expectedBytes).toBeLessThanOrEqual(originalBytes)
+    expect(error).toMatchObject({ actualBytes })
+    expect((error as CorruptionError).expectedBytes).toBeLessThanOrEqual(original.length)
   })
 })
 

@@ -1,5 +1,5 @@
 import { Registry } from 'prom-client'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { CorruptionError, type LogOp, openLog, WriteFailedError } from '../../src/api/holdfast.ts'
 import { PurgeRefusedError } from '../../src/base/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
@@ -83,6 +83,8 @@ test('a full disk accepts a purge that rewrites a large table of terms', () => {
 })
 
 test('any flipped byte of the last commit is reported as torn at first, and as corrupt after 500 ms', async () => {
+  // Outside Linux, `verify` asks whether the owner's process is alive. In a real crash, it would not be.
+  vi.spyOn(process, 'kill').mockThrow(new Error('ESRCH'))
   const disk = new SimulatedDisk()
   const log = open(disk)
   const offset = log.stats().usedBytes

@@ -34,7 +34,8 @@ test.each<[string, (directory: string) => void]>([
   log.simulateCrash()
 })
 
-test.each([
+// The second lock is a range lock, which is a documented limit on macOS.
+test.skipIf(process.platform === 'darwin').each([
   ['journal', (directory: string) => openLog(directory, { create: true, segmentBytes: 4096 })],
   ['LMDB log', (directory: string) => openLmdbLog(directory, { create: true })],
 ])('a %s admits no second writer after its lock file is deleted or replaced', (_, open) => {

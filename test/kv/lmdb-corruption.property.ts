@@ -22,7 +22,8 @@ interface Flip {
 }
 
 const dataFile = join('gen-00000002', 'data.mdb')
-const valueBytes = 200
+/** Enough for a branch page, even with pages of 16 KiB. */
+const valueBytes = 400
 /** Dense, so that a damaged key often equals another one. Every eighth is absent. */
 const keys = Array.from({ length: 64 }, (_, at) => Buffer.from(`key ${String(at).padStart(2, '0')}`))
 const rows = keys

@@ -16,6 +16,7 @@ import { LmdbStateMachine, type StateMachineOptions } from '../../src/kv/index.t
 import { LmdbGeneration } from '../../src/kv/lmdb-state/generation.ts'
 import { formatVersion } from '../../src/kv/lmdb-state/records.ts'
 import { LmdbEnvironment } from '../../src/lmdb/index.ts'
+import { pageSizeOf } from '../lmdb/page-size.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { applySteps } from './expectations.ts'
 
@@ -177,9 +178,9 @@ test.skipIf(!existsSync(bootIdFile))('preserves the state across a reboot', asyn
   // LMDB stores the first group of the boot ID in its meta pages, and may roll back if it differs.
   const bootId = Buffer.from(readFileSync(bootIdFile, 'utf8').slice(0, 8), 'hex').reverse()
   const file = readFileSync(dataFile(directory))
-  const at = file.indexOf(bootId) % 4096
+  const at = file.indexOf(bootId) % pageSizeOf(file)
   expect(at).toBeGreaterThan(0)
-  for (const page of [0, 4096]) file.writeUInt32LE(0xdeadbeef, at + page)
+  for (const page of [0, pageSizeOf(file)]) file.writeUInt32LE(0xdeadbeef, at + page)
   writeFileSync(dataFile(directory), file)
   expect((await start(directory)).applied().index).toBe(2)
 })

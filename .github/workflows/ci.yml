@@ -47,4 +47,6 @@ jobs:
           go-version-file: engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
       - run: npm ci && npm start
+      # Without its engine, a protocol's tests would be skipped.
+      - run: npm run build:engines -- --require
       - run: npm test

@@ -16,7 +16,7 @@ jobs:
 
   random:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
@@ -30,4 +30,4 @@ jobs:
           go-version-file: engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
       - run: npm ci
-      - run: npm run test:random -- 30
+      - run: HOLDFAST_EFFORT=10 npm run test:random -- 30 .property.ts .model.ts

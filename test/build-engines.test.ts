@@ -51,7 +51,7 @@ test('the Raft engine names a Go release, which an older Go can download', () =>
   expect(readFileSync('engines/etcd-raft/go.mod', 'utf8')).toMatch(/^go 1\.\d+\.\d+$/m)
 })
 
-test('npm pack fails without the engines', () => {
+test('the prepack script fails without the engines', () => {
   const { root } = build({})
   const { prepack } = JSON.parse(readFileSync('package.json', 'utf8')).scripts
   symlinkSync(process.execPath, join(root, 'bin/node'))

@@ -51,7 +51,8 @@ export async function assertReaching<T>(
   await fc.assert(property, parameters)
   // A path replays a single history.
   if (parameters.path !== undefined) return
+  const generated = { examples: [], numRuns: parameters.numRuns - (parameters.examples?.length ?? 0) }
   for (let round = 1; round <= maxExtraRounds && unreached().length > 0; round++)
-    await fc.assert(property, { ...parameters, seed: parameters.seed + round })
+    await fc.assert(property, { ...parameters, ...generated, seed: parameters.seed + round })
   expect(unreached(), 'states that no history reached').toEqual([])
 }

@@ -4,34 +4,28 @@ import type { TestResult } from '../../conformance/src/report/index.ts'
 import { runWithEdits } from '../mutation.ts'
 import { crashTest } from './command.ts'
 
+const stores = ['log', 'file-state-machine', 'lmdb-log', 'lmdb-state-machine']
+
 const storesThatPass = (results: readonly TestResult[], mode: string): string[] =>
   results
     .filter(({ id, outcome }) => id.startsWith(`${mode} `) && outcome === 'passed')
     .map(({ storage }) => storage)
 
 test('cuts the power and fails the I/O of every backend, and says that this is a sample', () => {
-  const { status, output, results } = crashTest([
-    '--kind=log',
-    '--kind=state-machine',
-    '--skip=in-process',
-    '--effort=0.01',
-  ])
+  const { status, output, results } = crashTest(['--kind=log', '--kind=state-machine', '--skip=in-process'])
   expect(status, output).toBe(0)
-  for (const mode of ['power-loss', 'io-errors'])
-    expect(storesThatPass(results, mode)).toEqual([
-      'log',
-      'file-state-machine',
-      'lmdb-log',
-      'lmdb-state-machine',
-    ])
+  for (const mode of ['power-loss', 'io-errors']) expect(storesThatPass(results, mode)).toEqual(stores)
   expect(output).not.toContain('kill')
   expect(output).toMatch(/quick sample.*npm start -- --effort 1/)
 })
 
 test('kills real processes instead if there is no strace', () => {
-  const { status, output, results } = crashTest(['--kind=paxos', '--effort=0.01'], { PATH: '/nowhere' })
+  const { status, output, results } = crashTest(
+    ['--kind=paxos', '--kind=state-machine', '--skip=in-process'],
+    { PATH: '/nowhere' },
+  )
   expect(status, output).toBe(0)
-  expect(storesThatPass(results, 'kill')).toEqual(['log', 'lmdb-log'])
+  expect(storesThatPass(results, 'kill')).toEqual(stores)
   expect(output).toMatch(/power-loss, io-errors.*: strace is not installed/)
 })
 

@@ -5,13 +5,21 @@ import { plantedBugs } from './planted-bugs.ts'
 
 const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'))
 
-test.for(Object.entries(plantedBugs))('npm test finds: %s', async ([bug, [[file, name]]], { annotate }) => {
+function runTests(filters: readonly string[], bug?: string): Promise<string> {
   const env = { ...Object.fromEntries(inherited), HOLDFAST_BUG: bug, NO_COLOR: '1' }
-  const path = `test/model/${file}.model.ts`
-  const args = ['node_modules/vitest/vitest.mjs', 'run', path, '-t', name]
-  const output = await new Promise<string>((resolve) =>
+  const args = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'quick', ...filters]
+  return new Promise((resolve) =>
     execFile(process.execPath, args, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
   )
+}
+
+test('the model tests pass without a planted bug', async () => {
+  expect(await runTests(['test/model'])).toMatch(/Test Files +\d+ passed \(/)
+})
+
+test.for(Object.entries(plantedBugs))('npm test finds: %s', async ([bug, [[file, name]]], { annotate }) => {
+  const path = `test/model/${file}.model.ts`
+  const output = await runTests([path, '-t', name], bug)
   // Any other failure, such as a bug that no longer applies, does not count.
   const failure = /Property failed after \d+ tests/
   const search = `HOLDFAST_BUG='${bug}' HOLDFAST_EFFORT=200 npx vitest run ${path} -t '${name}'`

@@ -100,7 +100,7 @@ export const builtInSites: readonly BuiltInSite[] = [
   site('log.defer', 'Before deferred operations become visible.', rejected),
   site(
     'log.flush',
-    'When `flush()` has something to write. After a failure it stays pending.',
+    'Before a flush writes deferred operations. After a failure they stay pending.',
     reportedAsFailed,
   ),
   site('log.close', 'Before `close()` flushes the pending writes.', { ...rejected, store: 'closed' }),

@@ -65,7 +65,7 @@ test('the command in docs/reference/failpoints.md kills a program at its seventh
     `import('holdfast').then(({ openLog }) => {
       const log = openLog('log', { create: true })
       for (;;) {
-        log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])
+        log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
         console.log(log.nextIndex)
       }
     })`,

@@ -33,7 +33,7 @@ test.each(['holdfast', 'raft', 'paxos', 'kv', 'lmdb', 'metrics'])(
 test('a log loads only the native module for the owner lock', () => {
   const use = `const { openLog } = await import('${url('holdfast')}');
     const log = openLog('${temporaryDirectory()}', { create: true });
-    log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])`
+    log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])`
   expect(loadedBy(use).map((path) => basename(path))).toEqual(['fs-native-extensions.node'])
 })
 

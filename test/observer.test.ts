@@ -82,13 +82,13 @@ describe('onOpen()', () => {
 describe('onOperation()', () => {
   test('reports the entries and bytes that a commit appended', () => {
     const { log, recorder } = observed()
-    log.commit([{ kind: 'append', entries: bytes(3, 4) }], 'append_entries')
+    log.writeSync([{ kind: 'append', entries: bytes(3, 4) }])
     assert.deepEqual(recorder.take(), [
       {
         kind: 'write',
         log: 'log',
-        operation: 'append_entries',
-        class: 'commit',
+        operation: 'write',
+        durability: 'blocking',
         ...noCounts,
         appendedEntries: 2,
         appendedBytes: 7,
@@ -98,17 +98,17 @@ describe('onOperation()', () => {
 
   test('reports the entries that a commit truncated and trimmed', () => {
     const { log, recorder } = observed()
-    log.commit([{ kind: 'append', entries: bytes(1, 1, 1, 1, 1) }])
+    log.writeSync([{ kind: 'append', entries: bytes(1, 1, 1, 1, 1) }])
     recorder.take()
-    log.commit([
+    log.writeSync([
       { kind: 'replaceSuffix', from: 3, entries: bytes(8) },
       { kind: 'trim', upTo: 2 },
     ])
     assert.deepEqual(recorder.take()[0], {
       kind: 'write',
       log: 'log',
-      operation: 'commit',
-      class: 'commit',
+      operation: 'write',
+      durability: 'blocking',
       appendedEntries: 1,
       appendedBytes: 8,
       truncatedEntries: 2,
@@ -123,24 +123,24 @@ describe('onOperation()', () => {
         onOperation: () => seen.push(log.nextIndex),
       },
     })
-    log.commit([{ kind: 'append', entries: bytes(1, 1) }])
+    log.writeSync([{ kind: 'append', entries: bytes(1, 1) }])
     assert.deepEqual(seen, [2])
   })
 
   test('reports a deferred write', () => {
     const { log, recorder } = observed()
-    log.defer([{ kind: 'compact', index: 1 }], 'set_compacted_idx')
+    log.defer([{ kind: 'compact', index: 1 }])
     assert.deepEqual(recorder.take(), [
-      { kind: 'write', log: 'log', operation: 'set_compacted_idx', class: 'deferred', ...noCounts },
+      { kind: 'write', log: 'log', operation: 'defer', durability: 'deferred', ...noCounts },
     ])
   })
 
   test('counts a deferred trim once, and not again on flush', () => {
     const { log, recorder } = observed()
-    log.commit([{ kind: 'append', entries: bytes(1, 1) }])
+    log.writeSync([{ kind: 'append', entries: bytes(1, 1) }])
     recorder.take()
     log.defer([{ kind: 'trim', upTo: 2 }])
-    log.flush()
+    log.flushSync()
     const trimmed = recorder
       .take()
       .map(({ kind, operation, trimmedEntries }) => [kind, operation, trimmedEntries])
@@ -152,7 +152,7 @@ describe('onOperation()', () => {
 
   test('is not called for a flush or close with nothing to write', () => {
     const { log, recorder } = observed()
-    log.flush()
+    log.flushSync()
     log.close()
     assert.deepEqual(
       recorder.take().map(({ kind }) => kind),
@@ -163,17 +163,17 @@ describe('onOperation()', () => {
   test('reports the final flush as the operation "close"', () => {
     const recorder = new Recorder()
     const log = new MemoryLog({ observer: recorder })
-    log.commit([{ kind: 'append', entries: bytes(1, 1) }])
-    log.commit([{ kind: 'trim', upTo: 1 }])
+    log.writeSync([{ kind: 'append', entries: bytes(1, 1) }])
+    log.writeSync([{ kind: 'trim', upTo: 1 }])
     recorder.take()
     log.defer([{ kind: 'compact', index: 1 }])
     log.close()
     const writes = recorder.take().filter(({ kind }) => kind === 'write')
     assert.deepEqual(
-      writes.map(({ operation, class: writeClass }) => [operation, writeClass]),
+      writes.map(({ operation, durability }) => [operation, durability]),
       [
         ['defer', 'deferred'],
-        ['close', 'commit'],
+        ['close', 'blocking'],
       ],
     )
   })
@@ -182,18 +182,16 @@ describe('onOperation()', () => {
 describe('onFailure() for a write', () => {
   test('reports a rejected commit and its reason', () => {
     const { log, recorder } = observed()
-    const error = errorOf(() =>
-      log.commit([{ kind: 'replaceSuffix', from: 5, entries: bytes(1) }], 'append_on_prefix'),
-    )
+    const error = errorOf(() => log.writeSync([{ kind: 'replaceSuffix', from: 5, entries: bytes(1) }]))
     assert.ok(error instanceof LogGapError)
-    assert.deepEqual(recorder.take(), [failure('append_on_prefix', 'invalid', error)])
+    assert.deepEqual(recorder.take(), [failure('write', 'invalid', error, ['replace_suffix'])])
   })
 
   test('reports a rejected deferred write', () => {
     const { log, recorder } = observed()
     const error = errorOf(() => log.defer([{ kind: 'append', entries: [] } as unknown as DeferrableOp]))
     assert.ok(error instanceof InvalidArgumentError)
-    assert.deepEqual(recorder.take(), [failure('defer', 'invalid', error)])
+    assert.deepEqual(recorder.take(), [failure('defer', 'invalid', error, ['append'])])
   })
 
   test.each([
@@ -205,23 +203,23 @@ describe('onFailure() for a write', () => {
   ])('reports a commit failed by %s with reason %s', (action, reason) => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.commit.inside', action)
-    const error = errorOf(() => log.commit([{ kind: 'append', entries: bytes(1) }]))
-    assert.deepEqual(recorder.take(), [failure('commit', reason, error)])
+    const error = errorOf(() => log.writeSync([{ kind: 'append', entries: bytes(1) }]))
+    assert.deepEqual(recorder.take(), [failure('write', reason, error, ['append'])])
   })
 
   test('reports a lost deferred write', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.defer', 'return')
-    const error = errorOf(() => log.defer([{ kind: 'compact', index: 1 }], 'set_compacted_idx'))
-    assert.deepEqual(recorder.take(), [failure('set_compacted_idx', 'injected', error)])
+    const error = errorOf(() => log.defer([{ kind: 'compact', index: 1 }]))
+    assert.deepEqual(recorder.take(), [failure('defer', 'injected', error, ['compact'])])
   })
 
   test('does not report writes refused by a poisoned log', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.commit.after', '1*return')
-    errorOf(() => log.commit([{ kind: 'append', entries: bytes(1) }]))
+    errorOf(() => log.writeSync([{ kind: 'append', entries: bytes(1) }]))
     recorder.take()
-    const error = errorOf(() => log.flush())
+    const error = errorOf(() => log.flushSync())
     assert.ok(error instanceof PoisonedError)
     assert.deepEqual(recorder.take(), [])
   })
@@ -233,7 +231,7 @@ describe('onFailure() for a write', () => {
     failpoints.arm('log.close', 'return(ENOSPC)')
     const error = errorOf(() => log.close())
     assert.deepEqual(recorder.take(), [
-      failure('close', 'no_space', error, ['defer']),
+      failure('close', 'no_space', error, ['compact']),
       { kind: 'close', log: 'log', hasFailed: false },
     ])
   })
@@ -242,7 +240,7 @@ describe('onFailure() for a write', () => {
 describe('onFailure() for a read', () => {
   test('receives the same error as the caller', () => {
     const { log, recorder, failpoints } = observed()
-    log.commit([{ kind: 'append', entries: bytes(1) }])
+    log.writeSync([{ kind: 'append', entries: bytes(1) }])
     recorder.take()
     failpoints.arm('log.read', 'return')
     const error = errorOf(() => log.get(0))
@@ -286,7 +284,7 @@ describe('an observer that throws', () => {
         onClose: throwError,
       }
       const log = new MemoryLog({ disk, observer })
-      log.commit([{ kind: 'append', entries: bytes(1) }])
+      log.writeSync([{ kind: 'append', entries: bytes(1) }])
       log.defer([{ kind: 'compact', index: 1 }])
       assert.deepEqual([log.nextIndex, log.compactedIndex], [1, 1])
       log.close()
@@ -307,7 +305,7 @@ describe('an observer that throws', () => {
         failpoints,
         observer: { onFailure: throwError },
       })
-      assert.throws(() => log.commit([{ kind: 'trim', upTo: -1 }]), InvalidArgumentError)
+      assert.throws(() => log.writeSync([{ kind: 'trim', upTo: -1 }]), InvalidArgumentError)
       failpoints.arm('log.read', 'return')
       assert.throws(() => log.getMeta('a'), CorruptionError)
     })
@@ -329,7 +327,7 @@ describe('an observer that throws', () => {
 
 test('accepts an observer without methods', () => {
   const log = new MemoryLog({ observer: {} })
-  log.commit([{ kind: 'append', entries: bytes(1) }])
+  log.writeSync([{ kind: 'append', entries: bytes(1) }])
   log.close()
 })
 

@@ -72,7 +72,7 @@ test.each([
 
 test('the log rejects unknown fields and read options', () => {
   using log = new MemoryLog()
-  expect(() => log.apply([untyped({ kind: 'append', from: 5, entries: [data] })])).toThrow(
+  expect(() => log.stage([untyped({ kind: 'append', from: 5, entries: [data] })])).toThrow(
     'Unknown field "from"',
   )
   expect(() => log.read(0, 0, untyped({ maxSize: 1 }))).toThrow('Unknown option "maxSize"')
@@ -164,20 +164,20 @@ test('rejects a segment or a commit that recovery could not read', () => {
   )
   using log = new MemoryLog()
   const entries = Array<Uint8Array>(8).fill(new Uint8Array(maxLogValueBytes))
-  expect(() => log.commit([{ kind: 'append', entries }])).toThrow('Split the commit')
+  expect(() => log.writeSync([{ kind: 'append', entries }])).toThrow('Split the commit')
   const value = Buffer.alloc(4096)
   const keys = Array.from(
     { length: 60_000 },
     (_, key) => ({ kind: 'setMeta', key: `${key}`, value }) as const,
   )
-  expect(() => log.commit(keys)).toThrow('Delete metadata keys')
-  log.commit([{ kind: 'append', entries: [data] }])
+  expect(() => log.writeSync(keys)).toThrow('Delete metadata keys')
+  log.writeSync([{ kind: 'append', entries: [data] }])
   expect(log.crash().nextIndex).toBe(1)
 })
 
 test('a failed read throws ReadFailedError and leaves the log usable', () => {
   using log = new MemoryLog()
-  log.commit([{ kind: 'setMeta', key: 'large', value: Buffer.alloc(5000) }])
+  log.writeSync([{ kind: 'setMeta', key: 'large', value: Buffer.alloc(5000) }])
   log.disk.onCall = ({ syscall }) => (syscall === 'read' ? { kind: 'error', code: 'EIO' } : undefined)
   expect(() => log.getMeta('large')).toThrow(ReadFailedError)
   log.disk.onCall = undefined
@@ -187,6 +187,6 @@ test('a failed read throws ReadFailedError and leaves the log usable', () => {
 test('sync makes deferred operations durable', async () => {
   const log = new MemoryLog()
   log.defer([{ kind: 'setMeta', key: 'key', value: data }])
-  await log.sync()
+  await log.flush()
   expect(log.crash().getMeta('key')).toEqual(new Uint8Array(data))
 })

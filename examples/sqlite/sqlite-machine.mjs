@@ -33,7 +33,7 @@ export class SqliteMachine {
       this.#connect()
       return this.database.prepare('SELECT "index", term, time FROM applied').get()
     },
-    sync: () => {
+    flush: () => {
       const [{ busy }] = this.database.pragma('wal_checkpoint(FULL)')
       if (busy) throw new Error(`Cannot sync ${this.#path}: close the other connections to it`)
     },

@@ -207,7 +207,7 @@ async function length() {
     const log = openLog(directory, { create: true })
     const entries = randomValues(1000)
     while (log.nextIndex < count) {
-      log.commit([{ kind: 'append', entries }])
+      log.writeSync([{ kind: 'append', entries }])
       await yieldToEventLoop()
     }
     return log
@@ -239,7 +239,7 @@ async function length() {
     const samples = []
     for (let count = 0; count < 1000; count++) {
       const startedAt = performance.now()
-      log.commit([{ kind: 'append', entries: randomValues(1) }])
+      log.writeSync([{ kind: 'append', entries: randomValues(1) }])
       samples.push(performance.now() - startedAt)
       await yieldToEventLoop()
     }
@@ -254,7 +254,7 @@ async function length() {
   print(`Reading the newest 1,000 entries: ${ms(quantile(reads, 0.5))}`)
   const before = await commitTimes()
   const startedAt = performance.now()
-  log.commit([{ kind: 'trim', upTo: log.firstIndex + Math.min(1_000_000, Number(options.entries) / 2) }])
+  log.writeSync([{ kind: 'trim', upTo: log.firstIndex + Math.min(1_000_000, Number(options.entries) / 2) }])
   const elapsedMs = performance.now() - startedAt
   print(
     `Trimming 1,000,000 entries: ${ms(elapsedMs)} (target 5 ms); p99 of 1,000 commits: ${ms(before)} before, ${ms(await commitTimes())} after`,

@@ -71,7 +71,7 @@ const contenders = {
     const log = openLog(directory, { create: true })
     const append = batched(async (calls) => {
       const ops = [{ kind: 'append', entries: calls.map(({ entry }) => entry) }]
-      if (calls.length === 1) log.commit(ops)
+      if (calls.length === 1) log.writeSync(ops)
       else await log.write(ops)
       for (const { done } of calls) done()
     })

@@ -49,7 +49,7 @@ export const peers = {
 
   holdfast(directory) {
     const log = openLog(directory, { create: true })
-    return { commit: (entries) => log.commit([{ kind: 'append', entries }]), close: () => log.close() }
+    return { commit: (entries) => log.writeSync([{ kind: 'append', entries }]), close: () => log.close() }
   },
 
   async 'SQLite FULL'(directory) {

@@ -49,7 +49,7 @@ class DiskLedger extends Ledger {
       ;[this.#position, this.state] = JSON.parse(bytes)
       return this.#position
     },
-    sync: async () => {
+    flush: async () => {
       await this.#write()
       await this.#withFile('.', 'directory', (file) => file.flush())
     },
@@ -70,7 +70,7 @@ class DiskLedger extends Ledger {
   async restore(data, at) {
     await this.load(data)
     this.#position = at
-    await this.disk.sync()
+    await this.disk.flush()
   }
 
   async #write() {

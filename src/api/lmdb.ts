@@ -6,7 +6,6 @@ export {
   type LmdbDatabase,
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
-  type Transaction,
 } from '../lmdb/index.ts'
 export {
   type LmdbLogInOptions,

@@ -12,8 +12,13 @@ import {
   reasonOf,
 } from './errors.ts'
 
-/** A `commit` write is durable when it completes. A `deferred` write is visible but not yet durable. */
-export type WriteClass = 'commit' | 'deferred'
+/**
+ * When a write to a log becomes durable. It is always visible on return.
+ * - `blocking`: before the call returns, as with `writeSync`.
+ * - `background`: with the next flush, which runs off the event loop, as with `stage` and `write`.
+ * - `deferred`: with the next write or flush, as with `defer`. Until then it is only in memory.
+ */
+export type Durability = 'blocking' | 'background' | 'deferred'
 
 /** Current statistics of a log. */
 export interface LogStats {
@@ -178,7 +183,8 @@ interface Completed<Kind extends string> {
 export interface WriteEvent extends Completed<'write'> {
   /** The operation name, such as `append_entry` or `set_promise`. */
   readonly operation: string
-  readonly class: WriteClass
+  /** A `deferred` write is reported when it is visible, and any other when it is durable. */
+  readonly durability: Durability
   readonly appendedEntries: number
   readonly appendedBytes: number
   /**

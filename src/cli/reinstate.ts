@@ -26,7 +26,7 @@ export async function reinstate(directory: string, isConfirmed: boolean): Promis
     if (!isConfirmed)
       throw new CliUsageError([`The store of member ${identity.id} is marked:`, ...marks, warning].join('\n'))
     const value = identityCodec.encode(withoutMarks(identity))
-    log.commit([{ kind: 'setMeta', key: identityKey, value }], 'set_metadata')
+    log.writeSync([{ kind: 'setMeta', key: identityKey, value }])
     await writeLines([
       `Removed these marks from the store of member ${identity.id}:`,
       ...marks,

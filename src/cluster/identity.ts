@@ -92,10 +92,7 @@ export class StoredIdentity {
   /** The changes are durable when the call returns. */
   update(changes: Partial<MemberIdentity>): void {
     const next = { ...this.#current, ...changes }
-    this.#log.commit(
-      [{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(next) }],
-      'set_metadata',
-    )
+    this.#log.writeSync([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(next) }])
     this.#current = next
   }
 
@@ -221,7 +218,7 @@ async function prepareRestored(
   const floors = restoreFloors(runtime.wallTime())
   await store.adoptBackup(floors, encodeRevisionJump(floors.revision, machine.minVersion))
   // The new cluster may reuse the old member ids.
-  store.logStore.commit([{ kind: 'deleteMeta', key: peerRecordsKey }], 'set_metadata')
+  store.logStore.writeSync([{ kind: 'deleteMeta', key: peerRecordsKey }])
 }
 
 function bootstrapError(argument: string, detail: string): InvalidArgumentError {

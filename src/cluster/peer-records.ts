@@ -89,10 +89,9 @@ export class PeerRecords {
     this.#isDirty = false
     this.#writes += 1
     try {
-      await store.logStore.write(
-        [{ kind: 'setMeta', key: peerRecordsKey, value: codec.encode(this.#records) }],
-        'set_metadata',
-      )
+      await store.logStore.write([
+        { kind: 'setMeta', key: peerRecordsKey, value: codec.encode(this.#records) },
+      ])
     } catch (error) {
       this.#isDirty = true
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#context.fail(error)

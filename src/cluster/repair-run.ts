@@ -223,7 +223,7 @@ export class RepairRun implements TransportReceiver {
     await snapshots.verify(snapshot.id)
     store.install(snapshot, origin)
     discardControlRecord(store.replicaLog)
-    await logStore.sync()
+    await logStore.flush()
     if (this.#isStateSuspect) {
       // The other snapshots may have been taken from that state.
       for (const { id } of snapshots.list()) if (id !== snapshot.id) await snapshots.remove(id)

@@ -110,7 +110,7 @@ async function startRun<C, R>(
     // Purge the first entry, so that every later member starts from a snapshot and learns the founders there.
     if (founding && store.replicaLog.purgeBoundary.index === 0) {
       replica.purge((await replica.takeSnapshot()).index)
-      await store.logStore.sync()
+      await store.logStore.flush()
     }
     const location = locate(settings, replica.membership?.bytes)
     const createDriver = await store.loadDriver(settings, replica)

@@ -7,7 +7,7 @@ export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 export { commitsSince, type JournalPosition } from './commits-since.ts'
 export { readConsistentView } from './consistent-view.ts'
 export { type FoundJournal, findJournal, listSegments, type SealedSegment } from './find-journal.ts'
-export { type Allocation, Journal } from './journal.ts'
+export { Journal } from './journal.ts'
 export { readSegmentRange } from './read-segment.ts'
 export {
   readRecordBody,

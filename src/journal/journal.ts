@@ -16,7 +16,13 @@
 import assert from 'node:assert/strict'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { cannotHoldError, type FailpointRegistry } from '../../failpoints/index.ts'
-import { classifyWriteFailure, hitSite, holdAtSite, InvalidArgumentError } from '../base/index.ts'
+import {
+  classifyWriteFailure,
+  type Durability,
+  hitSite,
+  holdAtSite,
+  InvalidArgumentError,
+} from '../base/index.ts'
 import {
   bestEffort,
   type Clock,
@@ -128,14 +134,6 @@ interface JournalOptions {
   readonly sites: JournalSites
 }
 
-/**
- * How a commit gets the new files that it needs:
- * - `blocking`: at once, so that a failure rejects the commit and leaves the journal usable.
- * - `background`: during the next flush, off the event loop. A failure then poisons the journal, so the
- *   journal allocates at once instead whenever the disk may be too full.
- */
-export type Allocation = 'blocking' | 'background'
-
 /** I/O that must complete before the records that follow it are written. */
 interface Prerequisite {
   /** The disk space that it needs. */
@@ -151,8 +149,13 @@ interface SpaceRequest {
   readonly priority: WritePriority
   /** The minimum {@link Journal.reserveBytes} required after this commit. Default: 0. */
   readonly reserveBytes?: number
-  /** Default: `blocking`. */
-  readonly allocation?: Allocation
+  /**
+   * Determines how the commit gets the new files that it needs:
+   * - `blocking` (the default): at once, so that a failure rejects the commit and leaves the journal usable.
+   * - `background`: during the next flush, off the event loop. A failure then poisons the journal, so the
+   *   journal allocates at once instead whenever the disk may be too full.
+   */
+  readonly durability?: Durability
 }
 
 /** The tail, or an earlier segment that is not sealed yet. */
@@ -311,13 +314,13 @@ export class Journal {
    * @throws {InvalidArgumentError} If recovery could not read the resulting segment.
    * @throws A system error. The journal is unchanged, unless {@link failure} is set.
    */
-  reserveSpace({ bytes, priority, reserveBytes = 0, allocation = 'blocking' }: SpaceRequest): void {
+  reserveSpace({ bytes, priority, reserveBytes = 0, durability = 'blocking' }: SpaceRequest): void {
     this.#checkSize(bytes, reserveBytes)
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
-      this.#growReserve(reserveBytes, allocation)
+      this.#growReserve(reserveBytes, durability)
     if (this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes)
-      this.#rotate(bytes, priority, allocation)
+      this.#rotate(bytes, priority, durability)
     if (this.#failure !== undefined) throw this.#failure.cause
   }
 
@@ -537,10 +540,10 @@ export class Journal {
       )
   }
 
-  #growReserve(minBytes: number, allocation: Allocation): void {
+  #growReserve(minBytes: number, durability: Durability): void {
     const { reserve } = this.#allocator
     const bytes = reserve.bytesToEnlarge(minBytes)
-    if (allocation === 'background' && this.hasAmpleSpace(bytes)) {
+    if (durability === 'background' && this.hasAmpleSpace(bytes)) {
       this.require({
         bytes,
         run: () => reserve.enlarge(minBytes, () => this.#isWritable),
@@ -554,14 +557,14 @@ export class Journal {
   }
 
   /** Returns the file and size of the next segment. In the background, the next flush opens the file. */
-  #nextFile(request: SegmentRequest, allocation: Allocation): Pick<OpenSegment, 'file' | 'fileBytes'> {
+  #nextFile(request: SegmentRequest, durability: Durability): Pick<OpenSegment, 'file' | 'fileBytes'> {
     const allocator = this.#allocator
     const fileBytes = allocator.plannedBytes(request.preferredBytes)
     const isReady = this.#tail.file !== undefined && allocator.isReady(fileBytes)
-    if (allocation === 'background' && isReady) return allocator.take(request)
+    if (durability === 'background' && isReady) return allocator.take(request)
     // A failure in the background cannot fall back to the reserve, so a vote needs more evidence than statfs.
     const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
-    if (allocation === 'background' && isSafe && this.hasAmpleSpace(fileBytes))
+    if (durability === 'background' && isSafe && this.hasAmpleSpace(fileBytes))
       return { file: undefined, fileBytes }
     this.allocatePendingSync()
     return allocator.take(request)
@@ -572,7 +575,7 @@ export class Journal {
     return segment.file
   }
 
-  #rotate(bytes: number, priority: WritePriority, allocation: Allocation): void {
+  #rotate(bytes: number, priority: WritePriority, durability: Durability): void {
     hitSite(this.#options.failpoints, this.#options.sites.nextSegment)
     // Without a reserve file, recovery learns the reserve's size from the tail's header.
     if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
@@ -585,7 +588,7 @@ export class Journal {
     this.#summaryBytes = segmentHeaderBytes + recordBytes(segmentSummary.length)
     const minBytes = this.#summaryBytes + bytes + trailerBytes
     const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
-    const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, allocation)
+    const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, durability)
     assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
     const header = {
       kind: this.#options.kind,

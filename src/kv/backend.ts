@@ -149,13 +149,13 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
    * @throws {WriteFailedError} If `inDoubt` is set, the backend must not be used again. Otherwise nothing was
    *   written.
    */
-  write(writes: StateWrites): void | Promise<void>
+  stage(writes: StateWrites): void | Promise<void>
   /** Deletes expired rows returned by `expiries`. Does not change `applied` or `durable`. */
   collect(expiries: readonly ExpiryEntry[]): void | Promise<void>
   counts(): StoredCounts
   /** Makes all previous writes durable. */
-  sync(): void | Promise<void>
-  /** Writes a checkpoint of the entire state. Equivalent to `sync` in a backend without checkpoints. */
+  flush(): void | Promise<void>
+  /** Writes a checkpoint of the entire state. Equivalent to `flush` in a backend without checkpoints. */
   checkpoint(): void | Promise<void>
   /** Returns a view of the current state that stays valid until it is released. */
   pin(): PinnedState
@@ -193,7 +193,7 @@ export interface DiskBuilder extends StateBuilder {
 
 /** On-disk state that is written in large transactions. `BufferedBackend` adapts it to `StateBackend`. */
 export interface StateDisk
-  extends Omit<StateBackend, 'durable' | 'write' | 'collect' | 'sync' | 'checkpoint' | 'build'> {
+  extends Omit<StateBackend, 'durable' | 'stage' | 'collect' | 'flush' | 'checkpoint' | 'build'> {
   build(): DiskBuilder
   /**
    * Writes the changes atomically. They are durable and readable by the time the promise resolves.

@@ -98,7 +98,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       this.#checkOwner()
       return this.applied()
     },
-    sync: () => this.#whenDurable('flush', () => undefined),
+    flush: () => this.#whenDurable('flush', () => undefined),
     close: () => this.close(),
     discard: async () => {
       await Promise.allSettled([this.#opening, this.#closing])
@@ -515,7 +515,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   #whenDurable<T>(operation: string, body: () => T): Promise<T> {
     return this.#exclusive(operation, undefined, async () => {
-      await this.#writer.guard(() => this.#backend.sync())
+      await this.#writer.guard(() => this.#backend.flush())
       // A pin taken after the store was closed would never be released.
       this.#lifecycle.assertOpen(operation)
       return body()

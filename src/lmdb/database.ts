@@ -81,7 +81,7 @@ export class LmdbDatabase {
   }
 
   /**
-   * Queues a put or delete for {@link LmdbEnvironment.transactAsync}, which reports any failure.
+   * Queues a put or delete for {@link LmdbEnvironment.write}, which reports any failure.
    * @internal
    */
   queueWrite(key: Uint8Array, value: Uint8Array | undefined): void {

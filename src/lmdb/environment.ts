@@ -156,7 +156,7 @@ export class LmdbEnvironment {
       if (this.#lastTransactionId > 0) checkMarker(directory, this.#root)
       // The last commit may exist only in the page cache, or a failed commit may be on disk but invisible. In
       // both cases a power failure would change the visible state. A new commit rules out both.
-      this.transact({ log: directory, operation: 'open', isSmall: true }, () => writeMarker(this.#root))
+      this.writeSync({ log: directory, operation: 'open', isSmall: true }, () => writeMarker(this.#root))
       if (lock.store === undefined) lock.recordStoreId('LMDB')
     } catch (error) {
       this.#releaseResources()
@@ -197,7 +197,7 @@ export class LmdbEnvironment {
       )
     let opened = openNamed(this.#root, name)
     if (opened === undefined && options.create) {
-      this.transact({ log: name, operation: 'create' }, () => {
+      this.writeSync({ log: name, operation: 'create' }, () => {
         opened = openNamed(this.#root, name, true)
       })
     }
@@ -230,7 +230,15 @@ export class LmdbEnvironment {
    * @throws {WriteFailedError} If the write fails. If `inDoubt` is set, the outcome is unknown and the
    *   environment is poisoned. Otherwise nothing was written.
    */
-  transact({ log, operation, isSmall = false, sites }: Transaction, work: () => void): void {
+  transact(work: () => void): void {
+    this.writeSync({ log: this.directory, operation: 'transact' }, work)
+  }
+
+  /**
+   * Like {@link transact}, on behalf of a store.
+   * @internal
+   */
+  writeSync({ log, operation, isSmall = false, sites }: Transaction, work: () => void): void {
     this.assertUsable(log, operation)
     let isCommitted = false
     this.#guard.enter(operation)
@@ -264,7 +272,7 @@ export class LmdbEnvironment {
    *   environment.
    * @internal
    */
-  async transactAsync(
+  async write(
     { log, operation }: Pick<Transaction, 'log' | 'operation'>,
     writes: readonly LmdbWrite[],
     holdAt?: (step: 'write' | 'flush') => Promise<void> | undefined,

@@ -92,7 +92,7 @@ export class LmdbView {
   }
 
   /** @throws {WriteFailedError} Always, with reason `read_only`. */
-  transact({ log, operation }: Transaction): never {
+  writeSync({ log, operation }: Transaction): never {
     const cause = new Error('the view is read-only')
     throw new WriteFailedError({ log, operation, cause, reason: 'read_only', inDoubt: false })
   }

@@ -1,6 +1,5 @@
 /** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
-import type { DiscardedTail } from '../base/index.ts'
-import type { Allocation } from '../journal/index.ts'
+import type { DiscardedTail, Durability } from '../base/index.ts'
 import type { Cursor } from './cursor.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 
@@ -66,12 +65,12 @@ export interface LogBackend {
   metaKeys(): string[]
 
   /**
-   * Applies a commit. It is readable on return, and durable after the next flush, along with all earlier
+   * Stages a commit. It is readable on return, and durable after the next flush, along with all earlier
    * commits.
    * @throws {WriteFailedError} If the write fails. With `inDoubt` the log is poisoned; otherwise it is
    *   unchanged.
    */
-  write(writes: LogWrites, operation: string, allocation: Allocation): void
+  stage(writes: LogWrites, operation: string, durability: Durability): void
 
   /**
    * Makes all commits durable.

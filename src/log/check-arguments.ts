@@ -40,7 +40,7 @@ export function checkDeferrable(ops: readonly LogOp[]): void {
     if (!deferrableKinds.includes(kind)) {
       throw new InvalidArgumentError(
         'ops',
-        `Cannot defer "${kind}": entries must be durable when acknowledged. Use commit() or write()`,
+        `Cannot defer "${kind}": entries must be durable when acknowledged. Use write() or writeSync()`,
       )
     }
   }

@@ -3,7 +3,7 @@
  * that fail before they reach the log, and converts decode errors to `CorruptionError`.
  */
 import type { FailpointRegistry } from '../../failpoints/index.ts'
-import type { EngineSites } from '../base/index.ts'
+import type { Durability, EngineSites } from '../base/index.ts'
 import {
   CorruptionError,
   checkObject,
@@ -16,8 +16,7 @@ import {
   type StoreObserver,
   silentObserver,
 } from '../base/index.ts'
-import { journalLogSites } from './journal-log/open-log.ts'
-import type { DeferrableOp, LogOp, LogStore } from './log-store.ts'
+import type { DeferrableOp, LabeledLog, LogOp, LogStore } from './log-store.ts'
 
 interface EngineLogOptions {
   readonly failpoints: FailpointRegistry | undefined
@@ -26,9 +25,6 @@ interface EngineLogOptions {
   readonly sites: EngineSites
 }
 
-/** The method of {@link LogStore} that performs a write, and so determines when it is durable. */
-export type WriteMethod = 'commit' | 'apply' | 'defer'
-
 /** Error context for a value that cannot be decoded. */
 interface DecodeContext {
   readonly index?: number
@@ -36,7 +32,7 @@ interface DecodeContext {
 }
 
 export class EngineLog {
-  readonly log: LogStore
+  readonly log: LabeledLog
   readonly #failpoints: FailpointRegistry
   readonly #observer: StoreObserver
   readonly #sites: EngineSites
@@ -49,32 +45,23 @@ export class EngineLog {
     this.#sites = sites
   }
 
-  /** Whether a failpoint may hold the next flush of a log that shares this registry. */
-  get mayBeHeld(): boolean {
-    const failpoints = this.#failpoints
-    return (
-      failpoints.armedCount > 0 &&
-      [journalLogSites.write, journalLogSites.flush].some(
-        (site) => failpoints.mayPerform(site, 'pause') || failpoints.mayPerform(site, 'delay'),
-      )
-    )
-  }
-
   /**
    * Evaluates the write failpoints, and passes `ops` to the log.
    * @param parts The distinct operations that `operation` combines, if any. Each has its own failpoint.
    */
-  write(operation: string, method: WriteMethod, ops: readonly LogOp[], parts?: readonly string[]): void {
+  write(operation: string, durability: Durability, ops: readonly LogOp[], parts?: readonly string[]): void {
     const context = { log: this.log.name, operation }
     try {
       hitFailpoint(this.#failpoints, this.#sites.siteFor(operation), context)
       for (const part of parts ?? []) hitFailpoint(this.#failpoints, this.#sites.siteFor(part), context)
-      if (method === 'defer') hitFailpoint(this.#failpoints, this.#sites.deferredWrite, context)
+      if (durability === 'deferred') hitFailpoint(this.#failpoints, this.#sites.deferredWrite, context)
     } catch (error) {
       throw this.reportRejection(operation, error, parts)
     }
-    if (method === 'defer') this.log.defer(ops as readonly DeferrableOp[], operation, parts)
-    else this.log[method](ops, operation, parts)
+    const label = { operation, parts }
+    if (durability === 'blocking') this.log.writeSync(ops, label)
+    else if (durability === 'background') this.log.stage(ops, label)
+    else this.log.defer(ops as readonly DeferrableOp[], label)
   }
 
   /** Reports a write that failed before it reached the log, and returns `error` for the caller to throw. */

@@ -1,12 +1,13 @@
 export { maxLogValueBytes } from './check-arguments.ts'
-export { assertOwnLog, EngineLog, type WriteMethod } from './engine-log.ts'
+export { assertOwnLog, EngineLog } from './engine-log.ts'
 export { type CorruptLog, type LogCut, openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
 export { type LogView, openLogView } from './journal-log/log-view.ts'
-export { type OpenLogOptions, openLog, openLogOptionNames } from './journal-log/open-log.ts'
+export { journalLogSites, type OpenLogOptions, openLog, openLogOptionNames } from './journal-log/open-log.ts'
 export type {
   AuditFinding,
   DeferrableOp,
+  LabeledLog,
   LogEntry,
   LogOp,
   LogStats,

@@ -6,6 +6,7 @@ import {
   CorruptionError,
   classifyWriteFailure,
   type DiscardedTail,
+  type Durability,
   type LogStats,
   markReported,
   notify,
@@ -15,22 +16,19 @@ import {
   reportFailure,
   type StoreObserver,
   toReadError,
-  type WriteClass,
   type WriteEvent,
   WriteFailedError,
 } from '../base/index.ts'
+import type { LogOp, WriteLabel } from './log-store.ts'
 import type { PlanCounts } from './plan.ts'
 
-export interface StartedWrite {
-  readonly operation: string
-  /** The operations that the write consists of. Default: `operation`. Empty if it only flushes. */
-  readonly parts: readonly string[] | undefined
-  readonly class: WriteClass
+export interface StartedWrite extends WriteLabel {
+  readonly durability: Durability
   /** The start time, from `performance.now()`. */
   readonly startedAt: number
 }
 
-interface AppliedWrite {
+interface StagedWrite {
   readonly write: StartedWrite
   readonly counts: PlanCounts | undefined
   /** The deferred operations that the write took along. */
@@ -39,14 +37,31 @@ interface AppliedWrite {
 
 const none: readonly string[] = []
 
+const operationNames: Readonly<Record<LogOp['kind'], string>> = {
+  append: 'append',
+  replaceSuffix: 'replace_suffix',
+  trim: 'trim',
+  compact: 'compact',
+  setMeta: 'set_metadata',
+  deleteMeta: 'set_metadata',
+}
+
+/** Labels a direct call of the log with the kinds of its `ops`, which have not been validated yet. */
+export function labelOf(operation: 'write' | 'defer', ops: readonly LogOp[]): WriteLabel {
+  if (!Array.isArray(ops)) return { operation }
+  const nameOf = (op: LogOp) =>
+    Object.hasOwn(operationNames, op?.kind) ? operationNames[op.kind] : operation
+  return { operation, parts: Array.from(ops, nameOf) }
+}
+
 export class LogReporter {
   readonly #log: string
   readonly #observer: StoreObserver
   /** The names of the operations deferred since the last write. */
   readonly #deferred = new Set<string>()
   /** The writes that wait for a flush, oldest first. */
-  readonly #applied: AppliedWrite[] = []
-  #appliedCount = 0
+  readonly #staged: StagedWrite[] = []
+  #stagedCount = 0
   #isCorrupt = false
 
   /** @param log The log's name. */
@@ -55,9 +70,9 @@ export class LogReporter {
     this.#observer = observer
   }
 
-  /** The number of writes applied so far. Pass it to {@link flushed} once they are durable. */
-  get appliedCount(): number {
-    return this.#appliedCount
+  /** The number of writes staged so far. Pass it to {@link flushed} once they are durable. */
+  get stagedCount(): number {
+    return this.#stagedCount
   }
 
   /** @param startedAt The start time, from `performance.now()`. */
@@ -67,23 +82,16 @@ export class LogReporter {
   }
 
   /** Records a write that is visible, and reported when it is durable. */
-  applied(write: StartedWrite, counts: PlanCounts | undefined): void {
-    this.#applied.push({ write, counts, carried: this.#takeDeferred() })
-    this.#appliedCount += 1
+  staged(write: StartedWrite, counts: PlanCounts | undefined): void {
+    this.#staged.push({ write, counts, carried: this.#takeDeferred() })
+    this.#stagedCount += 1
   }
 
-  /** Reports the first `count` applied writes as durable. */
-  flushed(count: number = this.#appliedCount): void {
-    const remaining = this.#applied.length - (this.#appliedCount - count)
+  /** Reports the first `count` staged writes as durable. */
+  flushed(count: number = this.#stagedCount): void {
+    const remaining = this.#staged.length - (this.#stagedCount - count)
     if (remaining <= 0) return
-    for (const { write, counts } of this.#applied.splice(0, remaining)) this.#written(write, counts)
-  }
-
-  /** Reports a write that is durable, along with all earlier ones. */
-  committed(write: StartedWrite, counts: PlanCounts | undefined): void {
-    this.#takeDeferred()
-    this.flushed()
-    this.#written(write, counts)
+    for (const { write, counts } of this.#staged.splice(0, remaining)) this.#written(write, counts)
   }
 
   deferred(write: StartedWrite, counts: PlanCounts): void {
@@ -95,13 +103,13 @@ export class LogReporter {
   rejected(write: StartedWrite, error: unknown, hasDeferred: boolean): void {
     if (!hasDeferred) this.#takeDeferred()
     // An invalid write never reaches the backend, so it does not take the deferred operations along.
-    const wasSubmitted = write.class === 'commit' && error instanceof WriteFailedError
+    const wasSubmitted = write.durability !== 'deferred' && error instanceof WriteFailedError
     this.#failed(write, error, [...(wasSubmitted ? this.#deferred : none), ...partsOf(write)])
   }
 
   /** Reports the loss of every write that is not durable. Later calls find none, and so report nothing. */
   poisoned(write: StartedWrite, error: unknown): void {
-    const lost = this.#applied.splice(0)
+    const lost = this.#staged.splice(0)
     const held = lost.flatMap(({ write, carried }) => [...carried, ...partsOf(write)])
     held.push(...this.#takeDeferred())
     const wasRefused = error instanceof PoisonedError
@@ -131,7 +139,7 @@ export class LogReporter {
   /** A log that is closed after a corrupt read is out of service too, although it was not poisoned. */
   ended(isPoisoned: boolean): void {
     const hasFailed = isPoisoned || this.#isCorrupt
-    this.#applied.length = 0
+    this.#staged.length = 0
     this.#takeDeferred()
     notify(() => this.#observer.onClose?.({ log: this.#log, store: 'log', hasFailed }))
   }
@@ -151,7 +159,7 @@ export class LogReporter {
       log: this.#log,
       kind: 'write',
       operation: write.operation,
-      class: write.class,
+      durability: write.durability,
       durationMs: performance.now() - write.startedAt,
       appendedEntries: counts.appendedEntries,
       appendedBytes: counts.appendedBytes,
@@ -167,7 +175,7 @@ export class LogReporter {
       store: 'log',
       operation: write.operation,
       batch: held.length === 0 ? [write.operation] : [...new Set(held)],
-      durationMs: write.class === 'commit' ? performance.now() - write.startedAt : undefined,
+      durationMs: write.durability !== 'deferred' ? performance.now() - write.startedAt : undefined,
       error,
     })
   }

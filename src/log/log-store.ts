@@ -1,7 +1,7 @@
 /**
  * Interface for log stores. Raft and Paxos storage translate their calls into {@link LogOp}s, which a store
- * applies in order. They become durable synchronously ({@link LogStore.commit}), asynchronously
- * ({@link LogStore.apply}, then {@link LogStore.sync}) or with the next write ({@link LogStore.defer}).
+ * applies in order. They become durable synchronously ({@link LogStore.writeSync}), asynchronously
+ * ({@link LogStore.write}) or with the next write ({@link LogStore.defer}).
  *
  * Indexes are non-negative safe integers, and trimming never renumbers them. Ranges are half-open.
  */
@@ -78,7 +78,7 @@ export type AuditFinding =
   | { readonly kind: 'cursor'; readonly detail: string }
 
 /**
- * A single-owner log of opaque entries, with key-value metadata. Only `sync` and `write` are asynchronous.
+ * A single-owner log of opaque entries, with key-value metadata. Only `write` and `flush` are asynchronous.
  *
  * - After the log is closed, all methods except `close` and `simulateCrash` throw `LogClosedError`.
  * - A write throws `InvalidArgumentError` for an invalid argument, and `WriteFailedError` for an I/O error.
@@ -101,54 +101,49 @@ export interface LogStore {
    * quorum for these entries.
    */
   readonly durableIndex: number
-  /** Whether an operation passed to `apply` or `write` is not durable yet. Deferred ones do not count. */
+  /** Whether an operation passed to `stage` or `write` is not durable yet. Deferred ones do not count. */
   readonly hasPendingWrites: boolean
   /** The torn write that recovery discarded when the log was opened, if any. */
   readonly discardedTail?: DiscardedTail | undefined
 
   /**
-   * Commits all deferred operations followed by `ops`. The commit is atomic, even across a crash, and is
-   * durable on return. The bytes are copied, so the caller may reuse its buffers.
+   * Writes all deferred operations followed by `ops`, as one commit that is atomic even across a crash. It is
+   * visible at once, and durable when the promise resolves. The bytes are copied, so the caller may reuse its
+   * buffers. Equivalent to {@link stage} followed by {@link flush}.
    *
-   * @param operation The label in errors and metrics. Default: `commit`.
-   * @param parts The labels under which metrics count a failure, if the commit combines several operations.
    * @throws {CompactedError} If a `replaceSuffix` starts at a trimmed or compacted index.
    * @throws {LogGapError} If a `replaceSuffix` with entries starts beyond `nextIndex`.
    */
-  commit(ops: readonly LogOp[], operation?: string, parts?: readonly string[]): void
+  write(ops: readonly LogOp[]): Promise<void>
+
+  /** Writes like {@link write}, but blocks until the commit is durable. */
+  writeSync(ops: readonly LogOp[]): void
 
   /**
-   * Makes all deferred operations followed by `ops` visible as one atomic commit, which is durable after the
-   * next {@link sync}, `commit` or `flush`. Commits are ordered, so a crash preserves a prefix of them. The
-   * bytes are copied.
+   * Makes a commit visible like {@link write}, but starts no flush. It is durable after the next write or
+   * flush. Commits are ordered, so a crash preserves a prefix of them.
    *
-   * @param operation The label in errors and metrics. Default: `write`.
-   * @param parts See {@link commit}.
-   * @throws The same errors as {@link commit}. None of `ops` is then visible.
+   * @throws The same errors as {@link write}. None of `ops` is then visible.
    */
-  apply(ops: readonly LogOp[], operation?: string, parts?: readonly string[]): void
+  stage(ops: readonly LogOp[]): void
+
+  /**
+   * Makes `ops` visible now, and adds them to the next commit or flush. Atomic; the bytes are copied.
+   * Metadata that would need new disk space, such as a value above 4 KiB, is written at once instead, so that
+   * a full disk rejects this call and not a later vote.
+   */
+  defer(ops: readonly DeferrableOp[]): void
 
   /**
    * Resolves when everything that is visible now is durable, including deferred operations. The flush runs
    * off the event loop, and concurrent calls share it (group commit).
    *
-   * @param operation The label in errors and metrics. Default: `sync`.
-   * @throws {WriteFailedError} If the flush fails. The log is then poisoned.
+   * @throws {WriteFailedError} If the flush fails.
    */
-  sync(operation?: string): Promise<void>
+  flush(): Promise<void>
 
-  /** Calls {@link apply} and then {@link sync}, and rejects with the error of either. */
-  write(ops: readonly LogOp[], operation?: string): Promise<void>
-
-  /**
-   * Makes `ops` visible now, and durable no later than the next `commit` or `flush`. Atomic; the bytes are
-   * copied. Metadata that would need new disk space, such as a value above 4 KiB, is written at once
-   * instead, so that a full disk rejects this call and not a later vote.
-   */
-  defer(ops: readonly DeferrableOp[], operation?: string, parts?: readonly string[]): void
-
-  /** Makes all deferred operations and pending writes durable. */
-  flush(): void
+  /** Flushes like {@link flush}, but blocks until everything is durable. */
+  flushSync(): void
 
   /**
    * Returns a copy of the entry at `index`, or `undefined` if the log has no such entry.
@@ -192,4 +187,19 @@ export interface LogStore {
 
   /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void
+}
+
+/** Names a write in errors and metrics. */
+export interface WriteLabel {
+  readonly operation: string
+  /** The operations under which a failure is counted. Default: `operation`. Empty if the call only flushes. */
+  readonly parts?: readonly string[] | undefined
+}
+
+/** A log as Raft and Paxos storage call it. Any `LogStore` qualifies, because it may ignore the labels. */
+export interface LabeledLog extends LogStore {
+  writeSync(ops: readonly LogOp[], label?: WriteLabel): void
+  stage(ops: readonly LogOp[], label?: WriteLabel): void
+  defer(ops: readonly DeferrableOp[], label?: WriteLabel): void
+  flush(label?: WriteLabel): Promise<void>
 }

@@ -1,6 +1,6 @@
 /**
- * The {@link LogStore} implementation shared by all backends. It validates arguments, evaluates failpoints
- * and notifies the observer. {@link LogWriteBuffer} plans the writes and passes them to the backend.
+ * The {@link LogStore} implementation shared by all backends. Every write passes through `#write`, which
+ * validates it, merges it with the deferred operations, stages it in the backend and notifies the observer.
  */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
@@ -9,21 +9,22 @@ import {
   checkIndex,
   checkOptions,
   type DiscardedTail,
+  type Durability,
   hitFailpoint,
   InjectedFailure,
   LogClosedError,
   type StoreObserver,
   silentObserver,
-  type WriteClass,
+  WriteFailedError,
   WriteGuard,
   withOpenErrors,
 } from '../base/index.ts'
-import type { Allocation } from '../journal/index.ts'
 import { auditLog } from './audit.ts'
 import type { LogBackend } from './backend.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
+import type { Cursor } from './cursor.ts'
 import * as cursors from './cursor.ts'
-import { LogReporter, type StartedWrite } from './log-reporter.ts'
+import { LogReporter, labelOf, type StartedWrite } from './log-reporter.ts'
 import type {
   AuditFinding,
   DeferrableOp,
@@ -32,10 +33,10 @@ import type {
   LogStats,
   LogStore,
   ReadLimit,
+  WriteLabel,
 } from './log-store.ts'
-import type { PlanCounts } from './plan.ts'
+import { type PendingChanges, type PlanCounts, planOps } from './plan.ts'
 import { VisibleEntries } from './visible-entries.ts'
-import { LogWriteBuffer } from './write-buffer.ts'
 
 /** Options that every log backend accepts. */
 export interface StoredLogOptions {
@@ -45,13 +46,22 @@ export interface StoredLogOptions {
   readonly observer?: StoreObserver | undefined
 }
 
+const noMeta: PendingChanges['meta'] = new Map()
+const flushLabel: WriteLabel = { operation: 'flush', parts: [] }
+
 export class StoredLog implements LogStore {
   readonly #backend: LogBackend
   readonly #failpoints: FailpointRegistry | undefined
   readonly #reporter: LogReporter
-  readonly #writeBuffer: LogWriteBuffer
   readonly #entries: VisibleEntries
   readonly #guard: WriteGuard
+  /** The cursor of the last commit that the backend accepted. */
+  #staged: Cursor
+  /** What readers see: the result of applying the deferred operations to `#staged`. */
+  #visible: PendingChanges
+  #deferredOps = 0
+  /** A monotonic timestamp, because the wall clock can jump. */
+  #oldestDeferredAt: number | undefined
   #isClosed = false
 
   /**
@@ -65,14 +75,16 @@ export class StoredLog implements LogStore {
     this.#failpoints = options.failpoints
     this.#reporter = new LogReporter(backend.name, options.observer ?? silentObserver)
     try {
-      this.#writeBuffer = this.#recover()
+      hitFailpoint(this.#failpoints, 'log.open', { log: this.name, operation: 'open' })
+      this.#staged = withOpenErrors(this.name, () => recoverCursor(backend))
     } catch (error) {
       backend.end('simulateCrash')
       throw error
     }
+    this.#visible = { cursor: this.#staged, meta: noMeta }
     this.#entries = new VisibleEntries(
       backend,
-      () => this.#writeBuffer.pending.cursor,
+      () => this.#visible.cursor,
       (index, body) => this.#runRead(index, body),
     )
     this.#reporter.opened(startedAt, this.discardedTail, () => this.stats())
@@ -90,22 +102,22 @@ export class StoredLog implements LogStore {
 
   get firstIndex(): number {
     this.#assertUsable('read the first index')
-    return cursors.firstIndex(this.#writeBuffer.pending.cursor)
+    return cursors.firstIndex(this.#visible.cursor)
   }
 
   get nextIndex(): number {
     this.#assertUsable('read the next index')
-    return cursors.nextIndex(this.#writeBuffer.pending.cursor)
+    return cursors.nextIndex(this.#visible.cursor)
   }
 
   get compactedIndex(): number {
     this.#assertUsable('read the compacted index')
-    return cursors.compactedIndex(this.#writeBuffer.pending.cursor)
+    return cursors.compactedIndex(this.#visible.cursor)
   }
 
   get durableIndex(): number {
     this.#assertUsable('read the durable index')
-    return Math.min(cursors.nextIndex(this.#writeBuffer.pending.cursor), this.#backend.undurableFrom)
+    return Math.min(cursors.nextIndex(this.#visible.cursor), this.#backend.undurableFrom)
   }
 
   get hasPendingWrites(): boolean {
@@ -113,70 +125,130 @@ export class StoredLog implements LogStore {
     return !this.#isDurable
   }
 
-  commit(ops: readonly LogOp[], operation = 'commit', parts?: readonly string[]): void {
-    const write = this.#start(operation, parts, 'commit')
-    this.#reporter.committed(
-      write,
-      this.#run(write, () => this.#commit(ops, operation)),
-    )
+  async write(ops: readonly LogOp[]): Promise<void> {
+    const label = labelOf('write', ops)
+    this.#write(ops, 'background', label)
+    await this.flush(label)
   }
 
-  apply(ops: readonly LogOp[], operation = 'write', parts?: readonly string[]): void {
-    const write = this.#start(operation, parts, 'commit')
-    this.#reporter.applied(
-      write,
-      this.#run(write, () => this.#submit(ops, operation, 'background')),
-    )
-    this.#reportIfDurable()
+  writeSync(ops: readonly LogOp[]): void
+  /** @internal */
+  writeSync(ops: readonly LogOp[], label: WriteLabel): void
+  writeSync(ops: readonly LogOp[], label = labelOf('write', ops)): void {
+    this.#write(ops, 'blocking', label)
   }
 
-  async sync(operation = 'sync'): Promise<void> {
+  stage(ops: readonly LogOp[]): void
+  /** @internal */
+  stage(ops: readonly LogOp[], label: WriteLabel): void
+  stage(ops: readonly LogOp[], label = labelOf('write', ops)): void {
+    this.#write(ops, 'background', label)
+  }
+
+  defer(ops: readonly DeferrableOp[]): void
+  /** @internal */
+  defer(ops: readonly DeferrableOp[], label: WriteLabel): void
+  defer(ops: readonly DeferrableOp[], label = labelOf('defer', ops)): void {
+    this.#write(ops, 'deferred', label, 'log.defer')
+  }
+
+  flush(): Promise<void>
+  /** @internal */
+  flush(label: WriteLabel): Promise<void>
+  async flush({ operation } = flushLabel): Promise<void> {
     this.#assertOpen(operation)
     this.#guard.assertOutside(operation)
-    if (this.#writeBuffer.deferredOps > 0 || this.#backend.isPoisoned) this.apply([], operation, [])
+    const label = { operation, parts: [] }
+    if (this.#deferredOps > 0 || this.#backend.isPoisoned) this.#write([], 'background', label, 'log.flush')
     this.#reportIfDurable()
     if (this.#isDurable) return
-    const { appliedCount } = this.#reporter
+    const { stagedCount } = this.#reporter
     try {
       await this.#backend.flush(operation)
     } catch (error) {
-      this.#reporter.poisoned({ operation, parts: [], class: 'commit', startedAt: performance.now() }, error)
+      this.#reporter.poisoned({ ...label, durability: 'background', startedAt: performance.now() }, error)
       throw error
     }
-    this.#reporter.flushed(appliedCount)
+    this.#reporter.flushed(stagedCount)
   }
 
-  async write(ops: readonly LogOp[], operation = 'write'): Promise<void> {
-    this.apply(ops, operation)
-    await this.sync(operation)
+  flushSync(): void {
+    this.#write([], 'blocking', flushLabel, this.#deferredOps > 0 ? 'log.flush' : undefined)
   }
 
-  defer(ops: readonly DeferrableOp[], operation = 'defer', parts?: readonly string[]): void {
-    const write = this.#start(operation, parts, 'deferred')
-    const counts = this.#run(write, () => {
-      this.#backend.assertUsable(operation)
-      checkOps(ops)
-      checkDeferrable(ops)
-      return this.#writeBuffer.defer(ops, () => this.#hitFailpoint('log.defer', operation))
-    })
-    if (counts !== undefined) {
-      this.#reporter.deferred(write, counts)
-      return
+  /** @param site A failpoint to hit once the arguments have been validated. */
+  #write(ops: readonly LogOp[], durability: Durability, label: WriteLabel, site?: string): void {
+    const { operation, parts } = label
+    this.#assertOpen(operation)
+    const write: StartedWrite = { operation, parts, durability, startedAt: performance.now() }
+    let counts: PlanCounts | undefined
+    try {
+      this.#guard.enter(operation)
+      try {
+        this.#backend.assertUsable(operation)
+        checkOps(ops)
+        if (site !== undefined) hitFailpoint(this.#failpoints, site, { log: this.name, operation })
+        counts = durability === 'deferred' ? this.#defer(ops) : this.#stage(ops, operation, durability)
+        if (durability === 'blocking') {
+          if (!this.#isDurable) this.#backend.flushSync(operation)
+          assert(this.#isDurable, 'a blocking write is durable when it returns')
+        }
+      } finally {
+        // Leave before the outcome is reported, because observers may write.
+        this.#guard.leave()
+      }
+    } catch (error) {
+      this.#reportIfDurable()
+      if (this.#backend.isPoisoned) this.#reporter.poisoned(write, error)
+      else this.#reporter.rejected(write, error, this.#deferredOps > 0)
+      throw error
     }
-    this.apply(ops, operation, parts)
-    // A failed flush is reported to the observer, and poisons the log, so the next call throws.
-    this.sync(operation).catch(() => undefined)
+    if (durability !== 'deferred') {
+      this.#reporter.staged(write, counts)
+      this.#reportIfDurable()
+    } else if (counts !== undefined) this.#reporter.deferred(write, counts)
+    else {
+      this.#write(ops, 'background', label)
+      // A failed flush is reported to the observer, and poisons the log, so the next call throws.
+      this.flush(label).catch(() => undefined)
+    }
   }
 
-  flush(): void {
-    const write = this.#start('flush', [], 'commit')
-    const counts = this.#run(write, () => {
-      this.#backend.assertUsable('flush')
-      if (this.#writeBuffer.deferredOps === 0 && this.#isDurable) return undefined
-      this.#hitFailpoint('log.flush', 'flush')
-      return this.#commit([], 'flush')
-    })
-    this.#reporter.committed(write, counts)
+  /** Makes `ops` visible in memory. Returns `undefined` if they need new disk space, and must be staged. */
+  #defer(ops: readonly LogOp[]): PlanCounts | undefined {
+    checkDeferrable(ops)
+    const { cursor, meta, counts } = planOps(this.#visible, ops.map(copyOp))
+    if (!this.#backend.canDefer(meta)) return undefined
+    this.#visible = { cursor, meta }
+    this.#deferredOps += ops.length
+    if (ops.length > 0) this.#oldestDeferredAt ??= performance.now()
+    return counts
+  }
+
+  /**
+   * Passes the deferred operations and then `ops` to the backend, as one commit. The cached state moves only
+   * once the backend has accepted it, so a rejected write loses nothing. Returns `undefined` for a no-op.
+   */
+  #stage(ops: readonly LogOp[], operation: string, durability: Durability): PlanCounts | undefined {
+    const plan = planOps(this.#visible, ops)
+    const { cursor, runs, meta } = plan
+    assert(cursors.isValidCursor(cursor), 'the bounds of the log are ordered')
+    const hasChanges = runs.length > 0 || meta.size > 0 || !cursors.cursorsEqual(cursor, this.#staged)
+    try {
+      if (hasChanges) this.#backend.stage(plan, operation, durability)
+    } catch (error) {
+      // An earlier trim frees its space once it is durable. So flush what precedes this write, and retry.
+      const followsDeferred = ops.length > 0 && this.#deferredOps > 0
+      if (!isDiskFull(error) || (!followsDeferred && this.#isDurable)) throw error
+      if (followsDeferred) this.#stage([], operation, 'blocking')
+      this.#backend.flushSync(operation)
+      return this.#stage(ops, operation, durability)
+    }
+    this.#staged = cursor
+    this.#visible = { cursor, meta: noMeta }
+    this.#deferredOps = 0
+    this.#oldestDeferredAt = undefined
+    return hasChanges ? plan.counts : undefined
   }
 
   get(index: number): Uint8Array | undefined {
@@ -217,7 +289,7 @@ export class StoredLog implements LogStore {
   getMeta(key: string): Uint8Array | undefined {
     this.#assertUsable('read metadata')
     checkMetaKey(key)
-    const { meta } = this.#writeBuffer.pending
+    const { meta } = this.#visible
     return this.#runRead(undefined, () =>
       meta.has(key) ? copyOptionalBytes(meta.get(key)) : this.#backend.meta(key),
     )
@@ -231,15 +303,14 @@ export class StoredLog implements LogStore {
 
   stats(): LogStats {
     this.#assertOpen('read statistics')
-    const { pending, deferredOps, oldestDeferredMs } = this.#writeBuffer
-    const { cursor } = pending
+    const { cursor } = this.#visible
     return {
       firstIndex: cursors.firstIndex(cursor),
       nextIndex: cursors.nextIndex(cursor),
       compactedIndex: cursors.compactedIndex(cursor),
       entries: this.#entries.count(),
-      deferredOps,
-      oldestDeferredMs,
+      deferredOps: this.#deferredOps,
+      oldestDeferredMs: this.#oldestDeferredAt === undefined ? 0 : performance.now() - this.#oldestDeferredAt,
       longestWaitMs: 0,
       isPoisoned: this.#backend.isPoisoned,
       ...this.#backend.stats(),
@@ -248,15 +319,19 @@ export class StoredLog implements LogStore {
 
   audit(): readonly AuditFinding[] {
     this.#assertUsable('audit')
-    return auditLog(this.#backend, this.#writeBuffer.written)
+    return auditLog(this.#backend, this.#staged)
   }
 
   close(): void {
     if (this.#isClosed) return
     this.#guard.assertOutside('close')
     this.#backend.releaseHolds?.()
+    const { isPoisoned } = this.#backend
     try {
-      this.#closingFlush()
+      this.#write([], 'blocking', { operation: 'close', parts: [] }, 'log.close')
+    } catch (error) {
+      // A poisoned log closes without an error. The attempt only reports the writes that it lost.
+      if (!isPoisoned) throw error
     } finally {
       this.#end('close')
     }
@@ -271,41 +346,6 @@ export class StoredLog implements LogStore {
   /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
-  }
-
-  #recover(): LogWriteBuffer {
-    this.#hitFailpoint('log.open', 'open')
-    return withOpenErrors(this.name, () => new LogWriteBuffer(this.#backend))
-  }
-
-  #closingFlush(): void {
-    const write = this.#start('close', [], 'commit')
-    const { isPoisoned } = this.#backend
-    try {
-      const counts = this.#run(write, () => {
-        this.#backend.assertUsable('close')
-        this.#hitFailpoint('log.close', 'close')
-        return this.#commit([], 'close')
-      })
-      this.#reporter.committed(write, counts)
-    } catch (error) {
-      // A poisoned log closes without an error. The attempt only reports the writes that it lost.
-      if (!isPoisoned) throw error
-    }
-  }
-
-  /** Makes `ops` and all earlier operations durable. Returns `undefined` if nothing new was written. */
-  #commit(ops: readonly LogOp[], operation: string): PlanCounts | undefined {
-    const counts = this.#submit(ops, operation, 'blocking')
-    if (!this.#isDurable) this.#backend.flushSync(operation)
-    assert(this.#isDurable, 'a commit is durable when it returns')
-    return counts
-  }
-
-  #submit(ops: readonly LogOp[], operation: string, allocation: Allocation): PlanCounts | undefined {
-    this.#backend.assertUsable(operation)
-    checkOps(ops)
-    return this.#writeBuffer.write(ops, operation, allocation)
   }
 
   get #isDurable(): boolean {
@@ -332,40 +372,8 @@ export class StoredLog implements LogStore {
     })
   }
 
-  #hitFailpoint(site: string, operation: string): void {
-    hitFailpoint(this.#failpoints, site, { log: this.name, operation })
-  }
-
-  #start(operation: string, parts: readonly string[] | undefined, writeClass: WriteClass): StartedWrite {
-    this.#assertOpen(operation)
-    return { operation, parts, class: writeClass, startedAt: performance.now() }
-  }
-
-  /** Runs the body of a write, and reports a failure. */
-  #run(write: StartedWrite, body: () => PlanCounts | undefined): PlanCounts | undefined {
-    try {
-      return this.#guarded(write.operation, body)
-    } catch (error) {
-      this.#reportIfDurable()
-      if (this.#backend.isPoisoned) this.#reporter.poisoned(write, error)
-      else this.#reporter.rejected(write, error, this.#writeBuffer.deferredOps > 0)
-      throw error
-    }
-  }
-
-  /** Reports the applied writes if they became durable without a `sync`, as they always do in LMDB. */
   #reportIfDurable(): void {
     if (this.#isDurable && !this.#backend.isPoisoned) this.#reporter.flushed()
-  }
-
-  /** Runs `write` under the reentrancy guard. Report its outcome afterwards, because observers may write. */
-  #guarded<T>(operation: string, write: () => T): T {
-    this.#guard.enter(operation)
-    try {
-      return write()
-    } finally {
-      this.#guard.leave()
-    }
   }
 
   #assertOpen(operation: string): void {
@@ -381,4 +389,38 @@ export class StoredLog implements LogStore {
 /** The log and its caller never share a buffer. */
 function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return bytes && new Uint8Array(bytes)
+}
+
+function isDiskFull(error: unknown): boolean {
+  return error instanceof WriteFailedError && error.reason === 'no_space' && !error.inDoubt
+}
+
+/** Copies the operation's value, because the caller may reuse its buffer while the operation is deferred. */
+function copyOp(op: LogOp): LogOp {
+  return op.kind === 'setMeta' ? { ...op, value: new Uint8Array(op.value) } : op
+}
+
+/**
+ * Loads the cursor and checks it against the entries at both ends of the log, without scanning the rest.
+ * @throws {CorruptionError} If they disagree.
+ */
+function recoverCursor(backend: LogBackend): Cursor {
+  const cursor = backend.loadCursor()
+  const { denseFrom, end } = cursor
+  const last = backend.lastStoredIndex()
+  if (last !== undefined && last >= end) {
+    throw new CorruptionError(
+      { log: backend.name, index: last },
+      `found entry ${last}, but expected only indexes below ${end}`,
+    )
+  }
+  for (const index of denseFrom < end ? [denseFrom, end - 1] : []) {
+    if (backend.storedIndexes(index, index + 1, 1).length === 0) {
+      throw new CorruptionError(
+        { log: backend.name, index },
+        `entry ${index} is missing between ${denseFrom} and ${end}`,
+      )
+    }
+  }
+  return cursor
 }

@@ -54,7 +54,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...histogram('commit_duration_seconds'),
     help: 'Latency of successful commits from call to durability, in seconds, across all logs.',
-    observes: (event) => event.kind === 'write' && event.class === 'commit',
+    observes: (event) => event.kind === 'write' && event.durability !== 'deferred',
   },
   {
     ...gauge('longest_commit_seconds', 'max'),

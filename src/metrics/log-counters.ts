@@ -143,7 +143,7 @@ export class LogCounters {
       case 'write':
         this.appendedEntries += event.appendedEntries
         this.appendedBytes += event.appendedBytes
-        if (event.class === 'commit') this.#longestCommit.observe(event.durationMs / 1000)
+        if (event.durability !== 'deferred') this.#longestCommit.observe(event.durationMs / 1000)
         return
       case 'apply':
         this.appliedCommands += event.commands

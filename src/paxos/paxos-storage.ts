@@ -21,7 +21,7 @@ import {
 } from '../base/index.ts'
 import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
-import type { LogOp, LogStore } from '../log/index.ts'
+import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import {
   assertOwnLog,
   checkCodec,
@@ -77,7 +77,7 @@ export const paxosMetaKeys = {
  * - `CorruptionError` if stored data fails verification or cannot be decoded.
  */
 export class PaxosStorage<T, S = unknown> {
-  readonly #log: LogStore
+  readonly #log: LabeledLog
   readonly #engineLog: EngineLog
   readonly #entryCodec: StoredCodec<T>
   readonly #snapshotCodec: StoredCodec<S>
@@ -135,7 +135,7 @@ export class PaxosStorage<T, S = unknown> {
         isCompatible: (snapshot) => describeTermlessLog(log, storage.getDecidedIdx()).contains(snapshot),
         needsSnapshot: () => log.firstIndex > 0,
         purgedIndex: () => log.firstIndex,
-        sync: () => log.sync(),
+        flush: () => log.flush(),
       })
       return storage
     } catch (error) {
@@ -157,8 +157,8 @@ export class PaxosStorage<T, S = unknown> {
     )
   }
 
-  /** Underlying log store. */
-  get log(): LogStore {
+  /** Underlying log store. Do not modify its entries or its `paxos.*` metadata directly. */
+  get logStore(): LogStore {
     return this.#log
   }
 
@@ -321,9 +321,14 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
-  /** Makes all deferred writes durable. */
-  flush(): void {
-    this.#log.flush()
+  /** Resolves when all earlier writes are durable, including deferred ones. */
+  flush(): Promise<void> {
+    return this.#log.flush()
+  }
+
+  /** Flushes like {@link flush}, but blocks until the writes are durable. */
+  flushSync(): void {
+    this.#log.flushSync()
   }
 
   /** Flushes and closes the log and the snapshot store. Idempotent. */
@@ -348,7 +353,7 @@ export class PaxosStorage<T, S = unknown> {
   /** Throws the error of a failed write in place of any error from the engine, because it is the cause. */
   async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
     try {
-      if (this.#log.hasPendingWrites) await this.#log.sync('batch')
+      if (this.#log.hasPendingWrites) await this.#log.flush({ operation: 'batch' })
     } catch (error) {
       if (failure === undefined || error instanceof WriteFailedError) throw error
     }
@@ -357,14 +362,14 @@ export class PaxosStorage<T, S = unknown> {
 
   #write(operation: string, ops: readonly PaxosOp<T, S>[]): void {
     const batch = this.#batch
-    const method = ops.every(isDeferred) ? 'defer' : batch === undefined ? 'commit' : 'apply'
+    const durability = ops.every(isDeferred) ? 'deferred' : batch === undefined ? 'blocking' : 'background'
     try {
       const logOps = this.#toLogOps(operation, ops)
       const parts =
         operation === paxosAtomicWriteName
           ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
           : undefined
-      this.#engineLog.write(operation, method, logOps, parts)
+      this.#engineLog.write(operation, durability, logOps, parts)
     } catch (error) {
       // The engine may swallow the error, or wrap it in one of its own.
       if (batch !== undefined) batch.failure ??= { error }

@@ -59,7 +59,7 @@ export function asDEngineStorage<T>(storage: RaftStorage<T>): DEngineStorage<T> 
       return purgeBoundary.index === 0 ? undefined : purgeBoundary
     },
     lastIndex: () => log.lastIndex,
-    flush: () => storage.flush(),
+    flush: () => storage.flushSync(),
     reset: () => log.truncate(1),
     isWriteDurable: () => true,
     saveHardState(hardState) {

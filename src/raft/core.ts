@@ -1,6 +1,6 @@
 /** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
 import type { FailpointRegistry } from '../../failpoints/index.ts'
-import type { RaftOperation, StoreObserver } from '../base/index.ts'
+import type { Durability, RaftOperation, StoreObserver } from '../base/index.ts'
 import {
   checkStoreOptions,
   FormatVersionError,
@@ -10,8 +10,8 @@ import {
   raftEngineSites,
 } from '../base/index.ts'
 import { bytesCodec, type Codec } from '../codec/index.ts'
-import type { LogOp, LogStore } from '../log/index.ts'
-import { assertOwnLog, EngineLog, StoredCodec, type WriteMethod } from '../log/index.ts'
+import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
+import { assertOwnLog, EngineLog, StoredCodec } from '../log/index.ts'
 import {
   decodeEntryHeader,
   type EntryHeader,
@@ -47,7 +47,7 @@ export interface RaftLogOptions<T> {
 }
 
 export class RaftCore<T> {
-  readonly log: LogStore
+  readonly log: LabeledLog
   readonly #engineLog: EngineLog
   readonly #codec: StoredCodec<T>
   readonly #coveredIndex: (state: RaftState) => number
@@ -90,23 +90,19 @@ export class RaftCore<T> {
    * Validates, plans and writes a change. It is visible on return.
    *
    * @param change Returns the next state, or throws if the arguments are invalid.
-   * @param method With `commit`, the change is durable on return, except for a purge, and the
-   *   commit index that recovery raises. With `apply`, it is durable after the log's next `sync`.
    */
   write(
     operation: RaftOperation,
     change: (state: RaftState) => RaftChange<T>,
-    method: Exclude<WriteMethod, 'defer'> = 'commit',
+    durability: Durability = 'blocking',
   ): void {
     let changed: RaftChange<T>
     let ops: LogOp[]
-    let isDeferred: boolean
     let parts: RaftOperation[] | undefined
     try {
       const before = this.state
       changed = change(before)
       ops = this.#translate(before, changed)
-      isDeferred = this.#mayDefer(operation, before, changed)
       if (operation === 'save') parts = partsOfSave(before, changed)
     } catch (error) {
       throw this.#engineLog.reportRejection(operation, error)
@@ -115,17 +111,11 @@ export class RaftCore<T> {
     this.#state = undefined
     this.#runningWrites += 1
     try {
-      this.#engineLog.write(operation, isDeferred ? 'defer' : method, ops, parts)
+      this.#engineLog.write(operation, durability, ops, parts)
     } finally {
       this.#runningWrites -= 1
     }
     if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
-  }
-
-  get mayBeHeld(): boolean {
-    // Like every other call, throw if the log store is closed or poisoned.
-    void this.log.nextIndex
-    return this.#engineLog.mayBeHeld
   }
 
   /** Hits the read failpoint. */
@@ -165,13 +155,6 @@ export class RaftCore<T> {
         ? `entry ${index} (${bytes.length} bytes) is not a valid Raft entry`
         : `entry ${index} has term ${header.term}, expected ${term}`
     throw this.#engineLog.reportCorruption({ index, actualBytes: bytes.length }, detail)
-  }
-
-  #mayDefer(operation: RaftOperation, before: RaftState, { state, suffix }: RaftChange<T>): boolean {
-    if (operation === 'purge') return true
-    // Only recovery writes as `save_hard_state`. It can raise the commit index again after a crash.
-    const isCommitOnly = suffix === undefined && isSameVote(before.hardState, state.hardState)
-    return operation === 'save_hard_state' && isCommitOnly && !this.log.hasPendingWrites
   }
 
   /** Converts a state change to log operations. */

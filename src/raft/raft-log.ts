@@ -205,10 +205,14 @@ export class RaftLog<T = Uint8Array> {
    * @throws {InvalidArgumentError} If the log has a different term at that index.
    */
   purge(upTo: LogId): void {
-    this.#core.write('purge', (state) => {
-      checkLogId('upTo', upTo)
-      return { state: planPurge(state, upTo) }
-    })
+    this.#core.write(
+      'purge',
+      (state) => {
+        checkLogId('upTo', upTo)
+        return { state: planPurge(state, upTo) }
+      },
+      'deferred',
+    )
   }
 
   /**

@@ -125,7 +125,7 @@ export class RaftStorage<T = Uint8Array> {
       needsSnapshot: () =>
         this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
       purgedIndex: () => this.#core.state.boundary.index,
-      sync: () => this.logStore.sync(),
+      flush: () => this.logStore.flush(),
     })
   }
 
@@ -179,14 +179,6 @@ export class RaftStorage<T = Uint8Array> {
   }
 
   /**
-   * Whether a `pause` or `delay` failpoint may hold the next write. If so, use `save` instead of `saveSync`.
-   * @internal
-   */
-  get mayBeHeld(): boolean {
-    return this.#core.mayBeHeld
-  }
-
-  /**
    * Registers a state machine that persists its own state, replacing any previous one. Entries that it has
    * durably applied can then be purged without a snapshot. Call this before {@link recover}, which otherwise
    * assumes an in-memory state machine that is restored from a snapshot.
@@ -211,13 +203,13 @@ export class RaftStorage<T = Uint8Array> {
    * @throws The errors of `log.installSnapshot` and `log.append`.
    */
   async save(changes: RaftSave<T>): Promise<void> {
-    this.#save(changes, 'apply')
-    await this.logStore.sync('save')
+    this.#core.write('save', (state) => planSave(state, changes), 'background')
+    await this.#core.log.flush({ operation: 'save' })
   }
 
   /** Saves like {@link save}, but blocks until the changes are durable. */
   saveSync(changes: RaftSave<T>): void {
-    this.#save(changes, 'commit')
+    this.#core.write('save', (state) => planSave(state, changes))
   }
 
   /**
@@ -247,11 +239,14 @@ export class RaftStorage<T = Uint8Array> {
     const { plan, unusable } = await planVerifiedRecovery(log, this.snapshots, stored, options)
     const snapshot = plan.kind === 'restore' ? plan.snapshot : undefined
     const applied = snapshot ?? stored ?? noLogId
-    this.#core.write('save_hard_state', (state) => {
+    // A higher commit index alone needs no flush, because the next recovery would raise it again.
+    const durability = plan.needsInstall ? 'blocking' : 'deferred'
+    const change = (state: RaftState): RaftChange<T> => {
       const { state: installed, suffix } = plan.needsInstall ? planInstall(state, applied) : { state }
       const committed = Math.max(committedIndex(installed), applied.index)
       return { state: committed === 0 ? installed : withCommitIndex(installed, committed), suffix }
-    })
+    }
+    this.#core.write('save_hard_state', change, durability)
     return {
       hardState: this.hardState,
       lastLogId: this.log.lastLogId,
@@ -286,9 +281,14 @@ export class RaftStorage<T = Uint8Array> {
     )
   }
 
-  /** Makes all deferred writes durable. */
-  flush(): void {
-    this.logStore.flush()
+  /** Resolves when all earlier writes are durable, including deferred ones. */
+  flush(): Promise<void> {
+    return this.logStore.flush()
+  }
+
+  /** Flushes like {@link flush}, but blocks until the writes are durable. */
+  flushSync(): void {
+    this.logStore.flushSync()
   }
 
   /** Flushes the log and closes both stores. Idempotent. */
@@ -314,14 +314,6 @@ export class RaftStorage<T = Uint8Array> {
     this.close()
   }
 
-  #save(changes: RaftSave<T>, method: 'commit' | 'apply'): void {
-    const plan = (state: RaftState) => {
-      checkSave(changes)
-      return planSave(state, changes)
-    }
-    this.#core.write('save', plan, method)
-  }
-
   /** Returns the highest index that a snapshot or the state machine durably covers, which limits purging. */
   #coveredIndex(state: RaftState): number {
     // Ignore snapshots that are not installed yet, because they may still conflict with the log.
@@ -344,8 +336,10 @@ function checkSave(changes: unknown): asserts changes is RaftSave<unknown> {
   if (entries !== undefined) checkEntries(entries)
 }
 
-/** Applies the vote, snapshot, entries and commit index, in that order. Arguments must be validated first. */
-function planSave<T>(before: RaftState, { hardState, snapshot, entries = [] }: RaftSave<T>): RaftChange<T> {
+/** Applies the vote, snapshot, entries and commit index, in that order. */
+function planSave<T>(before: RaftState, changes: RaftSave<T>): RaftChange<T> {
+  checkSave(changes)
+  const { hardState, snapshot, entries = [] } = changes
   const voted = hardState === undefined ? before : withVote(before, hardState)
   const installed: RaftChange<T> = snapshot === undefined ? { state: voted } : planInstall(voted, snapshot)
   const { state, suffix = installed.suffix } = planAppend(installed.state, entries)

@@ -165,9 +165,9 @@ export class Compactor {
     // Rule R2: sync before writing the record, so that it is never ahead of the machine's durable state.
     const record = control.encode()
     hitFailpoint('replica.control_record.captured')
-    await callMachine(index, () => machine.disk?.sync())
+    await callMachine(index, () => machine.disk?.flush())
     hitFailpoint('replica.control_record.synced')
-    log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }], 'set_metadata')
+    log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }])
     this.#controlRecordIndex = index
     hitFailpoint('replica.control_record.written')
     notify(() =>
@@ -242,10 +242,9 @@ export class Compactor {
     }
     const index = this.coveredIndex
     this.#lastCompaction = { index, logBytes }
-    log.metadata.defer(
-      [{ kind: 'setMeta', key: replicaCompactionKey, value: encodeFields([index, logBytes]) }],
-      'set_metadata',
-    )
+    log.metadata.defer([
+      { kind: 'setMeta', key: replicaCompactionKey, value: encodeFields([index, logBytes]) },
+    ])
     const through = Math.min(previous, index)
     this.purge(Math.min(through, this.#deps.limitPurge(through, logBytes)))
     await this.#removeObsoleteSnapshots()

@@ -36,10 +36,7 @@ export async function loadStoreId({ log, runtime }: ReplicaSettings): Promise<st
   const stored = log.metadata.getMeta(replicaStoreIdKey)
   if (stored !== undefined) return Buffer.from(stored).toString()
   const storeId = runtime.random().toString(16)
-  log.metadata.defer(
-    [{ kind: 'setMeta', key: replicaStoreIdKey, value: Buffer.from(storeId) }],
-    'set_metadata',
-  )
+  log.metadata.defer([{ kind: 'setMeta', key: replicaStoreIdKey, value: Buffer.from(storeId) }])
   await log.flush(0)
   return storeId
 }
@@ -105,7 +102,7 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
  * durable after the next flush.
  */
 export function discardControlRecord(log: ReplicaLog): void {
-  log.metadata.defer([{ kind: 'deleteMeta', key: controlRecordKey }], 'set_metadata')
+  log.metadata.defer([{ kind: 'deleteMeta', key: controlRecordKey }])
 }
 
 /**

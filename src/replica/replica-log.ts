@@ -75,7 +75,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
  * The leader must trim to the minimum of all nodes' `Replica.coveredIndex`.
  */
 export function paxosLog(storage: PaxosStorage<Uint8Array>): ReplicaLog {
-  const { log } = storage
+  const { logStore: log } = storage
   const view = () => describeTermlessLog(log, storage.getDecidedIdx())
   return {
     name: log.name,
@@ -106,7 +106,7 @@ export function paxosLog(storage: PaxosStorage<Uint8Array>): ReplicaLog {
     contains: (id) => view().contains(id),
     async flush(index) {
       if (index > storage.getDecidedIdx()) storage.setDecidedIdx(index)
-      await log.sync()
+      await log.flush()
     },
     install: ({ index }) =>
       storage.writeAtomically([

@@ -78,7 +78,7 @@ export interface MachineDisk {
    */
   open(owner: MachineOwner): Awaitable<StoredPosition>
   /** Makes every applied batch durable. The replica may then purge the log entries of those batches. */
-  sync(): Awaitable<void>
+  flush(): Awaitable<void>
   /** Releases the machine's files. Called once for each `open` that succeeded. */
   close(): Awaitable<void>
   /**
@@ -112,7 +112,7 @@ export interface MachineTraits<C> {
 
 /**
  * A deterministic state machine: its state and results must depend only on the commands and their positions.
- * The replica never overlaps calls, but may read a snapshot's `data` during `applyBatch` and `disk.sync`.
+ * The replica never overlaps calls, but may read a snapshot's `data` during `applyBatch` and `disk.flush`.
  */
 export interface StateMachine<C, R> extends MachineTraits<C> {
   /**
@@ -186,7 +186,7 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R>
   if ('applyBatch' in machine || 'disk' in machine || 'nextDeadline' in machine) {
     const full = machine as StateMachine<C, R>
     checkMethods('machine', full, ['applyBatch', 'snapshot', 'restore'])
-    if (full.disk !== undefined) checkMethods('machine.disk', full.disk, ['open', 'sync', 'close'])
+    if (full.disk !== undefined) checkMethods('machine.disk', full.disk, ['open', 'flush', 'close'])
     if (full.disk?.discard !== undefined) checkMethods('machine.disk', full.disk, ['discard'])
     return full
   }

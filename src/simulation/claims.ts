@@ -290,15 +290,15 @@ class DurablePaxos {
 
   /** Returns whether the open store has replaced any of the first `count` entries. */
   #differs(open: PaxosStorage<unknown>, count: number): boolean {
-    const { log } = this.#storage
-    const from = Math.max(this.#storage.getDecidedIdx(), log.firstIndex, open.log.firstIndex)
-    for (let index = from; index < Math.min(count, log.nextIndex, open.log.nextIndex); index++)
-      if (!isSame(log.get(index), open.log.get(index))) return true
+    const { logStore: log } = this.#storage
+    const from = Math.max(this.#storage.getDecidedIdx(), log.firstIndex, open.logStore.firstIndex)
+    for (let index = from; index < Math.min(count, log.nextIndex, open.logStore.nextIndex); index++)
+      if (!isSame(log.get(index), open.logStore.get(index))) return true
     return false
   }
 
   get #length(): number {
-    return this.#storage.log.nextIndex + (this.#storage.getStopsign() ? 1 : 0)
+    return this.#storage.logStore.nextIndex + (this.#storage.getStopsign() ? 1 : 0)
   }
 
   get #snapshotIndex(): number {

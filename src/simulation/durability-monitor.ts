@@ -56,7 +56,7 @@ export class DurabilityMonitor {
   checkCommit(verb: 'applied' | 'acknowledged', command: string): void {
     const { storage } = this.#host
     const entry =
-      storage && findEntry(storage instanceof RaftStorage ? storage.logStore : storage.log, command)
+      storage && findEntry(storage instanceof RaftStorage ? storage.logStore : storage.logStore, command)
     if (entry === undefined) return
     const offense = `${verb} ${command} while it was durable on`
     this.#checkQuorum(offense, (store) => store.hasEntry(entry.index, entry.bytes))

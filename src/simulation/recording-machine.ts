@@ -167,9 +167,9 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
         }
         return stored
       },
-      sync: async () => {
+      flush: async () => {
         await this.#host.machineDelay()
-        await this.#call(() => disk.sync())
+        await this.#call(() => disk.flush())
         this.#recordDurable()
       },
       close: async () => {
@@ -199,7 +199,7 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     if (index < volume.syncedIndex && !volume.hasRotted)
       this.#history?.fail(
         `${resumed}, but index ${volume.syncedIndex} was durable. ` +
-          'Check that `disk.sync` and `restore` flush their files and directories',
+          'Check that `disk.flush` and `restore` flush their files and directories',
       )
   }
 

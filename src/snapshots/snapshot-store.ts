@@ -79,14 +79,14 @@ export interface SnapshotLog {
   /** Returns the index of the last purged entry. A snapshot below it can never be used again. */
   purgedIndex(): number
   /** Makes the state that the other methods report durable. */
-  sync(): Promise<void>
+  flush(): Promise<void>
 }
 
 const noLog: SnapshotLog = {
   isCompatible: () => true,
   needsSnapshot: () => false,
   purgedIndex: () => 0,
-  sync: () => Promise.resolve(),
+  flush: () => Promise.resolve(),
 }
 
 /**
@@ -449,7 +449,7 @@ export class SnapshotStore {
     for (const id of ids) this.#hiddenIds.add(id)
     try {
       // The decision rests on the visible log. A crash could revert it to a state that needs these snapshots.
-      await this.#log.sync()
+      await this.#log.flush()
       await this.#backend.remove(ids, () => {
         // Once the store is closed, the directory may have a new owner.
         this.#assertOpen('remove a snapshot')

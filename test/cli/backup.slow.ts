@@ -135,7 +135,7 @@ test('salvage discards a torn commit as a whole, although an older segment is mi
     { kind: 'setAcceptedRound', ballot: ballot(2) },
     { kind: 'appendOnPrefix', from: 250, entries: texts(100, 'torn') },
   ])
-  paxos.log.simulateCrash()
+  paxos.logStore.simulateCrash()
   const tail = join(directory, 'segment-0000000002')
   const bytes = readFileSync(tail)
   writeFileSync(tail, bytes.fill(0, bytes.lastIndexOf('torn')))
@@ -173,7 +173,7 @@ test('backup and verify succeed while an LMDB log commits and trims continuously
   using log = openLmdbLog(directory, { create: true })
   const entry = (index: number) => Buffer.alloc(20_000, `${index};`)
   const append = () =>
-    log.commit([
+    log.writeSync([
       { kind: 'append', entries: [entry(log.nextIndex)] },
       { kind: 'trim', upTo: Math.max(0, log.nextIndex - 999) },
     ])
@@ -215,7 +215,7 @@ test('the logs of an LMDB environment keep their names and entries', async () =>
   const [directory, names] = [newPath(), ['orders', 'users']]
   using environment = LmdbEnvironment.open(join(directory, 'data.mdb'), { create: true })
   for (const name of names)
-    openLmdbLogIn(environment, name, { create: true }).commit([
+    openLmdbLogIn(environment, name, { create: true }).writeSync([
       { kind: 'append', entries: [Buffer.from(name)] },
     ])
   const restored = await roundTrip(directory)

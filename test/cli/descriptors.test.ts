@@ -13,7 +13,7 @@ import { main } from './command.ts'
 function createLog(directory: string, entries: number, fileSystem?: FileSystem): LogStore {
   const log = openLog(directory, { create: true, segmentBytes: 16_384, fileSystem })
   for (let index = 0; index < entries; index++)
-    log.commit([{ kind: 'append', entries: [Buffer.alloc(9000, index)] }])
+    log.writeSync([{ kind: 'append', entries: [Buffer.alloc(9000, index)] }])
   return log
 }
 
@@ -41,7 +41,7 @@ test('a view does not mistake a trimmed segment that it could not pin for corrup
   const disk = new SimulatedDisk()
   using log = createLog('/node', 10, disk)
   using view = openLogView('/node', { fileSystem: decorate(disk, { spareDescriptorsSync: () => 70 }) })
-  log.commit([{ kind: 'trim', upTo: 10 }])
+  log.writeSync([{ kind: 'trim', upTo: 10 }])
   log.close()
   expect(view.get(0)).toHaveLength(9000)
   expect(() => view.get(7)).toThrow(ReadFailedError)
@@ -51,7 +51,7 @@ test('a view keeps a large metadata value that it could not pin', () => {
   const disk = new SimulatedDisk()
   using log = createLog('/node', 1, disk)
   const set = (fill: number) =>
-    log.commit([{ kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, fill) }])
+    log.writeSync([{ kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, fill) }])
   set(1)
   using view = openLogView('/node', { fileSystem: decorate(disk, { spareDescriptorsSync: () => 0 }) })
   set(2)
@@ -67,7 +67,7 @@ test('a backup that purges always overtake fails, and names the limit to raise',
     mkdirSync(path) {
       disk.mkdirSync(path)
       using log = createLog('/node', 3, disk)
-      log.commit([{ kind: 'trim', upTo: log.nextIndex - 3 }])
+      log.writeSync([{ kind: 'trim', upTo: log.nextIndex - 3 }])
     },
   })
   await expect(createBackup(new Path('/node', racing), new Path('/backup', racing))).rejects.toThrow(
@@ -86,7 +86,7 @@ test('a backup starts again if a purge overtakes it', async () => {
       disk.mkdirSync(path)
       if (isPurged) return
       isPurged = true
-      log.commit([{ kind: 'trim', upTo: 8 }])
+      log.writeSync([{ kind: 'trim', upTo: 8 }])
       log.close()
     },
   })

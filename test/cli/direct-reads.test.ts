@@ -14,7 +14,7 @@ function diskWithLog(): SimulatedDisk {
   const disk = new SimulatedDisk({ capacityBytes: 2 ** 24 })
   using log = openLog('/node', { create: true, fileSystem: disk })
   for (const text of ['first', 'rotten', 'last'])
-    log.commit([{ kind: 'append', entries: [Buffer.from(text)] }])
+    log.writeSync([{ kind: 'append', entries: [Buffer.from(text)] }])
   return disk
 }
 

@@ -193,7 +193,7 @@ test.each<[string, (directory: string) => void]>([
 ])('commands exit with 1 and no stack trace if a segment is %s', async (_, corrupt) => {
   const directory = temporaryDirectory()
   const log = openLog(directory, { create: true, segmentBytes: 65_536 })
-  log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])
+  log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
   log.close()
   for (const name of readdirSync(directory))
     if (name.startsWith('segment-') && name !== 'segment-0000000001') rmSync(join(directory, name))

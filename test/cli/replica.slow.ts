@@ -27,7 +27,7 @@ async function purgedNode(options: NodeOptions = {}) {
   await first.close()
   const node = await startNode({ ...options, directory: first.directory })
   node.replica.purge(20)
-  node.storage.flush()
+  node.storage.flushSync()
   await node.add(10)
   await node.machine.flush()
   return node

@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { failpoints } from '../../failpoints/index.ts'
 import { LogWriter } from '../../src/cluster/raft/log-writer.ts'
 import { MemoryLog } from '../../src/log/index.ts'
 import { type RaftSave, RaftStorage } from '../../src/raft/index.ts'
@@ -16,7 +17,7 @@ class WriterFixture {
   constructor() {
     const now = (): number => (this.#now += this.latencyMs)
     this.storage.saveSync({ hardState: { currentTerm: 0, votedFor: undefined } })
-    this.#writer = new LogWriter({ storage: this.storage, now, onFailed: this.failed })
+    this.#writer = new LogWriter({ storage: this.storage, failpoints, now, onFailed: this.failed })
   }
 
   /** Appends one entry. Resolves when it is durable and the writer is idle. */

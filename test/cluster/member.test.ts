@@ -299,7 +299,7 @@ forEachProtocol((protocol, test) => {
       runIds: [1],
       startIndexes: [0],
     })
-    node.store.logStore.commit([{ kind: 'setMeta', key: identityKey, value }])
+    node.store.logStore.writeSync([{ kind: 'setMeta', key: identityKey, value }])
     node.powerOff()
     expect(await caught(node.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })
   })

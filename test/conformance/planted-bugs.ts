@@ -41,7 +41,7 @@ const log: Bugs = {
   ],
   'metadata is not deleted': ['log/plan.ts', 'setMeta(op.key, undefined)', 'changedMeta?.delete(op.key)'],
   "deferred metadata aliases the caller's buffer": [
-    'log/write-buffer.ts',
+    'log/stored-log.ts',
     'value: new Uint8Array(op.value)',
     'value: op.value',
   ],
@@ -123,8 +123,8 @@ const raft: Bugs = {
   ],
   'a vote is deferred until the next write': [
     'raft/core.ts',
-    "operation === 'save_hard_state' && isCommitOnly",
-    "operation === 'save' && suffix === undefined",
+    '(operation, durability, ops, parts)',
+    "(operation, operation === 'save' && !changed.suffix ? 'deferred' : durability, ops, parts)",
   ],
   'hard state is dropped when saved with entries': [
     'raft/raft-storage.ts',

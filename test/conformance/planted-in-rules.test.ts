@@ -37,7 +37,7 @@ const planted: Readonly<Record<string, readonly [description: string, bug: Bug]>
     'a flush succeeds after a failed fsync',
     {
       methods: (log) => ({
-        flush: () => withoutErrors(() => log.flush()),
+        flushSync: () => withoutErrors(() => log.flushSync()),
       }),
     },
   ],
@@ -51,12 +51,14 @@ const planted: Readonly<Record<string, readonly [description: string, bug: Bug]>
   ],
   'PAXOS-META-007': [
     "the log drops the caller's operation name",
-    { methods: (log) => ({ commit: (ops) => log.commit(ops) }) },
+    { methods: (log) => ({ writeSync: (ops) => log.writeSync(ops) }) },
   ],
   'LOG-APPEND-005': ['metadata is returned without being copied', { methods: (log) => sharedMetadata(log) }],
   'LOG-DEFER-011': [
     'an empty commit writes to disk',
-    { methods: (log) => ({ commit: (ops, name) => log.commit(ops.length === 0 ? [none] : ops, name) }) },
+    {
+      methods: (log) => ({ writeSync: (ops) => log.writeSync(ops.length === 0 ? [none] : ops) }),
+    },
   ],
   'LOG-FAULT-009': [
     'a corrupt entry is treated as missing',
@@ -80,7 +82,7 @@ const planted: Readonly<Record<string, readonly [description: string, bug: Bug]>
   ],
   'LOG-LIMIT-009': [
     'entries are counted in 16 bits',
-    { methods: (log) => ({ commit: (ops) => log.commit(ops.map(truncateTo16Bits)) }) },
+    { methods: (log) => ({ writeSync: (ops) => log.writeSync(ops.map(truncateTo16Bits)) }) },
   ],
   'LOG-OWNER-001': [
     'the owner lock is not checked',

@@ -25,8 +25,8 @@ const needle = 'an entry that can be found in the file'
 function createLog(): string {
   const directory = temporaryDirectory()
   using log = openLmdbLog(directory, { create: true })
-  log.commit([{ kind: 'append', entries: [bytes('first'), bytes(needle), bytes('last')] }])
-  log.commit([{ kind: 'setMeta', key: 'promise', value: bytes(`${needle} as metadata`) }])
+  log.writeSync([{ kind: 'append', entries: [bytes('first'), bytes(needle), bytes('last')] }])
+  log.writeSync([{ kind: 'setMeta', key: 'promise', value: bytes(`${needle} as metadata`) }])
   return directory
 }
 
@@ -193,7 +193,7 @@ describe('unexpected keys and values', () => {
     tamper(directory, (_, log) => log.putSync(Buffer.from('zebra'), Buffer.from('?')))
     using log = openLmdbLog(directory)
     const append = (...values: string[]): unknown =>
-      errorOf(() => log.commit([{ kind: 'append', entries: values.map(bytes) }]))
+      errorOf(() => log.writeSync([{ kind: 'append', entries: values.map(bytes) }]))
     expect(append('a')).toMatchObject({
       code: 'HOLDFAST_CORRUPTION',
       index: 3,
@@ -319,7 +319,7 @@ test('rejects a data file that is older than the last clean shutdown', () => {
   const older = readFileSync(file)
   {
     using log = openLmdbLog(directory)
-    log.commit([{ kind: 'append', entries: [bytes('newer')] }])
+    log.writeSync([{ kind: 'append', entries: [bytes('newer')] }])
   }
   writeFileSync(file, older)
   expect(errorOf(() => openLmdbLog(directory))).toBeInstanceOf(CorruptionError)
@@ -344,7 +344,7 @@ describe('logs in a shared environment', () => {
     const one = openLmdbLogIn(environment, 'one', { create: true })
     const two = openLmdbLogIn(environment, 'two', { create: true })
     one.close()
-    two.commit([{ kind: 'append', entries: [bytes('still here')] }])
+    two.writeSync([{ kind: 'append', entries: [bytes('still here')] }])
     const reopened: LogStore = openLmdbLogIn(environment, 'one')
     expect(reopened.nextIndex).toBe(0)
     expect(two.nextIndex).toBe(1)

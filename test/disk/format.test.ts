@@ -51,10 +51,10 @@ test('stores the same records regardless of how entries are batched', () => {
   const name = Buffer.from('námē')
   {
     using log = openLmdbLog(directory, { create: true })
-    log.commit([{ kind: 'append', entries: entries.slice(0, 1) }])
-    log.commit([{ kind: 'append', entries: entries.slice(1, 12) }])
-    log.commit([{ kind: 'setMeta', key: 'námē', value: Buffer.from('value') }])
-    log.commit([{ kind: 'append', entries: entries.slice(12) }])
+    log.writeSync([{ kind: 'append', entries: entries.slice(0, 1) }])
+    log.writeSync([{ kind: 'append', entries: entries.slice(1, 12) }])
+    log.writeSync([{ kind: 'setMeta', key: 'námē', value: Buffer.from('value') }])
+    log.writeSync([{ kind: 'append', entries: entries.slice(12) }])
   }
   expect(recordsIn(directory)).toEqual([
     record(Buffer.of(1), Buffer.concat([u64(0), u64(0), u64(entries.length), u64(0)])),

@@ -53,7 +53,7 @@ describe('mutated and malformed inputs', () => {
         if (mutation === 'push') entries.push(bytes('c'))
         else entries.length = 1
       })
-      log.commit([{ kind: 'append', entries }])
+      log.writeSync([{ kind: 'append', entries }])
       expect(log.nextIndex).toBe(2)
       expect(log.read(0, 2).map(text)).toEqual(['a', 'b'])
       expect(log.audit()).toEqual([])
@@ -67,7 +67,7 @@ describe('mutated and malformed inputs', () => {
     const value = bytes('gone')
     structuredClone(value, { transfer: [value.buffer as ArrayBuffer] })
     using log = openLmdbLog(temporaryDirectory(), { create: true })
-    expect(() => log.commit([{ kind: 'append', entries: [value] }])).toThrow(InvalidArgumentError)
+    expect(() => log.writeSync([{ kind: 'append', entries: [value] }])).toThrow(InvalidArgumentError)
     expect(log.nextIndex).toBe(0)
   })
 
@@ -75,7 +75,7 @@ describe('mutated and malformed inputs', () => {
     using log = openLmdbLog(temporaryDirectory(), { create: true })
     const ops = [append('a')]
     ops.length = 2
-    expect(() => log.commit(ops)).toThrow(InvalidArgumentError)
+    expect(() => log.writeSync(ops)).toThrow(InvalidArgumentError)
     const nodes = [1, 2, 3]
     delete nodes[1]
     const storage = new PaxosStorage(log)
@@ -91,7 +91,7 @@ describe('mutated and malformed inputs', () => {
 test('rejects the entire batch if a value exceeds the size limit by one byte', () => {
   using log = openLmdbLog(temporaryDirectory(), { create: true })
   const tooLong = new Uint8Array(maxLogValueBytes + 1)
-  expect(() => log.commit([{ kind: 'append', entries: [bytes('small'), tooLong] }])).toThrow(
+  expect(() => log.writeSync([{ kind: 'append', entries: [bytes('small'), tooLong] }])).toThrow(
     expect.objectContaining({ code: 'HOLDFAST_INVALID_ARGUMENT', argument: 'entries[1]' }),
   )
   expect(() => log.defer([{ kind: 'setMeta', key: 'key', value: tooLong }])).toThrow(InvalidArgumentError)
@@ -110,9 +110,9 @@ describe('reentrant calls during a write', () => {
   }
 
   const calls: Record<string, (log: LogStore) => unknown> = {
-    commit: (log) => log.commit([append('inner')]),
+    commit: (log) => log.writeSync([append('inner')]),
     defer: (log) => log.defer([{ kind: 'trim', upTo: 1 }]),
-    flush: (log) => log.flush(),
+    flush: (log) => log.flushSync(),
     close: (log) => log.close(),
     simulateCrash: (log) => log.simulateCrash(),
   }
@@ -125,7 +125,7 @@ describe('reentrant calls during a write', () => {
     const failpoints = new FailpointRegistry()
     const log = open(failpoints)
     onTestFinished(() => log.simulateCrash())
-    log.commit([append('before')])
+    log.writeSync([append('before')])
     failpoints.arm(
       'log.commit.inside',
       once(() => callback(log)),
@@ -144,7 +144,7 @@ describe('reentrant calls during a write', () => {
           rejected = error
         }
       }, open)
-      log.commit([append('outer')])
+      log.writeSync([append('outer')])
       expect(rejected).toBeInstanceOf(InvalidArgumentError)
       expect(log.read(0, 2).map(text)).toEqual(['before', 'outer'])
       expect(log.audit()).toEqual([])
@@ -156,7 +156,7 @@ describe('reentrant calls during a write', () => {
       expect(() => outer.get(0)).toThrow(InvalidArgumentError)
       expect(() => outer.getMeta('key')).toThrow(InvalidArgumentError)
     })
-    log.commit([append('outer')])
+    log.writeSync([append('outer')])
     expect(log.nextIndex).toBe(2)
   })
 
@@ -166,12 +166,12 @@ describe('reentrant calls during a write', () => {
     const one = openLmdbLogIn(environment, 'one', { create: true, failpoints })
     const two = openLmdbLogIn(environment, 'two', { create: true })
     const callInside = (): void => {
-      expect(() => two.commit([append('inner')])).toThrow(InvalidArgumentError)
+      expect(() => two.writeSync([append('inner')])).toThrow(InvalidArgumentError)
       expect(() => openLmdbLogIn(environment, 'three', { create: true })).toThrow(InvalidArgumentError)
       expect(() => environment.close()).toThrow(InvalidArgumentError)
     }
     failpoints.arm('log.commit.inside', once(callInside))
-    one.commit([append('outer')])
+    one.writeSync([append('outer')])
     expect(one.nextIndex).toBe(1)
     expect(two.nextIndex).toBe(0)
     expect(openLmdbLogIn(environment, 'three', { create: true }).nextIndex).toBe(0)
@@ -191,7 +191,7 @@ describe('observers', () => {
       },
     }
     using log = openLmdbLog(temporaryDirectory(), { create: true, observer })
-    log.commit([append('a')])
+    log.writeSync([append('a')])
     expect(log.nextIndex).toBe(1)
     await new Promise((resolve) => setImmediate(resolve))
     expect(warnings.map(({ message }) => message)).toEqual(['unprintable value', 'too late'])
@@ -206,7 +206,7 @@ describe('external changes to the directory', () => {
     process.chdir(home)
     using log = openLmdbLog('./log', { create: true })
     process.chdir(elsewhere)
-    log.commit([append('a')])
+    log.writeSync([append('a')])
     expect(log.stats().entries).toBe(1)
     expect(log.nextIndex).toBe(1)
   })
@@ -223,21 +223,21 @@ describe('external changes to the directory', () => {
   test.each(Object.keys(changes))('acknowledges no write after the directory %s', (change) => {
     const directory = join(temporaryDirectory(), 'log')
     const log = openLmdbLog(directory, { create: true })
-    log.commit([append('a')])
+    log.writeSync([append('a')])
     changes[change]?.(directory)
-    expect(() => log.commit([{ kind: 'compact', index: 1 }])).toThrow(WriteFailedError)
-    expect(() => log.commit([append('b')])).toThrow(PoisonedError)
+    expect(() => log.writeSync([{ kind: 'compact', index: 1 }])).toThrow(WriteFailedError)
+    expect(() => log.writeSync([append('b')])).toThrow(PoisonedError)
     log.close()
   })
 
   test('does not overwrite the commits of another program that bypassed the lock', () => {
     const directory = temporaryDirectory()
     const first = openLmdbLog(directory, { create: true })
-    first.commit([append('first')])
+    first.writeSync([append('first')])
     const root = openRoot(directory)
     root.transactionSync(() => openNamed(root, 'foreign', true))
     void root.close()
-    expect(() => first.commit([append('lost')])).toThrow(
+    expect(() => first.writeSync([append('lost')])).toThrow(
       expect.objectContaining({ reason: 'io', inDoubt: true }),
     )
     expect(() => first.get(0)).toThrow(PoisonedError)
@@ -293,7 +293,7 @@ describe('application databases', () => {
     using environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
     const database = environment.openDatabase('mine', { create: true })
     expect(() => database?.put(bytes('key'), bytes('value'))).toThrow(/inside LmdbEnvironment.transact/)
-    environment.transact({ log: 'mine', operation: 'put' }, () => database?.put(bytes('key'), bytes('value')))
+    environment.transact(() => database?.put(bytes('key'), bytes('value')))
     expect(database?.get(bytes('key'))).toEqual(bytes('value'))
     expect(database?.get(bytes('key'))?.buffer.byteLength).toBe(5)
   })
@@ -303,9 +303,9 @@ test('stats() works on a poisoned log, and throws LogClosedError after the envir
   const failpoints = new FailpointRegistry()
   const environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
   const log = openLmdbLogIn(environment, 'log', { create: true, failpoints })
-  log.commit([append('a')])
+  log.writeSync([append('a')])
   using _armed = failpoints.arm('log.commit.inside', 'return(EIO)')
-  expect(() => log.commit([append('b')])).toThrow(WriteFailedError)
+  expect(() => log.writeSync([append('b')])).toThrow(WriteFailedError)
   expect(log.stats()).toMatchObject({ isPoisoned: true, entries: 1, nextIndex: 1 })
   environment.close()
   expect(() => log.stats()).toThrow(expect.objectContaining({ code: 'HOLDFAST_LOG_CLOSED' }))

@@ -121,7 +121,7 @@ export async function startPaxosNodes(...ids: readonly number[]): Promise<PaxosN
       id,
       engine,
       get applied() {
-        return storage.getEntries(0, Math.min(storage.getDecidedIdx(), storage.log.nextIndex)).map(text)
+        return storage.getEntries(0, Math.min(storage.getDecidedIdx(), storage.logStore.nextIndex)).map(text)
       },
       propose: (data) => engine.leader() === id && engine.append(data),
       receive: (from, message) => engine.receive(from, message),

@@ -62,13 +62,13 @@ const hasEntry = (log: LogStore) => log.nextIndex === 1
 const anyLog: Record<string, Steps<LogStore>> = {
   'log.open': {},
   'log.commit.before log.commit.inside log.commit.after': {
-    act: (log) => log.commit(append()),
+    act: (log) => log.writeSync(append()),
     hasChange: hasEntry,
   },
   'log.defer': { act: defer, hasChange: hasMeta },
-  'log.flush': { prepare: defer, act: (log) => log.flush(), hasChange: hasMeta },
+  'log.flush': { prepare: defer, act: (log) => log.flushSync(), hasChange: hasMeta },
   'log.close': { prepare: defer, act: (log) => log.close(), hasChange: hasMeta },
-  'log.read': { prepare: (log) => log.commit(append()), act: (log) => log.get(0) },
+  'log.read': { prepare: (log) => log.writeSync(append()), act: (log) => log.get(0) },
 }
 function journalLog(failpoints: FailpointRegistry): Fixture<LogStore> {
   const options = onDisk(failpoints)
@@ -84,13 +84,13 @@ const logs = [
     ...anyLog,
     'log.journal.write log.journal.flush': { act: (log) => log.write(append()), hasChange: hasEntry },
     'log.segment.next': {
-      prepare: (log) => log.commit(append(large)),
-      act: (log) => log.commit(append(large)),
+      prepare: (log) => log.writeSync(append(large)),
+      act: (log) => log.writeSync(append(large)),
       hasChange: (log) => log.nextIndex === 2,
     },
     'log.segment.remove': {
-      prepare: (log) => [1, 2, 3].map(() => log.commit(append(large))),
-      act: (log) => log.commit([{ kind: 'trim', upTo: 2 }]),
+      prepare: (log) => [1, 2, 3].map(() => log.writeSync(append(large))),
+      act: (log) => log.writeSync([{ kind: 'trim', upTo: 2 }]),
       hasChange: (log) => log.firstIndex === 2,
     },
   }),
@@ -154,14 +154,14 @@ function fillPaxos(paxos: Paxos): void {
   paxos.setPromise(ballot(1))
   paxos.appendEntries([bytes, bytes])
   paxos.setDecidedIdx(1)
-  paxos.flush()
+  paxos.flushSync()
 }
 const paxosSteps = (act: (paxos: Paxos) => unknown, hasChange: (paxos: Paxos) => boolean) => ({
   prepare: fillPaxos,
   act,
   hasChange,
 })
-const hasThird = (paxos: Paxos) => paxos.log.nextIndex === 3
+const hasThird = (paxos: Paxos) => paxos.logStore.nextIndex === 3
 const paxoses = scenariosOf<Paxos>(
   'Paxos storage',
   (failpoints) => {
@@ -170,7 +170,7 @@ const paxoses = scenariosOf<Paxos>(
       open: () => PaxosStorage.open('/node', options),
       probe: (paxos) => paxos.getLogLen(),
       close: (paxos) => paxos.close(),
-      crash: (paxos) => paxos.log.simulateCrash(),
+      crash: (paxos) => paxos.logStore.simulateCrash(),
     }
   },
   {
@@ -207,7 +207,7 @@ const paxoses = scenariosOf<Paxos>(
     ),
     'paxos.trim': paxosSteps(
       (paxos) => paxos.trim(1),
-      (paxos) => paxos.log.firstIndex === 1,
+      (paxos) => paxos.logStore.firstIndex === 1,
     ),
     'paxos.set_snapshot': paxosSteps(
       (paxos) => paxos.setSnapshot(bytes),

@@ -82,7 +82,7 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
   ])('reads and extends the %s', (name, open) => {
     const log = open(extract(fixture, name))
     onTestFinished(() => log.close())
-    log.commit([{ kind: 'append', entries: [Buffer.alloc(100, 100)] }])
+    log.writeSync([{ kind: 'append', entries: [Buffer.alloc(100, 100)] }])
     expect([log.firstIndex, log.nextIndex]).toEqual([10, 101])
     expect(log.read(10, 101).map((entry) => Buffer.from(entry))).toEqual(
       Array.from({ length: 91 }, (_, at) => Buffer.alloc(100, at + 10)),

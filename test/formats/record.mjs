@@ -21,10 +21,10 @@ import { encodeHandshake } from '../../dist/src/transport/handshake.js'
 
 function recordLog(log) {
   for (let index = 0; index < 100; index++) {
-    log.commit([{ kind: 'append', entries: [Buffer.alloc(100, index === 50 ? 'stale' : index)] }])
-    if (index === 50) log.commit([{ kind: 'replaceSuffix', from: 50, entries: [Buffer.alloc(100, 50)] }])
+    log.writeSync([{ kind: 'append', entries: [Buffer.alloc(100, index === 50 ? 'stale' : index)] }])
+    if (index === 50) log.writeSync([{ kind: 'replaceSuffix', from: 50, entries: [Buffer.alloc(100, 50)] }])
   }
-  log.commit([
+  log.writeSync([
     { kind: 'trim', upTo: 10 },
     { kind: 'setMeta', key: 'small', value: Buffer.from('vote') },
     { kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, 'large') },

@@ -29,7 +29,7 @@ test.each([
 ])('opening a sparse copy of a %s fills its holes', (_, open) => {
   const [original, copy] = [join(temporaryDirectory(), 'log'), join(temporaryDirectory(), 'log')]
   const log = open(original, { create: true })
-  log.commit([{ kind: 'append', entries: [Buffer.from('entry')] }])
+  log.writeSync([{ kind: 'append', entries: [Buffer.from('entry')] }])
   log.close()
   copySparsely(original, copy)
   expect(sparseFiles(copy)).not.toEqual([])
@@ -41,7 +41,7 @@ test.each([
 test('opening flushes an old segment only if it has been copied', async () => {
   const directory = join(temporaryDirectory(), 'log')
   const log = openLog(directory, { create: true, segmentBytes: 4096 })
-  for (let count = 0; count < 5; count++) log.commit([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
+  for (let count = 0; count < 5; count++) log.writeSync([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
   log.close()
   const name = 'segment-0000000001'
   const flushesOldSegment = (path: string): boolean => {

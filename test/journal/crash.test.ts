@@ -27,13 +27,13 @@ test('simulateCrash() right after write() closes each file once', async () => {
 test('a crash with several unflushed segments loses only their entries', () => {
   const directory = temporaryDirectory()
   const log = openLog(directory, { create: true, segmentBytes })
-  log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])
+  log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
   for (let count = 0; count < 4; count++) write(log, 3000).catch(() => undefined)
   log.simulateCrash()
   for (let opened = 0; opened < 4; opened++) {
     const reopened = openLog(directory, { segmentBytes })
     expect(reopened.nextIndex).toBe(1 + opened)
-    reopened.commit([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
+    reopened.writeSync([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
     reopened.simulateCrash()
   }
 })
@@ -56,7 +56,7 @@ test('records after a torn segment summary are not resurrected', async () => {
   for (const nextIndex of [1, 2]) {
     const reopened = openLog(directory, { segmentBytes })
     expect(reopened.nextIndex).toBe(nextIndex)
-    reopened.commit([{ kind: 'append', entries: [Buffer.alloc(1500)] }])
+    reopened.writeSync([{ kind: 'append', entries: [Buffer.alloc(1500)] }])
     reopened.simulateCrash()
   }
 })

@@ -20,7 +20,7 @@ const entry = (index: number, bytes: number): Buffer => Buffer.alloc(bytes, `${i
 
 function append(log: LogStore, bytes: number, count = 1): void {
   const entries = Array.from({ length: count }, (_, at) => entry(log.nextIndex + at, bytes))
-  log.commit([{ kind: 'append', entries }])
+  log.writeSync([{ kind: 'append', entries }])
 }
 
 /** Returns a function that reports the number of bytes read since this call. */
@@ -52,7 +52,7 @@ test('segments double up to 4 MiB, even if the log is always trimmed', async () 
   const sizes = new Map<number, number | undefined>()
   while (sizes.size < 8) {
     append(log, 30 * kibibyte)
-    log.commit([{ kind: 'trim', upTo: log.nextIndex }])
+    log.writeSync([{ kind: 'trim', upTo: log.nextIndex }])
     await disk.idle()
     for (const sequence of listSegments(directory))
       sizes.set(sequence, directory.join(segmentName(sequence)).stat()?.size)
@@ -77,7 +77,7 @@ test.each([0, 3, 10, 30])(
     // These votes need more space than the whole reserve has.
     for (let vote = 1; vote <= 3000; vote++) {
       fillDisk()
-      log.commit([{ kind: 'setMeta', key: 'vote', value: entry(vote, 300) }])
+      log.writeSync([{ kind: 'setMeta', key: 'vote', value: entry(vote, 300) }])
       if (vote % 1000 > 0) continue
       log.close()
       log = open(disk)
@@ -110,14 +110,14 @@ test.each([
 })
 
 /** Appends 1 MiB, and trims what the previous call appended. */
-async function appendAndTrim(log: LogStore, method: 'commit' | 'write'): Promise<void> {
+async function appendAndTrim(log: LogStore, method: 'writeSync' | 'write'): Promise<void> {
   const upTo = log.nextIndex
   for (let count = 0; count < 128; count++)
     await log[method]([{ kind: 'append', entries: [entry(0, 8 * kibibyte)] }])
   await log[method]([{ kind: 'trim', upTo }])
 }
 
-test.each(['commit', 'write'] as const)(
+test.each(['writeSync', 'write'] as const)(
   'a log that is trimmed steadily writes each byte once: %s',
   async (method) => {
     const disk = new SimulatedDisk()

@@ -44,8 +44,8 @@ function open(directory: string, create = false): LogStore {
 function createLog(count: number, closeMethod: 'close' | 'simulateCrash' = 'close'): string {
   const directory = join(temporaryDirectory(), 'log')
   const log = open(directory, true)
-  log.commit([{ kind: 'setMeta', key: 'mark', value: Buffer.from('every segment has this') }])
-  for (let index = 0; index < count; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
+  log.writeSync([{ kind: 'setMeta', key: 'mark', value: Buffer.from('every segment has this') }])
+  for (let index = 0; index < count; index++) log.writeSync([{ kind: 'append', entries: [value(index)] }])
   log[closeMethod]()
   return directory
 }
@@ -117,7 +117,7 @@ describe('torn writes and corruption', () => {
     modifyByte(file, offsetOf(file, 'entry 4'), (byte) => byte ^ 1)
     const log = open(directory)
     expect(texts(log)).toEqual(expectedTexts(0, 4))
-    log.commit([{ kind: 'append', entries: [value(4)] }])
+    log.writeSync([{ kind: 'append', entries: [value(4)] }])
     log.close()
     expect(texts(open(directory))).toEqual(expectedTexts(0, 5))
   })
@@ -160,7 +160,7 @@ describe('torn writes and corruption', () => {
     const reopened = open(directory)
     expect(texts(reopened)).toEqual(expectedTexts(0, 1))
     // This has the size of the torn record, so the next stale record would line up after it.
-    reopened.commit([{ kind: 'append', entries: [value(1)] }])
+    reopened.writeSync([{ kind: 'append', entries: [value(1)] }])
     reopened.simulateCrash()
     expect(texts(open(directory))).toEqual(expectedTexts(0, 2))
   })
@@ -179,8 +179,8 @@ describe('torn writes and corruption', () => {
   test('does not resurrect a replaced entry if its replacement is corrupt', () => {
     const directory = createLog(3)
     const log = open(directory)
-    log.commit([{ kind: 'replaceSuffix', from: 1, entries: [Buffer.from('the new one')] }])
-    for (let index = 2; index < 100; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
+    log.writeSync([{ kind: 'replaceSuffix', from: 1, entries: [Buffer.from('the new one')] }])
+    for (let index = 2; index < 100; index++) log.writeSync([{ kind: 'append', entries: [value(index)] }])
     log.close()
     const file = fileWith(directory, 'the new one')
     const text = offsetOf(file, 'the new one')
@@ -196,12 +196,12 @@ describe('torn writes and corruption', () => {
   test('does not resurrect a replaced entry when iterating across a hole', () => {
     const directory = createLog(3)
     const log = open(directory)
-    log.commit([
+    log.writeSync([
       { kind: 'compact', index: 5 },
       { kind: 'append', entries: [value(5)] },
     ])
-    log.commit([{ kind: 'replaceSuffix', from: 5, entries: [Buffer.from('the new one')] }])
-    for (let index = 6; index < 100; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
+    log.writeSync([{ kind: 'replaceSuffix', from: 5, entries: [Buffer.from('the new one')] }])
+    for (let index = 6; index < 100; index++) log.writeSync([{ kind: 'append', entries: [value(index)] }])
     log.close()
     const file = fileWith(directory, 'the new one')
     modifyByte(file, offsetOf(file, 'the new one'), (byte) => byte ^ 1)
@@ -218,10 +218,10 @@ describe('torn writes and corruption', () => {
 
 test('continues a sequential read after the segment buffer is reused', () => {
   const log = open(createLog(0))
-  log.commit([{ kind: 'append', entries: Array.from({ length: 10 }, (_, index) => value(index)) }])
+  log.writeSync([{ kind: 'append', entries: Array.from({ length: 10 }, (_, index) => value(index)) }])
   expect(log.read(0, 1)).toHaveLength(1)
   // Later segments reuse the first segment's buffer.
-  for (let index = 10; index < 200; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
+  for (let index = 10; index < 200; index++) log.writeSync([{ kind: 'append', entries: [value(index)] }])
   expect(Buffer.from(log.get(1) ?? []).toString()).toBe(value(1).toString())
 })
 
@@ -298,7 +298,7 @@ describe('group commit', () => {
     const first = log.write([{ kind: 'append', entries: [value(0)] }])
     await new Promise((resolve) => setImmediate(resolve))
     const second = log.write([{ kind: 'append', entries: [value(1)] }])
-    log.commit([{ kind: 'append', entries: [value(2)] }])
+    log.writeSync([{ kind: 'append', entries: [value(2)] }])
     expect(log.durableIndex).toBe(3)
     cpSync(directory, `${directory}-copy`, { recursive: true })
     expect(texts(open(`${directory}-copy`))).toEqual(expectedTexts(0, 3))
@@ -334,7 +334,7 @@ describe('group commit', () => {
         status: 'rejected',
         reason: { inDoubt: true, name: 'WriteFailedError' },
       })
-    expect(() => log.commit([])).toThrow(PoisonedError)
+    expect(() => log.writeSync([])).toThrow(PoisonedError)
   })
 
   test('close() makes all pending writes durable', async () => {
@@ -358,7 +358,7 @@ describe('group commit', () => {
     await new Promise((resolve) => setImmediate(resolve))
     log.simulateCrash()
     const reopened = open(directory)
-    reopened.commit([{ kind: 'append', entries: [Buffer.from('last')] }])
+    reopened.writeSync([{ kind: 'append', entries: [Buffer.from('last')] }])
     await Promise.allSettled(writes)
     reopened.close()
     const left = texts(open(directory))
@@ -371,8 +371,8 @@ describe('space', () => {
     const directory = createLog(0)
     const log = open(directory)
     for (let round = 0; round < 20; round++) {
-      for (let at = 0; at < 50; at++) log.commit([{ kind: 'append', entries: [value(log.nextIndex)] }])
-      log.commit([{ kind: 'trim', upTo: log.nextIndex - 10 }])
+      for (let at = 0; at < 50; at++) log.writeSync([{ kind: 'append', entries: [value(log.nextIndex)] }])
+      log.writeSync([{ kind: 'trim', upTo: log.nextIndex - 10 }])
     }
     log.close()
     // At most two live segments, one preallocated segment, three reserve files and the lock file.
@@ -385,17 +385,17 @@ describe('space', () => {
     const directory = createLog(0)
     const log = open(directory)
     const large = Buffer.alloc(100_000, 7)
-    log.commit([{ kind: 'setMeta', key: 'snapshot', value: large }])
+    log.writeSync([{ kind: 'setMeta', key: 'snapshot', value: large }])
     const files = (): string[] => readdirSync(directory).filter((name) => name.startsWith('value-'))
     const [file] = files()
-    for (let index = 0; index < 200; index++) log.commit([{ kind: 'append', entries: [value(index)] }])
+    for (let index = 0; index < 200; index++) log.writeSync([{ kind: 'append', entries: [value(index)] }])
     expect(files()).toEqual([file])
     expect(log.getMeta('snapshot')).toEqual(new Uint8Array(large))
     log.close()
     modifyByte(join(directory, file ?? ''), 500, (byte) => byte ^ 1)
     const reopened = open(directory)
     expect(() => reopened.getMeta('snapshot')).toThrow(CorruptionError)
-    reopened.commit([{ kind: 'deleteMeta', key: 'snapshot' }])
+    reopened.writeSync([{ kind: 'deleteMeta', key: 'snapshot' }])
     expect(files()).toEqual([])
     reopened.close()
     open(directory).close()
@@ -405,7 +405,7 @@ describe('space', () => {
   test('stores an entry that is larger than segmentBytes', () => {
     const directory = createLog(1)
     const log = open(directory)
-    log.commit([{ kind: 'append', entries: [Buffer.alloc(100_000, 1), value(2)] }])
+    log.writeSync([{ kind: 'append', entries: [Buffer.alloc(100_000, 1), value(2)] }])
     log.close()
     const reopened = open(directory)
     expect(reopened.get(1)).toHaveLength(100_000)
@@ -419,10 +419,10 @@ describe('views and copies', () => {
     const log = open(directory)
     const before = filesIn(directory)
     using view = openLogView(directory)
-    log.commit([{ kind: 'append', entries: [value(100)] }])
+    log.writeSync([{ kind: 'append', entries: [value(100)] }])
     expect(texts(view)).toEqual(expectedTexts(0, 100))
     expect(Object.keys(filesIn(directory))).toEqual(Object.keys(before))
-    expect(() => view.commit([{ kind: 'trim', upTo: 1 }])).toThrow(WriteFailedError)
+    expect(() => view.writeSync([{ kind: 'trim', upTo: 1 }])).toThrow(WriteFailedError)
   })
 
   test('a view reports no corruption while the owner trims the log', () => {
@@ -430,8 +430,8 @@ describe('views and copies', () => {
     const log = open(directory)
     using view = openLogView(directory)
     for (let round = 0; round < 20; round++) {
-      for (let at = 0; at < 20; at++) log.commit([{ kind: 'append', entries: [value(log.nextIndex)] }])
-      log.commit([{ kind: 'trim', upTo: log.nextIndex - 30 }])
+      for (let at = 0; at < 20; at++) log.writeSync([{ kind: 'append', entries: [value(log.nextIndex)] }])
+      log.writeSync([{ kind: 'trim', upTo: log.nextIndex - 30 }])
     }
     expect(view.audit()).toEqual([])
   })

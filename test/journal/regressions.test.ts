@@ -26,10 +26,10 @@ const eio = { kind: 'error', code: 'EIO' } as const
 
 test('a read that continues past a truncation returns the new entry', () => {
   using log = open(new SimulatedDisk())
-  log.commit([append('a', 'old')])
-  log.commit([{ kind: 'replaceSuffix', from: 1, entries: [] }])
+  log.writeSync([append('a', 'old')])
+  log.writeSync([{ kind: 'replaceSuffix', from: 1, entries: [] }])
   log.get(0)
-  log.commit([append('new')])
+  log.writeSync([append('new')])
   expect(Buffer.from(log.get(1) ?? []).toString()).toBe('new')
 })
 
@@ -41,7 +41,7 @@ test('commit() does not acknowledge data whose writeback error went to a concurr
     await new Promise(setImmediate)
     let flushes = 0
     disk.onCall = ({ syscall }) => (syscall === 'fsync' && flushes++ === 0 ? eio : undefined)
-    expect(() => log.commit([append('b')]), `seed ${seed}`).toThrow(WriteFailedError)
+    expect(() => log.writeSync([append('b')]), `seed ${seed}`).toThrow(WriteFailedError)
     await expect(written).rejects.toThrow(WriteFailedError)
   }
 })
@@ -49,9 +49,9 @@ test('commit() does not acknowledge data whose writeback error went to a concurr
 test('a failed recovery keeps the value that an unflushed commit replaced', () => {
   const disk = new SimulatedDisk()
   const log = open(disk)
-  log.commit([largeValue(1)])
+  log.writeSync([largeValue(1)])
   disk.onCall = ({ syscall, path }) => (syscall === 'fsync' && path === firstSegment ? eio : undefined)
-  expect(() => log.commit([largeValue(2)])).toThrow(WriteFailedError)
+  expect(() => log.writeSync([largeValue(2)])).toThrow(WriteFailedError)
   log.close()
   // Fail the rewrite of the tail. A failed fsync would stop the open before it has read the journal.
   disk.onCall = ({ syscall, path }) => (syscall === 'write' && path === firstSegment ? eio : undefined)
@@ -62,8 +62,8 @@ test('a failed recovery keeps the value that an unflushed commit replaced', () =
 test('entries that one commit appends and trims do not keep their segment alive', () => {
   const disk = new SimulatedDisk()
   using log = open(disk)
-  log.commit([append('a'), { kind: 'trim', upTo: 1 }])
-  log.commit([append('b'.repeat(5000))])
+  log.writeSync([append('a'), { kind: 'trim', upTo: 1 }])
+  log.writeSync([append('b'.repeat(5000))])
   expect(disk.statSync(firstSegment)).toBeUndefined()
 })
 
@@ -78,7 +78,7 @@ test('a full disk accepts a purge that rewrites a large table of terms', () => {
   raft.saveSync({ hardState: { currentTerm: 400, votedFor: 1 }, entries })
   disk.capacityBytes = 0
   raft.log.purge({ index: 10, term: 10 })
-  raft.flush()
+  raft.flushSync()
   expect(open(disk.crash()).firstIndex).toBe(11)
 })
 
@@ -88,7 +88,7 @@ test('any flipped byte of the last commit is reported as torn at first, and as c
   const disk = new SimulatedDisk()
   const log = open(disk)
   const offset = log.stats().usedBytes
-  log.commit([append('four')])
+  log.writeSync([append('four')])
   const early = disk.crash()
   disk.advanceTime(500)
   await disk.idle()
@@ -123,15 +123,15 @@ test('a shrunk segment whose size may not be durable is not recycled', () => {
     openLog('/log', { fileSystem, create: true, segmentBytes: 16_384 })
   const log = open(disk)
   const oversized = '/log/segment-0000000002'
-  log.commit([append('small')])
-  log.commit([append('large'.repeat(8000))])
+  log.writeSync([append('small')])
+  log.writeSync([append('large'.repeat(8000))])
   const inode = disk.statSync(oversized)?.inode
   // This commit takes a reserve file. The oversized segment is shrunk to replace it, but that flush fails.
   disk.capacityBytes = 0
-  log.commit([{ kind: 'setMeta', key: 'vote', value: Buffer.alloc(200) }])
+  log.writeSync([{ kind: 'setMeta', key: 'vote', value: Buffer.alloc(200) }])
   disk.onCall = ({ syscall, path }) =>
     syscall === 'fsync' && path === oversized ? { kind: 'error', code: 'EIO' } : undefined
-  log.commit([{ kind: 'trim', upTo: 2 }])
+  log.writeSync([{ kind: 'trim', upTo: 2 }])
   disk.capacityBytes = Number.POSITIVE_INFINITY
 
   const crashes: SimulatedDisk[] = []
@@ -139,7 +139,7 @@ test('a shrunk segment whose size may not be durable is not recycled', () => {
     if (syscall === 'fsync') crashes.push(...Array.from({ length: 20 }, () => disk.crash()))
     return undefined
   }
-  for (let count = 0; count < 20; count++) log.commit([append('x'.repeat(1000))])
+  for (let count = 0; count < 20; count++) log.writeSync([append('x'.repeat(1000))])
   expect(disk.statSync('/log/segment-0000000004')).toMatchObject({ inode: expect.not.toBeOneOf([inode]) })
   for (const crashed of crashes) open(crashed).close()
 })

@@ -26,7 +26,7 @@ test.each<[string, (directory: string) => void]>([
   })
   const directory = join(temporaryDirectory(), 'log')
   const log = openLog(directory, { create: true, fileSystem })
-  const commit = () => log.commit([{ kind: 'append', entries: [Buffer.from('entry')] }])
+  const commit = () => log.writeSync([{ kind: 'append', entries: [Buffer.from('entry')] }])
   commit()
   change(directory)
   nowMs += 100
@@ -44,7 +44,7 @@ test.skipIf(process.platform === 'darwin').each([
       const directory = join(temporaryDirectory(), 'log')
       const log = open(directory)
       for (let count = 0; count < entries; count++)
-        log.commit([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
+        log.writeSync([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
       change(join(directory, 'holdfast.lock'))
       expect(() => open(directory)).toThrow(LogLockedError)
       log.simulateCrash()
@@ -56,11 +56,11 @@ test.skipIf(process.platform === 'darwin').each([
 test.each<[string, (storage: RaftStorage) => unknown]>([
   [
     'a new segment',
-    ({ logStore }) => logStore.commit([{ kind: 'append', entries: [Buffer.alloc(200_000)] }]),
+    ({ logStore }) => logStore.writeSync([{ kind: 'append', entries: [Buffer.alloc(200_000)] }]),
   ],
   [
     'a value file',
-    ({ logStore }) => logStore.commit([{ kind: 'setMeta', key: 'a', value: Buffer.alloc(9000) }]),
+    ({ logStore }) => logStore.writeSync([{ kind: 'setMeta', key: 'a', value: Buffer.alloc(9000) }]),
   ],
   ['a snapshot', (storage) => storage.createSnapshot({ index: 0, term: 0 }).end('state').finish()],
 ])('a previous owner does not write %s into a replaced directory', async (_, write) => {

@@ -16,19 +16,19 @@ const countReserve = (disk: SimulatedDisk): number =>
   disk.readdirSync('/log').filter(({ name }) => name.startsWith('reserve')).length
 
 function castVotes(log: LogStore, count: number): void {
-  for (let round = 0; round < count; round++) log.commit(vote)
+  for (let round = 0; round < count; round++) log.writeSync(vote)
 }
 
 test('a crash during unsynced votes does not shrink an enlarged reserve', () => {
   const disk = new SimulatedDisk()
   using log = open(disk, 512 * kib)
-  log.commit(vote)
+  log.writeSync(vote)
   // This enlarges the reserve without starting a segment, whose header would record the new size.
-  log.commit(Array.from({ length: 70 }, (_, key) => setMeta(`${key}`)))
+  log.writeSync(Array.from({ length: 70 }, (_, key) => setMeta(`${key}`)))
   disk.capacityBytes = 0
   const crashes = new Map<number, SimulatedDisk>()
   for (let round = 0; round < 600; round++) {
-    log.apply(vote)
+    log.stage(vote)
     if (!crashes.has(countReserve(disk))) crashes.set(countReserve(disk), disk.crash())
   }
   expect(crashes.size).toBeGreaterThanOrEqual(3)
@@ -43,15 +43,15 @@ test('with little space, opening a copy keeps an unused segment that came from t
   using log = open(disk, 256 * kib)
   disk.capacityBytes = 0
   // Entries pin the first two segments, and then a reserve file.
-  log.commit([...vote, { kind: 'append', entries: [entry] }])
+  log.writeSync([...vote, { kind: 'append', entries: [entry] }])
   castVotes(log, 80)
-  log.commit([{ kind: 'append', entries: [entry, entry] }])
-  while (countReserve(disk) > 2) log.commit(vote)
-  log.commit([{ kind: 'replaceSuffix', from: log.nextIndex - 1, entries: [entry] }])
+  log.writeSync([{ kind: 'append', entries: [entry, entry] }])
+  while (countReserve(disk) > 2) log.writeSync(vote)
+  log.writeSync([{ kind: 'replaceSuffix', from: log.nextIndex - 1, entries: [entry] }])
   // Stop when the next file has been taken, but not written.
   while (countReserve(disk) > 1) {
-    log.flush()
-    log.apply(vote)
+    log.flushSync()
+    log.stage(vote)
   }
 
   const copy = disk.crash()

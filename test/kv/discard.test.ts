@@ -43,7 +43,7 @@ describe.each(backends)('$name', ({ create }) => {
   test('refuses to discard a log that was mounted in place of the state', async () => {
     const directory = temporaryDirectory()
     const log = openLog(directory, { create: true })
-    log.commit([{ kind: 'append', entries: [Buffer.from('vote')] }])
+    log.writeSync([{ kind: 'append', entries: [Buffer.from('vote')] }])
     log.close()
     await using store = create(directory)
     await expect(store.disk.discard?.()).rejects.toThrow(StateIdentityMismatchError)

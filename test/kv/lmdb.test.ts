@@ -50,7 +50,7 @@ const bootIdFile = '/proc/sys/kernel/random/boot_id'
 function tamper(directory: string, name: string, key: Uint8Array, value: Uint8Array | undefined): void {
   using environment = LmdbEnvironment.open(generation(directory))
   const database = environment.openDatabase(name, { create: false })
-  environment.transact({ log: name, operation: 'tamper' }, () => {
+  environment.transact(() => {
     if (value === undefined) database?.remove(key)
     else database?.put(key, value)
   })
@@ -191,9 +191,7 @@ test('releases the read transaction of a pin whose position is unreadable', asyn
     { name: 'state', directory, failpoints: undefined, allowUnlocked: false },
     1,
   )
-  opened.environment.transact({ log: 'state', operation: 'tamper' }, () =>
-    opened.tables.meta.remove(bytes('applied')),
-  )
+  opened.environment.transact(() => opened.tables.meta.remove(bytes('applied')))
   expect(() => opened.pin()).toThrow(/applied index is missing/)
   // Closing waits for every pin, so a leak would time out.
   await opened.close()

@@ -17,7 +17,7 @@ export function skipIdleTime(): void {
     toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
   })
   // LMDB commits on a thread of its own, which Node does not list as a resource.
-  const transactions = vi.spyOn(LmdbEnvironment.prototype, 'transactAsync')
+  const transactions = vi.spyOn(LmdbEnvironment.prototype, 'write')
   const isBusy = (): boolean =>
     process.getActiveResourcesInfo().some((name) => /Req|Immediate/.test(name)) ||
     transactions.mock.settledResults.some(({ type }) => type === 'incomplete')

@@ -53,7 +53,7 @@ test('leaves preallocated space unused after every transaction', () => {
     for (const step of steps) {
       pin?.release()
       pin = step.isPinned ? environment.pin(['keys']) : undefined
-      environment.transact({ log: 'keys', operation: step.kind }, () => database && keys.do(step, database))
+      environment.transact(() => database && keys.do(step, database))
       const { sizeBytes, usedBytes } = environment.stats()
       expect(sizeBytes - usedBytes).toBeGreaterThan(128 * 1024)
     }

@@ -17,8 +17,8 @@ const entry = (index: number): Buffer => Buffer.from(`entry ${index}.`.padEnd(20
 function writtenLog(): string {
   const directory = temporaryDirectory()
   const log = openLog(directory, { create: true, segmentBytes: 4096 })
-  for (let index = 0; index < 100; index++) log.commit([{ kind: 'append', entries: [entry(index)] }])
-  log.commit([
+  for (let index = 0; index < 100; index++) log.writeSync([{ kind: 'append', entries: [entry(index)] }])
+  log.writeSync([
     { kind: 'trim', upTo: 3 },
     { kind: 'setMeta', key: 'term', value: Buffer.from('7') },
   ])
@@ -73,14 +73,14 @@ test('opens without an old segment only on request, and can then be trimmed past
   const entry = Buffer.alloc(1500, 1)
   {
     using log = openLog('/log', options)
-    for (let count = 0; count < 8; count++) log.commit([{ kind: 'append', entries: [entry] }])
+    for (let count = 0; count < 8; count++) log.writeSync([{ kind: 'append', entries: [entry] }])
   }
   fileSystem.unlinkSync('/log/segment-0000000001')
   expect(() => openLog('/log', options)).toThrow('is missing')
   {
     using log = openLog('/log', { ...options, allowMissingSegments: true })
     expect(() => log.read(0, 1)).toThrow('is missing')
-    log.commit([{ kind: 'trim', upTo: 4 }])
+    log.writeSync([{ kind: 'trim', upTo: 4 }])
   }
   using log = openLog('/log', options)
   expect(log.read(4, 8)).toHaveLength(4)

@@ -20,7 +20,7 @@ describe.each([
 ])('$name log at the maximum index', ({ open }) => {
   test('stores and reads the last entries', () => {
     const log = open()
-    log.commit([
+    log.writeSync([
       { kind: 'append', entries: [Uint8Array.of(1)] },
       { kind: 'compact', index: last - 2 },
       { kind: 'append', entries: [Uint8Array.of(2), Uint8Array.of(3)] },
@@ -36,11 +36,11 @@ describe.each([
 
   test('rejects entries beyond the maximum and stays unchanged', () => {
     const log = open()
-    log.commit([{ kind: 'compact', index: last - 1 }])
+    log.writeSync([{ kind: 'compact', index: last - 1 }])
     const two = [Uint8Array.of(1), Uint8Array.of(2)]
-    assert.throws(() => log.commit([{ kind: 'append', entries: two }]), InvalidArgumentError)
+    assert.throws(() => log.writeSync([{ kind: 'append', entries: two }]), InvalidArgumentError)
     assert.throws(
-      () => log.commit([{ kind: 'replaceSuffix', from: last - 1, entries: two }]),
+      () => log.writeSync([{ kind: 'replaceSuffix', from: last - 1, entries: two }]),
       InvalidArgumentError,
     )
     assert.equal(log.nextIndex, last - 1)
@@ -49,9 +49,9 @@ describe.each([
 
   test('trims up to the maximum', () => {
     const log = open()
-    log.commit([{ kind: 'compact', index: last - 2 }])
-    log.commit([{ kind: 'append', entries: [Uint8Array.of(1), Uint8Array.of(2)] }])
-    log.commit([{ kind: 'trim', upTo: last }])
+    log.writeSync([{ kind: 'compact', index: last - 2 }])
+    log.writeSync([{ kind: 'append', entries: [Uint8Array.of(1), Uint8Array.of(2)] }])
+    log.writeSync([{ kind: 'trim', upTo: last }])
     assert.deepEqual([log.firstIndex, log.nextIndex], [last, last])
     assert.deepEqual(log.audit(), [])
   })

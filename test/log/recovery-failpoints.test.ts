@@ -6,8 +6,9 @@ import { SimulatedDisk } from '../../src/disk/index.ts'
 test('removes obsolete segments during recovery while an unrelated failpoint is armed', () => {
   const disk = new SimulatedDisk()
   const log = openLog('/log', { fileSystem: disk, create: true, segmentBytes: 4096 })
-  for (let count = 0; count < 10; count++) log.commit([{ kind: 'append', entries: [Buffer.alloc(2000, 1)] }])
-  log.commit([{ kind: 'trim', upTo: 10 }])
+  for (let count = 0; count < 10; count++)
+    log.writeSync([{ kind: 'append', entries: [Buffer.alloc(2000, 1)] }])
+  log.writeSync([{ kind: 'trim', upTo: 10 }])
   const fileSystem = disk.kill()
   log.close()
 

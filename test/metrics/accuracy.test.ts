@@ -92,14 +92,14 @@ describe.each([
     const { registry, directory, options, value, delay } = createFixture()
     using log = open(directory, { ...options, create: true })
     delay('log.commit.after', 2000)
-    log.commit(append(3, 4))
+    log.writeSync(append(3, 4))
     await log.write(append(5))
     log.defer([{ kind: 'trim', upTo: 1 }])
-    expect(() => log.commit([{ kind: 'replaceSuffix', from: 9, entries: [new Uint8Array(1)] }])).toThrow()
+    expect(() => log.writeSync([{ kind: 'replaceSuffix', from: 9, entries: [new Uint8Array(1)] }])).toThrow()
     vi.advanceTimersByTime(7000)
     expect(await value('oldest_deferred_age_seconds')).toBe(7)
-    log.flush()
-    log.flush()
+    log.flushSync()
+    log.flushSync()
     expect(Object.fromEntries(await scrape(registry))).toMatchObject({
       commit_duration_seconds_count: 3,
       commit_duration_seconds_sum: 6,
@@ -110,7 +110,7 @@ describe.each([
       'appended_bytes_total{log="log"}': 12,
       'first_index{log="log"}': 1,
       'next_index{log="log"}': 3,
-      'last_failure_age_seconds{log="log",op="commit",reason="invalid"}': 9,
+      'last_failure_age_seconds{log="log",op="replace_suffix",reason="invalid"}': 9,
     })
     expect(await value('oldest_deferred_age_seconds')).toBeUndefined()
   })
@@ -118,7 +118,7 @@ describe.each([
   test('exports the size of its files, and the free space', async () => {
     const { directory, options, value } = createFixture()
     using log = open(directory, { ...options, create: true })
-    log.commit(append(100_000))
+    log.writeSync(append(100_000))
     // Poll, because a journal allocates files in the background, and other programs use the disk.
     const errors = async () => {
       const { bavail, bsize } = statfsSync(directory)
@@ -169,7 +169,7 @@ test('counters continue after a reopen, and are forgotten ten minutes after a cl
     vi.advanceTimersByTime(closedMs)
     expect(await value('appended_entries_total')).toBeUndefined()
     using log = new MemoryLog(options)
-    log.commit(append(1))
+    log.writeSync(append(1))
     expect(await value('appended_entries_total')).toBe(expected)
   }
 })

@@ -39,7 +39,7 @@ test('createMetrics() registers exactly the defined metrics', () => {
 test("createMetrics() never touches prom-client's global registry", async () => {
   const registry = new Registry()
   const log = new MemoryLog({ name: 'orders', observer: createMetrics({ registry }) })
-  log.commit([append])
+  log.writeSync([append])
   await registry.metrics()
   log.close()
   expect(globalRegistry.getMetricsAsArray()).toStrictEqual([])

@@ -26,8 +26,8 @@ export function writeEvent(log: string, event: Partial<WriteEvent> = {}): WriteE
   return {
     log,
     kind: 'write',
-    operation: 'commit',
-    class: 'commit',
+    operation: 'write',
+    durability: 'blocking',
     durationMs: 1,
     appendedEntries: 0,
     appendedBytes: 0,

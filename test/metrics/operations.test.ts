@@ -85,7 +85,7 @@ describe.each([
     armed.disarm()
     failpoints.arm('log.commit.after', 'return(EIO)')
     await expect(
-      paxos.batch(() => paxos.writeAtomically([op])).then(() => paxos.log.sync()),
+      paxos.batch(() => paxos.writeAtomically([op])).then(() => paxos.logStore.flush()),
     ).rejects.toThrow()
     expect(() => call(paxos)).toThrow()
     paxos.close()
@@ -154,10 +154,10 @@ test('a failed flush is counted once, with its reason, if a refused write notice
   const append = [{ kind: 'append', entries: [new Uint8Array(1)] }] as const
   const refused: Promise<unknown>[] = []
   failpoints.arm('log.commit.after', () => {
-    queueMicrotask(() => refused.push(log.write(append, 'refused').catch((error) => error.reason)))
+    queueMicrotask(() => refused.push(log.write(append).catch((error) => error.reason)))
     throw Object.assign(new Error('lost'), { code: 'EIO' })
   })
-  await expect(log.write(append, 'append')).rejects.toThrow()
+  await expect(log.write(append)).rejects.toThrow()
   expect([await Promise.all(refused), await failures()]).toStrictEqual([['poisoned'], ['1 append io']])
 })
 

@@ -8,7 +8,7 @@ import { Replica, raftLog, type StateMachine, systemRuntime } from '../../src/re
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { scrape } from './scrape.ts'
 
-const disk = { open: () => ({ index: 0, term: 0, time: 0 }), sync() {}, close() {} }
+const disk = { open: () => ({ index: 0, term: 0, time: 0 }), flush() {}, close() {} }
 
 /** Opens the leader of a one-member cluster. Each batch takes 250 ms on its clock. */
 async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {

@@ -17,7 +17,7 @@ test('a log exports its indexes, sizes and append counters', async () => {
     name: 'orders',
     observer: createMetrics({ registry }),
   })
-  log.commit([appendOne, appendOne, { kind: 'trim', upTo: 1 }])
+  log.writeSync([appendOne, appendOne, { kind: 'trim', upTo: 1 }])
   const series = await scrape(registry)
   const value = (name: string) => series.get(`${name}{log="orders"}`)
   expect([value('first_index'), value('next_index')]).toStrictEqual([1, 2])
@@ -54,7 +54,7 @@ test('100 idle logs export at most 10 series each', async () => {
 test('closing a healthy log removes its series', async () => {
   const registry = new Registry()
   const log = new MemoryLog({ name: 'orders', observer: createMetrics({ registry }) })
-  log.commit([appendOne])
+  log.writeSync([appendOne])
   log.close()
   expect(await seriesWith(registry, 'log=')).toStrictEqual([])
 })
@@ -92,7 +92,7 @@ describe('several logs under one label', () => {
     const registry = new Registry()
     const observer = createMetrics({ registry })
     using first = new MemoryLog({ name: 'orders', observer })
-    first.commit([appendOne])
+    first.writeSync([appendOne])
     const second = new MemoryLog({ name: 'orders', observer })
     second.close()
     expect(await valueIn(registry, 'next_index{log="orders"}')).toBe(1)

@@ -7,14 +7,14 @@ import { MemoryLog } from '../../src/log/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const step = fc.record({
-  method: fc.constantFrom('defer', 'apply', 'write', 'commit', 'sync', 'flush'),
+  method: fc.constantFrom('defer', 'stage', 'write', 'writeSync', 'flush', 'flushSync'),
   operation: fc.constantFrom('a', 'b', 'c', 'd'),
   /** Whether a commit is rejected first, which leaves the log usable. */
   isRejected: fc.boolean(),
 })
 
 test('a failure is reported once, with the operations that it held', async () => {
-  const history = fc.tuple(fc.array(step, { maxLength: 8 }), fc.constantFrom('commit', 'write'))
+  const history = fc.tuple(fc.array(step, { maxLength: 8 }), fc.constantFrom('writeSync', 'write'))
   await fc.assert(
     fc.asyncProperty(history, async ([steps, last]) => {
       const events: FailureEvent[] = []
@@ -30,27 +30,27 @@ test('a failure is reported once, with the operations that it held', async () =>
         if (isRejected) {
           // Without an errno, because the log would flush pending writes to free space, and retry.
           using _armed = failpoints.arm('log.commit.before', 'return')
-          expect(() => log.commit(ops, 'rejected')).toThrow()
+          expect(() => log.writeSync(ops, { operation: 'rejected' })).toThrow()
           expect(reported()).toStrictEqual([['injected', ...[...deferred, 'rejected'].sort()]])
         }
-        if (method === 'sync') await Promise.all([log.sync(), ...writes.splice(0)])
-        else if (method === 'flush') log.flush()
-        else if (method === 'write') writes.push(log.write(ops, operation))
-        else log[method](ops, operation)
+        if (method === 'flush') await Promise.all([log.flush(), ...writes.splice(0)])
+        else if (method === 'flushSync') log.flushSync()
+        else if (method === 'write') writes.push(log.write(ops))
+        else log[method](ops, { operation })
         if (method === 'defer') deferred.add(operation)
         else deferred.clear()
-        if (method === 'sync' || method === 'flush' || method === 'commit') undurable.clear()
-        else undurable.add(operation)
+        if (method === 'flush' || method === 'flushSync' || method === 'writeSync') undurable.clear()
+        else undurable.add(method === 'write' ? 'set_metadata' : operation)
       }
 
       log.disk.onCall = () => ({ kind: 'error', code: 'EIO' })
-      const failing = (async () => log[last](ops, 'last'))()
-      for (const outcome of await Promise.allSettled([...writes, failing, log.sync()]))
+      const failing = (async () => log[last]([{ kind: 'append', entries: [new Uint8Array(1)] }]))()
+      for (const outcome of await Promise.allSettled([...writes, failing, log.flush()]))
         if (outcome.status === 'rejected')
           reportFailure(observer, { log: 'log', store: 'replica', operation: 'apply', error: outcome.reason })
-      expect(() => log.commit(ops, 'refused')).toThrow('poisoned')
+      expect(() => log.writeSync(ops, { operation: 'refused' })).toThrow('poisoned')
       log.close()
-      expect(reported()).toStrictEqual([['io', ...[...undurable, 'last'].sort()]])
+      expect(reported()).toStrictEqual([['io', ...[...undurable, 'append'].sort()]])
     }),
     propertyParameters(10),
   )

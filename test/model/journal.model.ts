@@ -75,7 +75,7 @@ test('a read returns the latest write, regardless of earlier reads', () => {
       let position = 0
       for (const [at, { kind, count }] of history.entries()) {
         const back = Math.max(log.firstIndex, model.length - count)
-        if (kind === 'trim') log.commit([{ kind, upTo: Math.min(back, log.firstIndex + 1) }])
+        if (kind === 'trim') log.writeSync([{ kind, upTo: Math.min(back, log.firstIndex + 1) }])
         else if (kind === 'idle') disk.advanceTime(5000)
         else if (kind === 'seek' || kind === 'readOn') {
           if (kind === 'seek' || position < log.firstIndex || position > model.length) position = back
@@ -92,7 +92,7 @@ test('a read returns the latest write, regardless of earlier reads', () => {
             { length: kind === 'truncate' ? 0 : count },
             (_, entry) => `${at}.${entry}`,
           )
-          log.commit([
+          log.writeSync([
             { kind: 'replaceSuffix', from, entries: added.map((text) => Buffer.from(text.padEnd(bytes))) },
           ])
           model.splice(from, model.length, ...added)
@@ -118,14 +118,14 @@ test('corruption in an old segment loses only the entries of its record, and bri
     for (const [at, { removed, added, isAtomic }] of history.entries()) {
       const from = Math.max(0, model.length - removed)
       const texts = Array.from({ length: added }, (_, entry) => `<${at}.${entry}>`)
-      if (!isAtomic) log.commit([{ kind: 'replaceSuffix', from, entries: [] }, setMeta('vote', 10)])
-      log.commit([{ kind: 'replaceSuffix', from, entries: texts.map((text) => Buffer.from(text)) }])
+      if (!isAtomic) log.writeSync([{ kind: 'replaceSuffix', from, entries: [] }, setMeta('vote', 10)])
+      log.writeSync([{ kind: 'replaceSuffix', from, entries: texts.map((text) => Buffer.from(text)) }])
       model.splice(from, model.length, ...texts)
     }
     fc.pre(model.length > 0)
     const [{ commits = [] } = {}] = salvageJournal(new Path('/log', disk), { log: 'log', kind: 'log' })
     // Start a new segment, because recovery verifies all of the last one.
-    log.commit([setMeta('filler', 4000)])
+    log.writeSync([setMeta('filler', 4000)])
     const random = seeded(seed)
     for (const { offset, body } of commits.flatMap(({ records }) => records)) {
       const expected = model.map((text) => (body.includes(text) ? undefined : text))
@@ -288,17 +288,17 @@ test('replacements that split the log into many ranges never block a vote on a f
       const disk = new SimulatedDisk()
       using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
       const empty = (length: number) => Array.from({ length }, () => new Uint8Array())
-      for (let key = 0; key < keys; key++) log.commit([setMeta(`${key}`, 1000)])
-      log.commit([{ kind: 'append', entries: empty(3000) }])
+      for (let key = 0; key < keys; key++) log.writeSync([setMeta(`${key}`, 1000)])
+      log.writeSync([{ kind: 'append', entries: empty(3000) }])
       disk.capacityBytes = 0
       // Each replacement leaves a part of the previous one, and all of them may use the reserve.
       const error = thrownBy(() => {
         for (let from = 0; from < 1000; from += added - 1)
-          log.commit([{ kind: 'replaceSuffix', from, entries: empty(added) }])
+          log.writeSync([{ kind: 'replaceSuffix', from, entries: empty(added) }])
       })
       if (error !== undefined) expect(error).toMatchObject({ reason: 'no_space', inDoubt: false })
       expect(log.nextIndex).toBeLessThan(3000)
-      for (let round = 0; round < 200; round++) log.commit([setMeta('vote', 300)])
+      for (let round = 0; round < 200; round++) log.writeSync([setMeta('vote', 300)])
     },
   )
   fc.assert(property, propertyParameters(10))
@@ -344,7 +344,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       let disk = new SimulatedDisk({ seed })
       const open = () => openLog('/log', { fileSystem: disk, segmentBytes, create: true })
       let log = open()
-      log.commit([setMeta('vote', 10)])
+      log.writeSync([setMeta('vote', 10)])
       // Another process takes every byte that is freed.
       disk.capacityBytes = 0
       let mayBeAllocating = false
@@ -366,7 +366,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
         else if (kind === 'grow') {
           // Space is available for one bulky commit only, and may run out while the reserve grows.
           await limitSpace(disk.usedBytes + 1000 * repeats)
-          mayBeRejected(() => log.commit([0, 1].map((key) => setMeta(`${at}.${key}`, 4000))))
+          mayBeRejected(() => log.writeSync([0, 1].map((key) => setMeta(`${at}.${key}`, 4000))))
           disk.capacityBytes = 0
         } else if (kind === 'copy') {
           // The closed log is copied, and opened while there is still space.
@@ -381,7 +381,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
           disk.renameNeedsSpace = true
           const before = rejections
           for (let round = 0; round < repeats; round++)
-            mayBeRejected(() => log.commit([setMeta('vote', 200)]))
+            mayBeRejected(() => log.writeSync([setMeta('vote', 200)]))
           const isEveryVoteRejected = rejections - before === repeats
           // Deferred writes that no vote flushed can need a name too. Closing reports their loss, and unlocks.
           const hasDeferred = history.slice(0, at).some((earlier) => earlier.kind === 'defer')
@@ -389,7 +389,8 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
           else log.close()
           log = open()
           disk.renameNeedsSpace = false
-        } else if (kind === 'trim') log.commit([{ kind: 'trim', upTo: Math.max(0, log.nextIndex - repeats) }])
+        } else if (kind === 'trim')
+          log.writeSync([{ kind: 'trim', upTo: Math.max(0, log.nextIndex - repeats) }])
         else if (kind === 'reopen' || kind === 'crash') {
           if (kind === 'crash') disk = disk.crash()
           log.close()
@@ -397,22 +398,24 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
         }
         for (let round = 0; round < repeats; round++) {
           const from = Math.max(log.firstIndex, log.nextIndex - 1)
-          if (kind === 'append') mayBeRejected(() => log.commit([append(bytes)]))
+          if (kind === 'append') mayBeRejected(() => log.writeSync([append(bytes)]))
           if (kind === 'replace')
-            mayBeRejected(() => log.commit([{ kind: 'replaceSuffix', from, entries: [Buffer.alloc(bytes)] }]))
-          if (kind === 'newKeys') mayBeRejected(() => log.commit([setMeta(`${at}.${round}`, bytes)]))
+            mayBeRejected(() =>
+              log.writeSync([{ kind: 'replaceSuffix', from, entries: [Buffer.alloc(bytes)] }]),
+            )
+          if (kind === 'newKeys') mayBeRejected(() => log.writeSync([setMeta(`${at}.${round}`, bytes)]))
           if (kind === 'defer') mayBeRejected(() => log.defer([setMeta(`deferred ${round}`, bytes)]))
-          if (kind === 'vote') log.commit([setMeta('vote', 200 + round)])
+          if (kind === 'vote') log.writeSync([setMeta('vote', 200 + round)])
           if (kind === 'asyncVote') await log.write([setMeta('vote', 200 + round)])
           if (kind === 'unawaitedVote') {
-            log.apply([setMeta('vote', 200 + round)])
+            log.stage([setMeta('vote', 200 + round)])
             // A failure poisons the log, so a later step notices it.
-            log.sync().catch(() => undefined)
+            log.flush().catch(() => undefined)
           }
         }
       }
       disk.capacityBytes = Number.POSITIVE_INFINITY
-      log.commit([append(100)])
+      log.writeSync([append(100)])
       log.close()
       await disk.idle()
       expect(disk.openFiles).toBe(0)
@@ -493,8 +496,8 @@ test('disk usage is proportional to the data, however much metadata there is', (
     (segmentBytes, keys, commits, bytes) => {
       const disk = new SimulatedDisk()
       using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
-      for (let key = 0; key < keys; key++) log.commit([setMeta(`${key}`, 4000)])
-      for (let commit = 0; commit < commits; commit++) log.commit([append(bytes)])
+      for (let key = 0; key < keys; key++) log.writeSync([setMeta(`${key}`, 4000)])
+      for (let commit = 0; commit < commits; commit++) log.writeSync([append(bytes)])
       expect(disk.usedBytes).toBeLessThan(4 * commits * (bytes + 100) + 20 * (keys * 4000 + segmentBytes))
     },
   )
@@ -533,7 +536,7 @@ test('a recycled segment yields none of its old records', async () => {
         model.slice(reader.firstIndex),
       )
     for (const [at, { kind, count }] of history.entries()) {
-      if (kind === 'commit') for (let added = 0; added < count; added++) log.commit(nextEntry(at))
+      if (kind === 'commit') for (let added = 0; added < count; added++) log.writeSync(nextEntry(at))
       if (kind === 'trim')
         await log.write([{ kind, upTo: Math.max(log.firstIndex, model.length - (count % 8)) }])
       if (kind === 'idle') disk.advanceTime(count * 1000)

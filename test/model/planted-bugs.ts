@@ -59,7 +59,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     readOnlyBatch,
     'log/stored-log.ts',
     'if (this.#isDurable) return\n',
-    'if (this.flushedCount === this.#reporter.appliedCount) return\nthis.flushedCount = this.#reporter.appliedCount\n',
+    'if (this.flushedCount === this.#reporter.stagedCount) return\nthis.flushedCount = this.#reporter.stagedCount\n',
   ],
   'promised space spent': [
     ['asynchronous-writes', 'overlapping writes'],
@@ -185,7 +185,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'path.stat()?.size !== this.#fileBytes',
     'false',
   ],
-  'large values deferred': [fullDisk, 'log/write-buffer.ts', '!this.#backend.canDefer(meta)', 'false'],
+  'large values deferred': [fullDisk, 'log/stored-log.ts', '!this.#backend.canDefer(meta)', 'false'],
   'metadata outgrows the reserve': [
     fullDisk,
     'journal/journal.ts',
@@ -195,8 +195,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'segments ignore the summary size': [
     usage,
     'journal/journal.ts',
-    'this.#nextFile({ minBytes, preferredBytes, priority }, allocation)',
-    '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, allocation))',
+    'this.#nextFile({ minBytes, preferredBytes, priority }, durability)',
+    '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, durability))',
   ],
   'backup ignores a concurrent purge': [backup, 'cli/stores/capture.ts', 'reconcile(node, earlier)', 'node'],
   'pinned segments recycled': [
@@ -299,7 +299,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'snapshots removed before the log is flushed': [
     retention,
     'snapshots/snapshot-store.ts',
-    'await this.#log.sync()',
+    'await this.#log.flush()',
     '',
   ],
   'snapshots below the purge boundary kept': [retention, 'snapshots/snapshot-store.ts', 'isPurged || ', ''],
@@ -364,7 +364,12 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'storage.durable.index',
     'log.lastIndex',
   ],
-  'R2: control record without a sync': [replica, 'replica/compactor.ts', 'machine.disk?.sync()', 'undefined'],
+  'R2: control record without a sync': [
+    replica,
+    'replica/compactor.ts',
+    'machine.disk?.flush()',
+    'undefined',
+  ],
   'R3: purge behind the machine without a record': [
     replica,
     'replica/compactor.ts',

@@ -49,7 +49,7 @@ function countingMachine(isDatabase: boolean): CountingMachine {
   let keys = 0
   return {
     codec: { encode: encodeCommand, decode: decodeCommand },
-    disk: isDatabase ? { open: () => ({ index: 0, term: 0, time: 0 }), sync() {}, close() {} } : undefined,
+    disk: isDatabase ? { open: () => ({ index: 0, term: 0, time: 0 }), flush() {}, close() {} } : undefined,
     applyBatch: (commands) => commands.map(() => ++keys),
     snapshot: () => ({ data: [Buffer.from(`${keys}`)] }),
     async restore(data) {
@@ -93,7 +93,7 @@ export class TestedNode {
     const node = new TestedNode(fileSystem, root, shape, true)
     const storeId = cloneOf?.log.getMeta(replicaStoreIdKey)
     if (storeId) {
-      node.log.commit([{ kind: 'setMeta', key: replicaStoreIdKey, value: storeId }])
+      node.log.writeSync([{ kind: 'setMeta', key: replicaStoreIdKey, value: storeId }])
       node.#clockSkewMs = 1000
     }
     await node.#openReplica()
@@ -112,7 +112,7 @@ export class TestedNode {
     if (action === 'append')
       for (let number = count + 1; number <= count + 4; number++) this.#write(number, true)
     if (action === 'largeValue')
-      this.log.commit([{ kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, count) }])
+      this.log.writeSync([{ kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, count) }])
     if (action === 'overwrite') {
       this.#write(count + 1, false)
       this.#term += 1
@@ -194,7 +194,7 @@ export class TestedNode {
       ])
     else if (replica) replica.purge(index)
     else storage.log.purge({ index, term: storage.log.term(index) })
-    storage.flush()
+    storage.flushSync()
   }
 
   #write(index: number, isCommitted: boolean): void {

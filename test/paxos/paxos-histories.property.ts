@@ -28,7 +28,7 @@ const draw: fc.Arbitrary<Draw> = fc.record({
 })
 
 function toOperations(storage: PaxosStorage<string, string>, { kind, back, entries }: Draw): readonly Op[] {
-  const index = Math.max(0, storage.log.nextIndex - back)
+  const index = Math.max(0, storage.logStore.nextIndex - back)
   const ballot: Ballot = { configId: 1, n: (storage.getPromise()?.n ?? 2) - back, priority: 0, pid: 1 }
   switch (kind) {
     case 'appendEntry':
@@ -90,7 +90,7 @@ test('an engine can start after a crash at any point in any history of accepted 
     let log = new MemoryLog()
     let storage = new PaxosStorage<string, string>(log)
     const crash = (steps: number): void => {
-      if (steps % 2 === 0) log.flush()
+      if (steps % 2 === 0) log.flushSync()
       log = log.crash()
       storage = new PaxosStorage<string, string>(log)
       startEngine(storage)

@@ -139,9 +139,9 @@ test('batch() rejects with the error thrown by the callback', async () => {
 
 test('batch() does not flush for deferred writes alone', async () => {
   const storage = storageWith()
-  storage.flush()
+  storage.flushSync()
   await storage.batch(() => storage.setDecidedIdx(5))
-  expect([storage.getDecidedIdx(), storage.log.stats().deferredOps]).toEqual([5, 1])
+  expect([storage.getDecidedIdx(), storage.logStore.stats().deferredOps]).toEqual([5, 1])
 })
 
 test('a batch that ends in a deferred write still makes its other writes durable', async () => {

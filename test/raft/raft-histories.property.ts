@@ -115,7 +115,7 @@ class History {
         await this.snapshots.retain(call.count)
         return
       case 'flush':
-        this.storage.flush()
+        this.storage.flushSync()
         return
       default:
         call satisfies never
@@ -153,7 +153,7 @@ class History {
   }
 
   async #crash(flushDraw: number): Promise<void> {
-    if (flushDraw % 2 === 0) this.log.flush()
+    if (flushDraw % 2 === 0) this.log.flushSync()
     this.log = this.log.crash()
     this.snapshots = this.snapshots.crash()
     this.storage = new RaftStorage(this)

@@ -61,7 +61,7 @@ test('term() works at and above the purge boundary without reading entries', asy
   const node = nodeWith([1, 2, 2])
   await publish(node, { index: 1, term: 1 })
   node.log.purge({ index: 1, term: 1 })
-  node.flush()
+  node.flushSync()
   const { log, logStore } = node.crash()
   logStore.get = () => expect.fail('unexpected entry read')
   expect([log.term(1), log.term(3), log.lastLogId.term]).toEqual([1, 2, 2])
@@ -148,7 +148,7 @@ test.each<[string, HardState]>([
 test('reports corruption if a log has entries but no term index', () => {
   const store = new MemoryLog()
   const entries = [1, 1, 4].map((term) => encodeEntry({ term, kind: 'command' }, new Uint8Array(1)))
-  store.commit([
+  store.writeSync([
     { kind: 'compact', index: 1 },
     { kind: 'replaceSuffix', from: 1, entries },
   ])
@@ -160,7 +160,7 @@ test('reports corruption if an entry disagrees with the term index', () => {
   const node = new MemoryNode(store)
   node.saveSync({ hardState: { currentTerm: 2, votedFor: undefined }, entries: commands(1, [1, 2]) })
   const other = encodeEntry({ term: 1, kind: 'command' }, new Uint8Array())
-  store.commit([{ kind: 'replaceSuffix', from: 2, entries: [other] }])
+  store.writeSync([{ kind: 'replaceSuffix', from: 2, entries: [other] }])
   expect(() => node.log.entry(2)).toThrow(CorruptionError)
 })
 

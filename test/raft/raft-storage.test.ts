@@ -73,7 +73,7 @@ describe('RaftStorage.open()', () => {
   test('releases the lock if the log was written by another engine', () => {
     const directory = temporaryDirectory()
     const log = openLog(directory, { create: true })
-    log.commit([{ kind: 'append', entries: [new Uint8Array(3)] }])
+    log.writeSync([{ kind: 'append', entries: [new Uint8Array(3)] }])
     log.close()
     expect(() => RaftStorage.open(directory)).toThrow(InvalidArgumentError)
     openLog(directory).close()
@@ -120,10 +120,10 @@ describe('save()', () => {
     const writes: number[] = []
     const node = new MemoryNode()
     await publish(node, { index: 9, term: 3 })
-    const { commit } = node.logStore
-    node.logStore.commit = (ops, operation) => {
+    const { writeSync: commit } = node.logStore
+    node.logStore.writeSync = (ops) => {
       writes.push(ops.length)
-      commit.call(node.logStore, ops, operation)
+      commit.call(node.logStore, ops)
     }
     const hardState = { currentTerm: 4, votedFor: 2, commit: 10 }
     node.saveSync({ hardState, snapshot: { index: 9, term: 3 }, entries: commands(10, [3, 4]) })
@@ -157,7 +157,7 @@ describe('save()', () => {
   test('does not make a concurrent purge wait for a flush', async () => {
     const node = nodeWith([1, 1, 1])
     await publish(node, { index: 2, term: 1 })
-    const commit = vi.spyOn(node.logStore, 'commit')
+    const commit = vi.spyOn(node.logStore, 'writeSync')
     const saving = node.save({ entries: commands(4, [1]) })
     node.log.purge({ index: 2, term: 1 })
     node.log.purge({ index: 2, term: 1 })
@@ -192,7 +192,7 @@ describe('close() and simulateCrash()', () => {
     const node = nodeWith([1])
     node.close()
     expect(() => node.log.append([])).toThrow(LogClosedError)
-    expect(() => node.flush()).toThrow(LogClosedError)
+    expect(() => node.flushSync()).toThrow(LogClosedError)
     expect(() => node.snapshots.list()).toThrow(SnapshotError)
     expect(() => node.createSnapshot({ index: 1, term: 1 })).toThrow(LogClosedError)
     await expect(node.recover()).rejects.toThrow(LogClosedError)

@@ -181,8 +181,8 @@ test('stops if applyBatch returns the wrong number of results', async () => {
 test.for([
   [{ apply() {}, load() {} }, /lacks save/],
   [{ applyBatch() {} }, /lacks snapshot and restore/],
-  [Object.assign(new ListMachine(), { disk: { open() {}, close() {} } }), /machine.disk: it lacks sync/],
-  [Object.assign(new ListMachine(), { disk: { open() {}, sync() {}, close() {} } }), /open\(\).index/],
+  [Object.assign(new ListMachine(), { disk: { open() {}, close() {} } }), /machine.disk: it lacks flush/],
+  [Object.assign(new ListMachine(), { disk: { open() {}, flush() {}, close() {} } }), /open\(\).index/],
   [Object.assign(new ListMachine(), { version: 0 }), /version 0/],
 ] as const)('rejects invalid machine %#', async ([machine, message]) => {
   await expect(openTestReplica({ machine: machine as never })).rejects.toThrow(message)

@@ -31,7 +31,7 @@ export class ListMachine implements StateMachine<string, number> {
     this.#file = file
     this.disk = file && {
       open: () => this.#load(file),
-      sync: () => flushDirectorySync(file.parent),
+      flush: () => flushDirectorySync(file.parent),
       close() {},
     }
   }
@@ -54,7 +54,7 @@ export class ListMachine implements StateMachine<string, number> {
     this.restores += 1
     this.list = (await json(data)) as CommittedCommand<string>[]
     this.#store(at)
-    await this.disk?.sync()
+    await this.disk?.flush()
   }
 
   #load(file: Path): StoredPosition {

@@ -123,7 +123,7 @@ describe('Paxos', () => {
       { kind: 'trim', upTo: 9 },
     ])
     expect(claiming({ snapshot: 9 })).toThrow('before that snapshot was durable')
-    storage.flush()
+    storage.flushSync()
     claiming({ snapshot: 9, acceptedRound: ballot(2), entries: 9 })()
   })
 

@@ -16,9 +16,8 @@ interface ClusterBug {
   }
 }
 
-const syncMachine = 'await callMachine(index, () => machine.disk?.sync())'
-const writeRecord =
-  "log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }], 'set_metadata')"
+const syncMachine = 'await callMachine(index, () => machine.disk?.flush())'
+const writeRecord = "log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }])"
 const notDurable = /before (they were|that .* was) durable/
 
 export const clusterBugs: Readonly<Record<string, ClusterBug>> = {

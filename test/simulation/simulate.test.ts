@@ -132,7 +132,7 @@ engineTest('detects an on-disk machine whose files are not durable', async () =>
         disk: {
           open: () =>
             JSON.parse(fileSystem.readdirSync(directory).at(-1)?.name ?? '{"index":0,"term":0,"time":0}'),
-          sync: () => undefined,
+          flush: () => undefined,
           close: () => undefined,
         },
       })),

@@ -142,7 +142,7 @@ export class LogOnDisk implements Store {
         if (isIntegrityError(value)) lost.push(value)
         else if (value !== undefined) ops.push({ kind: 'setMeta', key, value })
       }
-      log.commit(ops)
+      log.writeSync(ops)
       assert(log.nextIndex === Math.max(cut.to, cut.compactedIndex), 'the copy ends where its source does')
       return lost
     } finally {
@@ -169,7 +169,7 @@ export class LogOnDisk implements Store {
     ]
     // Placeholders just outside the range reproduce its bounds even if it starts or ends with a hole.
     const placeholder = [new Uint8Array()]
-    if (from > 0) target.commit(appendAt(from - 1, placeholder))
+    if (from > 0) target.writeSync(appendAt(from - 1, placeholder))
     const lost: IntegrityError[] = []
     let run = { from, entries: [] as Uint8Array[], bytes: 0 }
     for (const found of scanEntries(this.view, this.engine, { from, to })) {
@@ -179,16 +179,16 @@ export class LogOnDisk implements Store {
         continue
       }
       if (found.index !== run.from + run.entries.length || run.bytes >= stepBytes) {
-        target.commit(appendAt(run.from, run.entries))
+        target.writeSync(appendAt(run.from, run.entries))
         run = { from: found.index, entries: [], bytes: 0 }
       }
       run.entries.push(found.value)
       run.bytes += found.value.length + 4
     }
-    target.commit(appendAt(run.from, run.entries))
+    target.writeSync(appendAt(run.from, run.entries))
     if (target.nextIndex < to)
-      target.commit([...appendAt(to, placeholder), { kind: 'replaceSuffix', from: to, entries: [] }])
-    target.commit([{ kind: 'trim', upTo: from }])
+      target.writeSync([...appendAt(to, placeholder), { kind: 'replaceSuffix', from: to, entries: [] }])
+    target.writeSync([{ kind: 'trim', upTo: from }])
     return lost
   }
 }

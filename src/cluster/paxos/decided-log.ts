@@ -60,7 +60,7 @@ export class DecidedLog {
   #starts: readonly Start[]
 
   constructor(storage: PaxosStorage<Uint8Array>) {
-    const stored = storage.log.getMeta(startsKey)
+    const stored = storage.logStore.getMeta(startsKey)
     const { configId } = storage.getPromise() ?? firstBallot(0)
     this.storage = storage
     this.#starts = (stored ? startsCodec.decode(stored) : []).filter(
@@ -86,12 +86,12 @@ export class DecidedLog {
 
   /** The number of decided entries, without a stop sign that has not been passed yet. */
   get decidedIndex(): number {
-    return Math.min(this.storage.getDecidedIdx(), this.storage.log.nextIndex)
+    return Math.min(this.storage.getDecidedIdx(), this.storage.logStore.nextIndex)
   }
 
   /** Begins a cluster: decides the whole log and `entry`, which then precede a new configuration. */
   begin(entry: Uint8Array, { configId, n }: Pick<Ballot, 'configId' | 'n'>): void {
-    const { nextIndex } = this.storage.log
+    const { nextIndex } = this.storage.logStore
     // A salvaged log may have been cut before the start of its last configurations.
     this.#starts = this.#starts.filter(({ index }) => index <= nextIndex)
     const start = { configurationId: configId, index: nextIndex + 1, previousBallot: this.promise }
@@ -104,7 +104,7 @@ export class DecidedLog {
   /** If the stop sign is decided, replaces it with the entry that it carries and enters the next configuration. */
   passStopSign(): boolean {
     const { storage } = this
-    if (storage.getDecidedIdx() <= storage.log.nextIndex) return false
+    if (storage.getDecidedIdx() <= storage.logStore.nextIndex) return false
     const entry = storage.getStopsign()?.metadata ?? assert.fail('a stop sign carries a membership entry')
     this.#endConfiguration(storage.getDecidedIdx(), [{ kind: 'appendEntry', entry }])
     return true
@@ -118,7 +118,7 @@ export class DecidedLog {
   /** Returns whether the log holds the decided entries from `from` on, and they fit in `maxBytes`. */
   isWithinReach(from: number, maxBytes: number): boolean {
     const count = this.decidedIndex - from
-    if (from < this.storage.log.firstIndex || count * entryOverheadBytes > maxBytes) return false
+    if (from < this.storage.logStore.firstIndex || count * entryOverheadBytes > maxBytes) return false
     return count <= 0 || this.#read(from, this.decidedIndex, maxBytes).length === count
   }
 
@@ -137,7 +137,7 @@ export class DecidedLog {
     assert(from === this.decidedIndex, 'a piece continues the decided entries')
     assert(ballot.configId === this.promise.configId, 'members agree on where each configuration ends')
     const end = from + entries.length
-    const accepted = storage.getEntries(from, Math.min(end, storage.log.nextIndex))
+    const accepted = storage.getEntries(from, Math.min(end, storage.logStore.nextIndex))
     // Rule 1.
     const kept = entries.findIndex((entry, offset) => !isSame(entry, accepted[offset]))
     const writes = kept < 0 ? [] : replaceFrom(from + kept, entries.slice(kept))
@@ -177,7 +177,7 @@ export class DecidedLog {
     } else
       storage.writeAtomically([
         // Rule 1. Whatever was accepted after the snapshot may be decided.
-        ...(index > storage.log.nextIndex ? drop : []),
+        ...(index > storage.logStore.nextIndex ? drop : []),
         ...skip,
         { kind: 'setPromise', ballot: higherBallot(promise, ballot) },
       ])
@@ -189,7 +189,7 @@ export class DecidedLog {
 
   #read(from: number, to: number, maxBytes: number): Uint8Array[] {
     const limit = Math.min(to, from + Math.ceil(maxBytes / entryOverheadBytes))
-    const entries = this.storage.log.read(from, limit, { maxBytes })
+    const entries = this.storage.logStore.read(from, limit, { maxBytes })
     assert(entries.length > 0, 'the log holds every entry from its start on')
     return entries
   }
@@ -209,12 +209,9 @@ export class DecidedLog {
   #enter(start: Start, promise: Ballot, writes: readonly Operation[]): void {
     const { storage } = this
     const isNeeded = (_: Start, position: number): boolean =>
-      (this.#starts[position + 1]?.index ?? Number.POSITIVE_INFINITY) > storage.log.firstIndex
+      (this.#starts[position + 1]?.index ?? Number.POSITIVE_INFINITY) > storage.logStore.firstIndex
     const starts = [...this.#starts.filter(isNeeded), start]
-    storage.log.defer(
-      [{ kind: 'setMeta', key: startsKey, value: startsCodec.encode(starts) }],
-      'set_metadata',
-    )
+    storage.logStore.defer([{ kind: 'setMeta', key: startsKey, value: startsCodec.encode(starts) }])
     storage.writeAtomically([
       ...writes,
       { kind: 'setStopsign', stopsign: undefined },

@@ -71,7 +71,7 @@ export class LogCopier {
   /** Answers a request. `position` is this member's own, which covers only durable decisions. */
   serve(peer: number, from: number, maxBytes: number, position: LogPosition): void {
     const { log, maxMessageBytes } = this.#deps
-    if (from < log.storage.log.firstIndex) this.#sendSnapshot(peer)
+    if (from < log.storage.logStore.firstIndex) this.#sendSnapshot(peer)
     else if (from < position.decidedIndex) {
       const piece = log.readPiece(from, position.decidedIndex, Math.min(maxBytes, maxMessageBytes))
       this.#send(peer, { kind: 'piece', piece, position })

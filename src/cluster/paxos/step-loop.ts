@@ -164,7 +164,7 @@ export class StepLoop implements Driver {
     let mustWait = true
     const flush = storage.batch(() => {
       this.#step()
-      mustWait = storage.log.hasPendingWrites
+      mustWait = storage.logStore.hasPendingWrites
     })
     if (!mustWait) {
       flush.catch(fail)
@@ -270,7 +270,7 @@ export class StepLoop implements Driver {
     const leader = this.#configuration?.leader
     const previous = this.#elected
     this.#elected = leader === undefined ? undefined : { leader, term: log.term }
-    if (this.#elected?.term !== previous?.term) this.#inheritedIndex = log.storage.log.nextIndex
+    if (this.#elected?.term !== previous?.term) this.#inheritedIndex = log.storage.logStore.nextIndex
     this.#updateView()
   }
 
@@ -317,7 +317,12 @@ export class StepLoop implements Driver {
 
   #readPosition(): Omit<LogPosition, 'isLeader'> {
     const { storage, decidedIndex, term } = this.#deps.log
-    return { configurationId: this.#configurationId, firstIndex: storage.log.firstIndex, decidedIndex, term }
+    return {
+      configurationId: this.#configurationId,
+      firstIndex: storage.logStore.firstIndex,
+      decidedIndex,
+      term,
+    }
   }
 
   get #position(): LogPosition {

@@ -25,7 +25,7 @@ export class PaxosStore implements MemberStore {
 
   constructor(directory: string, settings: StoreSettings) {
     this.storage = PaxosStorage.open(directory, { ...settings, entryCodec: bytesCodec })
-    this.logStore = this.storage.log
+    this.logStore = this.storage.logStore
     this.snapshots = this.storage.snapshots
     try {
       this.#log = new DecidedLog(this.storage)

@@ -5,6 +5,8 @@
  * than the write itself. After a slow write, writes are asynchronous until one is fast again, so that a slow
  * disk does not block the event loop. So is a write that a failpoint may hold.
  */
+import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import { journalLogSites } from '../../log/index.ts'
 import type { RaftSave, RaftStorage } from '../../raft/index.ts'
 
 const maxSyncWriteBytes = 256 * 1024
@@ -15,6 +17,8 @@ type Done = () => void | Promise<void>
 
 export interface LogWriterOptions {
   readonly storage: RaftStorage
+  /** The registry of `storage`. */
+  readonly failpoints: FailpointRegistry
   /** Whether small writes may be synchronous. Default: `true`. */
   readonly blockingWrites?: boolean | undefined
   /** Returns the time in milliseconds. */
@@ -64,11 +68,12 @@ export class LogWriter {
 
   #save(changes: Changes, done: Done): void {
     if (this.#hasFailed) return
-    const { storage, now, blockingWrites = true } = this.#options
+    const { storage, failpoints, now, blockingWrites = true } = this.#options
     try {
       const needed = this.#changesToWrite(changes)
       const canWriteSync =
-        needed === undefined || (blockingWrites && isSmall(needed) && this.#isFast && !storage.mayBeHeld)
+        needed === undefined ||
+        (blockingWrites && isSmall(needed) && this.#isFast && !mayHoldWrite(failpoints))
       if (this.#inFlight === 0 && canWriteSync) {
         if (needed !== undefined) {
           const startedAt = now()
@@ -139,4 +144,13 @@ export class LogWriter {
 function isSmall({ snapshot, entries = [] }: Changes): boolean {
   const bytes = entries.reduce((sum, { data }) => sum + data.length, 0)
   return snapshot === undefined && bytes <= maxSyncWriteBytes
+}
+
+function mayHoldWrite(failpoints: FailpointRegistry): boolean {
+  return (
+    failpoints.armedCount > 0 &&
+    [journalLogSites.write, journalLogSites.flush].some(
+      (site) => failpoints.mayPerform(site, 'pause') || failpoints.mayPerform(site, 'delay'),
+    )
+  )
 }

@@ -1,5 +1,6 @@
 /** The store of a Raft member. */
-import { type LogId, UnavailableError } from '../../base/index.ts'
+import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import { type LogId, resolveFailpoints, UnavailableError } from '../../base/index.ts'
 import { encodeFields, FieldReader } from '../../codec/index.ts'
 import { type ConsensusEngine, type EngineMembers, startEtcdRaft } from '../../engines/index.ts'
 import type { LogStore } from '../../log/index.ts'
@@ -20,10 +21,12 @@ export class RaftStore implements MemberStore {
   readonly logStore: LogStore
   readonly snapshots: SnapshotStore
   readonly replicaLog: ReplicaLog
+  readonly #failpoints: FailpointRegistry
   #engine: ConsensusEngine | undefined
 
   constructor(directory: string, settings: StoreSettings) {
     this.storage = RaftStorage.open(directory, settings)
+    this.#failpoints = resolveFailpoints(settings.failpoints)
     this.logStore = this.storage.logStore
     this.snapshots = this.storage.snapshots
     const log = raftLog(this.storage)
@@ -99,6 +102,7 @@ export class RaftStore implements MemberStore {
     return (context, parts) => {
       const writer = new LogWriter({
         storage,
+        failpoints: this.#failpoints,
         blockingWrites,
         now: () => runtime.now(),
         onFailed: context.fail,

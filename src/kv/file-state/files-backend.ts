@@ -159,7 +159,7 @@ export class FilesBackend implements StateBackend {
     return this.#state.pin()
   }
 
-  write({ after, encoded, rows, collected }: StateWrites): void | Promise<void> {
+  stage({ after, encoded, rows, collected }: StateWrites): void | Promise<void> {
     const { sequence } = this.#journal.end
     this.#journal.addBatch(encodeBatchRecord(this.applied, after, encoded))
     for (const [text, { key, after: row }] of rows) {
@@ -181,8 +181,8 @@ export class FilesBackend implements StateBackend {
     for (const entry of entries) this.#state.collect(entry)
   }
 
-  sync(): Promise<void> {
-    return this.#flush('sync')
+  flush(): Promise<void> {
+    return this.#flush('flush')
   }
 
   async checkpoint(): Promise<void> {

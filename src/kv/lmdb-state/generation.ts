@@ -113,7 +113,7 @@ export class LmdbGeneration {
     const { failpoints } = this.#context
     hitFailpoint(failpoints, 'state.lmdb.commit.before', transaction)
     try {
-      await this.environment.transactAsync(transaction, writes, (step) =>
+      await this.environment.write(transaction, writes, (step) =>
         holdAtSite(failpoints, `state.lmdb.commit.${step}`, closing),
       )
     } catch (error) {
@@ -193,7 +193,7 @@ export class LmdbGeneration {
   }
 
   #transact(operation: string, work: () => void): void {
-    this.environment.transact({ log: this.#context.name, operation }, work)
+    this.environment.writeSync({ log: this.#context.name, operation }, work)
   }
 
   async #encodeWrites(pending: FlushBatch['rows']): Promise<LmdbWrite[]> {

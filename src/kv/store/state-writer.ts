@@ -112,7 +112,7 @@ export class StateWriter {
     const collected = this.#findCollectable(plan)
     this.hitFailpoint('state.apply.before', 'apply')
     await this.guard(async () => {
-      await this.#backend.write({ ...plan, collected })
+      await this.#backend.stage({ ...plan, collected })
       assert(this.#backend.applied === plan.after, 'the backend must adopt the written position')
       this.#hitAfterWrite()
     })

@@ -101,7 +101,7 @@ export class BufferedBackend implements StateBackend {
     return this.#counts.expiringKeys === 0 ? [] : this.#layered.expiries(range, limit)
   }
 
-  async write({ rows, after, collected }: StateWrites): Promise<void> {
+  async stage({ rows, after, collected }: StateWrites): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#reachesThreshold(backpressureFactor)) await this.#flush()
     this.#change([...rows, ...this.#toDeletions(collected)], after)
@@ -117,13 +117,13 @@ export class BufferedBackend implements StateBackend {
     return this.#counts
   }
 
-  async sync(): Promise<void> {
+  async flush(): Promise<void> {
     await this.#inFlight?.catch(() => undefined)
     await this.#flush()
   }
 
   checkpoint(): Promise<void> {
-    return this.sync()
+    return this.flush()
   }
 
   pin(): PinnedState {
@@ -153,7 +153,7 @@ export class BufferedBackend implements StateBackend {
 
   async close(): Promise<void> {
     // Ignore flush errors, because unflushed entries are replayed from the log.
-    if (this.#state !== undefined) await this.sync().catch(() => undefined)
+    if (this.#state !== undefined) await this.flush().catch(() => undefined)
     this.#markClosed()
     await this.#disk.close()
   }

@@ -1,9 +1,8 @@
 /** The read-only backend of a journal-backed log. Views use it directly, and `JournalBackend` adds writes. */
 
-import type { DiscardedTail } from '../../base/index.ts'
+import type { DiscardedTail, Durability } from '../../base/index.ts'
 import { LogClosedError, WriteFailedError } from '../../base/index.ts'
 import { knownFreeBytes, type Path } from '../../files/index.ts'
-import type { Allocation } from '../../journal/index.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
 import type { Cursor } from '../cursor.ts'
 import type { AuditFinding } from '../log-store.ts'
@@ -77,7 +76,7 @@ export class ContentBackend implements LogBackend {
     return [...this.#deps.content.meta.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))
   }
 
-  write(_writes: LogWrites, operation: string, _allocation: Allocation): void {
+  stage(_writes: LogWrites, operation: string, _durability: Durability): void {
     const cause = new Error('this is a read-only view of the log')
     throw new WriteFailedError({ log: this.name, operation, cause, reason: 'read_only', inDoubt: false })
   }

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   classifyWriteFailure,
+  type Durability,
   hitSite,
   PoisonedError,
   toRecoverableError,
   WriteFailedError,
 } from '../../base/index.ts'
-import { type Allocation, type Journal, recordBytes } from '../../journal/index.ts'
+import { type Journal, recordBytes } from '../../journal/index.ts'
 import type { BackendStats, LogWrites } from '../backend.ts'
 import { encodeChange, isFile, type LogChange, type MetaValue } from './change.ts'
 import { ContentBackend, type ContentBackendDeps } from './content-backend.ts'
@@ -52,17 +53,17 @@ export class JournalBackend extends ContentBackend {
     return fitsReserve(content, meta, journal.reserveBytes)
   }
 
-  override write(writes: LogWrites, operation: string, allocation: Allocation): void {
+  override stage(writes: LogWrites, operation: string, durability: Durability): void {
     const { journal, content } = this.#deps
-    if (allocation === 'blocking') journal.assertCanBlock()
+    if (durability === 'blocking') journal.assertCanBlock()
     this.#hitFailpoint('log.commit.before', operation)
     const change = content.onlyAppends(writes)
       ? undefined
-      : this.#prepareChange(writes, operation, allocation)
+      : this.#prepareChange(writes, operation, durability)
     const encoded = change && encodeChange(change)
     const parts = splitIntoRecords(writes.runs, encoded?.length ?? 0)
     try {
-      this.#reserveSpace(parts, writes, change, operation, allocation)
+      this.#reserveSpace(parts, writes, change, operation, durability)
     } catch (error) {
       this.#removeValueFiles(change?.meta)
       throw error
@@ -126,11 +127,11 @@ export class JournalBackend extends ContentBackend {
   #prepareChange(
     { cursor, truncateFrom, meta }: LogWrites,
     operation: string,
-    allocation: Allocation,
+    durability: Durability,
   ): LogChange {
     const stored = new Map<string, MetaValue | undefined>()
     try {
-      for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value, allocation))
+      for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value, durability))
     } catch (error) {
       this.#removeValueFiles(stored)
       throw this.#toWriteError(error, operation)
@@ -138,14 +139,14 @@ export class JournalBackend extends ContentBackend {
     return { cursor, truncateFrom, meta: stored }
   }
 
-  #storeValue(key: string, value: Uint8Array, allocation: Allocation): MetaValue {
+  #storeValue(key: string, value: Uint8Array, durability: Durability): MetaValue {
     if (value.length <= maxInlineBytes) return new Uint8Array(value)
     const { values, content, journal } = this.#deps
     // A purge rewrites Raft's table of terms, which can be large. So that it works on a full disk, a value
     // that does not grow may be stored inline. In the background, a full disk would be noticed too late.
     const previous = content.meta.get(key)
     const mayBeInline = value.length <= (isFile(previous) ? previous.bytes : (previous?.length ?? 0))
-    const isBackground = allocation === 'background' && journal.hasAmpleSpace(value.length)
+    const isBackground = durability === 'background' && journal.hasAmpleSpace(value.length)
     if (isBackground && mayBeInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
       return new Uint8Array(value)
     if (!isBackground) journal.allocatePendingSync()
@@ -178,7 +179,7 @@ export class JournalBackend extends ContentBackend {
     { truncateFrom, runs }: LogWrites,
     change: LogChange | undefined,
     operation: string,
-    allocation: Allocation,
+    durability: Durability,
   ): void {
     const { journal, content } = this.#deps
     let added = 0
@@ -190,7 +191,7 @@ export class JournalBackend extends ContentBackend {
     const previousTail = journal.sequence
     try {
       const reserveBytes = requiredReserveBytes(content, change?.meta, runs.length, priority)
-      journal.reserveSpace({ bytes, priority, reserveBytes, allocation })
+      journal.reserveSpace({ bytes, priority, reserveBytes, durability })
     } catch (cause) {
       throw this.#toWriteError(cause, operation)
     }

@@ -34,7 +34,7 @@ const removedWhenFull = 10_000
 
 interface LmdbBackendDeps {
   readonly name: string
-  readonly environment: Pick<LmdbEnvironment, 'isPoisoned' | 'assertUsable' | 'transact' | 'stats'>
+  readonly environment: Pick<LmdbEnvironment, 'isPoisoned' | 'assertUsable' | 'writeSync' | 'stats'>
   readonly database: LmdbDatabase
   readonly failpoints: FailpointRegistry | undefined
   /** Called once, when the log is closed. */
@@ -71,7 +71,7 @@ export class LmdbBackend implements LogBackend {
 
   /** Writes the cursor of a new log. Durable when it returns. */
   initialize(): void {
-    this.#deps.environment.transact({ log: this.name, operation: 'create' }, () =>
+    this.#deps.environment.writeSync({ log: this.name, operation: 'create' }, () =>
       this.#putCursor(emptyCursor),
     )
   }
@@ -142,7 +142,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   /** Commits the writes. LMDB commits are durable on return, so no flush is needed. */
-  write(writes: LogWrites, operation: string): void {
+  stage(writes: LogWrites, operation: string): void {
     try {
       this.#commit(writes, operation, removedPerCommit)
     } catch (error) {
@@ -208,7 +208,7 @@ export class LmdbBackend implements LogBackend {
     const isSmall = runs.length === 0 && isSmallChange(meta, 2)
     const transaction = { log: this.name, operation, isSmall, sites: this.#sites }
     let storedFrom = this.#storedFrom
-    environment.transact(transaction, () => {
+    environment.writeSync(transaction, () => {
       this.#putCursor(cursor)
       for (const [name, value] of meta) this.#putMeta(metaKey(name), value)
       for (const index of this.storedIndexes(truncateFrom, this.#cursor.end, noLimit))

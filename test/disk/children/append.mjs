@@ -10,7 +10,7 @@ const log = openLmdbLog(directory, { create: true })
 for (let round = 0; round < Number(count); round++) {
   send({ begin: round })
   try {
-    log.commit([{ kind: 'append', entries: [new Uint8Array(Number(bytes)).fill(round)] }])
+    log.writeSync([{ kind: 'append', entries: [new Uint8Array(Number(bytes)).fill(round)] }])
     send({ acked: round, nextIndex: log.nextIndex })
   } catch (error) {
     send({

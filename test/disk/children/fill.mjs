@@ -5,7 +5,7 @@ import { errorFields, send } from './send.mjs'
 const [directory, entries, bytes] = process.argv.slice(2).map((word, at) => (at === 0 ? word : Number(word)))
 let log = openLmdbLog(directory, { create: true })
 const batch = Array.from({ length: entries }, (_, at) => new Uint8Array(bytes).fill(at + 1))
-const append = () => log.commit([{ kind: 'append', entries: batch }])
+const append = () => log.writeSync([{ kind: 'append', entries: batch }])
 let acked = 0
 for (;;) {
   try {
@@ -17,10 +17,10 @@ for (;;) {
   }
 }
 // Votes, truncations and trims must still succeed, even after reopening.
-log.commit([{ kind: 'setMeta', key: 'vote', value: new Uint8Array(100) }])
+log.writeSync([{ kind: 'setMeta', key: 'vote', value: new Uint8Array(100) }])
 log.close()
 log = openLmdbLog(directory)
-log.commit([{ kind: 'replaceSuffix', from: acked - 1, entries: [] }])
+log.writeSync([{ kind: 'replaceSuffix', from: acked - 1, entries: [] }])
 log.defer([{ kind: 'trim', upTo: acked - 1 }])
 for (let round = 0; round < 100; round++) {
   append()

@@ -6,7 +6,7 @@ const [directory, mode] = process.argv.slice(2)
 const bytes = (text) => new TextEncoder().encode(text)
 
 let log = openLmdbLog(directory, { create: true })
-log.commit([
+log.writeSync([
   { kind: 'append', entries: [bytes('one'), bytes('two')] },
   { kind: 'setMeta', key: 'promise', value: bytes('7') },
 ])

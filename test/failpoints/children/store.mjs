@@ -4,7 +4,7 @@ import { openLog } from '../../../dist/src/api/holdfast.js'
 
 const log = openLog(process.argv[2], { create: true })
 for (let commit = 1; commit <= 3; commit++) {
-  log.commit([{ kind: 'append', entries: [Buffer.from('a')] }])
+  log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
   writeSync(1, `commit ${commit}\n`)
 }
 log.close()

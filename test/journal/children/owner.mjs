@@ -6,7 +6,7 @@ import { openLog } from '../../../dist/src/api/holdfast.js'
 
 const [, , scenario, directory] = process.argv
 const print = (value) => writeSync(1, `${JSON.stringify(value)}\n`)
-const append = (log, bytes = 2000) => log.commit([{ kind: 'append', entries: [Buffer.alloc(bytes, 1)] }])
+const append = (log, bytes = 2000) => log.writeSync([{ kind: 'append', entries: [Buffer.alloc(bytes, 1)] }])
 
 /** Runs `call`, and returns `ok` or the reason of its failure. */
 function attempt(call) {
@@ -43,22 +43,24 @@ const programs = {
     for (const size of [65_536, 4096, 1])
       while (attempt(() => writeSync(other, Buffer.alloc(size))) === 'ok');
     closeSync(other)
-    const vote = () => log.commit([{ kind: 'setMeta', key: 'vote', value: Buffer.alloc(100) }])
+    const vote = () => log.writeSync([{ kind: 'setMeta', key: 'vote', value: Buffer.alloc(100) }])
     print({ votes: Array.from({ length: 10_000 }, () => attempt(vote)).every((outcome) => outcome === 'ok') })
     const last = () =>
-      log.commit([{ kind: 'replaceSuffix', from: log.nextIndex - 1, entries: [Buffer.alloc(2000, 2)] }])
+      log.writeSync([{ kind: 'replaceSuffix', from: log.nextIndex - 1, entries: [Buffer.alloc(2000, 2)] }])
     print({
       replaced: attempt(last),
-      truncated: attempt(() => log.commit([{ kind: 'replaceSuffix', from: log.nextIndex - 1, entries: [] }])),
+      truncated: attempt(() =>
+        log.writeSync([{ kind: 'replaceSuffix', from: log.nextIndex - 1, entries: [] }]),
+      ),
     })
     print({
-      trimmed: attempt(() => log.commit([{ kind: 'trim', upTo: log.nextIndex - 10 }])),
+      trimmed: attempt(() => log.writeSync([{ kind: 'trim', upTo: log.nextIndex - 10 }])),
       appended: fill() > 100,
     })
     const deferTrim = () => log.defer([{ kind: 'trim', upTo: log.nextIndex - 10 }])
     print({ deferredTrim: attempt(deferTrim), appended: fill() > 100 })
     deferTrim()
-    print({ flushed: attempt(() => log.flush()), closed: attempt(() => log.close()) })
+    print({ flushed: attempt(() => log.flushSync()), closed: attempt(() => log.close()) })
     const reopened = openLog(join(directory, 'log'))
     print({
       entries: reopened.stats().entries,
@@ -89,7 +91,7 @@ if (isMainThread) await programs[scenario]()
 else {
   const log = openLog(workerData, { create: true })
   const entries = Array.from({ length: 1000 }, () => Buffer.alloc(64))
-  log.commit([{ kind: 'append', entries }])
+  log.writeSync([{ kind: 'append', entries }])
   parentPort.postMessage('open')
   const write = () => log.write([{ kind: 'append', entries }]).then(() => setImmediate(write))
   for (let count = 0; count < 8; count++) write()

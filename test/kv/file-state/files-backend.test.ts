@@ -53,7 +53,7 @@ test('reports synced batches as durable and recovers them after a crash', async 
     { kind: 'delete', key: bytes('a') },
   ])
   expect(backend.durable.index).toBe(0)
-  await backend.sync()
+  await backend.flush()
   expect(backend.durable).toEqual(backend.applied)
   const before = serializeState(backend)
   await applyCommands(backend, [put('c', 'lost')])
@@ -63,12 +63,12 @@ test('reports synced batches as durable and recovers them after a crash', async 
   expect(serializeState(reopened.backend)).toBe(before)
 })
 
-test('allows concurrent sync() calls', async () => {
+test('allows concurrent flush() calls', async () => {
   const { backend } = await openBackend(fastDirectory())
   await applyCommands(backend, [put('a', '1')])
-  const first = backend.sync()
+  const first = backend.flush()
   await setImmediate()
-  await backend.sync()
+  await backend.flush()
   await first
   expect(backend.durable.index).toBe(1)
 })
@@ -77,7 +77,7 @@ test('leaves a batch applied during a flush for the next flush', async () => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
-  const flushed = backend.sync()
+  const flushed = backend.flush()
   await setImmediate()
   await applyCommands(backend, [put('a', '2')])
   await flushed
@@ -110,7 +110,7 @@ test('keeps batches applied during a checkpoint', async () => {
   await applyCommands(backend, [put('a', 'meanwhile')])
   await fill(backend, 2)
   await checkpoint
-  await backend.sync()
+  await backend.flush()
   backend.simulateCrash()
   const { backend: reopened, recovery } = await openBackend(directory)
   expect(recovery.replayedEntries).toBe(3)
@@ -160,7 +160,7 @@ test('publish() replaces the state without affecting existing pins', async () =>
   expect(backend.durable).toEqual(later)
   expect(serializeState(pin)).toBe(before)
   await applyCommands(backend, [put('b', 'later')], 3)
-  await backend.sync()
+  await backend.flush()
   const after = serializeState(backend)
   backend.simulateCrash()
   const { backend: reopened } = await openBackend(directory)
@@ -217,7 +217,7 @@ test.each(['close', 'simulateCrash'] as const)('%s() aborts a checkpoint in prog
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
-  await backend.sync()
+  await backend.flush()
   const checkpoint = expect(backend.checkpoint()).rejects.toMatchObject({ code: 'HOLDFAST_LOG_CLOSED' })
   await backend[end]()
   await checkpoint
@@ -250,10 +250,10 @@ test('rejects writes and syncs after a failed flush', async () => {
   const { backend, failpoints } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
   failpoints.arm('state.files.flush', '1*return(EIO)')
-  await expect(backend.sync()).rejects.toMatchObject({ reason: 'io', inDoubt: true })
+  await expect(backend.flush()).rejects.toMatchObject({ reason: 'io', inDoubt: true })
   expect(backend.durable.index).toBe(0)
   await expect(applyCommands(backend, [put('a', '2')])).rejects.toBeInstanceOf(PoisonedError)
-  await expect(backend.sync()).rejects.toBeInstanceOf(PoisonedError)
+  await expect(backend.flush()).rejects.toBeInstanceOf(PoisonedError)
   await backend.close()
   await openBackend(directory)
 })

@@ -22,7 +22,7 @@ test('detects a flipped bit in any file, except in the last write', async () => 
   const states: string[] = []
   for (let at = 0; at < 20; at++) {
     await applyCommands(backend, [put(`key ${at}`, 'v'.repeat(400 + at))])
-    await backend.sync()
+    await backend.flush()
     states.push(serializeState(backend))
   }
   backend.simulateCrash()

@@ -57,7 +57,7 @@ async function run(home: string, steps: readonly Step[]): Promise<{ states: stri
     if (step.kind === 'apply') {
       await applyCommands(backend, step.commands)
       recordState()
-    } else if (step.kind === 'sync') await markDurable(backend.sync())
+    } else if (step.kind === 'sync') await markDurable(backend.flush())
     else if (step.kind === 'checkpoint') {
       const checkpoint = markDurable(backend.checkpoint())
       await applyCommands(backend, [put('meanwhile', 'v'.repeat(2000))])
@@ -120,7 +120,7 @@ async function check(steps: readonly Step[]): Promise<Set<string>> {
         Math.max(durable, 1),
       )
       await applyCommands(backend, [put('after', 'it')])
-      await backend.sync()
+      await backend.flush()
       const after = serializeState(backend)
       backend.simulateCrash()
       const again = await openBackend(directory, { create: false })

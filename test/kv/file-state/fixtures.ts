@@ -67,7 +67,7 @@ export async function applyCommands(
   term = 1,
 ): Promise<void> {
   const plan = planBatch(backend, ...nextBatch(backend.applied, commands, { term }), false)
-  await backend.write({ ...plan, collected: [] })
+  await backend.stage({ ...plan, collected: [] })
 }
 
 /** Serializes the observable state. Two states are equal if and only if their strings are. */

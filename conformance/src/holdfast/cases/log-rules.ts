@@ -16,10 +16,10 @@ export const logRules: readonly Rule[] = [
     rule: 'An entry iterator sees concurrent writes and removals, and throws once the log is closed.',
     async run(fixture) {
       const log = await fixture.openStore<LogStore>()
-      log.commit([append('a', 'b', 'c', 'd')])
+      log.writeSync([append('a', 'b', 'c', 'd')])
       const iterator = log.entries()
       equal(iterator.next().value.index, 0)
-      log.commit([
+      log.writeSync([
         { kind: 'trim', upTo: 2 },
         { kind: 'replaceSuffix', from: 3, entries: [bytes('x'), bytes('y')] },
       ])
@@ -56,8 +56,8 @@ export const logRules: readonly Rule[] = [
         'k'.repeat(255),
       ]
       const log = await fixture.openStore<LogStore>()
-      log.commit([append('entry')])
-      log.commit(names.map((key) => ({ kind: 'setMeta', key, value: bytes(`value of ${key}`) })))
+      log.writeSync([append('entry')])
+      log.writeSync(names.map((key) => ({ kind: 'setMeta', key, value: bytes(`value of ${key}`) })))
       log.close()
       const reopened = await fixture.openStore<LogStore>()
       deepEqual(
@@ -74,7 +74,7 @@ export const logRules: readonly Rule[] = [
       const log = await fixture.openStore<LogStore>()
       const entry = new Uint8Array(1024 * 1024)
       for (let count = 1; count <= 40; count++)
-        log.commit([
+        log.writeSync([
           { kind: 'append', entries: [entry] },
           { kind: 'trim', upTo: count },
         ])
@@ -89,11 +89,11 @@ export const logRules: readonly Rule[] = [
       const log = await fixture.openStore<LogStore>()
       log.defer([{ kind: 'setMeta', key: 'a', value: bytes('deferred') }])
       const failing = fixture.failpoints.arm('log.commit.inside', 'return(ENOSPC)')
-      for (const write of [() => log.commit([append('x')]), () => log.flush()])
+      for (const write of [() => log.writeSync([append('x')]), () => log.flushSync()])
         throws(write, { name: 'WriteFailedError' })
       failing.disarm()
       equal(text(log.getMeta('a')), 'deferred')
-      log.flush()
+      log.flushSync()
       log.simulateCrash()
       const reopened = await fixture.openStore<LogStore>()
       deepEqual([text(reopened.getMeta('a')), reopened.nextIndex], ['deferred', 0])
@@ -120,7 +120,7 @@ export const logRules: readonly Rule[] = [
     rule: 'A commit may have more than 65,535 entries.',
     async run(fixture) {
       const log = await fixture.openStore<LogStore>()
-      log.commit([append(...Array.from({ length: 70_000 }, (_, index) => `${index}`))])
+      log.writeSync([append(...Array.from({ length: 70_000 }, (_, index) => `${index}`))])
       log.simulateCrash()
       const reopened = await fixture.openStore<LogStore>()
       deepEqual(
@@ -134,7 +134,7 @@ export const logRules: readonly Rule[] = [
     rule: 'A log with a missing file either recovers all entries or throws CorruptionError, even with create set.',
     async run(fixture) {
       const log = await fixture.openStore<LogStore>()
-      log.commit([append('a')])
+      log.writeSync([append('a')])
       log.close()
       const backup = `${fixture.directory}-kept`
       // In-memory stores have no files.
@@ -159,7 +159,7 @@ export const logRules: readonly Rule[] = [
       mkdirSync(join(fixture.directory, 'lost+found'), { recursive: true })
       writeFileSync(join(fixture.directory, 'notes.txt'), 'not a log')
       const log = await fixture.openStore<LogStore>()
-      log.commit([append('a')])
+      log.writeSync([append('a')])
       writeFileSync(join(fixture.directory, '00000001.wal'), '')
       log.close()
       equal((await fixture.openStore<LogStore>()).nextIndex, 1)
@@ -205,7 +205,7 @@ export const logRules: readonly Rule[] = [
       )
       throws(() => storage.appendEntries(['gh', 'x', 'ij']), { name: 'InvalidArgumentError' })
       equal(storage.getLogLen(), 2)
-      log.commit([append('xyz')])
+      log.writeSync([append('xyz')])
       throws(() => storage.getSuffix(0), { name: 'CorruptionError' })
     },
   },

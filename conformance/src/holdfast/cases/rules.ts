@@ -109,9 +109,13 @@ export const rules: readonly Rule[] = [
       for (const write of fixture.api.writes) {
         fixture.events.length = 0
         await storage.call(write)
-        const events = fixture.events.map((event) => [event.event, event['operation'], event['class']])
+        const events = fixture.events.map((event) => [
+          event.event,
+          event['operation'],
+          event['durability'] === 'deferred',
+        ])
         const isDeferred = fixture.api.deferred.includes(write[0])
-        deepEqual(events, [['write', operationName(fixture, write), isDeferred ? 'deferred' : 'commit']])
+        deepEqual(events, [['write', operationName(fixture, write), isDeferred]])
       }
     },
   },
@@ -188,7 +192,7 @@ export const rules: readonly Rule[] = [
       for (const call of fixture.api.setup) await storage.call(call)
       for (const [key, method] of Object.entries(fixture.api.records ?? {}))
         for (const length of [0, 7, 33]) {
-          log.commit([{ kind: 'setMeta', key, value: new Uint8Array(length).fill(0xff) }])
+          log.writeSync([{ kind: 'setMeta', key, value: new Uint8Array(length).fill(0xff) }])
           const reader = await fixture.wrap(log)
           await reader.expectError([method], 'CorruptionError')
         }

@@ -57,7 +57,7 @@ const log: StoreApi = {
   make: (store: LogStore) => [store],
   setup: [
     [
-      'commit',
+      'writeSync',
       [
         { kind: 'append', entries: [value, value, value] },
         { kind: 'setMeta', key: 'b', value },
@@ -65,7 +65,7 @@ const log: StoreApi = {
     ],
   ],
   writes: [
-    ['commit', [append, replace, ...deferrable]],
+    ['writeSync', [append, replace, ...deferrable]],
     ['write', [replace, append, ...deferrable]],
     ['defer', deferrable],
   ],
@@ -76,7 +76,8 @@ const log: StoreApi = {
     ['getMeta', 'a'],
   ],
   deferred: ['defer'],
-  noOps: [['commit', []], ['defer', []], ['flush']],
+  operations: { writeSync: 'write' },
+  noOps: [['writeSync', []], ['defer', []], ['flushSync']],
   openFailpoint: 'log.open',
   inDoubtFailpoint: 'log.commit.inside',
 }
@@ -126,7 +127,7 @@ const paxos: StoreApi = {
     ),
   ],
   deferred: ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot'],
-  noOps: [['writeAtomically', []], ['appendEntries', []], ['appendOnPrefix', 9, []], ['flush']],
+  noOps: [['writeAtomically', []], ['appendEntries', []], ['appendOnPrefix', 9, []], ['flushSync']],
   records: {
     'paxos.promise': 'getPromise',
     'paxos.accepted_round': 'getAcceptedRound',
@@ -171,7 +172,7 @@ const raft: StoreApi = {
     ['append', [entry(1, 1), entry(2, 1)]],
     ['truncate', 9],
     ['purge', { index: 0, term: 0 }],
-    ['flush'],
+    ['flushSync'],
   ],
   operations: { saveSync: 'save' },
   records: { 'raft.vote': 'readHardState', 'raft.commit': 'readHardState' },

@@ -160,7 +160,7 @@ export function logSubject(open: OpenLog): Subject<ModelLog, LogCall> {
 function createDriver(log: LogStore, openAgain: () => LogStore): StoreDriver<LogCall> {
   return {
     perform(call) {
-      if (call.kind === 'flush') return log.flush()
+      if (call.kind === 'flush') return log.flushSync()
       if (call.kind === 'openAgain') return openAgain().close()
       if (call.kind === 'stats') return consume(log.stats()).entries
       if (call.kind === 'entries')
@@ -172,10 +172,10 @@ function createDriver(log: LogStore, openAgain: () => LogStore): StoreDriver<Log
       if (call.kind === 'read')
         return log.read(call.from, call.to, { maxBytes: call.maxBytes }).map(consumeValue)
       return lend(call.ops.map(toLogOp), (ops) => {
-        if (call.kind === 'commit') return log.commit(ops)
+        if (call.kind === 'commit') return log.writeSync(ops)
         if (call.kind === 'defer') return log.defer(ops as DeferrableOp[])
-        log.apply(ops)
-        return new PendingResult(log.sync())
+        log.stage(ops)
+        return new PendingResult(log.flush())
       })
     },
     observe: () => ({ ...observeLog(log), ...observeMetadata(keys, (key) => log.getMeta(key)) }),

@@ -197,7 +197,7 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
     perform(call) {
       if (call.kind === 'getEntries') return storage.getEntries(call.from, call.to).map(consumeValue)
       if (call.kind === 'getSuffix') return storage.getSuffix(call.from).map(consumeValue)
-      if (call.kind === 'flush') return storage.flush()
+      if (call.kind === 'flush') return storage.flushSync()
       if (!('ops' in call)) return write(call)
       if (call.kind === 'writeAtomically')
         return lend(call.ops.map(withBytes), (ops) => storage.writeAtomically(ops))
@@ -209,9 +209,9 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
       // An engine sees a rejected write at once, so it never continues as if the whole batch were pending.
       return isComplete ? new PendingResult(durable) : durable.catch(throwInDoubt)
     },
-    observe: () => ({ ...observeLog(storage.log), ...observePaxosState(storage) }),
+    observe: () => ({ ...observeLog(storage.logStore), ...observePaxosState(storage) }),
     close: () => storage.close(),
-    simulateCrash: () => storage.log.simulateCrash(),
+    simulateCrash: () => storage.logStore.simulateCrash(),
   }
 }
 

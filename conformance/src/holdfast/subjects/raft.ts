@@ -302,7 +302,7 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
         case 'term':
           return log.term(call.index)
         case 'flush':
-          return storage.flush()
+          return storage.flushSync()
         default:
           return lend({ ...call.at }, (at) => log[call.kind](at))
       }

@@ -7,22 +7,13 @@
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
  *
- * A new file must be filled with zeros first, which writes every byte twice. So obsolete segments are kept as
- * spares, and later segments overwrite them. See `record.ts` for why their old records are never read.
- *
  * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
  * range, and none that already has the value being written.
  */
 import assert from 'node:assert/strict'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { cannotHoldError, type FailpointRegistry } from '../../failpoints/index.ts'
-import {
-  classifyWriteFailure,
-  type Durability,
-  hitSite,
-  holdAtSite,
-  InvalidArgumentError,
-} from '../base/index.ts'
+import { type Durability, hitSite, holdAtSite, InvalidArgumentError } from '../base/index.ts'
 import {
   bestEffort,
   type Clock,
@@ -45,7 +36,7 @@ import {
   wrapSegment,
 } from './record.ts'
 import { defaultReserveBytes, type WritePriority } from './reserve.ts'
-import { SegmentAllocator, type SegmentRequest, type SpareSegment } from './segment-allocator.ts'
+import { SegmentAllocator, type SegmentRequest, tryTo } from './segment-allocator.ts'
 import { roundUpToPage, SegmentFile } from './segment-file.ts'
 import {
   encodeIdentity,
@@ -169,6 +160,7 @@ interface OpenSegment {
   imageFrom: number
   end: number
   durableEnd: number
+  isObsolete?: true
 }
 
 /**
@@ -212,11 +204,6 @@ export class Journal {
   readonly #closing = new AbortController()
   #lastWriteMs = Number.POSITIVE_INFINITY
   #isScheduled = false
-  readonly #obsolete: number[]
-  /** Obsolete segments whose disposal failed. It is retried when space is needed. */
-  readonly #undisposed: number[] = []
-  /** Obsolete segments that are kept for recycling. They keep their names until then. */
-  readonly #spares: SpareSegment[] = []
   #linksCheckedAtMs = Number.NEGATIVE_INFINITY
   /** The number of idle checks since the last record was added. */
   #idleChecks = 0
@@ -246,7 +233,6 @@ export class Journal {
     this.#journalId = journalId
     this.#summaryBytes = found.segmentSummary.end
     this.#hasCloseMarker = found.durableBefore + recordHeaderBytes === end
-    this.#obsolete = older.filter((number) => !needed.has(number))
     const file = new SegmentFile(directory.join(segmentName(sequence)))
     this.#tail = { sequence, file, fileBytes: image.bytes.length, image, imageFrom: 0, end, durableEnd: end }
     this.#open = [this.#tail]
@@ -261,9 +247,10 @@ export class Journal {
             segmentBytes ?? defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
             roundUpToPage(3 * this.#summaryBytes),
           ),
-        recycle: () => this.#recycle(),
-        reclaim: () => this.#reclaim(),
-        onFlushFailure: (cause) => this.fail(cause),
+        obsolete: older.filter((number) => !needed.has(number)),
+        failpoints: options.failpoints,
+        removeSite: options.sites.removeSegment,
+        onFailure: (cause) => this.fail(cause),
       })
       if (lock.store === undefined) {
         // The id can also be missing from a store with data, which must open even on a full disk.
@@ -300,8 +287,7 @@ export class Journal {
 
   /** Total size of all files, including preallocated and spare ones. */
   get fileBytes(): number {
-    const unusedBytes = this.#allocator.totalBytes + this.#spares.reduce((sum, { bytes }) => sum + bytes, 0)
-    return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, unusedBytes)
+    return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, this.#allocator.totalBytes)
   }
 
   /** The space available for a summary and a commit on a full disk. */
@@ -433,7 +419,7 @@ export class Journal {
   /** Disposes of a sealed segment once the current commit is durable. Ignores the tail. */
   free(sequence: number): void {
     if (this.#sealed.delete(sequence) && !this.#missing.includes(sequence))
-      this.whenDurable(() => this.#obsolete.push(sequence))
+      this.whenDurable(() => this.#retire(sequence))
   }
 
   /** Age of the oldest pending {@link flush}, or 0. */
@@ -493,8 +479,8 @@ export class Journal {
         this.flushSync()
       }
       this.#options.lock.recordDurableEndSync([this.#tail.sequence, this.#tail.end])
-      this.#giveUpSpares()
-      this.#reclaim()
+      this.#allocator.giveUpSpares()
+      this.#allocator.reclaim()
     } finally {
       this.#end()
     }
@@ -506,13 +492,18 @@ export class Journal {
     if (this.#isHeld) this.fail(new Error('the journal was closed while a failpoint held its write'))
     // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's
     // records.
-    else if (this.#inFlight !== undefined && !this.#isEnded) this.#tryTo(() => this.flushSync())
+    else if (this.#inFlight !== undefined && !this.#isEnded)
+      tryTo(
+        () => this.flushSync(),
+        (bug) => this.fail(bug),
+      )
     this.#end()
   }
 
   /** Poisons the journal and rejects all pending flushes. */
   fail(cause: unknown): void {
     this.#failure ??= { cause }
+    this.#allocator.giveUpSpares()
     this.#inFlight?.fail(cause)
     this.#takeWaiting().fail(cause)
   }
@@ -552,7 +543,7 @@ export class Journal {
       return
     }
     this.allocatePendingSync()
-    this.#reclaim()
+    this.#allocator.reclaim()
     reserve.replenish(minBytes)
   }
 
@@ -709,14 +700,19 @@ export class Journal {
   #cleanUp(): void {
     if (this.#inFlight !== undefined || !this.#isWritable) return
     while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
-    for (let sequence = this.#obsolete.pop(); sequence !== undefined; sequence = this.#obsolete.pop()) {
-      if (this.#keepAsSpare(sequence)) continue
-      this.#dispose(sequence)
-      break
-    }
-    // One per tick, so that a large purge does not block the event loop.
-    if (this.#obsolete.length > 0) setImmediate(() => this.#cleanUp())
+    const maxSpares = this.#idleChecks > idleChecksForSpares ? 0 : Math.max(minSpareLimit, this.#sealed.size)
+    // One deletion per tick, so that a large purge does not block the event loop.
+    if (this.#allocator.collect(maxSpares)) setImmediate(() => this.#cleanUp())
     else this.#allocator.prepare()
+    if (this.#allocator.hasSpares) this.#scheduleIdleCheck()
+  }
+
+  /** Hands an obsolete segment to the allocator, or leaves that to {@link #seal} if its file is still open. */
+  #retire(sequence: number): void {
+    assert(sequence < this.sequence && !this.#sealed.has(sequence), 'only obsolete segments are deleted')
+    const open = this.#open.find((segment) => segment.sequence === sequence)
+    if (open === undefined) this.#allocator.retire(sequence)
+    else open.isObsolete = true
   }
 
   #scheduleIdleCheck(): void {
@@ -731,11 +727,11 @@ export class Journal {
     // The first check after a commit ends the interval in which it was made.
     const isIdle = this.#idleChecks > 1 && this.isDurable && this.#open.length === 1 && !this.#inFlight
     if (isIdle) this.#freeBuffers()
-    if (this.#idleChecks > idleChecksForSpares || !this.#canAffordSpares) {
-      this.#giveUpSpares()
+    if (this.#idleChecks > idleChecksForSpares || !this.#allocator.canAffordSpares()) {
+      this.#allocator.giveUpSpares()
       this.#cleanUp()
     }
-    if (!isIdle || this.#spares.length > 0) this.#scheduleIdleCheck()
+    if (!isIdle || this.#allocator.hasSpares) this.#scheduleIdleCheck()
   }
 
   #freeBuffers(): void {
@@ -746,39 +742,6 @@ export class Journal {
     tail.image = wrapSegment(Buffer.alloc(0), tail.image.seed)
     tail.imageFrom = tail.end
     this.#spareBuffer = undefined
-  }
-
-  #keepAsSpare(sequence: number): boolean {
-    const count = this.#spares.length + 1
-    if (count > Math.max(minSpareLimit, this.#sealed.size) || this.#idleChecks > idleChecksForSpares)
-      return false
-    const spare = this.#tryTo(() => this.#allocator.canSpare(count) && this.#allocator.asSpare(sequence))
-    if (!spare) return false
-    this.#spares.push(spare)
-    this.#scheduleIdleCheck()
-    return true
-  }
-
-  #recycle(): void {
-    while (this.#spares.length > 0 && !this.#allocator.hasNext && this.#isWritable)
-      this.#dispose((this.#spares.pop() as SpareSegment).sequence)
-  }
-
-  get #canAffordSpares(): boolean {
-    const count = this.#spares.length
-    return count === 0 || this.#tryTo(() => this.#allocator.canSpare(count)) === true
-  }
-
-  #giveUpSpares(): void {
-    for (const { sequence } of this.#spares.splice(0)) this.#obsolete.push(sequence)
-  }
-
-  #reclaim(): void {
-    if (!this.#canAffordSpares) this.#giveUpSpares()
-    for (const sequence of [...this.#obsolete.splice(0), ...this.#undisposed.splice(0)]) {
-      if (this.#open.some((segment) => segment.sequence === sequence)) this.#obsolete.push(sequence)
-      else this.#dispose(sequence)
-    }
   }
 
   /**
@@ -796,34 +759,15 @@ export class Journal {
       startsCommit: false,
     })
     file.close()
-    this.#tryTo(() =>
-      file.path.withFile('write', (buffered) =>
-        writeFullySync(buffered, image.bytes.subarray(offset, end), offset),
-      ),
+    tryTo(
+      () =>
+        file.path.withFile('write', (buffered) =>
+          writeFullySync(buffered, image.bytes.subarray(offset, end), offset),
+        ),
+      (bug) => this.fail(bug),
     )
     this.#spareBuffer = image.bytes
-  }
-
-  #dispose(sequence: number): void {
-    assert(sequence < this.sequence && !this.#sealed.has(sequence), 'only obsolete segments are deleted')
-    const isDisposed = this.#tryTo(() => {
-      hitSite(this.#options.failpoints, this.#options.sites.removeSegment)
-      return this.#allocator.dispose(sequence)
-    })
-    if (!isDisposed) this.#undisposed.push(sequence)
-  }
-
-  /**
-   * Ignores I/O errors. Any other error is a bug that may have no caller to catch it, so it poisons the
-   * journal.
-   */
-  #tryTo<T>(work: () => T): T | undefined {
-    try {
-      return work()
-    } catch (error) {
-      if (classifyWriteFailure(error) === undefined) this.fail(error)
-      return undefined
-    }
+    if (segment.isObsolete) this.#allocator.retire(segment.sequence)
   }
 
   #end(): void {

@@ -1,5 +1,12 @@
-/** Provides the file for the next segment ahead of time, and recycles or deletes obsolete segments. */
+/**
+ * Provides the file for the next segment ahead of time, and recycles or deletes obsolete segments.
+ *
+ * A new file must be filled with zeros first, which writes every byte twice. So obsolete segments are kept as
+ * spares, and later segments overwrite them. See `record.ts` for why their old records are never read.
+ */
 import assert from 'node:assert/strict'
+import type { FailpointRegistry } from '../../failpoints/index.ts'
+import { classifyWriteFailure, hitSite } from '../base/index.ts'
 import {
   bestEffort,
   claimBlocks,
@@ -20,11 +27,13 @@ interface AllocatorOptions {
   readonly reserveBytes: number
   /** Returns the size for the next segment. */
   readonly fileBytes: () => number
-  /** Disposes of spare segments until one of them has become the next file. */
-  readonly recycle: () => void
-  /** Disposes of the obsolete segments now, because their space is needed. */
-  readonly reclaim: () => void
-  readonly onFlushFailure: (cause: unknown) => void
+  /** The obsolete segments that an earlier owner left. */
+  readonly obsolete: readonly number[]
+  readonly failpoints: FailpointRegistry | undefined
+  /** The failpoint that precedes the disposal of a segment. */
+  readonly removeSite: string
+  /** Poisons the journal. */
+  readonly onFailure: (cause: unknown) => void
 }
 
 export interface SegmentRequest {
@@ -34,7 +43,7 @@ export interface SegmentRequest {
   readonly priority: WritePriority
 }
 
-export interface SpareSegment {
+interface SpareSegment {
   readonly sequence: number
   readonly bytes: number
 }
@@ -55,6 +64,12 @@ const maxSpareShare = 1 / 8
 export class SegmentAllocator {
   readonly reserve: Reserve
   readonly #options: AllocatorOptions
+  /** Closed segments that no durable commit needs. Each becomes a spare, or is disposed of. */
+  readonly #obsolete: number[]
+  /** Obsolete segments whose disposal failed. It is retried when space is needed. */
+  readonly #undisposed: number[] = []
+  /** Obsolete segments that are kept for recycling. They keep their names until then. */
+  readonly #spares: SpareSegment[] = []
   /** The first segment without an open file. The journal may already have commits for it in memory. */
   #nextSequence: number
   #next: NextFile | undefined
@@ -67,31 +82,54 @@ export class SegmentAllocator {
 
   constructor(options: AllocatorOptions) {
     this.#options = options
+    this.#obsolete = [...options.obsolete]
     this.#nextSequence = options.sequence + 1
     this.reserve = new Reserve(options.directory, options.reserveBytes)
   }
 
-  /** Total size of the next file and the reserve. */
+  /** Total size of the next file, the spares and the reserve. */
   get totalBytes(): number {
-    return (this.#next?.bytes ?? 0) + this.reserve.totalBytes
+    const spareBytes = this.#spares.reduce((sum, { bytes }) => sum + bytes, 0)
+    return (this.#next?.bytes ?? 0) + spareBytes + this.reserve.totalBytes
   }
 
-  get hasNext(): boolean {
-    return this.#next !== undefined
+  get hasSpares(): boolean {
+    return this.#spares.length > 0
   }
 
-  /** Returns whether the disk can afford to keep `count` obsolete segments for recycling. */
-  canSpare(count: number): boolean {
+  /** Takes over a closed segment, once the commit that made it obsolete is durable. */
+  retire(sequence: number): void {
+    this.#obsolete.push(sequence)
+  }
+
+  /** Keeps obsolete segments as spares, and disposes of at most one. Returns whether any are left. */
+  collect(maxSpares: number): boolean {
+    for (let sequence = this.#obsolete.pop(); sequence !== undefined; sequence = this.#obsolete.pop()) {
+      if (this.#spares.length < maxSpares && this.#keepAsSpare(sequence)) continue
+      this.#dispose(sequence)
+      break
+    }
+    return this.#obsolete.length > 0
+  }
+
+  /** Disposes of the obsolete segments now, because their space is needed. */
+  reclaim(): void {
+    if (!this.canAffordSpares()) this.giveUpSpares()
+    for (const sequence of [...this.#obsolete.splice(0), ...this.#undisposed.splice(0)])
+      this.#dispose(sequence)
+  }
+
+  /** Returns whether the disk has room for `count` spares. */
+  canAffordSpares(count: number = this.#spares.length): boolean {
+    if (count === 0) return true
     if (this.#isShortOfSpace) return false
-    const { directory, fileBytes } = this.#options
-    return count * fileBytes() <= maxSpareShare * directory.space().freeBytes
+    const { directory, fileBytes, onFailure } = this.#options
+    return tryTo(() => count * fileBytes() <= maxSpareShare * directory.space().freeBytes, onFailure) === true
   }
 
-  /** Describes an obsolete segment if it has the right size for a later file, but is not needed yet. */
-  asSpare(sequence: number): SpareSegment | undefined {
-    const { directory, fileBytes } = this.#options
-    const bytes = directory.join(segmentName(sequence)).stat()?.size
-    return this.#nextBytes() > 0 && bytes === fileBytes() ? { sequence, bytes } : undefined
+  /** Makes the spares obsolete again, so that none is recycled. Changes no file. */
+  giveUpSpares(): void {
+    for (const { sequence } of this.#spares.splice(0)) this.#obsolete.push(sequence)
   }
 
   /** Recycles the next file, or allocates it in the background. After a failure, {@link take} tries again. */
@@ -144,7 +182,7 @@ export class SegmentAllocator {
   }
 
   prepareSync(minBytes = 1): void {
-    if (this.#nextOrRecycledBytes() < minBytes) this.#options.reclaim()
+    if (this.#nextOrRecycledBytes() < minBytes) this.reclaim()
     if (this.#nextBytes() >= minBytes) return
     this.#allocateSync(Math.max(minBytes, this.#options.fileBytes()))
   }
@@ -180,10 +218,31 @@ export class SegmentAllocator {
     return file
   }
 
-  /**
-   * Recycles or deletes an obsolete segment. Returns false if the reserve needs it but it is still pinned.
-   */
-  dispose(sequence: number): boolean {
+  close(): void {
+    this.#isClosed = true
+    bestEffort(() => this.#filling?.path.unlink())
+  }
+
+  /** Keeps an obsolete segment if it has the right size for a later file, but is not needed yet. */
+  #keepAsSpare(sequence: number): boolean {
+    if (!this.canAffordSpares(this.#spares.length + 1)) return false
+    const { directory, fileBytes, onFailure } = this.#options
+    const bytes = tryTo(() => {
+      const size = directory.join(segmentName(sequence)).stat()?.size
+      return this.#nextBytes() > 0 && size === fileBytes() ? size : undefined
+    }, onFailure)
+    if (bytes !== undefined) this.#spares.push({ sequence, bytes })
+    return bytes !== undefined
+  }
+
+  #dispose(sequence: number): void {
+    if (!tryTo(() => this.#recycleOrDelete(sequence), this.#options.onFailure))
+      this.#undisposed.push(sequence)
+  }
+
+  /** Returns false if the reserve needs the segment but it is still pinned. */
+  #recycleOrDelete(sequence: number): boolean {
+    hitSite(this.#options.failpoints, this.#options.removeSite)
     const { directory, fileBytes } = this.#options
     const path = directory.join(segmentName(sequence))
     const stats = path.stat()
@@ -216,11 +275,6 @@ export class SegmentAllocator {
     return true
   }
 
-  close(): void {
-    this.#isClosed = true
-    bestEffort(() => this.#filling?.path.unlink())
-  }
-
   /** Evidence that `statfs` may not show. */
   get #isShortOfSpace(): boolean {
     return this.#lastAllocation === 'failed' || !this.reserve.admits('normal')
@@ -239,7 +293,8 @@ export class SegmentAllocator {
 
   /** Like {@link #nextBytes}, but if there is no next file, tries to make one of a spare segment. */
   #nextOrRecycledBytes(): number {
-    if (this.#nextBytes() === 0) this.#options.recycle()
+    while (this.#nextBytes() === 0 && this.hasSpares && !this.#isClosed)
+      this.#dispose((this.#spares.pop() as SpareSegment).sequence)
     return this.#nextBytes()
   }
 
@@ -297,7 +352,16 @@ export class SegmentAllocator {
 
   /** Failing to open the directory is harmless, but a failed flush cannot be retried. */
   #reportFlushFailure(error: unknown): void {
-    if ((error as NodeJS.ErrnoException).syscall !== 'open' && !this.#isClosed)
-      this.#options.onFlushFailure(error)
+    if ((error as NodeJS.ErrnoException).syscall !== 'open' && !this.#isClosed) this.#options.onFailure(error)
+  }
+}
+
+/** Ignores I/O errors. Any other error is a bug that may have no caller to catch it, and goes to `onBug`. */
+export function tryTo<T>(work: () => T, onBug: (error: unknown) => void): T | undefined {
+  try {
+    return work()
+  } catch (error) {
+    if (classifyWriteFailure(error) === undefined) onBug(error)
+    return undefined
   }
 }

@@ -277,8 +277,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'segment deleted early': [
     log,
     'journal/journal.ts',
-    'this.whenDurable(() => this.#obsolete.push(sequence))',
-    'this.#dispose(sequence)',
+    'this.whenDurable(() => this.#retire(sequence))',
+    'this.#allocator.retire(sequence), this.#allocator.reclaim()',
   ],
   'record marks unflushed data as durable': [
     discarded,

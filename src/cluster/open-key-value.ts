@@ -1,5 +1,7 @@
 /** A replicated key-value store. See `docs/reference/kv.md`. */
+
 import { join } from 'node:path'
+import { isUint8Array } from 'node:util/types'
 import {
   checkDirectory,
   checkFunction,
@@ -338,7 +340,7 @@ function conditionFields(key: KeyValueData, options: ConditionOptions) {
 /** Copies `data`, because the caller may reuse its buffer while a read waits for a quorum. */
 function toBytes(argument: string, data: KeyValueData): Buffer {
   // UTF-8 replaces every lone surrogate with U+FFFD, so different strings would become the same key.
-  if (typeof data === 'string' ? data.isWellFormed() : data instanceof Uint8Array) return Buffer.from(data)
+  if (typeof data === 'string' ? data.isWellFormed() : isUint8Array(data)) return Buffer.from(data)
   throw new InvalidArgumentError(
     argument,
     `Invalid ${argument}: expected a well-formed string or a Uint8Array, got ${formatValue(data)}`,

@@ -1,13 +1,45 @@
 /** Validation before encoding. Rejects values that the encoder would silently alter. */
+import { isDate, isMap, isSet, isUint8Array } from 'node:util/types'
 import { cborLimits } from './cbor-limits.ts'
 
+const tooDeep = `nesting deeper than ${cborLimits.depth}`
 const bigintEnd = 256n ** BigInt(cborLimits.bigintBytes)
+
+/**
+ * Returns `value`, or a copy of it if it has parts from another realm, as under Jest. cbor-x recognizes only the
+ * classes of its own realm.
+ *
+ * @throws If a part of it would not survive a round trip.
+ */
+export function toEncodable(value: unknown): unknown {
+  if (findUnencodable(value) === undefined) return value
+  const copy = copyToThisRealm(value, 0)
+  const found = findUnencodable(copy)
+  if (found !== undefined) throw new Error(`Cannot encode ${found} as CBOR`)
+  return copy
+}
+
+function copyToThisRealm(value: unknown, depth: number): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (depth >= cborLimits.depth) throw new Error(`Cannot encode ${tooDeep} as CBOR`)
+  if (isUint8Array(value)) return value instanceof Uint8Array ? value : new Uint8Array(value)
+  const copy = (item: unknown): unknown => copyToThisRealm(item, depth + 1)
+  const prototype: unknown = Object.getPrototypeOf(value)
+  if (prototype === null || isObjectPrototype(prototype))
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, copy(item)]))
+  // An instance of a subclass is left to be refused.
+  if (!isObjectPrototype(Object.getPrototypeOf(prototype) ?? prototype)) return value
+  if (Array.isArray(value)) return Array.from(value, copy)
+  if (isMap(value)) return new Map(Array.from(value, ([key, item]) => [copy(key), copy(item)]))
+  if (isSet(value)) return new Set(Array.from(value, copy))
+  return isDate(value) ? new Date(value) : value
+}
 
 /**
  * Describes the first part of `value` that would not survive a round trip, or returns `undefined`. Throws
  * only if a getter on `value` throws.
  */
-export function findUnencodable(value: unknown, depth = 0): string | undefined {
+function findUnencodable(value: unknown, depth = 0): string | undefined {
   switch (typeof value) {
     case 'undefined':
     case 'boolean':
@@ -28,7 +60,7 @@ export function findUnencodable(value: unknown, depth = 0): string | undefined {
 
 function findInObject(value: object, depth: number): string | undefined {
   // Tags count as nesting levels, to match the validation before decoding.
-  if (depth >= cborLimits.depth) return `nesting deeper than ${cborLimits.depth}`
+  if (depth >= cborLimits.depth) return tooDeep
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === null || isObjectPrototype(prototype)) return findInProperties(value, depth)
   if (value instanceof Uint8Array) return undefined

@@ -1,7 +1,8 @@
 /** The pluggable serialization interface and its built-in implementations. */
+import { isUint8Array } from 'node:util/types'
 // Avoid the main entry point of cbor-x, because it loads a native module.
 import { Decoder, Encoder } from 'cbor-x/encode'
-import { findUnencodable } from './cbor-encodable.ts'
+import { toEncodable } from './cbor-encodable.ts'
 import { findCborError, type TextItem } from './cbor-well-formed.ts'
 
 /**
@@ -29,7 +30,8 @@ export interface Codec<T> {
  *
  * Supports primitives, plain objects, arrays, `Uint8Array`, `Map`, `Set`, `Date` and `bigint`. A `Buffer`
  * decodes as a `Uint8Array`, an array hole as `undefined`, and -0 as 0. Values may be nested 500 levels deep.
- * The tag of a `Map`, `Set`, `Date`, `Uint8Array` or large `bigint` counts as one level.
+ * The tag of a `Map`, `Set`, `Date`, `Uint8Array` or large `bigint` counts as one level. Values may come from
+ * another realm, as under Jest.
  *
  * `encode` throws for anything else, including class instances, functions, lone surrogates, a property named
  * `__proto__`, objects with more than 65,535 properties and bigints over 4 KiB. `decode` throws unless the
@@ -62,9 +64,7 @@ export function createTransientCborCodec<T>(): Codec<T> {
   return {
     name: 'cbor',
     encode: (value) => {
-      const found = findUnencodable(value)
-      if (found !== undefined) throw new Error(`Cannot encode ${found} as CBOR`)
-      const bytes = encoder.encode(value)
+      const bytes = encoder.encode(toEncodable(value))
       // A getter or an iterator can show the encoder another value. Committing that would stop every member.
       assertValidCbor(bytes)
       return bytes
@@ -86,7 +86,7 @@ function assertValidCbor(bytes: Uint8Array, bomTexts?: TextItem[]): void {
 export const bytesCodec: Codec<Uint8Array> = {
   name: 'bytes',
   encode: (value) => {
-    if (!(value instanceof Uint8Array)) throw new TypeError('Invalid value: expected a Uint8Array')
+    if (!isUint8Array(value)) throw new TypeError('Invalid value: expected a Uint8Array')
     return value
   },
   decode: (bytes) => bytes,

@@ -1,4 +1,5 @@
 /** Encoding of stop signs. A stop sign is the final entry of a cluster configuration. */
+import { isUint8Array } from 'node:util/types'
 import { checkFields, formatValue, InvalidArgumentError } from '../base/index.ts'
 import { createCborCodec } from '../codec/index.ts'
 
@@ -73,7 +74,7 @@ function validateStopSign(stopSign: StopSign): string | undefined {
   if (quorum !== undefined && !(isCount(quorum?.readQuorumSize) && isCount(quorum?.writeQuorumSize))) {
     return 'flexibleQuorum.readQuorumSize and writeQuorumSize must be integers >= 0'
   }
-  if (stopSign.metadata !== undefined && !(stopSign.metadata instanceof Uint8Array))
+  if (stopSign.metadata !== undefined && !isUint8Array(stopSign.metadata))
     return 'metadata must be a Uint8Array'
   return undefined
 }

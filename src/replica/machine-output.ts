@@ -1,4 +1,5 @@
 /** Validates the values that a state machine returns. */
+import { isUint8Array } from 'node:util/types'
 import { formatValue, isThenable } from '../base/index.ts'
 import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
 import type { MachineSnapshot, Position, StateMachine } from './state-machine.ts'
@@ -44,8 +45,7 @@ export async function* readImage(
     if (image.isRepeatable && image.blocksApply)
       throw new TypeError('a snapshot cannot have both isRepeatable and blocksApply')
     for await (const chunk of data) {
-      if (!(chunk instanceof Uint8Array))
-        throw new TypeError('snapshot data must consist of Uint8Array chunks')
+      if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
       yield chunk
     }
   } catch (error) {

@@ -1,5 +1,7 @@
 /** Joins a consensus log with a state machine. See `docs/reference/replica.md`. */
+
 import assert from 'node:assert/strict'
+import { isUint8Array } from 'node:util/types'
 import {
   checkIndex,
   checkOptions,
@@ -441,7 +443,7 @@ export class Replica<C, R> {
     const { codec } = this.#settings
     try {
       const payload = codec.encode(command)
-      if (!(payload instanceof Uint8Array)) throw new TypeError('the codec must return a Uint8Array')
+      if (!isUint8Array(payload)) throw new TypeError('the codec must return a Uint8Array')
       if (payload.length > maxCommandBytes)
         throw new RangeError(`it has ${payload.length} bytes, but the limit is ${maxCommandBytes}`)
       // A codec may return the caller's buffer or reuse its own.

@@ -1,4 +1,5 @@
 /** One instance of the application's state machine, with its own wall clock. */
+import { isUint8Array } from 'node:util/types'
 import { isThenable } from '../base/index.ts'
 import { type Codec, createCborCodec } from '../codec/index.ts'
 import { type FileSystem, makeDirectoryDurable, Path } from '../files/index.ts'
@@ -98,7 +99,7 @@ export class TestedMachine {
 export async function concatChunks(data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<Buffer> {
   const chunks: Buffer[] = []
   for await (const chunk of data) {
-    if (!(chunk instanceof Uint8Array)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
+    if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
     chunks.push(Buffer.from(chunk))
   }
   return Buffer.concat(chunks)

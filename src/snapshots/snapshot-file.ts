@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types'
 import { checkIndex, invalidArgument, toReadError } from '../base/index.ts'
 import { type OpenFile, readFully } from '../files/index.ts'
 import { isDataLoss, snapshotsClosed, unusableSnapshotError } from './snapshot-errors.ts'
@@ -43,7 +44,7 @@ export class SnapshotFile {
     checkIndex('bytes', bytes)
     if (position + bytes > this.#info.bytes)
       throw invalidArgument('bytes', `a range that ends at or before byte ${this.#info.bytes}`, bytes)
-    if (buffer !== undefined && !(buffer instanceof Uint8Array && buffer.length >= bytes))
+    if (buffer !== undefined && !(isUint8Array(buffer) && buffer.length >= bytes))
       throw invalidArgument('buffer', `a Uint8Array of at least ${bytes} bytes`, buffer)
     const reading = readFully(
       this.#data,

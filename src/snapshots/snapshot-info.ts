@@ -1,4 +1,5 @@
 /** Snapshot metadata types and validation. */
+import { isUint8Array } from 'node:util/types'
 import {
   checkIndex,
   checkOptions,
@@ -67,8 +68,8 @@ export function checkMeta(meta: SnapshotMeta): void {
 }
 
 function checkOptionalBytes(argument: string, value: unknown, maxBytes: number): void {
-  if (value === undefined || (value instanceof Uint8Array && value.length <= maxBytes)) return
-  const actual = value instanceof Uint8Array ? `${value.length} bytes` : formatValue(value)
+  if (value === undefined || (isUint8Array(value) && value.length <= maxBytes)) return
+  const actual = isUint8Array(value) ? `${value.length} bytes` : formatValue(value)
   throw new InvalidArgumentError(
     argument,
     `Invalid ${argument}: expected a Uint8Array of at most ${maxBytes} bytes, got ${actual}`,

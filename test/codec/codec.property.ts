@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { createContext } from 'node:vm'
+import { MessageChannel, moveMessagePortToContext, receiveMessageOnPort } from 'node:worker_threads'
 import fc from 'fast-check'
-import { test } from 'vitest'
+import { onTestFinished, test } from 'vitest'
 import { createCborCodec } from '../../src/codec/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
@@ -75,6 +77,24 @@ test('supported values round-trip', () => {
         return
       }
       assert.deepStrictEqual(codec.decode(encoded.result), input)
+    }),
+    propertyParameters(300),
+  )
+})
+
+test('a value from another realm has the same encoding', () => {
+  const { port1, port2 } = new MessageChannel()
+  const receiver = moveMessagePortToContext(port2, createContext())
+  onTestFinished(() => port1.close())
+  fc.assert(
+    fc.property(value, (input) => {
+      port1.postMessage([input])
+      const foreign = receiveMessageOnPort(receiver)?.message
+      assert.notEqual(foreign.constructor, Array)
+      assert.deepStrictEqual(
+        attempt(() => codec.encode({ foreign })),
+        attempt(() => codec.encode({ foreign: [input] })),
+      )
     }),
     propertyParameters(300),
   )

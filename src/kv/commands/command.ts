@@ -1,4 +1,5 @@
 /** Key-value commands and their encoding in the log. See `docs/formats.md`. */
+import { isUint8Array } from 'node:util/types'
 import { checkIndex, findUnknownField, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import { type Codec, readU32, readU64, writeU32, writeU64 } from '../../codec/index.ts'
 
@@ -105,7 +106,7 @@ function checkField(command: CommandFields, name: FieldName, rule: Shape[FieldNa
   if (field === undefined && (rule === undefined || rule === 'optional')) return
   if (field === null && rule === 'nullable') return
   if (rule === undefined) throw invalid(`${command.kind} does not accept ${name}`)
-  if (isNumberField(name) ? typeof field === 'number' : field instanceof Uint8Array) return
+  if (isNumberField(name) ? typeof field === 'number' : isUint8Array(field)) return
   throw invalid(
     `${name} must be a ${isNumberField(name) ? 'number' : 'Uint8Array'}, got ${formatValue(field)}`,
   )

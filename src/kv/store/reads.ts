@@ -1,4 +1,5 @@
 /** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
+import { isUint8Array } from 'node:util/types'
 import { checkBoolean, checkOptions, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import type { RowRange, StateReader } from '../backend.ts'
 import { maxKeyBytes } from '../commands/limits.ts'
@@ -11,7 +12,7 @@ const bytesPerRead = 1024 * 1024
 
 /** @throws {InvalidArgumentError} If `key` is not a Uint8Array. */
 export function checkKey(argument: string, key: unknown): asserts key is Uint8Array {
-  if (key instanceof Uint8Array) return
+  if (isUint8Array(key)) return
   throw new InvalidArgumentError(argument, `Invalid ${argument} ${formatValue(key)}: expected a Uint8Array`)
 }
 

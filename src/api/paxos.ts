@@ -4,8 +4,10 @@
  */
 export {
   type Ballot,
+  compareBallots,
   type OpenPaxosStorageOptions,
   type PaxosOp,
   PaxosStorage,
   type StopSign,
+  zeroBallot,
 } from '../paxos/index.ts'

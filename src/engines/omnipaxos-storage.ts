@@ -29,7 +29,7 @@ const operationKinds = [
 
 /** Must match `Field` in `storage.rs`. */
 const fields: readonly ((storage: Storage, baseIndex: number) => number | undefined)[] = [
-  (storage, baseIndex) => storage.logStore.nextIndex - baseIndex,
+  (storage, baseIndex) => storage.nextIndex - baseIndex,
   (storage, baseIndex) => storage.getDecidedIdx() - baseIndex,
   (storage) => storage.getPromise()?.n,
   (storage) => storage.getPromise()?.pid,

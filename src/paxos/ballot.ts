@@ -10,6 +10,9 @@ export interface Ballot {
   readonly pid: number
 }
 
+/** The lowest ballot, for a node that has none yet: `storage.getPromise() ?? zeroBallot`. */
+export const zeroBallot: Ballot = Object.freeze({ configId: 0, n: 0, priority: 0, pid: 0 })
+
 const fields = ['configId', 'n', 'priority', 'pid'] as const
 const ballotBytes = fields.length * 8
 

@@ -1,7 +1,7 @@
 /** The OmniPaxos storage contract. See `docs/reference/paxos.md`. */
 
 export type { Ballot } from './ballot.ts'
-export { checkBallot, compareBallots, formatBallot } from './ballot.ts'
+export { checkBallot, compareBallots, formatBallot, zeroBallot } from './ballot.ts'
 export type { PaxosOp } from './operations.ts'
 export {
   type OpenPaxosStorageOptions,

@@ -68,8 +68,9 @@ export const paxosMetaKeys = {
  *
  * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
  * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
- * - `InvalidArgumentError` if a write violates Paxos: it lowers the promise, accepted round or decided index,
- *   accepts in a round that was not promised, replaces a decided entry, or decides one that was not accepted.
+ * - `InvalidArgumentError` if a write violates Paxos: it lowers the promise, decided index or compacted index,
+ *   accepts in another round than the promised one, decides what was not accepted, replaces what is decided, or
+ *   gives up entries that are neither decided nor covered by a snapshot.
  * - `LogClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
  * - `ReadFailedError` if a disk read fails.
@@ -84,6 +85,8 @@ export class PaxosStorage<T, S = unknown> {
   #snapshots: SnapshotStore | undefined
   /** The running `batch()` callback, with the error of its first failed write. */
   #batch: { failure?: { readonly error: unknown } } | undefined
+  /** Whether a snapshot, compacted index or trim may still be deferred. An engine acknowledges these too. */
+  #hasDeferredCompaction = false
 
   /**
    * Takes ownership of `log`: `close()` closes it.
@@ -160,6 +163,11 @@ export class PaxosStorage<T, S = unknown> {
   /** Underlying log store. Do not modify its entries or its `paxos.*` metadata directly. */
   get logStore(): LogStore {
     return this.#log
+  }
+
+  /** The end of the log: the index of the next entry, `getCompactedIdx() + getLogLen()`. Ignores a stop sign. */
+  get nextIndex(): number {
+    return this.#log.nextIndex
   }
 
   /** Appends `entry` and returns the new log length. Durable on return. */
@@ -241,7 +249,10 @@ export class PaxosStorage<T, S = unknown> {
     this.#writeOne({ kind: 'trim', upTo })
   }
 
-  /** Sets the compacted index, which may move in either direction. Deferred. */
+  /**
+   * Raises the compacted index. Deferred. It may pass the decided index only in a {@link writeAtomically} call
+   * that also stores a snapshot.
+   */
   setCompactedIdx(index: number): void {
     this.#writeOne({ kind: 'setCompactedIdx', index })
   }
@@ -251,7 +262,11 @@ export class PaxosStorage<T, S = unknown> {
     return this.#log.compactedIndex
   }
 
-  /** Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. */
+  /**
+   * Stores the snapshot of the entries below the compacted index. Until an entry is compacted, `undefined` clears
+   * it. Deferred. Prefer one {@link writeAtomically} call with its compacted index: a snapshot is opaque, so on its
+   * own an older one cannot be refused.
+   */
   setSnapshot(snapshot: S | undefined): void {
     this.#writeOne({ kind: 'setSnapshot', snapshot })
   }
@@ -291,7 +306,8 @@ export class PaxosStorage<T, S = unknown> {
   /**
    * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible
    * immediately. Hold the engine's outgoing messages until the promise resolves. It also waits for the writes
-   * of earlier batches, which `work` may have read. Deferred writes alone cause no flush.
+   * of earlier batches, which `work` may have read. Of the deferred writes, only the decided index may stay
+   * deferred, and it alone causes no flush.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
@@ -353,7 +369,10 @@ export class PaxosStorage<T, S = unknown> {
   /** Throws the error of a failed write in place of any error from the engine, because it is the cause. */
   async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
     try {
-      if (this.#log.hasPendingWrites) await this.#log.flush({ operation: 'batch' })
+      const label = { operation: 'batch', parts: [] }
+      if (this.#hasDeferredCompaction) this.#log.stage([], label)
+      this.#hasDeferredCompaction = false
+      if (this.#log.hasPendingWrites) await this.#log.flush(label)
     } catch (error) {
       if (failure === undefined || error instanceof WriteFailedError) throw error
     }
@@ -370,6 +389,8 @@ export class PaxosStorage<T, S = unknown> {
           ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
           : undefined
       this.#engineLog.write(operation, durability, logOps, parts)
+      this.#hasDeferredCompaction ||=
+        durability === 'deferred' && ops.some(({ kind }) => kind !== 'setDecidedIdx')
     } catch (error) {
       // The engine may swallow the error, or wrap it in one of its own.
       if (batch !== undefined) batch.failure ??= { error }
@@ -393,10 +414,11 @@ export class PaxosStorage<T, S = unknown> {
     return {
       log: this.#log.name,
       nextIndex: this.#log.nextIndex,
+      compactedIdx: this.#log.compactedIndex,
+      decidedIdx: log.readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0,
       promise: () => log.readMeta(paxosMetaKeys.promise, decodeBallot),
-      acceptedRound: () => log.readMeta(paxosMetaKeys.acceptedRound, decodeBallot),
-      decidedIdx: () => log.readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0,
-      hasStopsign: () => this.#log.getMeta(paxosMetaKeys.stopsign) !== undefined,
+      encodedStopsign: () => this.#log.getMeta(paxosMetaKeys.stopsign),
+      hasSnapshot: () => this.#log.getMeta(paxosMetaKeys.snapshot) !== undefined,
     }
   }
 
@@ -432,6 +454,7 @@ export class PaxosStorage<T, S = unknown> {
         checkIndex('index', op.index)
         return [{ kind: 'compact', index: op.index }]
       case 'trim':
+        checkIndex('upTo', op.upTo)
         return [{ kind: 'trim', upTo: op.upTo }]
       case 'setSnapshot':
         if (op.snapshot === undefined) return [setMeta(paxosMetaKeys.snapshot, undefined)]

@@ -25,6 +25,7 @@ import {
   formatBallot,
   PaxosStorage,
   paxosMetaKeys,
+  zeroBallot,
 } from '../paxos/index.ts'
 import { RaftStorage, raftMetaKeys, type ServerId } from '../raft/index.ts'
 import { SnapshotStore } from '../snapshots/index.ts'
@@ -258,7 +259,7 @@ class DurablePaxos {
     open?: PaxosStorage<unknown>,
   ): string | undefined {
     const order = (durable: Ballot | undefined, claimed: Ballot): number =>
-      compareBallots(durable ?? noBallot, claimed)
+      compareBallots(durable ?? zeroBallot, claimed)
     if (promise && order(this.#storage.getPromise(), promise) < 0)
       return `promised ballot (${formatBallot(promise)}) before that promise was durable`
     if (snapshot > this.#length && snapshot > this.#snapshotIndex)
@@ -298,7 +299,7 @@ class DurablePaxos {
   }
 
   get #length(): number {
-    return this.#storage.logStore.nextIndex + (this.#storage.getStopsign() ? 1 : 0)
+    return this.#storage.nextIndex + (this.#storage.getStopsign() ? 1 : 0)
   }
 
   get #snapshotIndex(): number {
@@ -308,7 +309,6 @@ class DurablePaxos {
 }
 
 /** Engines report this ballot until they have stored one. */
-const noBallot: Ballot = { configId: 0, n: 0, priority: 0, pid: 0 }
 
 /** The check decodes no data, so it only has to present the name of the store's codec. */
 function storedCodec(log: LogStore, key: string): Codec<Uint8Array> {

@@ -55,8 +55,7 @@ export class DurabilityMonitor {
   /** Does nothing if the engine encodes commands in a way that hides their text. */
   checkCommit(verb: 'applied' | 'acknowledged', command: string): void {
     const { storage } = this.#host
-    const entry =
-      storage && findEntry(storage instanceof RaftStorage ? storage.logStore : storage.logStore, command)
+    const entry = storage && findEntry(storage.logStore, command)
     if (entry === undefined) return
     const offense = `${verb} ${command} while it was durable on`
     this.#checkQuorum(offense, (store) => store.hasEntry(entry.index, entry.bytes))

@@ -206,7 +206,10 @@ const paxoses = scenariosOf<Paxos>(
       (paxos) => paxos.getCompactedIdx() === 1,
     ),
     'paxos.trim': paxosSteps(
-      (paxos) => paxos.trim(1),
+      (paxos) => {
+        paxos.setCompactedIdx(1)
+        paxos.trim(1)
+      },
       (paxos) => paxos.logStore.firstIndex === 1,
     ),
     'paxos.set_snapshot': paxosSteps(

@@ -33,8 +33,8 @@ const paxosWrites: readonly (readonly [label: string, op: Op, call: (paxos: Paxo
   ['append_entries', { kind: 'appendEntries', entries: ['c'] }, (paxos) => paxos.appendEntries(['c'])],
   [
     'append_on_prefix',
-    { kind: 'appendOnPrefix', from: 1, entries: ['c'] },
-    (paxos) => paxos.appendOnPrefix(1, ['c']),
+    { kind: 'appendOnPrefix', from: 2, entries: ['c'] },
+    (paxos) => paxos.appendOnPrefix(2, ['c']),
   ],
   ['set_promise', { kind: 'setPromise', ballot: ballot(3) }, (paxos) => paxos.setPromise(ballot(3))],
   [
@@ -43,8 +43,8 @@ const paxosWrites: readonly (readonly [label: string, op: Op, call: (paxos: Paxo
     (paxos) => paxos.setAcceptedRound(ballot(2)),
   ],
   ['set_stopsign', { kind: 'setStopsign', stopsign }, (paxos) => paxos.setStopsign(stopsign)],
-  ['set_decided_idx', { kind: 'setDecidedIdx', index: 2 }, (paxos) => paxos.setDecidedIdx(2)],
-  ['set_compacted_idx', { kind: 'setCompactedIdx', index: 0 }, (paxos) => paxos.setCompactedIdx(0)],
+  ['set_decided_idx', { kind: 'setDecidedIdx', index: 3 }, (paxos) => paxos.setDecidedIdx(3)],
+  ['set_compacted_idx', { kind: 'setCompactedIdx', index: 2 }, (paxos) => paxos.setCompactedIdx(2)],
   ['trim', { kind: 'trim', upTo: 1 }, (paxos) => paxos.trim(1)],
   ['set_snapshot', { kind: 'setSnapshot', snapshot: 's' }, (paxos) => paxos.setSnapshot('s')],
 ]
@@ -67,8 +67,8 @@ describe.each([
     const paxos: Paxos = new PaxosStorage(log, fixture.options)
     paxos.writeAtomically([
       { kind: 'setPromise', ballot: ballot(2) },
-      { kind: 'appendEntries', entries: ['a', 'b'] },
-      { kind: 'setDecidedIdx', index: 1 },
+      { kind: 'appendEntries', entries: ['a', 'b', 'c'] },
+      { kind: 'setDecidedIdx', index: 2 },
       { kind: 'setCompactedIdx', index: 1 },
     ])
     return { ...fixture, paxos }

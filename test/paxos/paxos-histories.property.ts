@@ -20,7 +20,7 @@ const draw: fc.Arbitrary<Draw> = fc.record({
   kind: fc.constantFrom(
     ...(['appendEntry', 'appendEntries', 'appendOnPrefix', 'appendOnPrefix', 'setPromise'] as const),
     ...(['setPromise', 'setAcceptedRound', 'setDecidedIdx', 'setDecidedIdx', 'setStopsign'] as const),
-    ...(['setSnapshot', 'trim', 'sync', 'crash'] as const),
+    ...(['setSnapshot', 'setCompactedIdx', 'trim', 'sync', 'crash'] as const),
   ),
   back: fc.integer({ min: -2, max: 4 }),
   entries: fc.array(fc.constantFrom('a', 'b'), { maxLength: 3 }),
@@ -28,7 +28,7 @@ const draw: fc.Arbitrary<Draw> = fc.record({
 })
 
 function toOperations(storage: PaxosStorage<string, string>, { kind, back, entries }: Draw): readonly Op[] {
-  const index = Math.max(0, storage.logStore.nextIndex - back)
+  const index = Math.max(0, storage.nextIndex - back)
   const ballot: Ballot = { configId: 1, n: (storage.getPromise()?.n ?? 2) - back, priority: 0, pid: 1 }
   switch (kind) {
     case 'appendEntry':
@@ -41,16 +41,16 @@ function toOperations(storage: PaxosStorage<string, string>, { kind, back, entri
     case 'setAcceptedRound':
       return [{ kind, ballot }]
     case 'setDecidedIdx':
+    case 'setCompactedIdx':
       return [{ kind, index }]
     case 'setStopsign':
       return [{ kind, stopsign: back > 0 ? undefined : { nextConfig: { configurationId: 2, nodes: [] } } }]
     case 'setSnapshot':
       return [{ kind, snapshot: 's' }]
     case 'trim':
-      // Engines trim and compact together, and never lower the compacted index.
       return [
         { kind, upTo: index },
-        { kind: 'setCompactedIdx', index: Math.max(index, storage.getCompactedIdx()) },
+        ...(entries.length > 0 ? [{ kind: 'setCompactedIdx', index } as const] : []),
       ]
     default:
       // Synchronize with a leader: install its snapshot and the entries after it.
@@ -58,7 +58,7 @@ function toOperations(storage: PaxosStorage<string, string>, { kind, back, entri
         { kind: 'setAcceptedRound', ballot },
         { kind: 'setDecidedIdx', index: index + back },
         { kind: 'trim', upTo: index },
-        { kind: 'setCompactedIdx', index: Math.max(index, storage.getCompactedIdx()) },
+        { kind: 'setCompactedIdx', index },
         { kind: 'setSnapshot', snapshot: 's' },
         { kind: 'appendOnPrefix', from: index, entries },
       ]

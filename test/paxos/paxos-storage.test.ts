@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
+import { type Ballot, compareBallots, type PaxosOp, PaxosStorage, zeroBallot } from '../../src/api/paxos.ts'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../src/log/index.ts'
-import { type Ballot, PaxosStorage } from '../../src/paxos/index.ts'
 import { MemoryNode } from '../raft/fixtures.ts'
 
 const round = (n: number): Ballot => ({ configId: 1, n, priority: 0, pid: 1 })
@@ -68,6 +68,83 @@ test.each<[string, (storage: PaxosStorage<string>) => void, RegExp]>([
     3,
   ])
   expect(storage.getEntries(0, 5)).toEqual(['a', 'b', 'c', 'd', 'e'])
+})
+
+type Op = PaxosOp<string, unknown>
+const snapshotAt = (index: number): Op[] => [
+  { kind: 'setSnapshot', snapshot: index },
+  { kind: 'setCompactedIdx', index },
+  { kind: 'trim', upTo: index },
+]
+const decideStopsign: Op[] = [
+  { kind: 'setStopsign', stopsign },
+  { kind: 'setDecidedIdx', index: 6 },
+]
+
+test.each<[string, before: Op[], refused: Op[], RegExp]>([
+  ['an older snapshot', snapshotAt(8), snapshotAt(4), /lower the compacted index .* from 8 to 4/],
+  [
+    'clearing a needed snapshot',
+    snapshotAt(2),
+    [{ kind: 'setSnapshot', snapshot: undefined }],
+    /clear the snapshot/,
+  ],
+  [
+    'compacting undecided entries',
+    snapshotAt(2),
+    [{ kind: 'setCompactedIdx', index: 4 }],
+    /decided index is 3/,
+  ],
+  ['trimming past the compacted index', snapshotAt(2), [{ kind: 'trim', upTo: 3 }], /compacted index is 2/],
+  [
+    'accepting below the promise',
+    [{ kind: 'setPromise', ballot: round(4) }],
+    [{ kind: 'setAcceptedRound', ballot: round(3) }],
+    /n 4 .* was promised/,
+  ],
+  [
+    'an entry after a decided stop sign',
+    decideStopsign,
+    [{ kind: 'appendEntry', entry: 'f' }],
+    /stop sign at index 5/,
+  ],
+  ['a snapshot past a decided stop sign', decideStopsign, snapshotAt(6), /stop sign at index 5/],
+  [
+    'replacing a decided stop sign',
+    decideStopsign,
+    [{ kind: 'setStopsign', stopsign: { ...stopsign, metadata: Uint8Array.of(1) } }],
+    /stop sign at index 5/,
+  ],
+])('refuses %s', (_, before, refused, message) => {
+  const storage = storageWith()
+  storage.writeAtomically(before)
+  const read = () => [storage.nextIndex, storage.getSnapshot(), storage.getSuffix(0), storage.getStopsign()]
+  const expected = read()
+  expect(() => storage.writeAtomically(refused)).toThrow(message)
+  expect(read()).toEqual(expected)
+})
+
+test('accepts what OmniPaxos writes after a decided stop sign: a synchronization, a trim and a snapshot', () => {
+  const storage = storageWith()
+  storage.writeAtomically(decideStopsign)
+  storage.setPromise(round(3))
+  storage.writeAtomically([
+    { kind: 'setAcceptedRound', ballot: round(3) },
+    { kind: 'setDecidedIdx', index: 6 },
+    { kind: 'appendOnPrefix', from: 6, entries: [] },
+    { kind: 'setStopsign', stopsign },
+  ])
+  storage.writeAtomically([
+    { kind: 'trim', upTo: 4 },
+    { kind: 'setCompactedIdx', index: 4 },
+  ])
+  storage.writeAtomically(snapshotAt(5).reverse())
+  expect([storage.nextIndex, storage.getLogLen(), storage.getDecidedIdx()]).toEqual([5, 0, 6])
+})
+
+test('ballots sort by configuration first, after the zero ballot', () => {
+  const sorted = [zeroBallot, round(1), { ...round(1), pid: 2 }, round(2), { ...round(0), configId: 2 }]
+  expect(sorted.toReversed().sort(compareBallots)).toEqual(sorted)
 })
 
 test('a stop sign counts as accepted', () => {
@@ -137,7 +214,7 @@ test('batch() rejects with the error thrown by the callback', async () => {
   await expect(batched).rejects.toBeInstanceOf(InvalidArgumentError)
 })
 
-test('batch() does not flush for deferred writes alone', async () => {
+test('batch() does not flush for a decided index alone', async () => {
   const storage = storageWith()
   storage.flushSync()
   await storage.batch(() => storage.setDecidedIdx(5))

@@ -101,6 +101,8 @@ test('a snapshot beyond the decided entries of a Paxos log does not displace the
     writer.end('state')
     await writer.finish()
   }
+  storage.setDecidedIdx(1)
+  storage.setCompactedIdx(1)
   storage.trim(1)
   expect(await storage.snapshots.retain(1)).toBe(0)
 })

@@ -86,7 +86,7 @@ export class DecidedLog {
 
   /** The number of decided entries, without a stop sign that has not been passed yet. */
   get decidedIndex(): number {
-    return Math.min(this.storage.getDecidedIdx(), this.storage.logStore.nextIndex)
+    return Math.min(this.storage.getDecidedIdx(), this.storage.nextIndex)
   }
 
   /** Begins a cluster: decides the whole log and `entry`, which then precede a new configuration. */
@@ -104,7 +104,7 @@ export class DecidedLog {
   /** If the stop sign is decided, replaces it with the entry that it carries and enters the next configuration. */
   passStopSign(): boolean {
     const { storage } = this
-    if (storage.getDecidedIdx() <= storage.logStore.nextIndex) return false
+    if (storage.getDecidedIdx() <= storage.nextIndex) return false
     const entry = storage.getStopsign()?.metadata ?? assert.fail('a stop sign carries a membership entry')
     this.#endConfiguration(storage.getDecidedIdx(), [{ kind: 'appendEntry', entry }])
     return true
@@ -137,7 +137,7 @@ export class DecidedLog {
     assert(from === this.decidedIndex, 'a piece continues the decided entries')
     assert(ballot.configId === this.promise.configId, 'members agree on where each configuration ends')
     const end = from + entries.length
-    const accepted = storage.getEntries(from, Math.min(end, storage.logStore.nextIndex))
+    const accepted = storage.getEntries(from, Math.min(end, storage.nextIndex))
     // Rule 1.
     const kept = entries.findIndex((entry, offset) => !isSame(entry, accepted[offset]))
     const writes = kept < 0 ? [] : replaceFrom(from + kept, entries.slice(kept))
@@ -177,7 +177,7 @@ export class DecidedLog {
     } else
       storage.writeAtomically([
         // Rule 1. Whatever was accepted after the snapshot may be decided.
-        ...(index > storage.logStore.nextIndex ? drop : []),
+        ...(index > storage.nextIndex ? drop : []),
         ...skip,
         { kind: 'setPromise', ballot: higherBallot(promise, ballot) },
       ])

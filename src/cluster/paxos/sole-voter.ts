@@ -9,7 +9,7 @@ export function startSoleVoter({ id, configurationId, storage }: OmniPaxosOption
   const accept = (write: () => void): boolean => {
     if (isStopped()) return false
     write()
-    storage.setDecidedIdx(storage.logStore.nextIndex + Number(isStopped()))
+    storage.setDecidedIdx(storage.nextIndex + Number(isStopped()))
     return true
   }
   const append = (entry: Uint8Array): boolean => accept(() => storage.appendEntries([entry]))
@@ -18,7 +18,7 @@ export function startSoleVoter({ id, configurationId, storage }: OmniPaxosOption
   storage.writeAtomically([
     { kind: 'setPromise', ballot },
     { kind: 'setAcceptedRound', ballot },
-    { kind: 'setDecidedIdx', index: storage.logStore.nextIndex + Number(isStopped()) },
+    { kind: 'setDecidedIdx', index: storage.nextIndex + Number(isStopped()) },
   ])
   // The member leads only once this entry is applied, and by then its term is durable.
   append(new Uint8Array())

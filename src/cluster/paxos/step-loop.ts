@@ -270,7 +270,7 @@ export class StepLoop implements Driver {
     const leader = this.#configuration?.leader
     const previous = this.#elected
     this.#elected = leader === undefined ? undefined : { leader, term: log.term }
-    if (this.#elected?.term !== previous?.term) this.#inheritedIndex = log.storage.logStore.nextIndex
+    if (this.#elected?.term !== previous?.term) this.#inheritedIndex = log.storage.nextIndex
     this.#updateView()
   }
 

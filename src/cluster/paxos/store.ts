@@ -59,6 +59,7 @@ export class PaxosStore implements MemberStore {
     // from the decided ones, so an on-disk machine must not replay them.
     if (newest !== undefined && newest.index > this.logStore.firstIndex) {
       await this.snapshots.verify(newest.id)
+      if (newest.index > log.decidedIndex) log.passStopSign()
       this.#startAtSnapshot(newest.index, { startIndex: log.startIndex, ballot: log.promise })
     }
     log.begin(firstEntry, floors.paxosBallot(log.promise.configId))

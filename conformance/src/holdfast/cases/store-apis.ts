@@ -98,17 +98,24 @@ const paxos: StoreApi = {
   ],
   setup: [
     ['setPromise', ballot],
-    ['appendEntries', [value, value, value]],
+    [
+      'writeAtomically',
+      [
+        { kind: 'appendEntries', entries: [value, value, value] },
+        { kind: 'setDecidedIdx', index: 2 },
+        { kind: 'setCompactedIdx', index: 1 },
+      ],
+    ],
   ],
   writes: [
     ['appendEntry', value],
     ['appendEntries', [value, value]],
-    ['appendOnPrefix', 1, [value]],
+    ['appendOnPrefix', 2, [value]],
     ['setPromise', ballot],
     ['setAcceptedRound', ballot],
     ['setStopsign', stopSign],
     ['setDecidedIdx', 3],
-    ['setCompactedIdx', 1],
+    ['setCompactedIdx', 2],
     ['trim', 1],
     ['setSnapshot', value],
     [

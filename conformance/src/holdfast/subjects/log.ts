@@ -68,7 +68,7 @@ export function drawInitialOps(log: ModelLog, draw: Draw, stepId: number): Op[] 
   return scenario === 'many' ? [{ kind: 'append', entries: [valueRange(stepId, 3_000, 100)] }] : []
 }
 
-export function drawTrimOrCompact(log: ModelLog, draw: Draw): Op {
+function drawTrimOrCompact(log: ModelLog, draw: Draw): Op {
   const [first, next] = [modelFirstIndex(log), modelNextIndex(log)]
   // Compacting beyond the end leaves a gap before the next entry.
   if (draw.below(6) === 5) return { kind: 'compact', index: next + 1 + draw.below(2) }

@@ -11,20 +11,11 @@ import {
   type Transition,
 } from '../../core/subject.ts'
 import { consume, expandNames, lend, valueName, valueToBytes } from '../../core/values.ts'
-import {
-  consumeValue,
-  drawIndex,
-  drawInitialOps,
-  drawTrimOrCompact,
-  type OpenLog,
-  observeLog,
-  openOnLog,
-} from './log.ts'
+import { consumeValue, drawIndex, drawInitialOps, type OpenLog, observeLog, openOnLog } from './log.ts'
 import {
   applyOps,
   emptyModelLog,
   type ModelLog,
-  modelFirstIndex,
   modelNextIndex,
   movesAppend,
   type Op,
@@ -43,45 +34,94 @@ type Call =
 
 const deferred: readonly string[] = ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot']
 
-function promisedBallot({ meta }: ModelLog): Ballot | undefined {
-  return meta['promise'] === undefined ? undefined : (JSON.parse(meta['promise']) as Ballot)
-}
+const ballotOf = (n: number): Ballot => ({ configId: 1, n, priority: 0, pid: 1 })
+const roundOf = ({ meta }: ModelLog, key: 'promise' | 'accepted round'): number =>
+  meta[key] === undefined ? -1 : (JSON.parse(meta[key]) as Ballot).n
+const decidedOf = ({ meta }: ModelLog): number => Number(meta['decided index'] ?? 0)
 
-/** Draws a write that a correct Paxos engine could make in this state. */
-function nextWrite(log: ModelLog, draw: Draw, stepId: number): Write {
-  const kind = draw.weighted({ append: 6, round: 4, replace: 3, shrink: 3, decided: 2, snapshot: 2, stop: 1 })
+/** Draws the operations of one atomic write. Most are valid, and the others miss a bound by a little. */
+function nextWrites(log: ModelLog, draw: Draw, stepId: number): Write[] {
   const entries = () => draw.list(3, (at) => valueName(draw, stepId, at))
-  const promised = promisedBallot(log)
-  const decided = Math.min(Number(log.meta['decided index'] ?? 0), modelNextIndex(log))
-  if (kind === 'append')
-    return draw.below(2) === 0
-      ? { kind: 'appendEntry', entry: valueName(draw, stepId) }
-      : { kind: 'appendEntries', entries: entries() }
-  if (kind === 'round') {
-    if (promised !== undefined && draw.below(2) === 1) return { kind: 'setAcceptedRound', ballot: promised }
-    return { kind: 'setPromise', ballot: { configId: 1, n: (promised?.n ?? 0) + 1, priority: 0, pid: 1 } }
+  const around = (low: number, high: number): number =>
+    draw.below(6) === 5 ? Math.max(0, draw.pick([low - 1, high + 1])) : draw.between(low, Math.max(low, high))
+  const [promised, decided, next] = [roundOf(log, 'promise'), decidedOf(log), modelNextIndex(log)]
+  const weights = { append: 6, round: 4, replace: 3, decide: 3, compact: 1, trim: 1, install: 2 }
+  switch (draw.weighted({ ...weights, snapshot: 1, stop: 1 })) {
+    case 'append':
+      return draw.below(2) === 0
+        ? [{ kind: 'appendEntry', entry: valueName(draw, stepId) }]
+        : [{ kind: 'appendEntries', entries: entries() }]
+    case 'round':
+      return promised >= 0 && draw.below(2) === 1
+        ? [{ kind: 'setAcceptedRound', ballot: ballotOf(around(promised, promised)) }]
+        : [{ kind: 'setPromise', ballot: ballotOf(around(Math.max(promised, 1), promised + 2)) }]
+    case 'replace':
+      return [
+        { kind: 'appendOnPrefix', from: around(Math.max(decided, log.floor), next), entries: entries() },
+      ]
+    case 'decide':
+      return [{ kind: 'setDecidedIdx', index: around(decided, next) }]
+    case 'compact':
+      return [{ kind: 'setCompactedIdx', index: around(log.floor, decided) }]
+    case 'trim':
+      return [{ kind: 'trim', upTo: around(log.floor, log.floor) }]
+    case 'install':
+      return snapshotAt(around(log.floor, next + 2), valueName(draw, stepId, 8))
+    case 'snapshot':
+      return [{ kind: 'setSnapshot', snapshot: draw.below(2) === 1 ? undefined : valueName(draw, stepId, 8) }]
+    default: {
+      const nextConfig = { configurationId: stepId + 1, nodes: [1, 2] }
+      return [{ kind: 'setStopsign', stopsign: draw.below(3) === 2 ? undefined : { nextConfig } }]
+    }
   }
-  if (kind === 'replace') {
-    const from = Math.max(drawIndex(log, draw), decided, log.floor, modelFirstIndex(log))
-    return { kind: 'appendOnPrefix', from, entries: entries() }
-  }
-  if (kind === 'decided') return { kind: 'setDecidedIdx', index: draw.between(decided, modelNextIndex(log)) }
-  if (kind === 'snapshot')
-    return { kind: 'setSnapshot', snapshot: draw.below(4) === 3 ? undefined : valueName(draw, stepId, 8) }
-  if (kind === 'stop') {
-    const nextConfig = { configurationId: stepId + 1, nodes: [1, 2] }
-    return { kind: 'setStopsign', stopsign: draw.below(3) === 2 ? undefined : { nextConfig } }
-  }
-  const op = drawTrimOrCompact(log, draw)
-  // Decided entries must remain either in the log or in the snapshot below the floor.
-  return toPaxosWrite(op.kind === 'compact' ? { ...op, index: Math.max(op.index, decided) } : op)
 }
 
-/** Converts a log operation to the equivalent Paxos write. */
-function toPaxosWrite(op: Op): Write {
-  if (op.kind === 'compact') return { kind: 'setCompactedIdx', index: op.index }
-  if (op.kind === 'append') return { kind: 'appendEntries', entries: op.entries }
-  return op as Extract<Write, { kind: 'trim' }>
+const snapshotAt = (index: number, snapshot: string): Write[] => [
+  { kind: 'setSnapshot', snapshot },
+  { kind: 'setCompactedIdx', index },
+  { kind: 'trim', upTo: index },
+]
+
+/** Returns whether the atomic write that leads from `before` to `after` keeps an acceptor's invariants. */
+function keepsInvariants(before: ModelLog, writes: readonly Write[], after: ModelLog): boolean {
+  const has = (kind: Write['kind']): boolean => writes.some((write) => write.kind === kind)
+  const [decided, next, accepted] = [
+    decidedOf(before),
+    modelNextIndex(before),
+    roundOf(after, 'accepted round'),
+  ]
+  const hasSnapshot = after.meta['snapshot'] !== undefined
+  let { floor } = before
+  for (const write of writes) {
+    if (write.kind === 'appendOnPrefix' && write.from < Math.min(decided, next)) return false
+    if (write.kind === 'trim' && write.upTo > after.floor) return false
+    if (write.kind !== 'setCompactedIdx') continue
+    if (write.index < floor) return false
+    floor = write.index
+  }
+  return [
+    roundOf(after, 'promise') >= Math.max(roundOf(before, 'promise'), accepted),
+    !has('setAcceptedRound') || accepted >= roundOf(before, 'promise'),
+    decidedOf(after) >= decided,
+    decidedOf(after) <= modelNextIndex(after) + Number('stop sign' in after.meta),
+    decided <= next ||
+      (modelNextIndex(after) === next && after.meta['stop sign'] === before.meta['stop sign']),
+    after.floor <= Math.max(before.floor, decidedOf(after)) || (has('setSnapshot') && hasSnapshot),
+    hasSnapshot || before.meta['snapshot'] === undefined || after.floor === 0,
+  ].every(Boolean)
+}
+
+/** Returns the state after one atomic write, or the name of the error that rejects it. */
+function applyWrites(log: ModelLog, writes: readonly Write[]): ModelLog | string {
+  const state = applyOps(log, writes.map(toLogOp))
+  return typeof state === 'string' || keepsInvariants(log, writes, state) ? state : 'InvalidArgumentError'
+}
+
+/** Like {@link applyWrites}, but each operation is a call of its own. */
+function applyEach(log: ModelLog, writes: readonly Write[]): ModelLog | string {
+  let state: ModelLog | string = log
+  for (const write of writes) if (typeof state !== 'string') state = applyWrites(state, [write])
+  return state
 }
 
 function toLogOp(write: Write): Op {
@@ -118,8 +158,10 @@ function toLogOp(write: Write): Op {
 export const paxosModel: Model<ModelLog, Call> = {
   initial: emptyModelLog,
   next(log, draw, stepId): Call {
-    const initial = drawInitialOps(log, draw, stepId)
-    if (initial.length > 0) return { kind: 'writeAtomically', ops: initial.map(toPaxosWrite) }
+    const [initial] = drawInitialOps(log, draw, stepId)
+    if (initial?.kind === 'append') return { kind: 'appendEntries', entries: initial.entries }
+    if (initial?.kind === 'compact')
+      return { kind: 'writeAtomically', ops: snapshotAt(initial.index, valueName(draw, stepId)) }
     const kind = draw.weighted({
       one: 12,
       writeAtomically: 3,
@@ -128,7 +170,10 @@ export const paxosModel: Model<ModelLog, Call> = {
       getSuffix: 1,
       flush: 1,
     })
-    if (kind === 'one') return nextWrite(log, draw, stepId)
+    if (kind === 'one') {
+      const ops = nextWrites(log, draw, stepId)
+      return ops.length === 1 ? (ops[0] as Write) : { kind: 'writeAtomically', ops }
+    }
     if (kind === 'flush') return { kind }
     if (kind === 'getSuffix') return { kind, from: drawIndex(log, draw) }
     if (kind === 'getEntries') {
@@ -138,10 +183,10 @@ export const paxosModel: Model<ModelLog, Call> = {
     const ops: Write[] = []
     for (let remaining = draw.below(4); remaining > 0; remaining--) {
       const after = applyOps(log, ops.map(toLogOp))
-      ops.push(nextWrite(typeof after === 'string' ? log : after, draw, stepId * 10 + remaining))
+      ops.push(...nextWrites(typeof after === 'string' ? log : after, draw, stepId * 10 + remaining))
     }
     // Avoid invalid batches, because an engine is discarded once a call in its batch is rejected.
-    if (kind === 'batch' && typeof applyOps(log, ops.map(toLogOp)) === 'string') return { kind: 'flush' }
+    if (kind === 'batch' && typeof applyEach(log, ops) === 'string') return { kind: 'writeAtomically', ops }
     return { kind, ops }
   },
   apply(log, call): Transition<ModelLog> {
@@ -151,17 +196,16 @@ export const paxosModel: Model<ModelLog, Call> = {
     if (call.kind === 'getSuffix')
       return read(log.entries.filter(({ index }) => index >= call.from).map(({ value }) => value))
     const writes = 'ops' in call ? call.ops : [call]
-    const state = applyOps(log, writes.map(toLogOp))
-    if (typeof state === 'string') {
-      // The writes after a rejected one have no state to continue, so they may also break an invariant.
-      const continuesAfterRejection = typeof applyOps(log, writes.slice(0, -1).map(toLogOp)) === 'string'
-      const orThrew = continuesAfterRejection ? 'InvalidArgumentError' : undefined
-      return { state: log, result: { threw: state, orThrew }, isDurable: false }
-    }
+    const state = call.kind === 'batch' ? applyEach(log, writes) : applyWrites(log, writes)
+    // A write that the log rejects may also break an invariant, which is checked first.
+    if (typeof state === 'string')
+      return { state: log, result: { threw: state, orThrew: 'InvalidArgumentError' }, isDurable: false }
     const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
-    // Deferred writes at the end of a batch may stay deferred.
-    const deciding = call.kind === 'batch' ? writes.slice(-1) : writes
-    const isDeferred = deciding.every(({ kind }) => deferred.includes(kind))
+    // A batch may leave only a decided index deferred.
+    const isDeferred =
+      call.kind === 'batch'
+        ? writes.at(-1)?.kind === 'setDecidedIdx'
+        : writes.every(({ kind }) => deferred.includes(kind))
     return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
   },
   misplaces: (call, visible, onDisk) => 'ops' in call && movesAppend(call.ops.map(toLogOp), visible, onDisk),

@@ -56,7 +56,7 @@ export interface ConsensusEngine {
    * Returns a prefix of the entries in `[from, to)`, of about `maxBytes` at most, or `undefined` if the first is
    * only in the store.
    */
-  entriesInMemory(from: number, to: number, maxBytes: number): readonly RaftEntry[] | undefined
+  entriesInMemory(from: number, to: number, maxBytes: number): readonly EngineEntry[] | undefined
   /** Acknowledges that the oldest outstanding {@link Ready.committed} batch, which ends at `index`, is applied. */
   applied(index: number): void
   /** Reports that the entry `id` is committed. Has no effect on a leader, or if the log lacks that entry. */
@@ -105,3 +105,6 @@ export interface ReadState {
   readonly index: number
   readonly context: number
 }
+
+/** The engine represents a `noop` as an entry with empty data. */
+export type EngineEntry = RaftEntry & { readonly data: Uint8Array }

@@ -10,6 +10,7 @@ import { randomFillSync } from 'node:crypto'
 import { CompactedError, EngineFailedError, type LogId, UnavailableError } from '../base/index.ts'
 import { encodeFields, FieldReader } from '../codec/index.ts'
 import type { EtcdRaftStorage, RaftEntry } from '../raft/index.ts'
+import type { EngineEntry } from './engine.ts'
 import {
   type ConsensusEngine,
   type EngineMembers,
@@ -326,7 +327,7 @@ class EtcdRaft implements ConsensusEngine {
     this.#call((exports) => exports.changeMember(id, memberChangeKinds.indexOf(kind)))
   }
 
-  entriesInMemory(from: number, to: number, maxBytes: number): readonly RaftEntry[] | undefined {
+  entriesInMemory(from: number, to: number, maxBytes: number): readonly EngineEntry[] | undefined {
     const entries = this.#recent.slice(from, to, maxBytes)
     return entries.length > 0 ? entries : undefined
   }
@@ -475,7 +476,7 @@ const noData = new Uint8Array()
 interface MessageOutline extends RaftMessage {
   readonly count: number
   readonly lastTerm: number
-  entries: readonly RaftEntry[]
+  entries: readonly EngineEntry[]
 }
 
 function readOutline(reader: FieldReader): MessageOutline {
@@ -516,5 +517,5 @@ function memberFields({ voters, learners }: EngineMembers): number[] {
 
 /** A stored entry needs no handle, because it is never saved again. */
 function entryFields({ term, kind, data }: RaftEntry, handle: number): number[] {
-  return [term, Number(kind === 'config'), handle, data.length]
+  return [term, Number(kind === 'config'), handle, data?.length ?? 0]
 }

@@ -10,9 +10,9 @@
  *
  * The data comes last, so that neither side has to copy it.
  */
+
 import { readU32, readU64, writeU32, writeU64 } from '../codec/index.ts'
-import type { RaftEntry } from '../raft/index.ts'
-import type { EngineMembers } from './engine.ts'
+import type { EngineEntry, EngineMembers } from './engine.ts'
 
 /** The types that peers exchange. The library's other types are local to a node. */
 export const raftMessageTypes = {
@@ -42,7 +42,7 @@ export interface RaftMessage {
   readonly rejectHint: number
   /** Identifies a read, or a heartbeat that confirms reads. In a request for votes, 1 marks a transfer. */
   readonly context: number
-  readonly entries: readonly RaftEntry[]
+  readonly entries: readonly EngineEntry[]
   /** Present only in a snapshot message. */
   readonly members: EngineMembers | undefined
 }
@@ -113,7 +113,7 @@ export function decodeRaftMessage(bytes: Uint8Array): RaftMessage | undefined {
   // The library takes a message without a term for a local one. Only a request for a read index has none.
   if ((term === 0) !== (type === raftMessageTypes.readIndex) || logTerm > term) return undefined
   if (headerBytes + count * itemBytes > bytes.length) return undefined
-  let entries: RaftEntry[] | undefined = []
+  let entries: EngineEntry[] | undefined = []
   let members: EngineMembers | undefined
   if (type === raftMessageTypes.append) entries = readEntries(bytes, count, { index, logTerm, term })
   else if (type === raftMessageTypes.snapshot) members = readMembers(bytes, count)
@@ -127,8 +127,8 @@ function readEntries(
   bytes: Uint8Array,
   count: number,
   message: Pick<RaftMessage, 'index' | 'logTerm' | 'term'>,
-): RaftEntry[] | undefined {
-  const entries: RaftEntry[] = []
+): EngineEntry[] | undefined {
+  const entries: EngineEntry[] = []
   let dataAt = headerBytes + count * itemBytes
   let previousTerm = Math.max(message.logTerm, 1)
   for (let at = headerBytes; entries.length < count; at += itemBytes) {
@@ -162,6 +162,6 @@ function readMembers(bytes: Uint8Array, count: number): EngineMembers | undefine
 }
 
 /** In etcd, a new leader's no-op is a normal entry without data. */
-export function toEntry(index: number, term: number, isConfig: boolean, data: Uint8Array): RaftEntry {
+export function toEntry(index: number, term: number, isConfig: boolean, data: Uint8Array): EngineEntry {
   return { index, term, kind: isConfig ? 'config' : data.length === 0 ? 'noop' : 'command', data }
 }

@@ -4,8 +4,10 @@
  *
  * The data of an entry is shared with the messages that carry it, so nobody may change it.
  */
+
 import assert from 'node:assert/strict'
-import type { EtcdRaftStorage, RaftEntry } from '../raft/index.ts'
+import type { EtcdRaftStorage } from '../raft/index.ts'
+import type { EngineEntry } from './engine.ts'
 
 type StoredEntries = Pick<
   EtcdRaftStorage<Uint8Array, unknown>,
@@ -20,7 +22,7 @@ const entryOverheadBytes = 8 * 1024
 export class RecentEntries {
   readonly #stored: StoredEntries
   /** Consecutive entries. */
-  readonly #entries: RaftEntry[] = []
+  readonly #entries: EngineEntry[] = []
   #bytes = 0
 
   constructor(stored: StoredEntries) {
@@ -28,10 +30,11 @@ export class RecentEntries {
   }
 
   /** Replaces the entries from the first of `entries` on. */
-  append(entries: readonly RaftEntry[]): void {
+  append(entries: readonly EngineEntry[]): void {
     const from = entries[0]?.index
     if (from === undefined) return
-    while ((this.#entries.at(-1)?.index ?? 0) >= from) this.#bytes -= sizeOf(this.#entries.pop() as RaftEntry)
+    while ((this.#entries.at(-1)?.index ?? 0) >= from)
+      this.#bytes -= sizeOf(this.#entries.pop() as EngineEntry)
     assert((this.#entries.at(-1)?.index ?? from - 1) === from - 1, 'the entries are consecutive')
     for (const entry of entries) {
       this.#entries.push(entry)
@@ -52,9 +55,9 @@ export class RecentEntries {
   }
 
   /** Returns the entries in memory from `from` on, up to `to` or until they reach `maxBytes`. */
-  slice(from: number, to: number, maxBytes: number = Number.POSITIVE_INFINITY): RaftEntry[] {
+  slice(from: number, to: number, maxBytes: number = Number.POSITIVE_INFINITY): EngineEntry[] {
     const first = this.#entries[0]?.index ?? 0
-    const entries: RaftEntry[] = []
+    const entries: EngineEntry[] = []
     for (let index = from, bytes = 0; index >= first && index < to && bytes < maxBytes; index++) {
       const entry = this.#entries[index - first]
       if (entry === undefined) break
@@ -65,18 +68,21 @@ export class RecentEntries {
   }
 
   /** Returns the entries in `[from, to)`, and reads those that are not in memory. Fails like the store. */
-  read(from: number, to: number): RaftEntry[] {
+  read(from: number, to: number): EngineEntry[] {
     const storedTo = Math.min(to, this.#entries[0]?.index ?? to)
     if (storedTo <= from) return this.slice(from, to)
-    return [...this.#stored.entries(from, storedTo), ...this.slice(storedTo, to)]
+    const stored = this.#stored
+      .entries(from, storedTo)
+      .map((entry) => ({ ...entry, data: entry.data ?? new Uint8Array() }))
+    return [...stored, ...this.slice(storedTo, to)]
   }
 
-  #isStored({ index, term }: RaftEntry): boolean {
+  #isStored({ index, term }: EngineEntry): boolean {
     const stored = this.#stored
     return index < stored.firstIndex() || (index <= stored.lastIndex() && stored.term(index) === term)
   }
 
-  #dropWhile(mayDrop: (entry: RaftEntry) => boolean): void {
+  #dropWhile(mayDrop: (entry: EngineEntry) => boolean): void {
     let count = 0
     for (const entry of this.#entries) {
       if (!mayDrop(entry)) break
@@ -87,6 +93,6 @@ export class RecentEntries {
   }
 }
 
-function sizeOf({ data }: RaftEntry): number {
+function sizeOf({ data }: EngineEntry): number {
   return data.length + entryOverheadBytes
 }

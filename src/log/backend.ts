@@ -33,7 +33,7 @@ export interface LogBackend {
   /** The log's name, for errors. */
   readonly name: string
   readonly isPoisoned: boolean
-  /** The lowest index whose entry may not be durable yet, or `Infinity` if all commits are durable. */
+  /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
   readonly undurableFrom: number
   readonly discardedTail?: DiscardedTail | undefined
 

@@ -97,8 +97,8 @@ export interface LogStore {
   /** The compaction floor: everything below it is covered by a snapshot. */
   readonly compactedIndex: number
   /**
-   * The index below which all entries are durable, at most `nextIndex`. A leader may count itself toward the
-   * quorum for these entries.
+   * The index below which all entries are durable, at most `nextIndex`. After a power failure the log reaches
+   * at least this index, so a leader may count itself toward the quorum for these entries.
    */
   readonly durableIndex: number
   /** Whether an operation passed to `stage` or `write` is not durable yet. Deferred ones do not count. */

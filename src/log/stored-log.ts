@@ -117,7 +117,9 @@ export class StoredLog implements LogStore {
 
   get durableIndex(): number {
     this.#assertUsable('read the durable index')
-    return Math.min(cursors.nextIndex(this.#visible.cursor), this.#backend.undurableFrom)
+    // A deferred `compact` can move the end of the log in either direction.
+    const end = Math.min(cursors.nextIndex(this.#visible.cursor), cursors.nextIndex(this.#staged))
+    return Math.min(end, this.#backend.undurableFrom)
   }
 
   get hasPendingWrites(): boolean {

@@ -6,7 +6,7 @@ import { checkHardState } from './check-arguments.ts'
 import type { RaftEntry } from './entry.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { RaftStorage } from './raft-storage.ts'
-import type { HardState } from './records.ts'
+import type { HardState, HardStateInput } from './records.ts'
 
 /**
  * Storage interface of d-engine. Errors and durability are the same as for the corresponding methods of
@@ -39,7 +39,7 @@ export interface DEngineStorage<T> {
   /** Always true, because appended entries are durable when the call returns. */
   isWriteDurable(): boolean
   /** Durably stores the term and vote. */
-  saveHardState(state: HardState): void
+  saveHardState(state: HardStateInput): void
   /** Returns the stored term and vote, if any. */
   loadHardState(): HardState | undefined
 }

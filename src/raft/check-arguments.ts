@@ -10,7 +10,7 @@ import {
   type LogId,
 } from '../base/index.ts'
 import { entryKinds, type RaftEntry } from './entry.ts'
-import type { HardState, ServerId, Vote } from './records.ts'
+import type { HardState, HardStateInput, ServerId, Vote } from './records.ts'
 
 const maxServerIdBytes = 255
 const entryFields: readonly (keyof RaftEntry)[] = ['index', 'term', 'kind', 'tag', 'data']
@@ -117,11 +117,11 @@ export function checkTermOrder(argument: string, previous: LogId, next: LogId): 
   )
 }
 
-export function checkHardState(state: unknown): asserts state is HardState {
+export function checkHardState(state: unknown): asserts state is HardStateInput {
   checkFields('state', state, hardStateFields)
-  const { currentTerm, votedFor, commit } = state as Partial<HardState>
+  const { currentTerm, votedFor, commit } = state as Partial<HardStateInput>
   checkTerm('state.currentTerm', currentTerm)
-  if (votedFor !== undefined) checkServerId('state.votedFor', votedFor)
+  if (votedFor !== undefined && votedFor !== null) checkServerId('state.votedFor', votedFor)
   if (commit !== undefined) checkIndex('state.commit', commit)
 }
 

@@ -1,6 +1,6 @@
 /** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
 import type { FailpointRegistry } from '../../failpoints/index.ts'
-import type { Durability, RaftOperation, StoreObserver } from '../base/index.ts'
+import type { Durability, LogId, RaftOperation, StoreObserver } from '../base/index.ts'
 import {
   checkStoreOptions,
   FormatVersionError,
@@ -18,9 +18,10 @@ import {
   encodeEntry,
   entryData,
   entryFormatVersion,
+  isBareNoop,
   type RaftEntry,
 } from './entry.ts'
-import { type RaftChange, type RaftState, termAt } from './raft-state.ts'
+import { committedIndex, type RaftChange, type RaftState, termAt } from './raft-state.ts'
 import {
   decodeNumber,
   decodeRaftLogMetadata,
@@ -53,6 +54,8 @@ export class RaftCore<T> {
   readonly #coveredIndex: (state: RaftState) => number
   /** Cached state, loaded on demand. Empty during a write, whose observer may read or write the log. */
   #state: RaftState | undefined
+  /** Stands in for {@link durable} while the entry at the purge boundary is not durable. */
+  #durableBelowBoundary = noLogId
   #startedWrites = 0
   #runningWrites = 0
 
@@ -86,6 +89,18 @@ export class RaftCore<T> {
     return state
   }
 
+  get durable(): LogId {
+    return this.#durableThrough(Number.POSITIVE_INFINITY)
+  }
+
+  #durableThrough(maxIndex: number): LogId {
+    const { state } = this
+    const index = Math.min(this.log.durableIndex - 1, maxIndex)
+    return index < state.boundary.index
+      ? { ...this.#durableBelowBoundary }
+      : { index, term: termAt(state, index) }
+  }
+
   /**
    * Validates, plans and writes a change. It is visible on return.
    *
@@ -103,6 +118,11 @@ export class RaftCore<T> {
       const before = this.state
       changed = change(before)
       ops = this.#translate(before, changed)
+      if (changed.state.boundary !== before.boundary) {
+        // Of a discarded log, only the committed entries are certain to agree with the snapshot.
+        const kept = changed.discardsLog ? committedIndex(before) : changed.state.boundary.index
+        this.#durableBelowBoundary = this.#durableThrough(kept)
+      }
       if (operation === 'save') parts = partsOfSave(before, changed)
     } catch (error) {
       throw this.#engineLog.reportRejection(operation, error)
@@ -129,6 +149,7 @@ export class RaftCore<T> {
     return this.log.read(low, high, { maxBytes }).map((bytes, offset) => {
       const index = low + offset
       const { term, kind, tag } = this.#verifyHeader(state, index, bytes)
+      if (isBareNoop(bytes)) return { index, term, kind: 'noop', ...(tag !== undefined && { tag }) }
       const data = this.#decode(index, bytes)
       return tag === undefined ? { index, term, kind, data } : { index, term, kind, tag, data }
     })
@@ -158,7 +179,7 @@ export class RaftCore<T> {
   }
 
   /** Converts a state change to log operations. */
-  #translate(before: RaftState, { state, suffix }: RaftChange<T>): LogOp[] {
+  #translate(before: RaftState, { state, suffix, discardsLog }: RaftChange<T>): LogOp[] {
     const { hardState, boundary, terms } = state
     if (boundary.index > before.boundary.index) this.#assertCovered(state)
     const ops: LogOp[] = []
@@ -168,6 +189,8 @@ export class RaftCore<T> {
       ops.push({ kind: 'setMeta', key: raftMetaKeys.commit, value: encodeNumber(hardState.commit) })
     if (boundary !== before.boundary || terms !== before.terms)
       ops.push({ kind: 'setMeta', key: raftMetaKeys.logMetadata, value: encodeRaftLogMetadata(state) })
+    // Removing the entry at the boundary too keeps the log's `durableIndex` below it until this write is durable.
+    if (discardsLog) ops.push({ kind: 'replaceSuffix', from: boundary.index, entries: [] })
     const begin = boundary.index + 1
     // A new log store starts at index 0 but a Raft log starts at 1, so the first write also trims.
     if (this.log.compactedIndex !== begin && (ops.length > 0 || suffix !== undefined))
@@ -187,9 +210,10 @@ export class RaftCore<T> {
   }
 
   #encode(entry: RaftEntry<T>, position: number): Uint8Array {
+    if (entry.kind === 'noop' && entry.data === undefined) return encodeEntry(entry, undefined)
     return encodeEntry(
       entry,
-      this.#codec.encode(entry.data, () => `entries[${position}].data`),
+      this.#codec.encode(entry.data as T, () => `entries[${position}].data`),
     )
   }
 

@@ -11,6 +11,7 @@ export {
   decodeEntryHeader,
   entryData,
   entryOverheadBytes,
+  isBareNoop,
   type RaftEntry,
 } from './entry.ts'
 export type { LogMatch, RaftLog } from './raft-log.ts'

@@ -7,7 +7,7 @@ import type { LogId } from '../base/index.ts'
 import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../base/index.ts'
 import { checkNoRegression, checkTermOrder } from './check-arguments.ts'
 import type { RaftEntry } from './entry.ts'
-import type { HardState } from './records.ts'
+import type { HardState, HardStateInput } from './records.ts'
 
 export interface RaftState {
   /** Log name used in errors. */
@@ -31,6 +31,8 @@ export interface RaftChange<T> {
   readonly state: RaftState
   /** Entries to replace. If `undefined`, the entries above the purge boundary are unchanged. */
   readonly suffix?: Suffix<T> | undefined
+  /** Whether a snapshot replaces the whole log, because the log does not contain its last entry. */
+  readonly discardsLog?: boolean | undefined
 }
 
 /** Returns the term at `index`, which must be in `[boundary.index, lastIndex]`. */
@@ -49,7 +51,9 @@ export function committedIndex({ hardState, boundary }: RaftState): number {
 }
 
 /** Updates the term and vote. Use {@link withCommitIndex} to update the commit index. */
-export function withVote(state: RaftState, { currentTerm, votedFor }: HardState): RaftState {
+export function withVote(state: RaftState, vote: HardStateInput): RaftState {
+  const { currentTerm } = vote
+  const votedFor = vote.votedFor ?? undefined
   const { hardState, log } = state
   if (hardState !== undefined) checkNoRegression(log, hardState, { currentTerm, votedFor })
   if (hardState?.currentTerm === currentTerm && hardState.votedFor === votedFor) return state
@@ -137,7 +141,7 @@ export function planInstall(state: RaftState, id: LogId): RaftChange<never> {
   const { index, term } = id
   return {
     state: { ...state, boundary: { index, term }, terms: [], lastIndex: index },
-    ...(index < lastIndex && { suffix: { from: index + 1, entries: [] } }),
+    discardsLog: true,
   }
 }
 

@@ -41,11 +41,10 @@ import {
   planInstall,
   type RaftChange,
   type RaftState,
-  termAt,
   withCommitIndex,
   withVote,
 } from './raft-state.ts'
-import { type HardState, noLogId } from './records.ts'
+import { type HardState, type HardStateInput, noLogId } from './records.ts'
 import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
 
 /** Options of {@link RaftStorage.open}. */
@@ -91,7 +90,7 @@ export interface RaftRecovery {
 
 /** Changes to save atomically. Omitted fields leave the stored values unchanged. */
 export interface RaftSave<T> {
-  readonly hardState?: HardState | undefined
+  readonly hardState?: HardStateInput | undefined
   /** Index and term of a leader's snapshot, which must be published first. See `RaftLog.installSnapshot`. */
   readonly snapshot?: LogId | undefined
   /** Entries to append. See `RaftLog.append`. */
@@ -161,11 +160,13 @@ export class RaftStorage<T = Uint8Array> {
     return hardState && { ...hardState }
   }
 
-  /** Index and term of the last durable entry. A leader may count itself toward a quorum up to this entry. */
+  /**
+   * Index and term of an entry up to which the log survives a power failure: the last one, once all saves have
+   * resolved. A node may acknowledge it, or count itself toward its quorum. While a save is in flight, it can lie
+   * below the purge boundary.
+   */
   get durable(): LogId {
-    const { state } = this.#core
-    const index = Math.min(Math.max(this.logStore.durableIndex - 1, state.boundary.index), state.lastIndex)
-    return { index, term: termAt(state, index) }
+    return this.#core.durable
   }
 
   /** Log name used in errors and metrics. */
@@ -242,9 +243,9 @@ export class RaftStorage<T = Uint8Array> {
     // A higher commit index alone needs no flush, because the next recovery would raise it again.
     const durability = plan.needsInstall ? 'blocking' : 'deferred'
     const change = (state: RaftState): RaftChange<T> => {
-      const { state: installed, suffix } = plan.needsInstall ? planInstall(state, applied) : { state }
+      const { state: installed, discardsLog } = plan.needsInstall ? planInstall(state, applied) : { state }
       const committed = Math.max(committedIndex(installed), applied.index)
-      return { state: committed === 0 ? installed : withCommitIndex(installed, committed), suffix }
+      return { state: committed === 0 ? installed : withCommitIndex(installed, committed), discardsLog }
     }
     this.#core.write('save_hard_state', change, durability)
     return {
@@ -342,6 +343,10 @@ function planSave<T>(before: RaftState, changes: RaftSave<T>): RaftChange<T> {
   const { hardState, snapshot, entries = [] } = changes
   const voted = hardState === undefined ? before : withVote(before, hardState)
   const installed: RaftChange<T> = snapshot === undefined ? { state: voted } : planInstall(voted, snapshot)
-  const { state, suffix = installed.suffix } = planAppend(installed.state, entries)
-  return { state: hardState?.commit === undefined ? state : withCommitIndex(state, hardState.commit), suffix }
+  const { state, suffix } = planAppend(installed.state, entries)
+  return {
+    state: hardState?.commit === undefined ? state : withCommitIndex(state, hardState.commit),
+    suffix,
+    discardsLog: installed.discardsLog,
+  }
 }

@@ -54,6 +54,12 @@ export interface HardState extends Vote {
   readonly commit?: number | undefined
 }
 
+/** A {@link HardState} to save. */
+export interface HardStateInput extends Omit<HardState, 'votedFor'> {
+  /** `null` also means no vote, and is read back as `undefined`. */
+  readonly votedFor: ServerId | null | undefined
+}
+
 const idTags = { none: 0, number: 1, text: 2 } as const
 const idOffset = 9
 

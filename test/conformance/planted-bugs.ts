@@ -113,8 +113,8 @@ const raft: Bugs = {
   ],
   'conflicting entries survive a snapshot install': [
     'raft/raft-state.ts',
-    '(index < lastIndex && { suffix',
-    '(false && { suffix',
+    'discardsLog: true',
+    'discardsLog: false',
   ],
   'the terms of a truncated suffix stay cached': [
     'raft/raft-state.ts',

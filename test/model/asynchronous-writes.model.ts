@@ -169,6 +169,21 @@ const nodes = {
       })
     return { storage, round, handle }
   },
+  'a Paxos node that receives snapshots'(fileSystem: FileSystem) {
+    const storage = PaxosStorage.open<never, number>('/node', { fileSystem, create: true })
+    const round = () => storage.getSnapshot() ?? 0
+    const handle = (index: number): Promise<number> =>
+      storage.batch(() => {
+        if (index > round())
+          storage.writeAtomically([
+            { kind: 'setSnapshot', snapshot: index },
+            { kind: 'setCompactedIdx', index },
+            { kind: 'setDecidedIdx', index },
+          ])
+        return round()
+      })
+    return { storage, round, handle }
+  },
 }
 
 test.each(Object.entries(nodes))(
@@ -194,3 +209,53 @@ test.each(Object.entries(nodes))(
     await fc.assert(property, propertyParameters(10))
   },
 )
+
+test("Raft's durable entry survives a power failure, and is never one that the log has replaced", async () => {
+  const step = fc.record({
+    kind: fc.constantFrom('append', 'append', 'replace', 'snapshot', 'newerSnapshot', 'purge', 'commit'),
+    offset: fc.integer({ min: -2, max: 2 }),
+    ticks: fc.constantFrom(0, 0, 2, 20),
+  })
+  const property = fc.asyncProperty(fc.nat(), steps(step), async (seed, history) => {
+    const disk = new SimulatedDisk({ seed, delayTicks: 3 })
+    using storage = RaftStorage.open('/node', { fileSystem: disk, create: true })
+    storage.attachStateMachine({ durableApplied: () => ({ index: Number.MAX_SAFE_INTEGER, term: 0 }) })
+    const { log } = storage
+    /** The term of each entry that is known to precede the last one. */
+    const terms = [0]
+    const check = (): void => {
+      const { durable } = storage
+      using recovered = RaftStorage.open('/node', { fileSystem: disk.crash({ unsynced: 'lost' }) })
+      expect(['same', 'purged']).toContain(recovered.log.match(durable).kind)
+      expect(terms[durable.index]).toBe(durable.term)
+    }
+    const saves: Promise<void>[] = []
+    let [term, commit] = [1, 0]
+    for (const { kind, offset, ticks } of history) {
+      const near = Math.max(commit + 1, log.lastIndex + offset)
+      const stored = Math.min(near, log.lastIndex)
+      if (kind === 'replace' || kind === 'newerSnapshot') term += 1
+      const hardState = { currentTerm: term, votedFor: undefined }
+      if (kind === 'append' || kind === 'replace') {
+        const index = kind === 'append' ? log.lastIndex + 1 : Math.min(near, log.lastIndex + 1)
+        terms.splice(index, terms.length, term)
+        saves.push(storage.save({ hardState, entries: [{ index, term, kind: 'noop' }] }))
+      } else if (kind === 'purge' || kind === 'commit') {
+        commit = stored
+        if (kind === 'purge') log.purge({ index: commit, term: log.term(commit) })
+        else saves.push(storage.save({ hardState: { ...hardState, commit } }))
+      } else {
+        if (terms[near] !== term) terms.length = commit + 1
+        terms[near] = term
+        commit = near
+        saves.push(storage.save({ hardState, snapshot: { index: near, term } }))
+      }
+      check()
+      for (let tick = 0; tick < ticks; tick++) await setImmediate()
+      if (ticks > 0) check()
+    }
+    await Promise.all(saves)
+    expect(storage.durable).toEqual(log.lastLogId)
+  })
+  await fc.assert(property, propertyParameters(10))
+})

@@ -13,6 +13,8 @@ const log = ['stores', 'the log matches'] as const
 const raft = ['stores', 'the Raft storage matches'] as const
 const eventLoop = ['asynchronous-writes', 'write and defer never flush'] as const
 const readOnlyBatch = ['asynchronous-writes', 'Paxos acknowledges'] as const
+const paxos = ['stores', 'the Paxos storage matches'] as const
+const durable = ['asynchronous-writes', 'durable entry survives'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
 const replica = ['replica', 'a replica recovers'] as const
@@ -54,6 +56,39 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'markReported(observer, error, origin)\n',
     '\n',
   ],
+  'older Paxos snapshot accepted': [paxos, 'paxos/check-operations.ts', 'index >= compactedIdx', 'true'],
+  'round accepted below the promise': [
+    paxos,
+    'paxos/check-operations.ts',
+    "checkKeepsPromise(stored, 'accept', acceptedRound)",
+    '',
+  ],
+  'decided stop sign replaced': [paxos, 'paxos/check-operations.ts', 'decided === undefined', 'true'],
+  'batch leaves a snapshot deferred': [
+    ['asynchronous-writes', 'receives snapshots'],
+    'paxos/paxos-storage.ts',
+    'if (this.#hasDeferredCompaction)',
+    'if (false)',
+  ],
+  'a deferred compaction counts as durable': [
+    log,
+    'log/stored-log.ts',
+    'cursors.nextIndex(this.#staged)',
+    'Infinity',
+  ],
+  'a staged compaction counts as durable': [
+    durable,
+    'log/journal-log/journal-backend.ts',
+    'nextIndex(content.cursor)',
+    'writes.truncateFrom',
+  ],
+  'a conflicting snapshot counts as durable': [
+    durable,
+    'raft/core.ts',
+    'from: boundary.index,',
+    'from: boundary.index + 1,',
+  ],
+  'a discarded entry counts as durable': [durable, 'raft/core.ts', 'committedIndex(before)', 'Infinity'],
   'purged prefix not skipped': [raft, 'raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
   'repeated flush does not wait': [
     readOnlyBatch,

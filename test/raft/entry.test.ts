@@ -37,7 +37,7 @@ describe('entry encoding', () => {
     ['a truncated header', [1, 1, 0, 0, 0, 0, 0, 0, 0]],
     ['version 0', [0, 1, 0, 0, 0, 0, 0, 0, 0, 1]],
     ['kind 0', [1, 0, 0, 0, 0, 0, 0, 0, 0, 1]],
-    ['kind 4', [1, 4, 0, 0, 0, 0, 0, 0, 0, 1]],
+    ['kind 5', [1, 5, 0, 0, 0, 0, 0, 0, 0, 1]],
     ['a term outside the safe integer range', [1, 1, 0, 0x20, 0, 0, 0, 0, 0, 0]],
   ])('rejects %s', (_, bytes) => {
     expect(decodeEntryHeader(Uint8Array.from(bytes))).toBeUndefined()

@@ -4,6 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   CompactedError,
+  HardStateRegressionError,
   InvalidArgumentError,
   LogClosedError,
   LogLockedError,
@@ -14,8 +15,9 @@ import {
   WriteFailedError,
 } from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { openLog } from '../../src/log/index.ts'
+import { MemoryLog, openLog } from '../../src/log/index.ts'
 import { RaftStorage, type RaftStorageOptions } from '../../src/raft/index.ts'
+import { MemorySnapshotStore } from '../../src/snapshots/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
@@ -386,3 +388,30 @@ function corruptSnapshot(directory: string): void {
   bytes[0] = (bytes[0] ?? 0) ^ 1
   writeFileSync(name, bytes)
 }
+
+test('a null vote is no vote', () => {
+  const node = new MemoryNode()
+  node.saveSync({ hardState: { currentTerm: 1, votedFor: null } })
+  expect(node.hardState).toStrictEqual({ currentTerm: 1, votedFor: undefined })
+  node.saveSync({ hardState: { currentTerm: 1, votedFor: 'a' } })
+  expect(() => node.saveSync({ hardState: { currentTerm: 1, votedFor: null } })).toThrow(
+    HardStateRegressionError,
+  )
+})
+
+test('a noop needs no data, whatever the codec', () => {
+  const codec = {
+    encode: (text: string) => Buffer.from(text),
+    decode: (bytes: Uint8Array) => Buffer.from(bytes).toString(),
+  }
+  using storage = new RaftStorage({ log: new MemoryLog(), snapshots: new MemorySnapshotStore() }, { codec })
+  const entries = [
+    { index: 1, term: 0, kind: 'noop' },
+    { index: 2, term: 0, kind: 'noop', tag: 7 },
+    { index: 3, term: 0, kind: 'noop', data: '' },
+  ] as const
+  storage.saveSync({ entries })
+  expect(storage.log.entries(1, 4)).toStrictEqual(entries)
+  // @ts-expect-error: only a noop may omit its data.
+  expect(() => storage.log.append([{ index: 4, term: 0, kind: 'command' }])).toThrow('entries[0].data')
+})

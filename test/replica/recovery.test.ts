@@ -213,7 +213,7 @@ test('applies a Paxos log and never trims it', async () => {
     snapshotAfterBytes: 1,
   })
   for (const { index, data } of (await populated()).appended) {
-    paxos.appendEntry(data)
+    paxos.appendEntry(data ?? new Uint8Array())
     replica.committed(index)
     await replica.read(index, () => replica.takeSnapshot())
   }

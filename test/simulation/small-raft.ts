@@ -78,7 +78,7 @@ function start(
 
   function applyThrough(index: number): void {
     while (applied.length < index) {
-      const command = Buffer.from(log.entry(applied.length + 1).data).toString()
+      const command = Buffer.from(log.entry(applied.length + 1).data ?? []).toString()
       applied.push(command)
       waiting.get(command)?.()
     }

@@ -17,6 +17,7 @@ import {
   encodeRaftLogMetadata,
   encodeVote,
   entryData,
+  isBareNoop,
   noLogId,
   type RaftState,
   raftMetaKeys,
@@ -117,10 +118,10 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     const { term = 0, kind } = decodeEntryHeader(value) ?? {}
     return { index, term, data: kind === 'noop' ? new Uint8Array() : entryData(value) }
   }
-  const decodeContent = (entry: LogEntry): Item =>
-    replica
-      ? decodeReplicaEntry(toEntry(entry).data, view.name, entry.index)
-      : { data: entryData(entry.value) }
+  const decodeContent = (entry: LogEntry): Item => {
+    if (replica) return decodeReplicaEntry(toEntry(entry).data, view.name, entry.index)
+    return isBareNoop(entry.value) ? {} : { data: entryData(entry.value) }
+  }
   return {
     kind: 'Raft storage',
     prefix: 'raft.',

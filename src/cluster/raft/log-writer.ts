@@ -142,7 +142,7 @@ export class LogWriter {
 }
 
 function isSmall({ snapshot, entries = [] }: Changes): boolean {
-  const bytes = entries.reduce((sum, { data }) => sum + data.length, 0)
+  const bytes = entries.reduce((sum, { data }) => sum + (data?.length ?? 0), 0)
   return snapshot === undefined && bytes <= maxSyncWriteBytes
 }
 

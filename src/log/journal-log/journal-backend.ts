@@ -11,6 +11,7 @@ import {
 } from '../../base/index.ts'
 import { type Journal, recordBytes } from '../../journal/index.ts'
 import type { BackendStats, LogWrites } from '../backend.ts'
+import { nextIndex } from '../cursor.ts'
 import { encodeChange, isFile, type LogChange, type MetaValue } from './change.ts'
 import { ContentBackend, type ContentBackendDeps } from './content-backend.ts'
 import { type RecordPart, splitIntoRecords, writePart } from './entry-records.ts'
@@ -68,6 +69,9 @@ export class JournalBackend extends ContentBackend {
       this.#removeValueFiles(change?.meta)
       throw error
     }
+    // Until this commit is durable, a crash can take the log back to its present end.
+    const end = nextIndex(content.cursor)
+    journal.trackIndex(Math.min(end, writes.truncateFrom, writes.runs[0]?.from ?? end))
     if (change === undefined) content.moveTo(writes.cursor)
     else this.#free(content.change(change))
     for (let position = 0; position < parts.length; position++) {
@@ -79,7 +83,6 @@ export class JournalBackend extends ContentBackend {
       content.addEntries(journal.sequence, offset, part.bodyBytes, part.from, part.end - part.start)
     }
     assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.cursor.end, 'no entry lies beyond the end')
-    journal.trackIndex(Math.min(writes.truncateFrom, writes.runs[0]?.from ?? writes.truncateFrom))
   }
 
   override flushSync(operation: string): void {

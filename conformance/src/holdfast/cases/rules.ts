@@ -246,6 +246,7 @@ function* invalidVariants(value: unknown): Generator<unknown> {
     yield* invalidObjects
     for (const [name, part] of Object.entries(value))
       for (const invalid of invalidVariants(part))
-        yield Array.isArray(value) ? value.with(Number(name), invalid) : { ...value, [name]: invalid }
+        if (name !== 'votedFor' || invalid !== null)
+          yield Array.isArray(value) ? value.with(Number(name), invalid) : { ...value, [name]: invalid }
   }
 }

@@ -113,9 +113,9 @@ export function observeModelLog(log: ModelLog): ObservedState {
   }
 }
 
-/** Checks that `state` contains every entry that `current` has below the durable index. */
+/** Checks that `state` reaches the durable index, with every entry that `current` has below it. */
 export function hasDurableEntries(state: ModelLog, current: ModelLog, durable: number): boolean {
-  if (durable > modelNextIndex(current)) return false
+  if (durable > Math.min(modelNextIndex(current), modelNextIndex(state))) return false
   const values = new Map(state.entries.map(({ index, value }) => [index, value]))
   return current.entries.every(({ index, value }) => index >= durable || values.get(index) === value)
 }

@@ -323,7 +323,11 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
   }
 }
 
-const toModelEntry = ({ index, term, data }: RaftEntry): Entry => ({ index, term, value: consumeValue(data) })
+const toModelEntry = ({ index, term, data }: RaftEntry): Entry => ({
+  index,
+  term,
+  value: consumeValue(data) ?? 'no data',
+})
 
 function toRaftEntries({ entries }: { readonly entries: readonly Entry[] }): RaftEntry[] {
   return entries.map(({ index, term, value }) => ({

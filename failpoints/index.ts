@@ -16,7 +16,6 @@ export { createRandom, SeededRandom } from './random.ts'
 export {
   type ArmedFailpoint,
   type FailpointEnvironment,
-  type FailpointEvent,
   FailpointRegistry,
   type FailpointRegistryOptions,
   type FailpointSite,

@@ -64,13 +64,6 @@ export interface ArmedFailpoint {
   [Symbol.dispose](): void
 }
 
-/** An action that is about to be performed. */
-export interface FailpointEvent {
-  readonly site: string
-  /** The action name without its argument, such as `return`, `crash` or `callback`. */
-  readonly action: string
-}
-
 /** The environment variables that configure a registry, usually `process.env`. */
 export interface FailpointEnvironment {
   readonly FAILPOINTS?: string | undefined
@@ -109,7 +102,6 @@ export class FailpointRegistry {
   readonly #sites = new Map<string, SiteState>()
   /** Settings for sites that are not declared yet. The keys are disjoint from those of `#sites`. */
   readonly #pending = new Map<string, readonly ParsedTerm[]>()
-  readonly #listeners = new Set<{ readonly listener: (event: FailpointEvent) => void }>()
   #environment: FailpointEnvironment | undefined
   #seed: number | undefined
   #isCounting = false
@@ -276,8 +268,7 @@ export class FailpointRegistry {
     if (this.#slowPathReasons === 0) return undefined
     const action = this.#select(site)
     if (action === undefined || !isHold(action)) return action && perform(action, site)
-    // An `onPerformed` listener may have disarmed the site, after which nothing would release the operation.
-    if (releaseSignal?.aborted || this.#stateOf(site).arming === undefined) return undefined
+    if (releaseSignal?.aborted) return undefined
     return this.#holdsAt(site).add(action.kind === 'delay' ? action.durationMs : undefined, releaseSignal)
   }
 
@@ -320,21 +311,6 @@ export class FailpointRegistry {
     if (this.#isCounting === enabled) return
     this.#isCounting = enabled
     this.#slowPathReasons += enabled ? 1 : -1
-  }
-
-  /**
-   * Calls `listener` for every action except `off`. It runs before the action, which may kill the process.
-   * The listener must not throw, because its error would replace the injected fault.
-   *
-   * @returns An idempotent function that unsubscribes.
-   */
-  onPerformed(listener: (event: FailpointEvent) => void): () => void {
-    this.#readEnvironment()
-    const subscription = { listener }
-    this.#listeners.add(subscription)
-    return () => {
-      this.#listeners.delete(subscription)
-    }
   }
 
   /**
@@ -386,14 +362,7 @@ export class FailpointRegistry {
     if (arming === undefined) return undefined
     // Update the counters first, because a callback may hit, arm or disarm this same site.
     arming.hits += 1
-    const action = arming.chain.next()
-    if (action === undefined) return undefined
-    if (action.kind !== 'off') this.#report({ site, action: action.kind })
-    return action
-  }
-
-  #report(event: FailpointEvent): void {
-    for (const { listener } of [...this.#listeners]) listener(event)
+    return arming.chain.next()
   }
 
   #parseSettings(text: string): readonly FailpointSetting[] {

@@ -11,7 +11,6 @@ export {
   type ArmedFailpoint,
   type FailpointCallback,
   FailpointError,
-  type FailpointEvent,
   FailpointRegistry,
   type FailpointRegistryOptions,
   type FailpointSite,

@@ -40,7 +40,6 @@ test.each<[string, (registry: FailpointRegistry) => unknown]>([
   ['disarmAll', (registry) => registry.disarmAll()],
   ['hit', (registry) => registry.hit('a')],
   ['countHits', (registry) => registry.countHits(true)],
-  ['onPerformed', (registry) => registry.onPerformed(() => {})],
   ['pending', (registry) => registry.pending()],
   ['nearestDeclared', (registry) => registry.nearestDeclared('a')],
 ])('%s throws on every use if FAILPOINTS is malformed', (_, use) => {

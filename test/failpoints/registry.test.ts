@@ -452,50 +452,6 @@ describe('countHits()', () => {
   })
 })
 
-describe('onPerformed()', () => {
-  test('reports every action except off before performing it', () => {
-    const registry = createRegistry('a', 'b')
-    const events: unknown[] = []
-    registry.onPerformed((event) => events.push(event))
-    registry.configure('a=1*off->1*return(x)->1*throw(y)')
-    registry.arm('b', () => {
-      events.push('performed')
-    })
-    expect(outcomes(registry, 'a', 5)).toBe('-x!--')
-    registry.hit('b')
-    expect(events).toStrictEqual([
-      { site: 'a', action: 'return' },
-      { site: 'a', action: 'throw' },
-      { site: 'b', action: 'callback' },
-      'performed',
-    ])
-  })
-
-  test('notifies each listener until it unsubscribes', () => {
-    const registry = createRegistry('a')
-    registry.arm('a', 'return(x)')
-    const listener = vi.fn()
-    const unsubscribe = registry.onPerformed(listener)
-    registry.onPerformed(listener)
-    registry.hit('a')
-    unsubscribe()
-    unsubscribe()
-    registry.hit('a')
-    expect(listener).toHaveBeenCalledTimes(3)
-  })
-
-  test('lets one listener unsubscribe another during an event', () => {
-    const registry = createRegistry('a')
-    registry.arm('a', 'return(x)')
-    const last = vi.fn()
-    registry.onPerformed(() => unsubscribe())
-    const unsubscribe = registry.onPerformed(last)
-    registry.hit('a')
-    registry.hit('a')
-    expect(last).toHaveBeenCalledTimes(1)
-  })
-})
-
 describe('seed', () => {
   test.each([-1, 1.5, 2 ** 32, Number.NaN])('rejects %d', (seed) => {
     expect(() => new FailpointRegistry({ seed })).toThrow(RangeError)

@@ -1,6 +1,6 @@
 /** Failpoint actions and their implementation. */
 
-import { cannotHoldError, FailpointError } from './errors.ts'
+import { asyncCallbackError, cannotHoldError, FailpointError } from './errors.ts'
 import { blockThread, writeLineToStderr } from './stderr.ts'
 
 /** The result of a `return` or `return(value)` action. Each site documents its effect in `onReturn`. */
@@ -10,8 +10,8 @@ export interface FailpointReturn {
 }
 
 /**
- * A custom action, called with the site name on every hit. `hit()` returns its result and propagates its
- * exceptions.
+ * A synchronous custom action, called with the site name on every hit. To inject a fault, throw, or return
+ * exactly `{ value }` with a string or `undefined`. A promise is a usage error, and other results are ignored.
  */
 // biome-ignore lint/suspicious/noConfusingVoidType: a callback may be a function without a return statement.
 export type FailpointCallback = (site: string) => FailpointReturn | undefined | void
@@ -62,10 +62,25 @@ export function perform(action: FailpointAction, site: string): FailpointReturn 
     case 'exit':
       return process.exit(action.code)
     case 'callback':
-      return action.callback(site) ?? undefined
+      return runCallback(action.callback, site)
     default:
       return action satisfies never
   }
+}
+
+function runCallback(callback: FailpointCallback, site: string): FailpointReturn | undefined {
+  const result: unknown = callback(site)
+  if (typeof result !== 'object' || result === null) return undefined
+  if ('then' in result && typeof result.then === 'function') {
+    const error = asyncCallbackError(site)
+    // Throwing is not enough, because some sites are in cleanup code that ignores errors.
+    writeLineToStderr(`failpoints: ${error.message}`)
+    throw error
+  }
+  // An arrow function may return an unrelated object that has a `value`, such as an iterator result.
+  if (!('value' in result) || Object.keys(result).join() !== 'value') return undefined
+  const { value } = result
+  return value === undefined || typeof value === 'string' ? { value } : undefined
 }
 
 /** Kills the process without running exit handlers or flushing user-space buffers. */

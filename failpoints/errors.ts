@@ -6,7 +6,7 @@
 /** The number of characters shown on each side of a syntax error. */
 const EXCERPT_RADIUS = 60
 
-/** The registry or its server was misused. The failed call had no effect. */
+/** The registry or its server was misused. */
 export class FailpointUsageError extends Error {
   override readonly name: string = 'FailpointUsageError'
   /**
@@ -14,6 +14,7 @@ export class FailpointUsageError extends Error {
    * - `FAILPOINT_UNKNOWN_SITE`: the site has not been declared.
    * - `FAILPOINT_DECLARATION`: a site has an invalid name or conflicts with an earlier declaration.
    * - `FAILPOINT_CANNOT_HOLD`: the site is in synchronous code, or a blocking call reached it.
+   * - `FAILPOINT_ASYNC_CALLBACK`: a callback is `async`, or returned a promise.
    * - `FAILPOINT_SERVER`: the options of the server are invalid.
    */
   readonly code:
@@ -21,6 +22,7 @@ export class FailpointUsageError extends Error {
     | 'FAILPOINT_UNKNOWN_SITE'
     | 'FAILPOINT_DECLARATION'
     | 'FAILPOINT_CANNOT_HOLD'
+    | 'FAILPOINT_ASYNC_CALLBACK'
     | 'FAILPOINT_SERVER'
 
   constructor(code: FailpointUsageError['code'], message: string) {
@@ -61,6 +63,14 @@ export function cannotHoldError(site: string, synchronous: 'site' | 'call'): Fai
           'Use sleep(ms) to block the thread, or a site with `canHold`, such as "log.journal.write"'
       : `Cannot pause a blocking call at failpoint "${site}": nothing could release it. ` +
           'Use the asynchronous call, such as write(), save() or batch(), or disarm the site first',
+  )
+}
+
+export function asyncCallbackError(site: string): FailpointUsageError {
+  return new FailpointUsageError(
+    'FAILPOINT_ASYNC_CALLBACK',
+    `The callback of failpoint "${site}" returns a promise: expected { value } or nothing. ` +
+      'Make it synchronous, or hold the operation with pause and whenHeld()',
   )
 }
 

@@ -6,6 +6,7 @@
  */
 
 import { fail } from 'node:assert/strict'
+import { isAsyncFunction } from 'node:util/types'
 import {
   type FailpointAction,
   type FailpointCallback,
@@ -15,7 +16,7 @@ import {
 } from './actions.ts'
 import { builtInSites } from './built-in-sites.ts'
 import { FailpointChain, type FailpointTerm } from './chain.ts'
-import { cannotHoldError, declarationError, unknownSiteError } from './errors.ts'
+import { asyncCallbackError, cannotHoldError, declarationError, unknownSiteError } from './errors.ts'
 import {
   type FailpointSetting,
   formatActions,
@@ -185,11 +186,12 @@ export class FailpointRegistry {
    * Arms `site`, replacing any previous actions and their remaining counts, and releasing held operations.
    *
    * @param actions A chain such as `2*off->crash`, or a callback.
-   * @throws {FailpointUsageError} If `actions` is malformed.
+   * @throws {FailpointUsageError} If `actions` is malformed, or is an `async` function.
    * @throws {FailpointUsageError} If the site is not declared.
    * @throws {FailpointUsageError} If `actions` has `pause` or `delay`, and the site is synchronous.
    */
   arm(site: string, actions: string | FailpointCallback): ArmedFailpoint {
+    if (isAsyncFunction(actions)) throw asyncCallbackError(site)
     const state = this.#stateOf(site)
     const arming =
       typeof actions === 'string'
@@ -247,6 +249,7 @@ export class FailpointRegistry {
    * @returns The result of a `return` action or a callback, and otherwise `undefined`.
    * @throws {FailpointError} If a `throw` action fires.
    * @throws {FailpointUsageError} If a `pause` action fires. A `delay` blocks the thread, like `sleep`.
+   * @throws {FailpointUsageError} If a callback returns a promise.
    * @throws {AssertionError} If the site is not declared. Checked only while a site is armed or hits are
    *   counted.
    */

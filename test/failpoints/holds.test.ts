@@ -109,6 +109,12 @@ describe('a log', () => {
       expect(log.stats().isPoisoned).toBe(true)
     })
 
+    test('does not acknowledge a write whose callback returns a promise', async () => {
+      const { log, failpoints } = open()
+      failpoints.arm(site, () => Promise.resolve({ value: 'EIO' }) as never)
+      await expect(log.write(append)).rejects.toThrow('returns a promise')
+    })
+
     test('queues later writes behind a held one, until a blocking call makes all durable', async () => {
       const { log, failpoints } = open()
       failpoints.arm(site, '1*pause')

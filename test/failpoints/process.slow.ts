@@ -74,6 +74,12 @@ describe('sleep(ms) and delay(ms)', () => {
   })
 })
 
+test('reports the promise of a callback even if the site ignores errors', () => {
+  const child = run('ignored-promise', 'log.segment.remove')
+  expect(child.stdout).toBe('FAILPOINT_ASYNC_CALLBACK')
+  expect(child.stderr).toContain('"log.segment.remove" returns a promise')
+})
+
 describe('the environment', () => {
   test('injects and prints nothing without FAILPOINTS', () => {
     const child = run('hit', '1')

@@ -286,6 +286,23 @@ describe('a callback', () => {
     expect(registry.hit('a')).toBeUndefined()
   })
 
+  test.each([1, false, 'EIO', null, {}, new Set(), { value: 1 }, ['EIO'].values().next()])(
+    'injects nothing by returning %j',
+    (result) => {
+      const registry = createRegistry('a')
+      registry.arm('a', () => result as never)
+      expect([registry.hit('a'), registry.hitAsync('a')]).toStrictEqual([undefined, undefined])
+    },
+  )
+
+  test('is refused by arm() if it is async', () => {
+    const registry = createRegistry('a')
+    // @ts-expect-error The type refuses it too.
+    const error = errorOf(() => registry.arm('a', async () => ({ value: 'EIO' })))
+    expect(error).toHaveProperty('code', 'FAILPOINT_ASYNC_CALLBACK')
+    expect(registry.armedCount).toBe(0)
+  })
+
   test('may throw', () => {
     const registry = createRegistry('a')
     const fault = new Error('mine')

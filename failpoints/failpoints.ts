@@ -1,4 +1,3 @@
-import { FailpointUsageError } from './errors.ts'
 import { FailpointRegistry, type FailpointSite } from './registry.ts'
 import { writeLineToStderr } from './stderr.ts'
 
@@ -13,18 +12,11 @@ export const failpoints: FailpointRegistry = new FailpointRegistry({ environment
 /**
  * Declares the program's own sites in {@link failpoints} and lists the armed ones on standard error.
  *
- * Exits with code 1 if FAILPOINTS is malformed or names an undeclared site, so that a fault injection run
- * cannot silently proceed without its faults.
+ * @throws {FailpointUsageError} If FAILPOINTS is malformed or names an undeclared site.
  */
 export function startFailpoints(sites: readonly FailpointSite[] = []): void {
-  try {
-    failpoints.declare(sites)
-    failpoints.assertNonePending()
-  } catch (error) {
-    if (!(error instanceof FailpointUsageError)) throw error
-    writeLineToStderr(`failpoints: cannot start with FAILPOINTS: ${error.message}`)
-    process.exit(1)
-  }
+  failpoints.declare(sites)
+  failpoints.assertNonePending()
   for (const { name, armed } of failpoints.sites())
     if (armed !== undefined) writeLineToStderr(`failpoints: armed ${name}=${armed}`)
 }

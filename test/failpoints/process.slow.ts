@@ -138,22 +138,13 @@ describe('a store with the default registry', () => {
     expect(child.stderr).toBe('failpoints: armed log.commit.before=2*off->crash\n')
   })
 
-  test('exits at startup with a suggestion if a site is unknown', () => {
-    const child = commitThrice('log.comit.before=crash')
-    expect([child.status, child.stdout]).toStrictEqual([1, ''])
-    expect(child.stderr).toContain('"log.comit.before" is declared: did you mean "log.commit.before"?')
-  })
-
-  test('exits at startup if a synchronous site is paused', () => {
-    const child = commitThrice('log.commit.before=pause')
-    expect([child.status, child.stdout]).toStrictEqual([1, ''])
-    expect(child.stderr).toContain('the site is synchronous')
-  })
-
-  test('exits at startup if FAILPOINTS is malformed', () => {
-    const child = commitThrice('log.commit.before=crsh')
-    expect([child.status, child.stdout]).toStrictEqual([1, ''])
-    expect(child.stderr).toContain('did you mean "crash"?')
+  test.each([
+    ['log.comit.before=crash', 'FAILPOINT_UNKNOWN_SITE'],
+    ['log.commit.before=pause', 'FAILPOINT_CANNOT_HOLD'],
+    ['log.commit.before=crsh', 'FAILPOINT_SYNTAX'],
+  ])('throws from every open with %s, and does not exit', (settings, code) => {
+    const child = run('open-twice', temporaryDirectory(), { FAILPOINTS: settings })
+    expect([child.status, child.stdout, child.stderr]).toStrictEqual([0, `${code}\n`.repeat(4), ''])
   })
 
   test.each(['state.apply.before', 'raft.append', 'paxos.append_entry', 'replica.apply.before'])(

@@ -85,10 +85,10 @@ function openIn(
   onClose: () => void,
   startedAt: number,
 ): LogStore {
+  const failpoints = resolveFailpoints(options.failpoints)
   const database = environment.openDatabase(databaseName, { create })
   if (database === undefined) throw notFound(environment, databaseName)
   const unclaim = environment.claim(databaseName)
-  const failpoints = resolveFailpoints(options.failpoints)
   const release = (): void => {
     unclaim()
     onClose()

@@ -54,7 +54,9 @@ test.each(['README.md', 'docs/embed.md', 'docs/operate.md'])('runs the commands 
   // Stub npx, because it takes a second to start.
   const npx = `npx() { shift; node '${root}/dist/src/cli/main.js' "$@"; }\n`
   const { status, stderr } = spawnSync('sh', ['-ec', npx + script], { cwd: newProject(), encoding: 'utf8' })
-  expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
+  // `init` warns if the temporary directory is on tmpfs or overlayfs.
+  const errors = stderr.replace(/^holdfast: warning: .*\n/gm, '')
+  expect({ status, errors }).toEqual({ status: 0, errors: '' })
 })
 
 test('the command in docs/reference/failpoints.md kills a program at its seventh commit', () => {

@@ -5,7 +5,7 @@ import { isIntegrityError } from './stores/store.ts'
 
 export const exitCodes = {
   success: 0,
-  /** Stored data is corrupt or inconsistent, a `doctor` check failed, or a member is not ready. */
+  /** Stored data is corrupt or inconsistent, or a member is not ready. */
   checkFailed: 1,
   /** The command line is invalid, or the path contains no store. Nothing was changed. */
   usage: 2,

@@ -35,10 +35,9 @@ Manage a running cluster member
 
 Set up
   init DIR             create an empty log (run only once per node)
-  doctor [DIR]         check that this machine and directory are suitable for a store
 
 Options
-  --json               print JSON (inspect, verify, doctor, status, members; dump prints one object per line)
+  --json               print JSON (inspect, verify, status, members; dump prints one object per line)
   --log NAME           select one log of an LMDB environment (inspect, verify, dump)
   --decode MODULE      decode payloads with MODULE (inspect, dump): export default (data, item) => ...
 
@@ -47,7 +46,7 @@ even while the node is running. Only a member's own user can have it confirm a b
 
 Exit codes
   0   success
-  1   data is corrupt or inconsistent, a doctor check failed, or the member is not ready
+  1   data is corrupt or inconsistent, or the member is not ready
   2   invalid command or path; nothing was changed
   3   could not complete, for example: permission denied, disk full, or store locked
   70  internal error; please report it
@@ -133,11 +132,6 @@ const commands: Readonly<Record<string, Command>> = {
     arity: [1, 1],
     allowedOptions: [],
     run: async ([directory = '']) => (await import('./init.ts')).init(directory),
-  },
-  doctor: {
-    arity: [0, 1],
-    allowedOptions: ['json'],
-    run: async ([directory], flags) => (await import('./doctor.ts')).doctor(directory, flags),
   },
 }
 

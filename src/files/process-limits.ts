@@ -3,11 +3,6 @@
  */
 import { readFileSync } from 'node:fs'
 
-/** Returns RLIMIT_FSIZE (`ulimit -f`) in bytes. */
-export function maxFileSize(): number {
-  return readLimit('Max file size')
-}
-
 /** Returns RLIMIT_AS (`ulimit -v`) in bytes. */
 export function maxAddressSpace(): number {
   return readLimit('Max address space')

@@ -3,7 +3,7 @@
  * incomplete and do not compile in strict mode.
  */
 import { closeSync, openSync } from 'node:fs'
-import { FeatureDisabledError, requireInstalled } from '../base/index.ts'
+import { FeatureDisabledError, messageOf, requireInstalled } from '../base/index.ts'
 import { maxAddressSpace } from '../files/index.ts'
 
 /** A read transaction, which provides a point-in-time view. */
@@ -137,7 +137,9 @@ function load(): { open(options: object): NativeRoot } {
     return requireInstalled('lmdb') as ReturnType<typeof load>
   } catch (cause) {
     if (cause instanceof FeatureDisabledError) throw cause
-    const message = 'Cannot load lmdb. Run "holdfast doctor" for the cause and a fix'
+    const message =
+      'Cannot load lmdb. Reinstall it on this host without --omit=optional, or run ' +
+      `"npm rebuild lmdb --build-from-source". Cause: ${messageOf(cause)}`
     throw new FeatureDisabledError('lmdb', message, { cause })
   }
 }

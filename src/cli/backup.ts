@@ -8,14 +8,14 @@ import { withProgress } from './progress.ts'
 import { writeLines } from './write-lines.ts'
 
 interface BackupFlags {
-  readonly 'external-state'?: boolean | undefined
-  readonly 'allow-stale'?: boolean | undefined
+  readonly externalState?: boolean | undefined
+  readonly allowStale?: boolean | undefined
   /** Time limit in seconds. */
   readonly timeout?: string | undefined
 }
 
 export async function backup(from: string, to: string, flags: BackupFlags): Promise<ExitCode> {
-  const { 'external-state': hasExternalState, 'allow-stale': allowsStale, timeout } = flags
+  const { externalState: hasExternalState, allowStale: allowsStale, timeout } = flags
   const timeoutMs = timeout === undefined ? undefined : parseTimeoutMs(timeout)
   const report = await withProgress((progress) =>
     createBackup(new Path(from), new Path(to), { progress, hasExternalState, allowsStale, timeoutMs }),

@@ -1,190 +1,119 @@
 #!/usr/bin/env node
 /** Entry point of the `holdfast` command. Results go to standard output and errors to standard error. */
 import { createRequire } from 'node:module'
-import { parseArgs } from 'node:util'
+import { Command, CommanderError, InvalidOptionArgumentError, Option } from 'commander'
 import { messageOf } from '../base/index.ts'
-import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
-import type { IndexRange } from './stores/store.ts'
 
-const help = `Usage: holdfast COMMAND [options]
+const { version } = createRequire(import.meta.url)('holdfast/package.json') as { readonly version: string }
 
-Inspect a log, Raft or Paxos storage, snapshots, a state machine, or an entire node
-  inspect DIR          show each store's type, indexes and owning process
-  verify DIR           check that all data is intact, and that the node can start
-  dump DIR             print the contents, one item per line
-                         --from INDEX, --to INDEX (exclusive)
+const accessHelp = `
+inspect, verify, dump, backup and salvage never write to <dir>. Any user with
+read access can run them, even while the node is running. Only a member's own
+user can have it confirm a backup with a quorum.`
 
-Copy
-  backup DIR TO        create a verified backup of a running or stopped node
-                         --external-state: the application manages its own state (also verify, salvage)
-                         --allow-stale: accept a cluster member whose position no quorum has confirmed
-                         --timeout SECONDS: how long to wait for that quorum (default: 10)
-  restore BACKUP TO    create the first node of a new cluster from a backup
-                         --new-cluster: confirm that the old cluster is permanently stopped
-
-Repair
-  salvage DIR TO       copy the readable data of a corrupt store, and list the losses; then restore TO
-  reinstate DIR        show why a stopped member is marked as stale, suspended or removed
-                         --store-is-current: remove the marks; this can lose data if they are right
-
-Manage a running cluster member
-  status DIR           show the member's state; exits with 0 only if it is ready
-  members DIR ACTION   list | add ID HOST:PORT | update ID HOST:PORT | remove ID
-                         --timeout SECONDS: how long to wait (default: 60, or 5 for status)
-
-Set up
-  init DIR             create an empty log (run only once per node)
-
-Options
-  --json               print JSON (inspect, verify, status, members; dump prints one object per line)
-  --log NAME           select one log of an LMDB environment (inspect, verify, dump)
-  --decode MODULE      decode payloads with MODULE (inspect, dump): export default (data, item) => ...
-
-inspect, verify, dump, backup and salvage never write to DIR. Any user with read access can run them,
-even while the node is running. Only a member's own user can have it confirm a backup with a quorum.
-
-Exit codes
+const exitCodeHelp = `
+Exit codes:
   0   success
   1   data is corrupt or inconsistent, or the member is not ready
   2   invalid command or path; nothing was changed
-  3   could not complete, for example: permission denied, disk full, or store locked
-  70  internal error; please report it
-`
+  3   could not complete, for example: permission denied, disk full, store locked
+  70  internal error; please report it`
 
-const options = {
-  log: { type: 'string' },
-  json: { type: 'boolean' },
-  decode: { type: 'string' },
-  from: { type: 'string' },
-  to: { type: 'string' },
-  timeout: { type: 'string' },
-  'new-cluster': { type: 'boolean' },
-  'store-is-current': { type: 'boolean' },
-  'allow-stale': { type: 'boolean' },
-  'external-state': { type: 'boolean' },
-  help: { type: 'boolean', short: 'h' },
-  version: { type: 'boolean' },
-} as const
+const json = new Option('--json', 'print JSON')
+const log = new Option('--log <name>', 'select one log of an LMDB environment')
+const decode = new Option('--decode <module>', 'decode payloads with: export default (data, item) => ...')
+const externalState = new Option('--external-state', 'the application manages its own state')
 
-type Values = ReturnType<typeof parse>['values']
-type Flags = Omit<Values, 'from' | 'to'> & IndexRange
+const program = new Command('holdfast')
+  .description('Manage a log, Raft or Paxos storage, snapshots, a state machine, or a node')
+  .version(version, '--version')
+  .addHelpText('after', accessHelp)
+  .addHelpText('afterAll', exitCodeHelp)
+  .configureOutput({ outputError: (text, write) => write(text.replace(/^error:/, 'holdfast:')) })
+  .showHelpAfterError('See "holdfast --help".')
+  .exitOverride()
 
-interface Command {
-  /** The number of arguments. */
-  readonly arity: readonly [min: number, max: number]
-  readonly allowedOptions: readonly (keyof typeof options)[]
-  readonly run: (directories: readonly string[], flags: Flags) => Promise<ExitCode>
+// Each command imports its module on demand, so that it does not pay for loading the others.
+command('init <dir>', 'create an empty log (run only once per node)').action(async (directory) =>
+  finish((await import('./init.ts')).init(directory)),
+)
+
+command('inspect <dir>', "show each store's type, indexes and owning process", log, decode, json).action(
+  async (directory, flags) => finish((await import('./inspect.ts')).inspect(directory, flags)),
+)
+
+command('verify <dir>', 'check that all data is intact, and that the node can start', log, json)
+  .addOption(externalState)
+  .action(async (directory, flags) =>
+    finish((await import('./verify.ts')).verify(directory, flags, flags.externalState)),
+  )
+
+command('dump <dir>', 'print the contents, one item per line', log, decode, json)
+  .option('--from <index>', 'start at this index', parseIndex)
+  .option('--to <index>', 'stop before this index', parseIndex)
+  .action(async (directory, flags) => finish((await import('./dump.ts')).dump(directory, flags)))
+
+command('backup <dir> <to>', 'create a verified backup of a running or stopped node', externalState)
+  .option('--allow-stale', 'accept a cluster member whose position no quorum has confirmed')
+  .option('--timeout <seconds>', 'how long to wait for that quorum (default: 10)')
+  .action(async (from, to, flags) => finish((await import('./backup.ts')).backup(from, to, flags)))
+
+command('restore <backup> <to>', 'create the first node of a new cluster from a backup or salvaged data')
+  .option('--new-cluster', 'confirm that the old cluster is permanently stopped', false)
+  .action(async (from, to, flags) =>
+    finish((await import('./backup.ts')).restore(from, to, flags.newCluster)),
+  )
+
+command('salvage <dir> <to>', 'copy the readable data of a corrupt store, and list the losses')
+  .addOption(externalState)
+  .action(async (from, to, flags) =>
+    finish((await import('./backup.ts')).salvage(from, to, flags.externalState)),
+  )
+
+command('reinstate <dir>', 'show why a stopped member is marked as stale, suspended or removed')
+  .option('--store-is-current', 'remove the marks; this can lose data if they are right', false)
+  .action(async (directory, flags) =>
+    finish((await import('./reinstate.ts')).reinstate(directory, flags.storeIsCurrent)),
+  )
+
+command('status <dir>', "show a running member's state; exits with 0 only if it is ready", json)
+  .option('--timeout <seconds>', 'how long to wait (default: 5)')
+  .action(async (directory, flags) => finish((await import('./members.ts')).showStatus(directory, flags)))
+
+command('members <dir>', 'list or change the members of a running cluster', json)
+  .argument('[action...]', 'list (default) | add ID HOST:PORT | update ID HOST:PORT | remove ID')
+  .option('--timeout <seconds>', 'how long to wait (default: 60)')
+  .action(async (directory, words, flags) =>
+    finish((await import('./members.ts')).manageMembers(directory, words, flags)),
+  )
+
+function command(usage: string, description: string, ...options: readonly Option[]): Command {
+  const added = program.command(usage).description(description)
+  for (const option of options) added.addOption(option)
+  return added.showHelpAfterError(`See "holdfast ${added.name()} --help".`)
 }
 
-const commands: Readonly<Record<string, Command>> = {
-  inspect: {
-    arity: [1, 1],
-    allowedOptions: ['log', 'json', 'decode'],
-    run: async ([directory = ''], flags) => (await import('./inspect.ts')).inspect(directory, flags),
-  },
-  verify: {
-    arity: [1, 1],
-    allowedOptions: ['log', 'json', 'external-state'],
-    run: async ([directory = ''], flags) =>
-      (await import('./verify.ts')).verify(directory, flags, flags['external-state']),
-  },
-  dump: {
-    arity: [1, 1],
-    allowedOptions: ['log', 'json', 'decode', 'from', 'to'],
-    run: async ([directory = ''], flags) => (await import('./dump.ts')).dump(directory, flags),
-  },
-  backup: {
-    arity: [2, 2],
-    allowedOptions: ['external-state', 'allow-stale', 'timeout'],
-    run: async ([from = '', to = ''], flags) => (await import('./backup.ts')).backup(from, to, flags),
-  },
-  restore: {
-    arity: [2, 2],
-    allowedOptions: ['new-cluster'],
-    run: async ([from = '', to = ''], flags) =>
-      (await import('./backup.ts')).restore(from, to, flags['new-cluster'] ?? false),
-  },
-  salvage: {
-    arity: [2, 2],
-    allowedOptions: ['external-state'],
-    run: async ([from = '', to = ''], flags) =>
-      (await import('./backup.ts')).salvage(from, to, flags['external-state']),
-  },
-  reinstate: {
-    arity: [1, 1],
-    allowedOptions: ['store-is-current'],
-    run: async ([directory = ''], flags) =>
-      (await import('./reinstate.ts')).reinstate(directory, flags['store-is-current'] ?? false),
-  },
-  status: {
-    arity: [1, 1],
-    allowedOptions: ['json', 'timeout'],
-    run: async ([directory = ''], flags) => (await import('./members.ts')).showStatus(directory, flags),
-  },
-  members: {
-    arity: [1, 4],
-    allowedOptions: ['json', 'timeout'],
-    run: async ([directory = '', ...words], flags) =>
-      (await import('./members.ts')).manageMembers(directory, words, flags),
-  },
-  init: {
-    arity: [1, 1],
-    allowedOptions: [],
-    run: async ([directory = '']) => (await import('./init.ts')).init(directory),
-  },
+async function finish(result: Promise<ExitCode>): Promise<void> {
+  process.exitCode = await result
 }
 
-function parse() {
-  try {
-    return parseArgs({ options, allowPositionals: true })
-  } catch (error) {
-    throw usageError(messageOf(error))
-  }
-}
-
-function usageError(problem: string): CliUsageError {
-  return new CliUsageError(`${problem}; see "holdfast --help"`)
-}
-
-function parseIndex(option: string, text: string | undefined): number | undefined {
-  if (text === undefined) return undefined
+function parseIndex(text: string): number {
   const index = Number(text)
   if (/^\d+$/.test(text) && Number.isSafeInteger(index)) return index
-  throw new CliUsageError(`Invalid --${option} ${JSON.stringify(text)}: expected a non-negative integer`)
+  throw new InvalidOptionArgumentError('Expected a non-negative integer.')
 }
 
-async function run(): Promise<ExitCode> {
-  const { values, positionals } = parse()
-  const [name, ...directories] = positionals
-  if (values.version === true) return print(version())
-  if (values.help === true || name === undefined) return print(help)
-  const command = Object.hasOwn(commands, name) ? commands[name] : undefined
-  if (command === undefined) throw usageError(`Unknown command ${JSON.stringify(name)}`)
-  const [min, max] = command.arity
-  if (directories.length < min || directories.length > max)
-    throw usageError(
-      `holdfast ${name} takes ${max === 2 ? 'two directories' : 'one directory'}${max > 2 ? ' and one action' : ''}`,
-    )
-  for (const option of Object.keys(values) as (keyof Values)[])
-    if (!command.allowedOptions.includes(option))
-      throw usageError(`holdfast ${name} has no option --${option}`)
-  const { from, to, ...flags } = values
-  return await command.run(directories, {
-    ...flags,
-    from: parseIndex('from', from),
-    to: parseIndex('to', to),
-  })
-}
-
-function print(text: string): ExitCode {
-  process.stdout.write(text)
-  return exitCodes.success
-}
-
-function version(): string {
-  const manifest = createRequire(import.meta.url)('holdfast/package.json') as { readonly version: string }
-  return `${manifest.version}\n`
+function report(error: unknown): ExitCode {
+  // Commander has printed its message. Its own code for a usage error is 1, which here means corruption.
+  if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.success : exitCodes.usage
+  const code = exitCodeForError(error)
+  process.stderr.write(
+    code === exitCodes.internalError
+      ? `${error instanceof Error ? error.stack : String(error)}\nThis is a bug in Holdfast. Please report it.\n`
+      : `holdfast: ${messageOf(error)}\n`,
+  )
+  return code
 }
 
 // Ignore a reader that closes the pipe early, as `head` does.
@@ -194,12 +123,8 @@ for (const stream of [process.stdout, process.stderr])
   })
 
 try {
-  process.exitCode = await run()
+  if (process.argv.length > 2) await program.parseAsync()
+  else program.outputHelp()
 } catch (error) {
-  process.exitCode = exitCodeForError(error)
-  if (process.exitCode === exitCodes.internalError)
-    process.stderr.write(
-      `${error instanceof Error ? error.stack : String(error)}\nThis is a bug in Holdfast. Please report it.\n`,
-    )
-  else process.stderr.write(`holdfast: ${messageOf(error)}\n`)
+  process.exitCode = report(error)
 }

@@ -30,9 +30,12 @@ export async function manageMembers(
   return exitCodes.success
 }
 
-function parseRequest([kind = 'list', id, address]: readonly string[], timeoutMs: number): AdminRequest {
+function parseRequest(
+  [kind = 'list', id, address, excess]: readonly string[],
+  timeoutMs: number,
+): AdminRequest {
   if (kind === 'list' && id === undefined) return { kind, timeoutMs }
-  if (/^\d+$/.test(id ?? '')) {
+  if (/^\d+$/.test(id ?? '') && excess === undefined) {
     if (kind === 'remove' && address === undefined) return { kind, id: Number(id), timeoutMs }
     if ((kind === 'add' || kind === 'update') && address) return { kind, id: Number(id), address, timeoutMs }
   }

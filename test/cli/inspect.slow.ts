@@ -227,7 +227,3 @@ testAsNobody(
     expect(readdirSync(join(directory, 'empty'))).toEqual([])
   },
 )
-
-test.each(['constructor', '__proto__'])('rejects %s as an unknown command', async (name) => {
-  expect(await run([name])).toMatchObject({ code: 2, stderr: expect.stringContaining('Unknown command') })
-})

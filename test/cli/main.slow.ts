@@ -1,11 +1,43 @@
 /** Tests the command line of `holdfast`, and what it reports about the host. */
-import { writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openLog } from '../../src/log/index.ts'
 import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { run } from './command.ts'
+
+test.each([
+  ['', /^Usage: holdfast .*Exit codes/s],
+  ['--help', /^Usage: holdfast .*Exit codes/s],
+  ['--version', /^\d+\.\d+\.\d+\S*\n$/],
+  ['help dump', /^Usage: holdfast dump .*--from/s],
+  ...'init inspect verify dump backup restore salvage reinstate status members'
+    .split(' ')
+    .map((name): [string, RegExp] => [`${name} --help`, new RegExp(`^Usage: holdfast ${name} `)]),
+])('"holdfast %s" prints to standard output and exits with 0', async (line, output) => {
+  const result = await run(line.split(' ').filter(Boolean))
+  expect(result).toEqual({ code: 0, stdout: expect.stringMatching(output), stderr: '' })
+})
+
+test.each([
+  ['constructor', 'unknown command'],
+  ['__proto__', 'unknown command'],
+  ['init', 'missing required argument'],
+  ['init a b', 'too many arguments'],
+  ['init a --json', "unknown option '--json'"],
+  ['verify a --json --from 1', "unknown option '--from'"],
+  ['verify a --json', 'does not exist'],
+  ['dump a --from -1', 'non-negative integer'],
+  ['dump a --to', 'argument missing'],
+  ['members a add 1 host:1 b', 'add ID HOST:PORT'],
+  ['members a remove 1 2', 'remove ID'],
+])('"holdfast %s" exits with 2 and changes nothing', async (line, problem) => {
+  const cwd = temporaryDirectory()
+  const result = await run(line.split(' '), { cwd })
+  expect(result).toEqual({ code: 2, stdout: '', stderr: expect.stringMatching(`^holdfast: .*${problem}`) })
+  expect(readdirSync(cwd)).toEqual([])
+})
 
 test.each([
   ['ext4', 0xef53, 1e6, /^$/],

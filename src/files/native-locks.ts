@@ -52,7 +52,7 @@ function loadAddonDirectly(): NativeLocks {
 
 export function locksUnavailable(reason: string, cause: unknown): FeatureDisabledError {
   const advice =
-    'Move the store, or ensure by other means that it has a single owner and pass `allowUnlocked: true` ' +
-    '(for the holdfast command, set HOLDFAST_ALLOW_UNLOCKED=1)'
+    'Move the store to a host and file system with locks. A program that ensures a single owner by other ' +
+    'means can instead pass `allowUnlocked: true`'
   return new FeatureDisabledError('owner lock', `Cannot lock the directory: ${reason}. ${advice}`, { cause })
 }

@@ -49,14 +49,14 @@ export class OwnerLock {
    * Locks the existing `directory` without waiting. The lock file is never deleted, because a process that
    * had it open could then lock a file that no other process sees.
    *
-   * @param options `allowUnlocked`, like `HOLDFAST_ALLOW_UNLOCKED=1`, proceeds where locks are not supported.
+   * @param options `allowUnlocked` proceeds where locks are not supported.
    * @throws {LogLockedError} If the directory has an owner.
    * @throws {InvalidArgumentError} If the directory is a backup.
    * @throws {WriteFailedError} If the lock file is not writable.
    * @throws {FeatureDisabledError} If locks are not supported.
    */
   static acquire(directory: Path, options: { readonly allowUnlocked?: boolean | undefined } = {}): OwnerLock {
-    const allowUnlocked = options.allowUnlocked || process.env['HOLDFAST_ALLOW_UNLOCKED'] === '1'
+    const { allowUnlocked } = options
     const path = directory.join(lockFileName)
     // The lock file marks a backup too, but an operator may have deleted it.
     if (directory.join(manifestName).exists()) throw backupError(directory, readLockFile(directory).backup)

@@ -295,13 +295,6 @@ test('acquire() locks if the package does not find its own binary, as on Alpine 
   expect(acquireError(directory)).toBeUndefined()
 })
 
-test('acquire() with HOLDFAST_ALLOW_UNLOCKED succeeds without the native module', () => {
-  withoutNativeModule()
-  vi.stubEnv('HOLDFAST_ALLOW_UNLOCKED', '1')
-  onTestFinished(() => void vi.unstubAllEnvs())
-  expect(acquireError(temporaryDirectory())).toBeUndefined()
-})
-
 test('acquire() with allowUnlocked succeeds without the native module', () => {
   withoutNativeModule()
   const directory = temporaryDirectory()

@@ -276,7 +276,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /** Pins the current state for a series of consistent reads. */
   view(): StateView {
     const pin = this.#read('create a view', (state) => state.pin())
-    const view = new PinnedView(pin, this.#settings.maxViewAgeMs, {
+    const view = new PinnedView(pin, {
       onRelease: () => this.#pins.delete(view),
       onError: (error) => this.#reportReadError(error),
     })

@@ -54,7 +54,7 @@ export interface GetMultiResult {
   readonly at: AppliedState
 }
 
-/** A consistent point-in-time view. Release it promptly; it expires after `maxViewAgeMs`. */
+/** A consistent point-in-time view. Release it promptly; it expires after 10 seconds. */
 export interface StateView {
   readonly at: AppliedState
   /** @throws {SnapshotError} `closed` if the view was released or has expired. */

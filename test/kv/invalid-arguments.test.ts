@@ -38,7 +38,6 @@ test.each(Object.entries(calls))(
 test.each(backends)('$name rejects unknown and invalid options', ({ create }) => {
   for (const options of [
     { snapshots: 2 },
-    { maxViewAgeMs: 0 },
     { create: 'no' },
     { allowUnlocked: 'no' },
     { isTtlEnabled: 'no' },

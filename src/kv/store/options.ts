@@ -3,7 +3,6 @@ import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   checkBoolean,
   checkIndex,
-  checkPositive,
   resolveFailpoints,
   type StoreObserver,
   silentObserver,
@@ -33,8 +32,6 @@ export interface StateMachineOptions {
    * to `collectExpired`. Default: 64.
    */
   readonly collectPerApply?: number | undefined
-  /** Age at which a view is released automatically, at least 1 ms. Default: 10,000. */
-  readonly maxViewAgeMs?: number | undefined
   readonly failpoints?: FailpointRegistry | undefined
   readonly observer?: StoreObserver | undefined
 }
@@ -45,7 +42,6 @@ export const stateMachineOptionNames = [
   'allowUnlocked',
   'isTtlEnabled',
   'collectPerApply',
-  'maxViewAgeMs',
   'failpoints',
   'observer',
 ] as const
@@ -56,19 +52,16 @@ export interface StateMachineSettings {
   readonly allowUnlocked: boolean
   readonly isTtlEnabled: boolean
   readonly collectPerApply: number
-  readonly maxViewAgeMs: number
   readonly failpoints: FailpointRegistry
   readonly observer: StoreObserver
 }
 
 /** @throws {InvalidArgumentError} If an option is out of range. */
 export function resolveStateMachineOptions(options: StateMachineOptions): StateMachineSettings {
-  const { create, isTtlEnabled = true, collectPerApply = 64, maxViewAgeMs = 10_000 } = options
+  const { create, isTtlEnabled = true, collectPerApply = 64 } = options
   const { allowUnlocked = false, observer = silentObserver } = options
   checkBoolean('isTtlEnabled', isTtlEnabled)
   checkIndex('collectPerApply', collectPerApply)
-  checkIndex('maxViewAgeMs', maxViewAgeMs)
-  checkPositive('maxViewAgeMs', maxViewAgeMs)
   const failpoints = resolveFailpoints(options.failpoints)
-  return { create, allowUnlocked, isTtlEnabled, collectPerApply, maxViewAgeMs, failpoints, observer }
+  return { create, allowUnlocked, isTtlEnabled, collectPerApply, failpoints, observer }
 }

@@ -5,6 +5,8 @@ import type { AppliedState } from '../commands/values.ts'
 import type { ReadValue, ScanOptions, ScanResult, StateView } from '../types.ts'
 import { readValue, scanState } from './reads.ts'
 
+const maxAgeMs = 10_000
+
 interface ViewHooks {
   readonly onRelease: () => void
   /** Receives the error of each failed read. */
@@ -18,7 +20,7 @@ export class PinnedView implements StateView {
   readonly #hooks: ViewHooks
   #isReleased = false
 
-  constructor(pin: PinnedState, maxAgeMs: number, hooks: ViewHooks) {
+  constructor(pin: PinnedState, hooks: ViewHooks) {
     this.at = pin.applied
     this.#pin = pin
     this.#hooks = hooks

@@ -47,7 +47,6 @@ export {
 export { bytesCodec, type Codec, createCborCodec } from '../codec/index.ts'
 export { type FileSystem, nodeFileSystem, type OpenFile } from '../files/index.ts'
 export {
-  BatchRejectedError,
   NotServingError,
   QuotaExceededError,
   StateIdentityMismatchError,

@@ -5,16 +5,6 @@
  */
 import { HoldfastError } from '../base/index.ts'
 
-/** The batch does not continue the applied history. Nothing was applied, and the store remains usable. */
-export class BatchRejectedError extends HoldfastError {
-  readonly code = 'HOLDFAST_BATCH_REJECTED'
-  readonly reason = 'invalid'
-
-  constructor(index: number, detail: string) {
-    super(`Cannot apply entry ${index}: ${detail}. Nothing was applied. Resume from applied()`)
-  }
-}
-
 /** The store has not been started or was stopped. Call `start()` and retry. */
 export class NotServingError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_SERVING'

@@ -205,8 +205,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * @param commands Revisions must be consecutive, apart from jumps of `minRevisionJump` or more. Indexes may
    *   have gaps, and may repeat within the batch. Neither argument is copied, so leave them unchanged until the
    *   promise settles.
-   * @throws {InvalidArgumentError} If an argument has the wrong type. Nothing is applied.
-   * @throws {BatchRejectedError} If the batch does not continue from {@link applied}. Nothing is applied.
+   * @throws {InvalidArgumentError} If an argument has the wrong type, or the batch does not continue from
+   *   {@link applied}. Nothing is applied.
    * @throws {CorruptionError} If a stored row is corrupt. Nothing is applied and the store fails.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails. Otherwise nothing is applied.
    */

@@ -4,7 +4,6 @@
  */
 import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import { minRevisionJump } from '../../replica/index.ts'
-import { BatchRejectedError } from '../errors.ts'
 import { type Command, checkCommand } from './command.ts'
 import { positionFields, type StatePosition } from './values.ts'
 
@@ -25,10 +24,10 @@ export function checkBatch(
   for (const next of commands) {
     checkPosition('commands', next)
     checkCommand(next.command)
-    checkFollows(previous, next, previous.revision + 1)
+    checkFollows('commands', previous, next, previous.revision + 1)
     previous = next
   }
-  checkFollows(previous, through, previous.revision)
+  checkFollows('through', previous, through, previous.revision)
 }
 
 export function checkCommandList(commands: unknown): void {
@@ -45,14 +44,20 @@ export function checkPosition(argument: string, position: StatePosition): void {
 }
 
 function checkFollows(
+  argument: string,
   previous: StatePosition,
   { index, term, revision }: StatePosition,
   expected: number,
 ): void {
-  if (index < previous.index) throw new BatchRejectedError(index, `expected index ${previous.index} or later`)
+  if (index < previous.index) throw outOfOrder(argument, index, `expected index ${previous.index} or later`)
   if (term < previous.term)
-    throw new BatchRejectedError(index, `it has term ${term}, expected ${previous.term} or later`)
+    throw outOfOrder(argument, index, `it has term ${term}, expected ${previous.term} or later`)
   // A restore from backup skips revisions. A smaller gap means that commands are missing.
   if (revision !== expected && revision < expected + minRevisionJump)
-    throw new BatchRejectedError(index, `it has revision ${revision}, expected ${expected}`)
+    throw outOfOrder(argument, index, `it has revision ${revision}, expected ${expected}`)
+}
+
+function outOfOrder(argument: string, index: number, detail: string): InvalidArgumentError {
+  const message = `Cannot apply entry ${index}: ${detail}. Nothing was applied. Resume from applied()`
+  return new InvalidArgumentError(argument, message)
 }

@@ -67,11 +67,7 @@ export const rules: readonly Rule[] = [
       for (const [name, ...args] of [...fixture.api.writes, ...fixture.api.reads])
         for (const [at, argument] of args.entries())
           for (const invalid of invalidVariants(argument))
-            await storage.expectError(
-              [name, ...args.with(at, invalid)],
-              'InvalidArgumentError',
-              'BatchRejectedError',
-            )
+            await storage.expectError([name, ...args.with(at, invalid)], 'InvalidArgumentError')
       deepEqual(await storage.readAll(), before)
     },
   },

@@ -152,7 +152,7 @@ export const stateMachineCases = defineCases<MachineCall>({
   'SM-AGAIN-002': [
     'A batch that repeats an applied entry is rejected entirely.',
     apply(put('a', '1'), put('b', '1')),
-    expectError('BatchRejectedError', applyEntries(entriesFrom(2, [put('b', '2'), put('c', '2')]))),
+    expectError('InvalidArgumentError', applyEntries(entriesFrom(2, [put('b', '2'), put('c', '2')]))),
     row('b', '1', 2),
   ],
   'SM-BATCH-001': [
@@ -169,24 +169,24 @@ export const stateMachineCases = defineCases<MachineCall>({
     'A batch with a missing revision, a duplicate or reordered entry, or a decreasing term is rejected entirely.',
     apply(noop),
     (observed) => applyEntries(entriesFrom(Number(observed['index']) + 1, [put('k', 'v')], 2)),
-    expectError('BatchRejectedError', applyEntries(entriesFrom(4, [noop]))),
+    expectError('InvalidArgumentError', applyEntries(entriesFrom(4, [noop]))),
     expectError(
-      'BatchRejectedError',
+      'InvalidArgumentError',
       applyEntries([...entriesFrom(3, [noop], 2), ...entriesFrom(5, [noop], 2)]),
     ),
     expectError(
-      'BatchRejectedError',
+      'InvalidArgumentError',
       applyEntries([...entriesFrom(3, [noop], 2), ...entriesFrom(3, [noop], 2)]),
     ),
     expectError(
-      'BatchRejectedError',
+      'InvalidArgumentError',
       applyEntries([...entriesFrom(4, [noop], 2), ...entriesFrom(3, [noop], 2)]),
     ),
     expectError(
-      'BatchRejectedError',
+      'InvalidArgumentError',
       applyEntries([...entriesFrom(3, [noop], 4), ...entriesFrom(4, [noop], 3)]),
     ),
-    expectError('BatchRejectedError', applyEntries(entriesFrom(3, [noop], 1))),
+    expectError('InvalidArgumentError', applyEntries(entriesFrom(3, [noop], 1))),
     expectState({ index: 2, term: 2 }),
     apply(noop),
   ],

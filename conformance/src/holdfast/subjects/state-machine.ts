@@ -51,7 +51,7 @@ function apply(state: MachineState, call: MachineCall): Transition<MachineState>
   const threw = (name: string) => ({ state, result: { threw: name }, isDurable: false })
   switch (call.kind) {
     case 'apply': {
-      if (!isValidBatch(view, call.entries)) return threw('BatchRejectedError')
+      if (!isValidBatch(view, call.entries)) return threw('InvalidArgumentError')
       const { state: next, codes, expiredKeys } = applyAll(state, call.entries, call.report)
       return succeeded(call.report ? { codes, expiredKeys } : codes, next)
     }

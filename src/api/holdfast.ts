@@ -49,7 +49,6 @@ export { type FileSystem, nodeFileSystem, type OpenFile } from '../files/index.t
 export {
   NotServingError,
   QuotaExceededError,
-  StateIdentityMismatchError,
 } from '../kv/errors.ts'
 export {
   type AuditFinding,

@@ -258,6 +258,16 @@ export class ReplicaMismatchError extends HoldfastError {
   }
 }
 
+/** The store belongs to another member, cluster, protocol, log or backend. It was not modified. */
+export class IdentityMismatchError extends HoldfastError {
+  readonly code = 'HOLDFAST_IDENTITY_MISMATCH'
+  readonly reason = 'invalid'
+
+  constructor(subject: string, detail: string) {
+    super(`Cannot use ${subject}: ${detail}`)
+  }
+}
+
 /** The reason a snapshot operation failed. */
 export type SnapshotErrorKind = 'corrupt' | 'incomplete' | 'notFound' | 'mismatch' | 'closed'
 

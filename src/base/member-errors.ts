@@ -34,21 +34,6 @@ export class MemberFailedError extends HoldfastError {
   }
 }
 
-/**
- * The store belongs to another member or cluster, and was not modified. Check the `directory`, `id` and
- * `cluster` options.
- */
-export class IdentityMismatchError extends HoldfastError {
-  readonly code = 'HOLDFAST_IDENTITY_MISMATCH'
-  readonly reason = 'invalid'
-
-  constructor(expected: string, actual: string) {
-    super(
-      `Cannot open ${expected}: the store belongs to ${actual}. Check the directory, id, cluster and protocol options`,
-    )
-  }
-}
-
 /** The member was removed from its cluster. Its id and store cannot be used again. */
 export class MemberRemovedError extends HoldfastError {
   readonly code = 'HOLDFAST_MEMBER_REMOVED'

@@ -190,8 +190,9 @@ function verifyIdentity(
 ): MemberIdentity {
   if (stored?.cluster !== cluster || stored.id !== id || stored.protocol !== protocol)
     throw new IdentityMismatchError(
-      formatIdentity({ protocol, cluster, id }),
-      stored ? formatIdentity(stored) : 'another program',
+      'the store',
+      `it belongs to ${stored ? formatIdentity(stored) : 'another program'}, expected ` +
+        `${formatIdentity({ protocol, cluster, id })}. Check the directory, id, cluster and protocol options`,
     )
   if (stored.retirement) throw retirementError(id, stored.retirement)
   const founders = formatMemberList(stored.bootstrapMembership?.members ?? new Map())

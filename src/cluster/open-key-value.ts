@@ -154,7 +154,7 @@ export interface KeyValue extends AsyncDisposable {
  * Opens a member whose state machine is a key-value store in the `state` subdirectory. Fails like
  * `openMember`.
  *
- * @throws {StateIdentityMismatchError} If the state belongs to another node or the other backend.
+ * @throws {IdentityMismatchError} If the state belongs to another node or the other backend.
  * @throws {ReplicaMismatchError} If the state is ahead of the log.
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {

@@ -18,7 +18,10 @@ export function openStore(protocol: Protocol, directory: string, settings: Store
   } catch (error) {
     if (error instanceof InvalidArgumentError && error.argument === 'log') {
       const other = protocol === 'raft' ? 'paxos' : 'raft'
-      throw new IdentityMismatchError(`a ${protocol} member`, `a ${other} member`)
+      throw new IdentityMismatchError(
+        directory,
+        `it belongs to a ${other} member, expected a ${protocol} member. Check the directory and protocol options`,
+      )
     }
     if (!(error instanceof LogNotFoundError)) throw error
     // The store's message recommends `create: true`, which is not a valid option for a member.

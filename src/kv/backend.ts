@@ -139,7 +139,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
    * @throws {CorruptionError} If the stored state is corrupt.
    * @throws {FormatVersionError} If the stored state has an unsupported format version.
    * @throws {WriteFailedError} If a write fails.
-   * @throws {StateIdentityMismatchError} If the directory holds the other backend's state.
+   * @throws {IdentityMismatchError} If the directory holds the other backend's state.
    */
   recover(options: RecoverOptions): BackendRecovery | Promise<BackendRecovery>
   /**

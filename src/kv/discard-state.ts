@@ -4,7 +4,7 @@
  * The commit point is a mark in the lock file, which is one preallocated sector, so it needs no free space. The
  * mark stays until the next open, which first deletes whatever a crash has left.
  */
-import { withOpenErrors } from '../base/index.ts'
+import { IdentityMismatchError, withOpenErrors } from '../base/index.ts'
 import {
   flushDirectorySync,
   makeDirectoryDurable,
@@ -13,7 +13,6 @@ import {
   readLockFile,
 } from '../files/index.ts'
 import { identifyJournal, isTemporaryName } from '../journal/index.ts'
-import { StateIdentityMismatchError } from './errors.ts'
 import { removeAllGenerations } from './lmdb-state/current-file.ts'
 
 interface DiscardOptions {
@@ -29,7 +28,7 @@ const fileStatePattern = /^(segment|reserve|checkpoint)-\d{10}$/
  * Discards the state atomically and durably.
  *
  * @throws {LogLockedError} If the state is open.
- * @throws {StateIdentityMismatchError} If the directory holds a log. Nothing is deleted.
+ * @throws {IdentityMismatchError} If the directory holds a log. Nothing is deleted.
  * @throws {WriteFailedError} If a write fails. The next open finds either the whole state or none.
  */
 export function discardState(options: DiscardOptions): void {
@@ -61,8 +60,8 @@ export function completeDiscard(options: DiscardOptions): boolean {
 /** A log on a wrong volume opens like a corrupt state, and its files have the same names. */
 function assertNoLog({ name, directory }: DiscardOptions): void {
   if (identifyJournal(directory)?.kind !== 'log') return
-  throw new StateIdentityMismatchError(
-    name,
+  throw new IdentityMismatchError(
+    `state machine "${name}"`,
     `${directory.absolute} holds a log. Use this node's own state directory`,
   )
 }

@@ -17,18 +17,6 @@ export class NotServingError extends HoldfastError {
   }
 }
 
-/** The state belongs to another owner or backend. Its contents were not changed. */
-export class StateIdentityMismatchError extends HoldfastError {
-  readonly code = 'HOLDFAST_STATE_IDENTITY_MISMATCH'
-  readonly reason = 'invalid'
-  readonly stateMachine: string
-
-  constructor(stateMachine: string, detail: string) {
-    super(`Identity mismatch in state machine "${stateMachine}": ${detail}`)
-    this.stateMachine = stateMachine
-  }
-}
-
 /** A write was refused, because it would grow the store beyond its quota. No key was changed. */
 export class QuotaExceededError extends HoldfastError {
   readonly code = 'HOLDFAST_QUOTA_EXCEEDED'

@@ -4,6 +4,7 @@ import {
   CorruptionError,
   checkBoolean,
   checkOptions,
+  IdentityMismatchError,
   messageOf,
   notify,
   ReadFailedError,
@@ -24,7 +25,6 @@ import {
   type StatePosition,
 } from './commands/values.ts'
 import { completeDiscard, discardState } from './discard-state.ts'
-import { StateIdentityMismatchError } from './errors.ts'
 import { invalidImageError, readState } from './snapshot/decode-state.ts'
 import { encodeBlocks, encodeState } from './snapshot/encode-state.ts'
 import { Lifecycle } from './store/lifecycle.ts'
@@ -84,7 +84,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   readonly expiries: ExpiryView
   readonly codec: Codec<Command>
   /**
-   * Called by the replica. `open` throws `StateIdentityMismatchError` for a state that another log created.
+   * Called by the replica. `open` throws `IdentityMismatchError` for a state that another log created.
    * It also reopens a store that a replica has closed or failed to open. `discard` throws
    * `LogLockedError` while the store is open.
    */
@@ -223,7 +223,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    *
    * @param commands They are copied, so the caller may reuse its buffers at once.
    * @param options `time` is in milliseconds. Default: `Date.now()`.
-   * @throws {StateIdentityMismatchError} If the state belongs to a replica.
+   * @throws {IdentityMismatchError} If the state belongs to a replica.
    */
   async execute(
     commands: readonly Command[],
@@ -237,8 +237,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return await this.#mutex.run(() => {
       this.#lifecycle.assertServing('execute')
       if (this.#backend.storeId !== '')
-        throw new StateIdentityMismatchError(
-          this.name,
+        throw new IdentityMismatchError(
+          `state machine "${this.name}"`,
           'it belongs to a replica. Propose the commands instead',
         )
       if (!this.#settings.isTtlEnabled) copies.forEach(checkNoTtl)
@@ -352,12 +352,15 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /**
    * Atomically and durably returns the store to its initial empty state.
    *
-   * @throws {StateIdentityMismatchError} If a replica has opened the store.
+   * @throws {IdentityMismatchError} If a replica has opened the store.
    */
   reset(): Promise<void> {
     return this.#exclusive('reset', 'state_reset', async () => {
       if (this.#owner !== undefined)
-        throw new StateIdentityMismatchError(this.name, 'a replica is using it. Propose deletions instead')
+        throw new IdentityMismatchError(
+          `state machine "${this.name}"`,
+          'a replica is using it. Propose deletions instead',
+        )
       await this.#writer.replace(await buildEmptyState(this.#backend), 'reset')
     })
   }
@@ -451,7 +454,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       storeId === ''
         ? 'was created without a replica. Use a new directory, and do not open the machine yourself'
         : `belongs to another node (store ${storeId}, expected ${this.#owner.storeId}). Use this node's own state directory`
-    throw new StateIdentityMismatchError(this.name, `${directory.absolute} ${detail}`)
+    throw new IdentityMismatchError(`state machine "${this.name}"`, `${directory.absolute} ${detail}`)
   }
 
   async #close(): Promise<void> {

@@ -1,10 +1,12 @@
 /** Tests `disk.discard()`, with which a member gives up a corrupt state. */
+
 import { existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { IdentityMismatchError } from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { FileStateMachine, type KeyValueStore, StateIdentityMismatchError } from '../../src/kv/index.ts'
+import { FileStateMachine, type KeyValueStore } from '../../src/kv/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { backends } from './adapters.ts'
@@ -46,7 +48,7 @@ describe.each(backends)('$name', ({ create }) => {
     log.writeSync([{ kind: 'append', entries: [Buffer.from('vote')] }])
     log.close()
     await using store = create(directory)
-    await expect(store.disk.discard?.()).rejects.toThrow(StateIdentityMismatchError)
+    await expect(store.disk.discard?.()).rejects.toThrow(IdentityMismatchError)
     using intact = openLog(directory)
     expect(intact.nextIndex).toBe(1)
   })

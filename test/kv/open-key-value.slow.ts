@@ -330,7 +330,7 @@ describe.each(['file', 'lmdb'] as const)('the state directory of the %s backend'
     await expect(own.open()).rejects.toThrow(/no local snapshot covers the gap/)
     rmSync(own.state, { recursive: true })
     cpSync(foreign.state, own.state, { recursive: true })
-    await expect(own.open()).rejects.toMatchObject({ code: 'HOLDFAST_STATE_IDENTITY_MISMATCH' })
+    await expect(own.open()).rejects.toMatchObject({ code: 'HOLDFAST_IDENTITY_MISMATCH' })
   })
 })
 

@@ -1,7 +1,6 @@
 /** Behavior that both backends share. The conformance cases cover the semantics of commands. */
 import { describe, expect, test } from 'vitest'
-import { InvalidArgumentError } from '../../src/base/index.ts'
-import { StateIdentityMismatchError } from '../../src/kv/index.ts'
+import { IdentityMismatchError, InvalidArgumentError } from '../../src/base/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { backends, fileAdapter, lmdbAdapter, startStore } from './adapters.ts'
 import { bytes, nextBatch, put } from './file-state/fixtures.ts'
@@ -70,8 +69,8 @@ describe.each(backends)('$name', (adapter) => {
     const directory = temporaryDirectory()
     await using machine = adapter.create(directory, { create: undefined })
     await machine.disk.open({ storeId: 'one' })
-    await expect(machine.execute([])).rejects.toThrow(StateIdentityMismatchError)
-    await expect(machine.reset()).rejects.toThrow(StateIdentityMismatchError)
+    await expect(machine.execute([])).rejects.toThrow(IdentityMismatchError)
+    await expect(machine.reset()).rejects.toThrow(IdentityMismatchError)
     await machine.close()
     await expect(adapter.create(directory).disk.open({ storeId: 'two' })).rejects.toThrow(/another node/)
     const other = adapter === fileAdapter ? lmdbAdapter : fileAdapter

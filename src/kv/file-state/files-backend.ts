@@ -10,6 +10,7 @@ import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   checkDirectory,
+  IdentityMismatchError,
   LogClosedError,
   notify,
   type StoreObserver,
@@ -36,7 +37,6 @@ import type {
   StateWrites,
 } from '../backend.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../commands/values.ts'
-import { StateIdentityMismatchError } from '../errors.ts'
 import { currentFileName } from '../lmdb-state/current-file.ts'
 import { encodeBatchRecord } from './batch-record.ts'
 import { CheckpointFiles } from './checkpoint-files.ts'
@@ -109,8 +109,8 @@ export class FilesBackend implements StateBackend {
     const { allowUnlocked } = this.#options
     try {
       if (directory.join(currentFileName).exists())
-        throw new StateIdentityMismatchError(
-          log,
+        throw new IdentityMismatchError(
+          `state machine "${log}"`,
           `${directory.absolute} holds an LMDB state. Use that backend`,
         )
       const isNew = listSegments(directory).length === 0

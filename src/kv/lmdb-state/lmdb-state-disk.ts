@@ -5,7 +5,13 @@
  */
 
 import { existsSync } from 'node:fs'
-import { CorruptionError, checkDirectory, LogNotFoundError, withOpenErrors } from '../../base/index.ts'
+import {
+  CorruptionError,
+  checkDirectory,
+  IdentityMismatchError,
+  LogNotFoundError,
+  withOpenErrors,
+} from '../../base/index.ts'
 import {
   flushDirectorySync,
   flushFilesSync,
@@ -16,7 +22,6 @@ import {
 import { listSegments } from '../../journal/index.ts'
 import type { BackendRecovery, FlushBatch, PinnedState, RecoverOptions, StateDisk } from '../backend.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../commands/values.ts'
-import { StateIdentityMismatchError } from '../errors.ts'
 import {
   creatingFileName,
   currentFileName,
@@ -61,8 +66,8 @@ export class LmdbStateDisk implements StateDisk {
     this.#closing = closing
     return withOpenErrors(this.name, () => {
       if (listSegments(this.directory).length > 0)
-        throw new StateIdentityMismatchError(
-          this.name,
+        throw new IdentityMismatchError(
+          `state machine "${this.name}"`,
           `${this.directory.absolute} holds a file state. Use that backend`,
         )
       if (!create) this.#assertExists()

@@ -3,6 +3,7 @@
  * @module holdfast
  */
 export {
+  ClosedError,
   type CloseEvent,
   CompactedError,
   CorruptionError,
@@ -16,11 +17,9 @@ export {
   HoldfastError,
   IdentityMismatchError,
   InvalidArgumentError,
-  LogClosedError,
   LogGapError,
   LogLockedError,
   LogNotFoundError,
-  MemberClosedError,
   MemberFailedError,
   MemberRemovedError,
   MemberTimeoutError,
@@ -71,6 +70,5 @@ export {
   NotCommittedError,
   OutcomeUnknownError,
   OverloadedError,
-  ReplicaClosedError,
   ResultLostError,
 } from '../replica/errors.ts'

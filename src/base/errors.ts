@@ -165,15 +165,24 @@ export function formatLockOwner(owner: LockOwner | undefined): string {
   return `process ${pid}${container} on host ${host}, since ${since},`
 }
 
-/** The log was used after `close()` or `simulateCrash()`. */
-export class LogClosedError extends HoldfastError {
-  readonly code = 'HOLDFAST_LOG_CLOSED'
-  readonly reason = 'other'
-  readonly log: string
+/** A store, replica or member was used after it closed. If a fatal error stopped it, that is the `cause`. */
+export class ClosedError extends HoldfastError {
+  readonly code = 'HOLDFAST_CLOSED'
+  readonly reason: FailureReason
+  /** What is closed. */
+  readonly kind: 'store' | 'replica' | 'member'
 
-  constructor(log: string, operation: string) {
-    super(`Cannot ${operation}: log "${log}" is closed. Reopen it first`)
-    this.log = log
+  constructor(
+    kind: ClosedError['kind'],
+    name: string | number,
+    options: ErrorOptions & { readonly operation?: string } = {},
+  ) {
+    const { operation = 'complete the call', cause } = options
+    const state = cause === undefined ? 'is closed' : `has stopped: ${messageOf(cause)}`
+    const advice = kind === 'store' ? '. Reopen it first' : ''
+    super(`Cannot ${operation}: ${kind} ${JSON.stringify(name)} ${state}${advice}`, options)
+    this.kind = kind
+    this.reason = reasonOf(cause)
   }
 }
 

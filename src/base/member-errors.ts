@@ -1,19 +1,6 @@
 /** Errors shared by the members of Raft and Paxos clusters. */
-import { type FailureReason, HoldfastError, messageOf, reasonOf } from './errors.ts'
+import { type FailureReason, HoldfastError, messageOf } from './errors.ts'
 import { classifyWriteFailure } from './write-failure.ts'
-
-/** The member was closed, or stopped after a fatal error. In the latter case, `cause` is that error. */
-export class MemberClosedError extends HoldfastError {
-  readonly code = 'HOLDFAST_MEMBER_CLOSED'
-  readonly reason: FailureReason
-
-  constructor(id: number, cause?: unknown) {
-    super(cause === undefined ? `Member ${id} is closed` : `Member ${id} has stopped: ${messageOf(cause)}`, {
-      cause,
-    })
-    this.reason = reasonOf(cause)
-  }
-}
 
 /**
  * The member is out of service because of the failure in `cause`. It reopens or repairs its store by itself. A

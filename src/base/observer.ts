@@ -4,8 +4,8 @@
  */
 import { isThenable } from './arguments.ts'
 import {
+  ClosedError,
   type FailureReason,
-  LogClosedError,
   LogLockedError,
   messageOf,
   PoisonedError,
@@ -263,7 +263,7 @@ export function reportFailure(
   failure: Omit<FailureEvent, 'reason'>,
 ): unknown {
   const { log, store, operation, error } = failure
-  if (observer?.onFailure === undefined || error instanceof LogClosedError) return error
+  if (observer?.onFailure === undefined || isStoreClosed(error)) return error
   notify(() => {
     const origin = `${log} ${store} ${operation}`
     if (isConsequence(error, origin, reportedErrors.get(observer))) return
@@ -271,6 +271,11 @@ export function reportFailure(
     return observer.onFailure?.({ ...failure, reason: reasonOf(error) })
   })
   return error
+}
+
+/** Using a closed store is no failure of that store. A stopped replica or member may be the result of one. */
+function isStoreClosed(error: unknown): boolean {
+  return error instanceof ClosedError && error.kind === 'store'
 }
 
 /** Keeps higher layers from reporting `error`, because it describes a failure that has been reported. */
@@ -298,7 +303,7 @@ export function reportOpenFailure(
   context: Pick<CloseEvent, 'log' | 'store'>,
   error: unknown,
 ): unknown {
-  if (error instanceof LogLockedError || error instanceof LogClosedError) return error
+  if (error instanceof LogLockedError || isStoreClosed(error)) return error
   reportFailure(observer, { ...context, operation: 'open', error })
   notify(() => observer?.onClose?.({ ...context, hasFailed: true, wasOpening: true }))
   return error

@@ -1,9 +1,9 @@
 /** Classifies the errors that end a run of a member. */
 import {
+  ClosedError,
   CorruptionError,
   causesOf,
   findStorageFailure,
-  MemberClosedError,
   MemberFailedError,
   ReplicaMismatchError,
   SnapshotError,
@@ -24,7 +24,7 @@ export function findDamage(error: unknown): Error | undefined {
 }
 
 /** Returns the error for the calls that are pending when a member stops because of `cause`, if any. */
-export function toStopError(id: number, cause: unknown): MemberClosedError | MemberFailedError {
+export function toStopError(id: number, cause: unknown): ClosedError | MemberFailedError {
   const failure = findStorageFailure(cause) ?? findDamage(cause)
-  return failure ? new MemberFailedError(id, failure) : new MemberClosedError(id, cause)
+  return failure ? new MemberFailedError(id, failure) : new ClosedError('member', id, { cause })
 }

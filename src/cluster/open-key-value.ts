@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import { isUint8Array } from 'node:util/types'
 import {
+  ClosedError,
   checkDirectory,
   checkFunction,
   checkIndex,
@@ -10,7 +11,6 @@ import {
   checkOptions,
   formatValue,
   InvalidArgumentError,
-  MemberClosedError,
 } from '../base/index.ts'
 import {
   type ApplyResult,
@@ -128,7 +128,7 @@ export interface KeyValue extends AsyncDisposable {
    * applies it. Further resets replace changes that were missed. It waits while there is no quorum, and while
    * the member reopens or repairs its store. It ends on {@link close}.
    *
-   * @throws {MemberClosedError} If the member stops for another reason.
+   * @throws {ClosedError} If the member stops for another reason.
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
   /**
@@ -140,7 +140,7 @@ export interface KeyValue extends AsyncDisposable {
    * @throws {LockLostError} If the lock was found lost before `work` had settled, even if `work` succeeded, or
    *   if writes are too slow for `ttlMs`.
    * @throws {MemberTimeoutError} If the lock was not acquired within `timeoutMs`.
-   * @throws {MemberClosedError} If the member stops during the wait.
+   * @throws {ClosedError} If the member stops during the wait.
    * @throws {QuotaExceededError} If the store has no room for the key.
    */
   withLock<T>(key: KeyValueData, work: LockTask<T>, options?: LockOptions): Promise<T>
@@ -272,7 +272,7 @@ class ReplicatedKeyValue implements KeyValue {
       watch: (signal) => this.#watch({ prefix: key, isExact: true }, { signal }),
     }
     const lock = new Lock(operations, options)
-    if (this.#isClosed) throw new MemberClosedError(this.member.status.id)
+    if (this.#isClosed) throw new ClosedError('member', this.member.status.id)
     this.#locks.add(lock)
     return await lock.run(work, this.#lockQueues).finally(() => this.#locks.delete(lock))
   }
@@ -293,7 +293,7 @@ class ReplicatedKeyValue implements KeyValue {
   }
 
   abandonLocks(cause?: unknown): void {
-    for (const lock of this.#locks) lock.abandon(new MemberClosedError(this.member.status.id, cause))
+    for (const lock of this.#locks) lock.abandon(new ClosedError('member', this.member.status.id, { cause }))
   }
 
   async *#watch(keys: WatchedKeys, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {

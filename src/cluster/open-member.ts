@@ -59,7 +59,7 @@ export interface MemberOptions<C, R> extends MemberTuning {
 
 /**
  * A cluster member. After a failed write or damage, its calls reject with `MemberFailedError` until it has
- * reopened its store. Once it has stopped for good, they reject with `MemberClosedError`. Administrative calls that exceed
+ * reopened its store. Once it has stopped for good, they reject with `ClosedError`. Administrative calls that exceed
  * their time limit reject with `MemberTimeoutError`.
  */
 export interface Member<C, R> {
@@ -93,7 +93,7 @@ export interface Member<C, R> {
    * reopens or repairs its store. Unlike other calls, it has no time limit unless you pass `timeoutMs`.
    *
    * @throws {MemberTimeoutError} If `timeoutMs` expires.
-   * @throws {MemberClosedError} If the member stops for good.
+   * @throws {ClosedError} If the member stops for good.
    */
   ready(options?: CallOptions): Promise<void>
   /** The local view of the cluster. Never throws, so it suits a readiness probe. */

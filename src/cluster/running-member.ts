@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import {
-  MemberClosedError,
+  ClosedError,
   type MemberFailedError,
   MemberRemovedError,
   notify,
@@ -78,7 +78,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   readonly #tasks: LeaderTasks
   #markReleased!: () => void
   #isScheduled = false
-  #stopped: MemberClosedError | MemberFailedError | undefined
+  #stopped: ClosedError | MemberFailedError | undefined
   #closing: Promise<void> | undefined
 
   constructor(deps: MemberDeps, recovered: Recovered, createDriver: CreateDriver) {
@@ -252,7 +252,7 @@ export class RunningMember<C, R> implements TransportReceiver {
 
   /** Stops without flushing, as if killed by SIGKILL. For tests. */
   simulateCrash(): void {
-    this.#halt(new MemberClosedError(this.#context.id))
+    this.#halt(new ClosedError('member', this.#context.id))
     this.#context.replica.simulateCrash()
     this.#context.store.simulateCrash()
   }
@@ -388,7 +388,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#deps.onStopped(error)
   }
 
-  #halt(stopError: MemberClosedError | MemberFailedError): void {
+  #halt(stopError: ClosedError | MemberFailedError): void {
     if (this.#stopped) return
     const context = this.#context
     const { id, membership, view, store } = context
@@ -423,7 +423,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   }
 
   #closedError(): Error {
-    return this.#stopped ?? new MemberClosedError(this.#context.id)
+    return this.#stopped ?? new ClosedError('member', this.#context.id)
   }
 
   #assertOpen(): void {

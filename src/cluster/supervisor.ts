@@ -14,12 +14,12 @@
  */
 import {
   Backoff,
+  ClosedError,
   checkFunction,
   findStorageFailure,
   HoldfastError,
   InvalidArgumentError,
   LogLockedError,
-  MemberClosedError,
   MemberFailedError,
   MemberRemovedError,
   MemberTimeoutError,
@@ -67,7 +67,7 @@ export class Supervisor<C, R> {
   #run!: RunningMember<C, R> | RepairRun
   #damage: Error | undefined
   /** The reason why calls are rejected. */
-  #error: MemberFailedError | MemberClosedError | undefined
+  #error: MemberFailedError | ClosedError | undefined
   /** Pending while a failed run closes, a repair runs or the next run opens. Never rejects. */
   #transition: Promise<void> | undefined
   #closing: Promise<void> | undefined
@@ -119,7 +119,7 @@ export class Supervisor<C, R> {
 
   /** Resolves once the status is `ready`, in this run or a later one. */
   async ready(options: CallOptions = {}): Promise<void> {
-    if (this.#error instanceof MemberClosedError) throw this.#error
+    if (this.#error instanceof ClosedError) throw this.#error
     await this.#waits.limit('', options, (call) => {
       const isReady = (): boolean => {
         const { state } = this.status
@@ -200,7 +200,7 @@ export class Supervisor<C, R> {
   /** Handles the end of a run or of an attempt to open one. */
   #stopped(error: unknown, damage?: Error): void {
     const { id, now, timeoutMs, onFailed } = this.#deps
-    if (this.#error instanceof MemberClosedError) return
+    if (this.#error instanceof ClosedError) return
     const curable = damage ?? findStorageFailure(error) ?? findConflict(error)
     if (curable && !this.#closing) {
       this.#damage ??= damage
@@ -209,7 +209,7 @@ export class Supervisor<C, R> {
       this.#beginTransition(this.#run.released)
       return
     }
-    this.#error = new MemberClosedError(id, error)
+    this.#error = new ClosedError('member', id, { cause: error })
     this.#closeDeadline = now() + timeoutMs
     this.#waits.abortCalls(this.#error)
     // Leave the stack first, because a run that reports a failure has not started to close yet.

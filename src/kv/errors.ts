@@ -1,7 +1,7 @@
 /**
  * Errors specific to the key-value store. The store also throws these errors, which it shares with logs:
  * `WriteFailedError` (fatal if `inDoubt`), `PoisonedError`, `CorruptionError`, `FormatVersionError`,
- * `LogLockedError`, `LogClosedError`, `InvalidArgumentError` and `SnapshotError`.
+ * `LogLockedError`, `ClosedError`, `InvalidArgumentError` and `SnapshotError`.
  */
 import { HoldfastError } from '../base/index.ts'
 

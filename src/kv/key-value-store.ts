@@ -75,7 +75,7 @@ class Mutex {
  * close it. Without a consensus log, call {@link start} and {@link execute} instead.
  *
  * All methods except `open`, `start`, `close` and `simulateCrash` throw `NotServingError` before the store is
- * open, `PoisonedError` after it has failed, and `LogClosedError` after it is closed. Reading keys and
+ * open, `PoisonedError` after it has failed, and `ClosedError` after it is closed. Reading keys and
  * applying commands also require the store to be started.
  */
 export class KeyValueStore implements StateMachine<Command, ApplyResult> {

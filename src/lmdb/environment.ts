@@ -11,13 +11,13 @@ import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
+  ClosedError,
   checkDirectory,
   checkStoreOptions,
   classifyWriteFailure,
   DiskChangedError,
   hitSite,
   InvalidArgumentError,
-  LogClosedError,
   LogLockedError,
   PoisonedError,
   TimeSlice,
@@ -173,7 +173,7 @@ export class LmdbEnvironment {
    * @internal
    */
   assertUsable(log: string, operation: string): void {
-    if (this.#isClosed) throw new LogClosedError(log, operation)
+    if (this.#isClosed) throw new ClosedError('store', log, { operation })
     if (this.#poison) throw new PoisonedError(log, operation, this.#poison.cause)
     this.#guard.assertOutside(operation)
   }
@@ -335,9 +335,9 @@ export class LmdbEnvironment {
     return { databases, release }
   }
 
-  /** @throws {LogClosedError} If the environment is closed. */
+  /** @throws {ClosedError} If the environment is closed. */
   stats(): EnvironmentStats {
-    if (this.#isClosed) throw new LogClosedError(this.directory, 'read statistics')
+    if (this.#isClosed) throw new ClosedError('store', this.directory, { operation: 'read statistics' })
     return readEnvironmentStats(this.directory, this.#root, this.#pins)
   }
 

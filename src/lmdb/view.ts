@@ -12,8 +12,8 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import {
+  ClosedError,
   checkDirectory,
-  LogClosedError,
   LogLockedError,
   LogNotFoundError,
   WriteFailedError,
@@ -86,9 +86,9 @@ export class LmdbView {
     return opened && new LmdbDatabase(opened)
   }
 
-  /** Throws `LogClosedError` if the view is closed. */
+  /** Throws `ClosedError` if the view is closed. */
   assertUsable(log: string, operation: string): void {
-    if (this.#isClosed) throw new LogClosedError(log, operation)
+    if (this.#isClosed) throw new ClosedError('store', log, { operation })
   }
 
   /** @throws {WriteFailedError} Always, with reason `read_only`. */

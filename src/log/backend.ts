@@ -40,7 +40,7 @@ export interface LogBackend {
   /** Returns whether `meta` is certain to fit into a later commit, even if the disk is full by then. */
   canDefer(meta: LogWrites['meta']): boolean
 
-  /** Throws `LogClosedError` if the backend is closed, or `PoisonedError` if it is poisoned. */
+  /** Throws `ClosedError` if the backend is closed, or `PoisonedError` if it is poisoned. */
   assertUsable(operation: string): void
 
   /** @throws {CorruptionError} If the stored cursor is corrupt. */

@@ -80,7 +80,7 @@ export type AuditFinding =
 /**
  * A single-owner log of opaque entries, with key-value metadata. Only `write` and `flush` are asynchronous.
  *
- * - After the log is closed, all methods except `close` and `simulateCrash` throw `LogClosedError`.
+ * - After the log is closed, all methods except `close` and `simulateCrash` throw `ClosedError`.
  * - A write throws `InvalidArgumentError` for an invalid argument, and `WriteFailedError` for an I/O error.
  *   The log is then unchanged, unless the error has `inDoubt` set.
  * - A read throws `ReadFailedError` for an I/O error.

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
+  ClosedError,
   CorruptionError,
   checkIndex,
   checkOptions,
@@ -12,7 +13,6 @@ import {
   type Durability,
   hitFailpoint,
   InjectedFailure,
-  LogClosedError,
   type StoreObserver,
   silentObserver,
   WriteFailedError,
@@ -379,7 +379,7 @@ export class StoredLog implements LogStore {
   }
 
   #assertOpen(operation: string): void {
-    if (this.#isClosed) throw new LogClosedError(this.name, operation)
+    if (this.#isClosed) throw new ClosedError('store', this.name, { operation })
   }
 
   #assertUsable(operation: string): void {

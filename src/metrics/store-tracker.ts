@@ -80,6 +80,6 @@ function isClosed({ stats }: OpenStore<unknown>): boolean {
     return false
   } catch (error) {
     // Compare the code instead of the class, because the store may come from another copy of this package.
-    return (error as { readonly code?: unknown } | null)?.code === 'HOLDFAST_LOG_CLOSED'
+    return (error as { readonly code?: unknown } | null)?.code === 'HOLDFAST_CLOSED'
   }
 }

@@ -71,7 +71,7 @@ export const paxosMetaKeys = {
  * - `InvalidArgumentError` if a write violates Paxos: it lowers the promise, decided index or compacted index,
  *   accepts in another round than the promised one, decides what was not accepted, replaces what is decided, or
  *   gives up entries that are neither decided nor covered by a snapshot.
- * - `LogClosedError` after `close()`.
+ * - `ClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
  * - `ReadFailedError` if a disk read fails.
  * - `PoisonedError` after a failed write left the on-disk state unknown.

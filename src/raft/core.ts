@@ -75,7 +75,7 @@ export class RaftCore<T> {
     this.#codec = new StoredCodec(log, raftMetaKeys.codec, 'codec', codec)
   }
 
-  /** Current state. Throws `LogClosedError` or `PoisonedError` if the log store is closed or poisoned. */
+  /** Current state. Throws `ClosedError` or `PoisonedError` if the log store is closed or poisoned. */
   get state(): RaftState {
     // Read `nextIndex` even on a cache hit, because it throws if the log store is closed or poisoned.
     const lastIndex = Math.max(0, this.log.nextIndex - 1)

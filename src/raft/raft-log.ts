@@ -42,7 +42,7 @@ export type LogMatch =
  * never decrease.
  *
  * A failed write changes nothing, unless its error is marked `inDoubt`. Any method may throw:
- * - `LogClosedError` after `close()`.
+ * - `ClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
  * - `ReadFailedError` if a disk read fails.
  * - `PoisonedError` after a failed write left the on-disk state unknown.

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import {
   Backoff,
+  ClosedError,
   InvalidArgumentError,
   notify,
   PurgeRefusedError,
@@ -19,7 +20,7 @@ import {
   writeChunk,
 } from '../snapshots/index.ts'
 import { type ControlState, controlRecordKey, decodeControlRecord } from './control-state.ts'
-import { isRecoverable, MachineSnapshotError, ReplicaClosedError, toMachineFailure } from './errors.ts'
+import { isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
 import { readImage, releaseImage, takeImage } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { PinnedSnapshot } from './pinned-snapshot.ts'
@@ -276,7 +277,7 @@ export class Compactor {
     try {
       writer = snapshots.create(meta)
       for await (const chunk of readImage(image, meta.index)) {
-        if (this.#isStopped) throw new ReplicaClosedError(name)
+        if (this.#isStopped) throw new ClosedError('replica', name)
         await writeChunk(writer, chunk)
       }
       // A Paxos log recognizes the snapshot only if the decided index has reached it.
@@ -304,7 +305,7 @@ export class Compactor {
     })
     this.#pins.add(pin)
     try {
-      if (this.#isStopped) throw new ReplicaClosedError(name)
+      if (this.#isStopped) throw new ClosedError('replica', name)
       await log.flush(meta.index)
       const { bytes } = await pin.measure()
       notify(() =>

@@ -120,19 +120,6 @@ export class MachineVersionError extends HoldfastError {
   }
 }
 
-/** The replica was closed, or has stopped on the error in `cause`. */
-export class ReplicaClosedError extends HoldfastError {
-  readonly code = 'HOLDFAST_REPLICA_CLOSED'
-  readonly reason: FailureReason
-
-  constructor(log: string, cause?: unknown) {
-    super(`Replica "${log}" ${cause === undefined ? 'is closed' : `has stopped: ${messageOf(cause)}`}`, {
-      cause,
-    })
-    this.reason = reasonOf(cause)
-  }
-}
-
 /** Attributes `error` to the state machine, unless that was done already. */
 export function toMachineFailure(index: number, error: unknown): MachineFailedError {
   return error instanceof MachineFailedError ? error : new MachineFailedError(index, error)

@@ -18,7 +18,6 @@ export {
   NotCommittedError,
   OutcomeUnknownError,
   OverloadedError,
-  ReplicaClosedError,
   ResultLostError,
 } from './errors.ts'
 export { idempotencyWindow } from './idempotency.ts'

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { isUint8Array } from 'node:util/types'
 import {
+  ClosedError,
   checkIndex,
   checkOptions,
   formatValue,
@@ -32,7 +33,7 @@ import {
   type ReplicaMembership,
 } from './control-state.ts'
 import { digestKey } from './envelope.ts'
-import { isRecoverable, NoQuorumError, ReplicaClosedError, toMachineFailure } from './errors.ts'
+import { isRecoverable, NoQuorumError, toMachineFailure } from './errors.ts'
 import { ResultCache } from './idempotency.ts'
 import { type AppendEntry, Leadership } from './leadership.ts'
 import { readDeadline } from './machine-output.ts'
@@ -72,7 +73,7 @@ export interface ProposeOptions {
  *
  * The replica has no timers and no network. Its engine calls {@link tick}, {@link leaderChanged} and
  * {@link committed}, and carries entries from {@link sendProposals} to the leader's {@link admit}. After the
- * replica has closed or failed, its methods throw `ReplicaClosedError`.
+ * replica has closed or failed, its methods throw `ClosedError`.
  */
 export class Replica<C, R> {
   readonly #settings: ReplicaSettings
@@ -86,7 +87,7 @@ export class Replica<C, R> {
   #deadline: number | undefined
   #isBarrierPending = false
   #failure: { readonly cause: unknown } | undefined
-  #stopError: ReplicaClosedError | undefined
+  #stopError: ClosedError | undefined
   #closing: Promise<void> | undefined
 
   /**
@@ -518,7 +519,7 @@ export class Replica<C, R> {
   }
 
   #stop(): void {
-    this.#stopError ??= new ReplicaClosedError(this.#settings.name, this.#failure?.cause)
+    this.#stopError ??= new ClosedError('replica', this.#settings.name, { cause: this.#failure?.cause })
     void this.#compactor.stop()
     this.#loop.stop(this.#stopError)
     this.#proposals.rejectAll(this.#stopError)

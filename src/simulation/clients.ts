@@ -1,11 +1,10 @@
 /** The clients of a simulated cluster. They record every response in the history. */
-import { MemberClosedError, MemberFailedError, messageOf } from '../base/index.ts'
+import { ClosedError, MemberFailedError, messageOf } from '../base/index.ts'
 import {
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
   OverloadedError,
-  ReplicaClosedError,
   ResultLostError,
 } from '../replica/index.ts'
 import type { ClientRequest } from './fault-schedule.ts'
@@ -107,13 +106,8 @@ export class Clients {
 
 /** Returns whether `error` says that a call had no effect because the member could not serve it. */
 export function isUnavailable(error: unknown): boolean {
-  const types = [
-    NoQuorumError,
-    NotCommittedError,
-    OverloadedError,
-    MemberClosedError,
-    MemberFailedError,
-    ReplicaClosedError,
-  ]
+  // A member that lets a client reach its closed store has a bug.
+  if (error instanceof ClosedError) return error.kind !== 'store'
+  const types = [NoQuorumError, NotCommittedError, OverloadedError, MemberFailedError]
   return types.some((type) => error instanceof type)
 }

@@ -1,9 +1,9 @@
 import { expect, vi } from 'vitest'
 import {
+  ClosedError,
   HoldfastError,
   IdentityMismatchError,
   InvalidArgumentError,
-  MemberClosedError,
 } from '../../src/base/index.ts'
 import { identityCodec, identityKey } from '../../src/cluster/identity.ts'
 import type { RaftStore } from '../../src/cluster/raft/store.ts'
@@ -170,7 +170,7 @@ forEachProtocol((protocol, test) => {
     expect(failure).toBeInstanceOf(MachineFailedError)
     expect(failure.index).toBe(4)
     expect(failure.message).toMatch(/no such value/)
-    expect(await caught(cluster.member(1).propose(put('b')))).toBeInstanceOf(MemberClosedError)
+    expect(await caught(cluster.member(1).propose(put('b')))).toBeInstanceOf(ClosedError)
   })
 
   test('loses no data when two of three disks fill up, and resumes once space is freed', async () => {

@@ -6,11 +6,11 @@ import { Registry } from 'prom-client'
 import { expect, onTestFinished } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import {
+  ClosedError,
   IdentityMismatchError,
   InvalidArgumentError,
   LogLockedError,
   LogNotFoundError,
-  MemberClosedError,
   MemberFailedError,
 } from '../../src/base/index.ts'
 import {
@@ -198,7 +198,7 @@ forEachProtocol((protocol, test) => {
     await expect(start(1)).rejects.toThrow(LogLockedError)
     await member.close()
     expect(member.status).toMatchObject({ protocol, state: 'stopped' })
-    await expect(member.propose(put)).rejects.toThrow(MemberClosedError)
+    await expect(member.propose(put)).rejects.toThrow(ClosedError)
     await expect(start(3, { directory: directory(1), address: 'c:1' })).rejects.toThrow(IdentityMismatchError)
     await expect(start(1, { cluster: 'other' })).rejects.toThrow(IdentityMismatchError)
     const error = await caught(start(1, { protocol: protocol === 'raft' ? 'paxos' : 'raft' }))

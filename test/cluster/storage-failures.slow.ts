@@ -1,11 +1,6 @@
 /** A member outlives a failed write, and ends only on a failure that needs an operator. */
 import { expect } from 'vitest'
-import {
-  CorruptionError,
-  MemberClosedError,
-  MemberFailedError,
-  MemberTimeoutError,
-} from '../../src/base/index.ts'
+import { ClosedError, CorruptionError, MemberFailedError, MemberTimeoutError } from '../../src/base/index.ts'
 import { type Protocol, StaleStoreError } from '../../src/cluster/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
@@ -87,7 +82,7 @@ forEachProtocol((protocol, test) => {
     })
     expect(sick.supervisor.status).toMatchObject({ state: 'stopped', failure: { reason: 'corrupt' } })
     expect(sick.events.at(-1)).toMatchObject({ kind: 'shutdown', reason: 'failed' })
-    await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(MemberClosedError)
+    await expect(sick.supervisor.call((run) => run.read(() => 0))).rejects.toThrow(ClosedError)
   })
 
   test('a snapshot that cannot be read during a recovery does not end the member', async () => {

@@ -364,8 +364,8 @@ describe('logs in a shared environment', () => {
     const environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
     const log = openLmdbLogIn(environment, 'log', { create: true })
     environment.close()
-    expect(errorOf(() => log.nextIndex)).toMatchObject({ code: 'HOLDFAST_LOG_CLOSED' })
-    expect(errorOf(() => log.get(0))).toMatchObject({ code: 'HOLDFAST_LOG_CLOSED' })
+    expect(errorOf(() => log.nextIndex)).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    expect(errorOf(() => log.get(0))).toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 })
 

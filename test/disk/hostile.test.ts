@@ -299,7 +299,7 @@ describe('application databases', () => {
   })
 })
 
-test('stats() works on a poisoned log, and throws LogClosedError after the environment is closed', () => {
+test('stats() works on a poisoned log, and throws ClosedError after the environment is closed', () => {
   const failpoints = new FailpointRegistry()
   const environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
   const log = openLmdbLogIn(environment, 'log', { create: true, failpoints })
@@ -308,7 +308,7 @@ test('stats() works on a poisoned log, and throws LogClosedError after the envir
   expect(() => log.writeSync([append('b')])).toThrow(WriteFailedError)
   expect(log.stats()).toMatchObject({ isPoisoned: true, entries: 1, nextIndex: 1 })
   environment.close()
-  expect(() => log.stats()).toThrow(expect.objectContaining({ code: 'HOLDFAST_LOG_CLOSED' }))
+  expect(() => log.stats()).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }))
 })
 
 test('bytesCodec rejects a value that is not a Uint8Array', () => {

@@ -63,7 +63,7 @@ describe('openLmdbLogView()', () => {
     expect(rejected).toThrow(WriteFailedError)
     expect(rejected).toThrow(expect.objectContaining({ reason: 'read_only', inDoubt: false }))
     view.close()
-    expect(() => view.get(0)).toThrow(expect.objectContaining({ code: 'HOLDFAST_LOG_CLOSED' }))
+    expect(() => view.get(0)).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }))
     using log = openLmdbLog(directory)
     expect(log.nextIndex).toBe(0)
   })

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { type BuiltInSite, builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
+import { ClosedError } from '../../src/base/index.ts'
 import { type Scenario, scenarios } from './site-scenarios.ts'
 
 /** Returns the error of `call`, or `undefined` if it succeeds. */
@@ -59,7 +60,7 @@ describe.each(scenarios.map((each) => [each.site, each.kind, each] as const))(
       const error = await outcome
       const refusal = store === undefined ? undefined : await failureOf(() => fixture.probe(store))
       if (store !== undefined) await failureOf(() => fixture.close(store))
-      const isClosed = store === undefined || refusal?.name === 'LogClosedError'
+      const isClosed = store === undefined || (refusal instanceof ClosedError && refusal.kind === 'store')
       expect(armed.hits, error?.stack).toBeGreaterThan(0)
       expect({
         error: error?.name,

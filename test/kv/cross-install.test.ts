@@ -77,6 +77,6 @@ describe.each(backends)('from $name', (sender) => {
     const [source, target] = [await startStore(sender), await startStore(fileAdapter)]
     const { data, at } = await source.snapshot()
     await source.close()
-    await expect(target.restore(data, at)).rejects.toMatchObject({ code: 'HOLDFAST_LOG_CLOSED' })
+    await expect(target.restore(data, at)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 })

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { setImmediate, setTimeout } from 'node:timers/promises'
 import { expect, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { InvalidArgumentError, MemberClosedError, MemberTimeoutError } from '../../src/base/index.ts'
+import { ClosedError, InvalidArgumentError, MemberTimeoutError } from '../../src/base/index.ts'
 import { type KeyValue, LockLostError, type LockOptions } from '../../src/cluster/index.ts'
 import { QuotaExceededError } from '../../src/kv/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
@@ -210,9 +210,9 @@ test('on close, aborts the holder and the waiters, and keeps the key while the w
   const { open } = createCluster([1])
   const kv = await open()
   const lock = await hold(kv)
-  await Promise.all([expect(hold(kv)).rejects.toThrow(MemberClosedError), kv.close()])
+  await Promise.all([expect(hold(kv)).rejects.toThrow(ClosedError), kv.close()])
   expect(lock.signal.reason).toBeInstanceOf(LockLostError)
-  await expect(hold(kv)).rejects.toThrow(MemberClosedError)
+  await expect(hold(kv)).rejects.toThrow(ClosedError)
   expect(await (await open()).get('lock')).toBeDefined()
   await expect(lock.finish()).rejects.toThrow(LockLostError)
 })

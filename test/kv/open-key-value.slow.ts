@@ -12,7 +12,7 @@ import {
 import { join } from 'node:path'
 import { describe, expect, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { InvalidArgumentError, MemberClosedError, MemberTimeoutError } from '../../src/base/index.ts'
+import { ClosedError, InvalidArgumentError, MemberTimeoutError } from '../../src/base/index.ts'
 import type { KeyValue, MemberEvent } from '../../src/cluster/index.ts'
 import { QuotaExceededError } from '../../src/kv/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
@@ -235,7 +235,7 @@ test('ends a watch on close, and throws if the member stops for another reason',
   const stopping = await open()
   const stopped = stopping.watch()
   await stopped.next()
-  await Promise.all([expect(stopped.next()).rejects.toThrow(MemberClosedError), stopping.member.close()])
+  await Promise.all([expect(stopped.next()).rejects.toThrow(ClosedError), stopping.member.close()])
 })
 
 forEachProtocol((protocol, test) => {
@@ -282,8 +282,8 @@ test('`ready` rejects on its time limit, on its signal, and when the member clos
   await expect(late).rejects.toThrow('Its state is no-leader')
   await expect(member.ready({ signal: AbortSignal.abort('enough') })).rejects.toBe('enough')
   await expect(member.ready({ timeout: 1 } as never)).rejects.toThrow(InvalidArgumentError)
-  await Promise.all([expect(member.ready()).rejects.toThrow(MemberClosedError), member.close()])
-  await expect(member.ready()).rejects.toThrow(MemberClosedError)
+  await Promise.all([expect(member.ready()).rejects.toThrow(ClosedError), member.close()])
+  await expect(member.ready()).rejects.toThrow(ClosedError)
 })
 
 describe.each(['file', 'lmdb'] as const)('the state directory of the %s backend', (backend) => {

@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import type { StoreObserver } from '../../src/base/index.ts'
 import {
+  ClosedError,
   CompactedError,
   CorruptionError,
-  LogClosedError,
   LogGapError,
   UnavailableError,
 } from '../../src/base/index.ts'
@@ -194,7 +194,7 @@ test('accepts writes after a failure, and does not notify the observer after clo
   log.append(commands(1, [0]))
   expect([log.lastIndex, events.length]).toEqual([1, 1])
   node.close()
-  expect(() => log.append(commands(2, [0]))).toThrow(LogClosedError)
+  expect(() => log.append(commands(2, [0]))).toThrow(ClosedError)
   expect(events).toHaveLength(1)
 })
 

@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import {
+  ClosedError,
   CompactedError,
   HardStateRegressionError,
   InvalidArgumentError,
-  LogClosedError,
   LogLockedError,
   LogNotFoundError,
   PurgeRefusedError,
@@ -193,11 +193,11 @@ describe('close() and simulateCrash()', () => {
   test('all operations fail after close()', async () => {
     const node = nodeWith([1])
     node.close()
-    expect(() => node.log.append([])).toThrow(LogClosedError)
-    expect(() => node.flushSync()).toThrow(LogClosedError)
+    expect(() => node.log.append([])).toThrow(ClosedError)
+    expect(() => node.flushSync()).toThrow(ClosedError)
     expect(() => node.snapshots.list()).toThrow(SnapshotError)
-    expect(() => node.createSnapshot({ index: 1, term: 1 })).toThrow(LogClosedError)
-    await expect(node.recover()).rejects.toThrow(LogClosedError)
+    expect(() => node.createSnapshot({ index: 1, term: 1 })).toThrow(ClosedError)
+    await expect(node.recover()).rejects.toThrow(ClosedError)
   })
 
   test('close() closes both stores even if the flush fails', async () => {
@@ -207,7 +207,7 @@ describe('close() and simulateCrash()', () => {
     node.logStore.defer([{ kind: 'setMeta', key: 'pending', value: Uint8Array.of(1) }])
     using _armed = failpoints.arm('log.close', 'return(ENOSPC)')
     expect(() => node.close()).toThrow()
-    expect(() => node.log.lastIndex).toThrow(LogClosedError)
+    expect(() => node.log.lastIndex).toThrow(ClosedError)
     expect(() => node.snapshots.list()).toThrow(SnapshotError)
   })
 })

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { ClosedError } from '../../src/base/index.ts'
 import { decodeEnvelope, digestKey, encodeEnvelope } from '../../src/replica/envelope.ts'
 import { KeyWindow, ResultCache } from '../../src/replica/idempotency.ts'
 import {
@@ -6,7 +7,6 @@ import {
   NotCommittedError,
   OutcomeUnknownError,
   OverloadedError,
-  ReplicaClosedError,
   ResultLostError,
 } from '../../src/replica/index.ts'
 import { openLeader, openTestReplica, type TestReplica } from './test-replica.ts'
@@ -113,7 +113,7 @@ test.for(['timeout', 'abort', 'close'])('distinguishes sent from unsent proposal
   if (cause === 'abort') controller.abort()
   if (cause === 'close') await node.replica.close()
   await Promise.all([sent, unsent])
-  if (cause === 'close') await expect(node.replica.propose('c')).rejects.toThrow(ReplicaClosedError)
+  if (cause === 'close') await expect(node.replica.propose('c')).rejects.toThrow(ClosedError)
   else expect(await node.run('c')).toBe(1)
 })
 

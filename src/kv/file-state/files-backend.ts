@@ -9,9 +9,9 @@
 import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
+  ClosedError,
   checkDirectory,
   IdentityMismatchError,
-  LogClosedError,
   notify,
   type StoreObserver,
   toRecoverableError,
@@ -337,6 +337,6 @@ export class FilesBackend implements StateBackend {
   #stop(): void {
     this.#isOpen = false
     this.#cancelFlushTimer?.()
-    this.#closing.abort(new LogClosedError(this.name, 'write a checkpoint'))
+    this.#closing.abort(new ClosedError('store', this.name, { operation: 'write a checkpoint' }))
   }
 }

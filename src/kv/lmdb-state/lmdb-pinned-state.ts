@@ -1,4 +1,4 @@
-import { LogClosedError } from '../../base/index.ts'
+import { ClosedError } from '../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../commands/values.ts'
 import type { LmdbTables } from './tables.ts'
@@ -45,7 +45,7 @@ export class LmdbPinnedState implements PinnedState {
 
   /** Returns the tables, or throws after release, because reading from a finished transaction is unsafe. */
   #openTables(): LmdbTables {
-    if (this.#isReleased) throw new LogClosedError(this.#name, 'read a pinned state')
+    if (this.#isReleased) throw new ClosedError('store', this.#name, { operation: 'read a pinned state' })
     return this.#tables
   }
 }

@@ -1,5 +1,5 @@
 /** Tracks the lifecycle state of a store and rejects operations that the state does not allow. */
-import { LogClosedError, PoisonedError } from '../../base/index.ts'
+import { ClosedError, PoisonedError } from '../../base/index.ts'
 import { NotServingError } from '../errors.ts'
 import type { StateMachineState } from '../types.ts'
 
@@ -43,7 +43,7 @@ export class Lifecycle {
   unavailableError(operation: string): Error {
     return this.#state === 'failed'
       ? new PoisonedError(this.#name, operation, this.#failure)
-      : new LogClosedError(this.#name, operation)
+      : new ClosedError('store', this.#name, { operation })
   }
 
   #assertAlive(operation: string): void {

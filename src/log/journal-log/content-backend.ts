@@ -1,7 +1,7 @@
 /** The read-only backend of a journal-backed log. Views use it directly, and `JournalBackend` adds writes. */
 
 import type { DiscardedTail, Durability } from '../../base/index.ts'
-import { LogClosedError, WriteFailedError } from '../../base/index.ts'
+import { ClosedError, WriteFailedError } from '../../base/index.ts'
 import { knownFreeBytes, type Path } from '../../files/index.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
 import type { Cursor } from '../cursor.ts'
@@ -47,7 +47,7 @@ export class ContentBackend implements LogBackend {
   }
 
   assertUsable(operation: string): void {
-    if (this.isEnded) throw new LogClosedError(this.name, operation)
+    if (this.isEnded) throw new ClosedError('store', this.name, { operation })
   }
 
   loadCursor(): Cursor {

@@ -1,6 +1,6 @@
 /** A log in a named database of an LMDB environment. */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { CorruptionError, FormatVersionError, LogClosedError, WriteFailedError } from '../../base/index.ts'
+import { ClosedError, CorruptionError, FormatVersionError, WriteFailedError } from '../../base/index.ts'
 import { decodeFrame, encodeFrame, formatFrameError, frameVersion } from '../../codec/index.ts'
 import {
   type LmdbDatabase,
@@ -85,7 +85,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   assertUsable(operation: string): void {
-    if (this.#isReleased) throw new LogClosedError(this.name, operation)
+    if (this.#isReleased) throw new ClosedError('store', this.name, { operation })
     this.#deps.environment.assertUsable(this.name, operation)
   }
 
@@ -191,7 +191,7 @@ export class LmdbBackend implements LogBackend {
       this.#lastStats = this.#deps.environment.stats()
     } catch (error) {
       // A poisoned environment may fail to report statistics. Fall back to the last known values.
-      if (error instanceof LogClosedError || !this.isPoisoned || this.#lastStats === undefined) throw error
+      if (error instanceof ClosedError || !this.isPoisoned || this.#lastStats === undefined) throw error
     }
     return this.#lastStats
   }

@@ -218,7 +218,7 @@ test.each(['close', 'simulateCrash'] as const)('%s() aborts a checkpoint in prog
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])
   await backend.flush()
-  const checkpoint = expect(backend.checkpoint()).rejects.toMatchObject({ code: 'HOLDFAST_LOG_CLOSED' })
+  const checkpoint = expect(backend.checkpoint()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   await backend[end]()
   await checkpoint
   const { backend: reopened, recovery } = await openBackend(directory)

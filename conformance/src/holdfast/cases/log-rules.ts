@@ -31,7 +31,7 @@ export const logRules: readonly Rule[] = [
         ],
       )
       log.close()
-      throws(() => iterator.next(), { name: 'LogClosedError' })
+      throws(() => iterator.next(), { name: 'ClosedError' })
     },
   },
   {

@@ -26,7 +26,7 @@ export const rules: readonly Rule[] = [
       const before = await closed.readAll()
       await closed.call(['close'])
       const next = await fixture.open()
-      for (const call of closed.members()) await closed.expectError(call, 'LogClosedError')
+      for (const call of closed.members()) await closed.expectError(call, 'ClosedError')
       await closed.call(['close'])
       deepEqual(await next.readAll(), before)
     },

@@ -1,5 +1,5 @@
 /**
- * Holdfast's own sites, which every registry declares. The table in `docs/reference/failpoints.md` is
+ * Holdfast's own sites, which every registry knows. The table in `docs/reference/failpoints.md` is
  * generated from this one, and `test/failpoints/built-in-sites.test.ts` checks each effect.
  */
 
@@ -74,7 +74,6 @@ export const paxosOperationNames = {
 
 export const paxosAtomicWriteName = 'write_atomically'
 
-/** Holdfast's own sites. Every registry declares them, so they can be armed before a store opens. */
 export const builtInSites: readonly BuiltInSite[] = [
   site('log.open', 'After the owner lock is acquired, before the log is handed to its caller.', openFails),
   site('log.commit.before', 'After a commit is planned, before it changes anything.', rejected, {

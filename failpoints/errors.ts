@@ -10,9 +10,8 @@ const EXCERPT_RADIUS = 60
 export class FailpointUsageError extends Error {
   override readonly name: string = 'FailpointUsageError'
   /**
-   * - `FAILPOINT_SYNTAX`: actions, settings or a seed could not be parsed.
-   * - `FAILPOINT_UNKNOWN_SITE`: the site has not been declared.
-   * - `FAILPOINT_DECLARATION`: a site has an invalid name or conflicts with an earlier declaration.
+   * - `FAILPOINT_SYNTAX`: a site name, actions, settings or a seed could not be parsed.
+   * - `FAILPOINT_UNKNOWN_SITE`: the name is a misspelling of a built-in site.
    * - `FAILPOINT_CANNOT_HOLD`: the site is in synchronous code, or a blocking call reached it.
    * - `FAILPOINT_ASYNC_CALLBACK`: a callback is `async`, or returned a promise.
    * - `FAILPOINT_SERVER`: the options of the server are invalid.
@@ -20,7 +19,6 @@ export class FailpointUsageError extends Error {
   readonly code:
     | 'FAILPOINT_SYNTAX'
     | 'FAILPOINT_UNKNOWN_SITE'
-    | 'FAILPOINT_DECLARATION'
     | 'FAILPOINT_CANNOT_HOLD'
     | 'FAILPOINT_ASYNC_CALLBACK'
     | 'FAILPOINT_SERVER'
@@ -42,16 +40,11 @@ export function syntaxError(text: string, column: number, reason: string): Failp
   )
 }
 
-/** @param nearest The most similar declared name, or `undefined` if none is close. */
-export function unknownSiteError(site: string, nearest: string | undefined): FailpointUsageError {
-  const next = nearest === undefined ? 'declare it first' : `did you mean "${nearest}"?`
-  return new FailpointUsageError('FAILPOINT_UNKNOWN_SITE', `No failpoint site "${site}" is declared: ${next}`)
-}
-
-export function declarationError(site: string, reason: string): FailpointUsageError {
+export function unknownSiteError(site: string, builtIn: string): FailpointUsageError {
   return new FailpointUsageError(
-    'FAILPOINT_DECLARATION',
-    `Cannot declare failpoint site "${site}": ${reason}`,
+    'FAILPOINT_UNKNOWN_SITE',
+    `Unknown failpoint site "${site}": did you mean "${builtIn}"? ` +
+      `If the site is your own, give it a distinct name, such as "app.${site}"`,
   )
 }
 
@@ -62,7 +55,7 @@ export function cannotHoldError(site: string, synchronous: 'site' | 'call'): Fai
       ? `Cannot hold an operation at failpoint "${site}": the site is synchronous. ` +
           'Use sleep(ms) to block the thread, or a site with `canHold`, such as "log.journal.write"'
       : `Cannot pause a blocking call at failpoint "${site}": nothing could release it. ` +
-          'Use the asynchronous call, such as write(), save() or batch(), or disarm the site first',
+          'Use the asynchronous call, such as write(), save(), batch() or hitAsync(), or disarm the site first',
   )
 }
 

@@ -65,9 +65,11 @@ const NUMBER = /\d+(?:\.\d+)?(?:e[+-]?\d+)?/y
 const ACTION_NAME = /[A-Za-z]\w*/y
 const SPACES = /\s*/y
 
-/** Checks that `text` consists of dot-separated words of letters, digits, `_` and `-`. */
-export function isSiteName(text: string): boolean {
-  return new Scanner(text).take(SITE_NAME) === text
+/** @throws {FailpointUsageError} If `text` is not a well-formed site name. */
+export function checkSiteSyntax(text: string): void {
+  const scanner = new Scanner(text)
+  if (scanner.take(SITE_NAME) !== text)
+    scanner.fail('expected dot-separated words of letters, digits, "_" and "-"')
 }
 
 /**

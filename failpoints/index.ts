@@ -11,7 +11,6 @@ export {
   raftOperations,
 } from './built-in-sites.ts'
 export { cannotHoldError, FailpointError, FailpointUsageError } from './errors.ts'
-export { failpoints, startFailpoints } from './failpoints.ts'
 export { createRandom, SeededRandom } from './random.ts'
 export {
   type ArmedFailpoint,
@@ -19,4 +18,5 @@ export {
   FailpointRegistry,
   type FailpointRegistryOptions,
   type FailpointSite,
+  failpoints,
 } from './registry.ts'

@@ -18,6 +18,26 @@ export function nearestName(name: string, names: Iterable<string>): string | und
   return nearest
 }
 
+/**
+ * Returns the one of `sites` that `name` appears to misspell: the whole names, or their first two words, are
+ * at most one edit apart. One word is not enough, because an engine has its own sites under `raft.` or `log.`.
+ */
+export function resembledSite(name: string, sites: readonly string[]): string | undefined {
+  const similar = sites.filter(
+    (site) => isTypo(name, site) || isTypo(firstTwoWords(name), firstTwoWords(site)),
+  )
+  return nearestName(name, similar) ?? similar[0]
+}
+
+function firstTwoWords(name: string): string {
+  return name.split('.', 2).join('.')
+}
+
+function isTypo(left: string, right: string): boolean {
+  const normalize = (name: string): string => name.toLowerCase().replace(/[._-]/g, '')
+  return editDistance(normalize(left), normalize(right)) <= 1
+}
+
 /** Computes the optimal string alignment distance, keeping only three rows of the table. */
 function editDistance(from: string, to: string): number {
   let beforePrevious: number[] = []

@@ -1,11 +1,10 @@
 /**
  * The failpoint registry. Each registry belongs to one thread.
  *
- * While nothing is armed, a hit costs one property read and one branch. Each site has its own random stream,
- * so its behavior for a given seed does not depend on other sites.
+ * While nothing is armed, a hit does not look up its site. Each site has its own random stream, so its
+ * behavior for a given seed does not depend on other sites.
  */
 
-import { fail } from 'node:assert/strict'
 import { isAsyncFunction } from 'node:util/types'
 import {
   type FailpointAction,
@@ -16,11 +15,11 @@ import {
 } from './actions.ts'
 import { builtInSites } from './built-in-sites.ts'
 import { FailpointChain, type FailpointTerm } from './chain.ts'
-import { asyncCallbackError, cannotHoldError, declarationError, unknownSiteError } from './errors.ts'
+import { asyncCallbackError, cannotHoldError, unknownSiteError } from './errors.ts'
 import {
+  checkSiteSyntax,
   type FailpointSetting,
   formatActions,
-  isSiteName,
   type ParsedTerm,
   parseActions,
   parseSeed,
@@ -28,24 +27,22 @@ import {
   UINT32_MAX,
 } from './grammar.ts'
 import { Holds } from './holds.ts'
-import { nearestName } from './nearest-name.ts'
+import { resembledSite } from './nearest-name.ts'
 import { createRandom, type Random } from './random.ts'
 import { writeLineToStderr } from './stderr.ts'
 
-/** A named location in the code where a test can inject a fault. */
+const builtIns = new Map(builtInSites.map((site) => [site.name, site]))
+
+/** A named location in the code where a test can inject a fault, and its current state. */
 export interface FailpointSite {
   /** Dot-separated words of letters, digits, `_` and `-`, such as `log.commit.before`. */
   readonly name: string
-  /** One sentence that describes when the site is hit. */
-  readonly description: string
-  /** The effect of the `return` action at this site. */
-  readonly onReturn: string
-  /** Whether the site calls {@link FailpointRegistry.hitAsync}, and so accepts `pause` and `delay`. Default: `false`. */
-  readonly canHold?: boolean
-}
-
-/** A declared site and its current state. */
-export interface FailpointSiteStatus extends FailpointSite {
+  /** When a built-in site is hit. `undefined` for your own sites. */
+  readonly description: string | undefined
+  /** The effect of the `return` action at a built-in site. `undefined` for your own sites. */
+  readonly onReturn: string | undefined
+  /** Whether the site can be armed with `pause` and `delay`. Always `true` for your own sites. */
+  readonly canHold: boolean
   /** The number of hits while the site was armed or {@link FailpointRegistry.countHits} was enabled. */
   readonly hits: number
   /** The number of operations that `pause` or `delay` is holding now. */
@@ -87,31 +84,24 @@ interface Arming {
 }
 
 interface SiteState {
-  readonly site: Required<FailpointSite>
   /** The site's random stream. It survives rearming, or `10%crash` would make the same choice each time. */
-  random?: Random
+  readonly random: Random
   hits: number
-  arming: Arming | undefined
-  holds?: Holds
+  readonly holds: Holds
 }
 
 /**
- * Tracks failpoint sites and their armed actions. Holdfast's own sites are declared from the start. See
- * `docs/reference/failpoints.md` for the syntax.
+ * Tracks the actions armed at failpoint sites. Your own sites need no declaration. Except for `hit` and
+ * `hitAsync`, a method throws {@link FailpointUsageError} if a name is malformed or misspells a built-in site.
+ * See `docs/reference/failpoints.md` for that rule and the syntax.
  */
 export class FailpointRegistry {
   readonly #sites = new Map<string, SiteState>()
-  /** Settings for sites that are not declared yet. The keys are disjoint from those of `#sites`. */
-  readonly #pending = new Map<string, readonly ParsedTerm[]>()
+  readonly #armed = new Map<string, Arming>()
+  /** `undefined` once it has been applied. */
   #environment: FailpointEnvironment | undefined
   #seed: number | undefined
   #isCounting = false
-  /**
-   * The number of reasons for `hit()` to take the slow path: one per armed site, one while all hits are
-   * counted, and one until the environment is read. A single counter keeps the fast path to one branch, even
-   * though the environment is read lazily.
-   */
-  #slowPathReasons = 0
 
   /** @throws {RangeError} If the seed is not an unsigned 32-bit integer. */
   constructor(options: FailpointRegistryOptions = {}) {
@@ -121,65 +111,33 @@ export class FailpointRegistry {
     }
     this.#seed = seed
     this.#environment = environment
-    if (environment !== undefined) this.#slowPathReasons += 1
-    for (const site of builtInSites) this.#add(site)
   }
 
   /** The seed in use. Pass it as the `seed` option or in FAILPOINTS_SEED to replay a run. */
   get seed(): number {
-    this.#readEnvironment()
+    this.readEnvironment()
     this.#seed ??= Math.floor(Math.random() * (UINT32_MAX + 1))
     return this.#seed
   }
 
   /** The number of armed sites, including those whose counts are exhausted. */
   get armedCount(): number {
-    this.#readEnvironment()
-    return this.#slowPathReasons - (this.#isCounting ? 1 : 0)
+    this.readEnvironment()
+    return this.#armed.size
   }
 
-  /**
-   * Declares `sites` atomically and applies any pending settings for them. Repeating an identical declaration
-   * has no effect.
-   *
-   * @throws {FailpointUsageError} If a name is malformed or conflicts with an earlier declaration.
-   * @throws {FailpointUsageError} If a pending setting would hold an operation at a synchronous site.
-   */
-  declare(sites: readonly FailpointSite[]): void {
-    this.#readEnvironment()
-    const added = new Map<string, FailpointSite>()
-    for (const site of sites) {
-      const { name, description, onReturn, canHold = false } = site
-      if (!isSiteName(name))
-        throw declarationError(name, 'expected dot-separated words of letters, digits, "_" and "-"')
-      const known = this.#sites.get(name)?.site ?? added.get(name)
-      checkHolds(site, this.#pending.get(name) ?? [])
-      if (known === undefined) added.set(name, { name, description, onReturn, canHold })
-      else if (
-        known.description !== description ||
-        known.onReturn !== onReturn ||
-        known.canHold !== canHold
-      ) {
-        throw declarationError(name, 'already declared with a different description, onReturn or canHold')
-      }
-    }
-    for (const [name, site] of added) {
-      this.#add(site)
-      this.#armPending(name)
-    }
+  /** Returns the built-in sites, and those of your own that have been armed or counted, sorted by name. */
+  sites(): readonly FailpointSite[] {
+    this.readEnvironment()
+    const names = new Set([...builtIns.keys(), ...this.#sites.keys()])
+    return [...names].sort().map((name) => this.#describe(name))
   }
 
-  /** Returns all declared sites, sorted by name. */
-  sites(): readonly FailpointSiteStatus[] {
-    this.#readEnvironment()
-    return [...this.#sites.values()]
-      .map(({ site, hits, holds, arming }) => ({
-        ...site,
-        hits,
-        held: holds?.count ?? 0,
-        armed: arming?.text,
-      }))
-      .sort((left, right) => (left.name < right.name ? -1 : 1))
+  /** @internal */
+  statusOf(site: string): FailpointSite {
+    this.readEnvironment()
+    checkSite(site)
+    return this.#describe(site)
   }
 
   /**
@@ -187,20 +145,20 @@ export class FailpointRegistry {
    *
    * @param actions A chain such as `2*off->crash`, or a callback.
    * @throws {FailpointUsageError} If `actions` is malformed, or is an `async` function.
-   * @throws {FailpointUsageError} If the site is not declared.
    * @throws {FailpointUsageError} If `actions` has `pause` or `delay`, and the site is synchronous.
    */
   arm(site: string, actions: string | FailpointCallback): ArmedFailpoint {
+    this.readEnvironment()
+    checkSite(site)
     if (isAsyncFunction(actions)) throw asyncCallbackError(site)
-    const state = this.#stateOf(site)
     const arming =
       typeof actions === 'string'
-        ? this.#armTerms(state, parseActions(actions))
-        : this.#arm(state, 'callback', [
+        ? this.#armTerms(site, parseActions(actions))
+        : this.#arm(site, 'callback', [
             { percent: undefined, count: undefined, action: { kind: 'callback', callback: actions } },
           ])
     const disarm = (): void => {
-      if (state.arming === arming) this.#disarm(state)
+      if (this.#armed.get(site) === arming) this.#disarm(site)
     }
     return {
       site,
@@ -213,33 +171,26 @@ export class FailpointRegistry {
   }
 
   /**
-   * Applies settings of the form `site=actions;site=actions`, leaving other sites unchanged. A setting for an
-   * undeclared site stays pending until the site is declared.
+   * Applies settings of the form `site=actions;site=actions`, leaving other sites unchanged.
    *
-   * @throws {FailpointUsageError} If `settings` is malformed. No site is armed in that case.
-   * @throws {FailpointUsageError} If `pause` or `delay` is set at a synchronous site. Likewise.
+   * @throws {FailpointUsageError} If {@link arm} would refuse a setting. No site is armed in that case.
    */
   configure(settings: string): void {
-    this.#readEnvironment()
-    this.#apply(this.#parseSettings(settings))
+    this.readEnvironment()
+    for (const { site, terms } of parseValidSettings(settings)) this.#armTerms(site, terms)
   }
 
-  /**
-   * Disarms `site` and releases its held operations, or discards its pending setting. Has no effect on a
-   * declared site that is not armed.
-   *
-   * @throws {FailpointUsageError} If the site is neither declared nor pending.
-   */
+  /** Disarms `site` and releases its held operations. Has no effect if it is not armed. */
   disarm(site: string): void {
-    this.#readEnvironment()
-    if (!this.#pending.delete(site)) this.#disarm(this.#stateOf(site))
+    this.readEnvironment()
+    checkSite(site)
+    this.#disarm(site)
   }
 
-  /** Disarms every site, releases all held operations and discards all pending settings. */
+  /** Disarms every site and releases all held operations. */
   disarmAll(): void {
-    this.#readEnvironment()
-    this.#pending.clear()
-    for (const state of this.#sites.values()) this.#disarm(state)
+    this.readEnvironment()
+    for (const site of this.#armed.keys()) this.#disarm(site)
   }
 
   /**
@@ -250,29 +201,28 @@ export class FailpointRegistry {
    * @throws {FailpointError} If a `throw` action fires.
    * @throws {FailpointUsageError} If a `pause` action fires. A `delay` blocks the thread, like `sleep`.
    * @throws {FailpointUsageError} If a callback returns a promise.
-   * @throws {AssertionError} If the site is not declared. Checked only while a site is armed or hits are
-   *   counted.
    */
   hit(site: string): FailpointReturn | undefined {
-    if (this.#slowPathReasons === 0) return undefined
     const action = this.#select(site)
     return action && perform(action, site)
   }
 
   /**
-   * Like {@link hit}, for a site with `canHold` in asynchronous code. It returns a promise only if `pause` or
-   * `delay` fires, so a caller that checks before it awaits pays no tick otherwise.
+   * Like {@link hit}, for a site in asynchronous code. It returns a promise only if `pause` or `delay` fires,
+   * so a caller that checks before it awaits pays no tick otherwise.
    *
    * @param releaseSignal Abort it when the operation's owner closes. That releases the operation, and later
    *   hits with this signal are not held.
    * @returns As for `hit`, or a promise that resolves when the operation may continue and never rejects.
    */
   hitAsync(site: string, releaseSignal?: AbortSignal): FailpointReturn | undefined | Promise<undefined> {
-    if (this.#slowPathReasons === 0) return undefined
     const action = this.#select(site)
     if (action === undefined || !isHold(action)) return action && perform(action, site)
     if (releaseSignal?.aborted) return undefined
-    return this.#holdsAt(site).add(action.kind === 'delay' ? action.durationMs : undefined, releaseSignal)
+    return this.#stateOf(site).holds.add(
+      action.kind === 'delay' ? action.durationMs : undefined,
+      releaseSignal,
+    )
   }
 
   /**
@@ -280,15 +230,13 @@ export class FailpointRegistry {
    * @internal
    */
   mayPerform(site: string, action: 'pause' | 'delay'): boolean {
-    if (this.#slowPathReasons === 0) return false
-    return this.#stateOf(site).arming?.chain.maySelect(action) ?? false
+    return this.armedCount > 0 && (this.#armed.get(site)?.chain.maySelect(action) ?? false)
   }
 
   /**
    * Resolves as soon as an operation is held at `site`, which may already be the case.
    *
    * @param options.signal Rejects the promise with its reason. For a time limit, use `AbortSignal.timeout`.
-   * @throws {FailpointUsageError} If the site is not declared.
    * @throws {FailpointUsageError} If the site is synchronous.
    */
   async whenHeld(site: string, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
@@ -298,7 +246,6 @@ export class FailpointRegistry {
   /**
    * Lets the operations that are held at `site` continue, and returns their number. The site stays armed.
    *
-   * @throws {FailpointUsageError} If the site is not declared.
    * @throws {FailpointUsageError} If the site is synchronous.
    */
   release(site: string): number {
@@ -310,134 +257,108 @@ export class FailpointRegistry {
    * the slow path. Disabling it keeps the counts.
    */
   countHits(enabled: boolean): void {
-    this.#readEnvironment()
-    if (this.#isCounting === enabled) return
+    this.readEnvironment()
     this.#isCounting = enabled
-    this.#slowPathReasons += enabled ? 1 : -1
   }
 
   /**
-   * Returns the sorted names of sites that are configured but not declared. Once all sites are declared,
-   * these are misspellings, and `nearestDeclared` suggests corrections.
-   */
-  pending(): readonly string[] {
-    this.#readEnvironment()
-    return [...this.#pending.keys()].sort()
-  }
-
-  /**
-   * @throws {FailpointUsageError} If a setting is {@link pending}.
+   * Applies the environment's settings once. Invalid settings throw on every use, so that catching the first
+   * error cannot make a run proceed without its faults.
    * @internal
    */
-  assertNonePending(): void {
-    const [site] = this.pending()
-    if (site !== undefined) throw unknownSiteError(site, this.nearestDeclared(site))
-  }
-
-  /**
-   * Returns the declared name most similar to `site`, or `undefined` if none is close.
-   * @internal
-   */
-  nearestDeclared(site: string): string | undefined {
-    this.#readEnvironment()
-    return nearestName(site, [...this.#sites.keys()].sort())
-  }
-
-  #add({ name, description, onReturn, canHold = false }: FailpointSite): void {
-    this.#sites.set(name, { site: { name, description, onReturn, canHold }, hits: 0, arming: undefined })
-  }
-
-  #holdsAt(site: string): Holds {
-    const state = this.#stateOf(site)
-    if (!state.site.canHold) throw cannotHoldError(site, 'site')
-    state.holds ??= new Holds()
-    return state.holds
+  readEnvironment(): void {
+    const environment = this.#environment
+    if (environment === undefined) return
+    const settings = parseValidSettings(environment.FAILPOINTS ?? '')
+    const seed = environment.FAILPOINTS_SEED ?? ''
+    if (seed !== '') this.#seed ??= parseSeed(seed)
+    this.#environment = undefined
+    for (const { site, terms } of settings) {
+      const { text } = this.#armTerms(site, terms)
+      writeLineToStderr(
+        `failpoints: armed ${site}=${text}${builtIns.has(site) ? '' : ' (not a built-in site)'}`,
+      )
+    }
+    const usesRandom = settings.some(({ terms }) => terms.some(({ percent }) => percent !== undefined))
+    if (usesRandom) writeLineToStderr(`failpoints: replay this run with FAILPOINTS_SEED=${this.seed}`)
   }
 
   /** Counts a hit and returns the action to perform, if any. */
   #select(site: string): FailpointAction | undefined {
-    this.#readEnvironment()
-    if (this.#slowPathReasons === 0) return undefined
-    const state = this.#sites.get(site)
-    if (state === undefined) fail(`failpoint site "${site}" was hit but never declared`)
-    const { arming } = state
-    if (arming !== undefined || this.#isCounting) state.hits += 1
+    const arming = this.armedCount > 0 ? this.#armed.get(site) : undefined
+    if (arming !== undefined || this.#isCounting) this.#stateOf(site).hits += 1
     if (arming === undefined) return undefined
     // Update the counters first, because a callback may hit, arm or disarm this same site.
     arming.hits += 1
     return arming.chain.next()
   }
 
-  #parseSettings(text: string): readonly FailpointSetting[] {
-    const settings = parseSettings(text)
-    for (const { site, terms } of settings) {
-      const state = this.#sites.get(site)
-      if (state !== undefined) checkHolds(state.site, terms)
-    }
-    return settings
+  #armTerms(site: string, terms: readonly ParsedTerm[]): Arming {
+    checkHolds(site, terms)
+    return this.#arm(site, formatActions(terms), terms)
   }
 
-  #apply(settings: readonly FailpointSetting[]): void {
-    for (const { site, terms } of settings) {
-      this.#pending.set(site, terms)
-      this.#armPending(site)
-    }
+  #arm(site: string, text: string, terms: readonly FailpointTerm[]): Arming {
+    const { holds, random } = this.#stateOf(site)
+    holds.releaseAll()
+    const arming = { text, chain: new FailpointChain(terms, random), hits: 0 }
+    this.#armed.set(site, arming)
+    return arming
   }
 
-  /** Applies the pending setting for `name` if that site is declared. */
-  #armPending(name: string): void {
-    const state = this.#sites.get(name)
-    const terms = this.#pending.get(name)
-    if (state === undefined || terms === undefined) return
-    this.#pending.delete(name)
-    this.#armTerms(state, terms)
+  #disarm(site: string): void {
+    if (this.#armed.delete(site)) this.#stateOf(site).holds.releaseAll()
   }
 
-  #armTerms(state: SiteState, terms: readonly ParsedTerm[]): Arming {
-    checkHolds(state.site, terms)
-    return this.#arm(state, formatActions(terms), terms)
-  }
-
-  #arm(state: SiteState, text: string, terms: readonly FailpointTerm[]): Arming {
-    if (state.arming === undefined) this.#slowPathReasons += 1
-    state.holds?.releaseAll()
-    state.random ??= createRandom(this.seed, state.site.name)
-    state.arming = { text, chain: new FailpointChain(terms, state.random), hits: 0 }
-    return state.arming
-  }
-
-  #disarm(state: SiteState): void {
-    if (state.arming === undefined) return
-    state.holds?.releaseAll()
-    state.arming = undefined
-    this.#slowPathReasons -= 1
+  #holdsAt(site: string): Holds {
+    if (!this.statusOf(site).canHold) throw cannotHoldError(site, 'site')
+    return this.#stateOf(site).holds
   }
 
   #stateOf(site: string): SiteState {
-    this.#readEnvironment()
-    const state = this.#sites.get(site)
-    if (state === undefined) throw unknownSiteError(site, this.nearestDeclared(site))
+    const state = this.#sites.get(site) ?? {
+      random: createRandom(this.seed, site),
+      hits: 0,
+      holds: new Holds(),
+    }
+    this.#sites.set(site, state)
     return state
   }
 
-  /**
-   * Applies the environment's settings once. Malformed settings throw on every use, so that catching the
-   * first error cannot make a run proceed without its faults.
-   */
-  #readEnvironment(): void {
-    const environment = this.#environment
-    if (environment === undefined) return
-    const settings = this.#parseSettings(environment.FAILPOINTS ?? '')
-    const seed = environment.FAILPOINTS_SEED ?? ''
-    if (seed !== '') this.#seed ??= parseSeed(seed)
-    this.#environment = undefined
-    this.#slowPathReasons -= 1
-    this.#apply(settings)
-    const usesRandom = settings.some(({ terms }) => terms.some(({ percent }) => percent !== undefined))
-    if (usesRandom) writeLineToStderr(`failpoints: replay this run with FAILPOINTS_SEED=${this.seed}`)
+  #describe(name: string): FailpointSite {
+    const { description, onReturn, canHold = true } = builtIns.get(name) ?? {}
+    const { hits = 0, holds } = this.#sites.get(name) ?? {}
+    const armed = this.#armed.get(name)?.text
+    return { name, description, onReturn, canHold, hits, held: holds?.count ?? 0, armed }
   }
 }
 
-function checkHolds({ name, canHold }: FailpointSite, terms: readonly ParsedTerm[]): void {
-  if (!canHold && terms.some(({ action }) => isHold(action))) throw cannotHoldError(name, 'site')
+/**
+ * The process-wide registry, which stores use by default. Each worker thread has its own. It reads the
+ * FAILPOINTS and FAILPOINTS_SEED environment variables on first use, not on import.
+ *
+ * @throws {FailpointUsageError} On every use, if either variable is invalid.
+ */
+export const failpoints: FailpointRegistry = new FailpointRegistry({ environment: process.env })
+
+function parseValidSettings(text: string): readonly FailpointSetting[] {
+  const settings = parseSettings(text)
+  for (const { site, terms } of settings) {
+    checkSite(site)
+    checkHolds(site, terms)
+  }
+  return settings
+}
+
+/** Compares with the built-in sites only, so that the result does not depend on which modules have run. */
+function checkSite(site: string): void {
+  if (builtIns.has(site)) return
+  checkSiteSyntax(site)
+  const builtIn = resembledSite(site, [...builtIns.keys()])
+  if (builtIn !== undefined) throw unknownSiteError(site, builtIn)
+}
+
+function checkHolds(site: string, terms: readonly ParsedTerm[]): void {
+  const isSynchronous = builtIns.get(site)?.canHold === false
+  if (isSynchronous && terms.some(({ action }) => isHold(action))) throw cannotHoldError(site, 'site')
 }

@@ -1,7 +1,7 @@
 /** Request routing for the failpoint server. */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { FailpointUsageError, unknownSiteError } from '../errors.ts'
-import type { FailpointRegistry, FailpointSiteStatus } from '../registry.ts'
+import { FailpointUsageError } from '../errors.ts'
+import type { FailpointRegistry, FailpointSite } from '../registry.ts'
 import { checkAccess } from './access.ts'
 
 const maxBodyBytes = 64 * 1024
@@ -47,7 +47,7 @@ async function handleRequest(
   try {
     const { site, resource } = route
     if (resource === undefined) return respond(registry, request, { site, body })
-    const status = findStatus(registry, site)
+    const status = registry.statusOf(site)
     const allow = resource === 'release' ? 'POST' : 'GET'
     if (request.method !== allow) return { status: 405, allow }
     if (resource === 'count') return { status: 200, text: String(status.hits) }
@@ -93,7 +93,7 @@ function respond(
       ? { status: 200, json: sites }
       : { status: 200, text: sites.map(formatSetting).join('\n') }
   }
-  const status = findStatus(registry, site)
+  const status = registry.statusOf(site)
   switch (method) {
     case 'GET':
       return wantsJson ? { status: 200, json: status } : { status: 200, text: status.armed ?? '' }
@@ -108,14 +108,7 @@ function respond(
   }
 }
 
-/** @throws {FailpointUsageError} If the site is not declared. */
-function findStatus(registry: FailpointRegistry, site: string): FailpointSiteStatus {
-  const status = registry.sites().find(({ name }) => name === site)
-  if (status !== undefined) return status
-  throw unknownSiteError(site, registry.nearestDeclared(site))
-}
-
-function formatSetting({ name, armed = '' }: FailpointSiteStatus): string {
+function formatSetting({ name, armed = '' }: FailpointSite): string {
   return `${name}=${armed}`
 }
 

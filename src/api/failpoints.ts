@@ -16,5 +16,4 @@ export {
   type FailpointSite,
   FailpointUsageError,
   failpoints,
-  startFailpoints,
 } from '../../failpoints/index.ts'

@@ -1,25 +1,14 @@
 /** The default failpoint registry, and the sites of Raft and Paxos storage. */
-import {
-  type FailpointRegistry,
-  failpoints,
-  type raftOperations,
-  startFailpoints,
-} from '../../failpoints/index.ts'
-
-let isStarted = false
+import { type FailpointRegistry, failpoints, type raftOperations } from '../../failpoints/index.ts'
 
 /**
- * Returns `registry` if defined, and otherwise the process-wide registry, initializing it on first use.
+ * Returns `registry` if defined, and otherwise the process-wide registry.
  *
- * @throws {FailpointUsageError} If the registry was configured with a misspelled site.
+ * @throws {FailpointUsageError} If FAILPOINTS is invalid, so that the open fails and not a later write.
  */
 export function resolveFailpoints(registry: FailpointRegistry | undefined): FailpointRegistry {
-  if (registry === undefined && !isStarted) {
-    isStarted = true
-    startFailpoints()
-  }
   const resolved = registry ?? failpoints
-  resolved.assertNonePending()
+  resolved.readEnvironment()
   return resolved
 }
 

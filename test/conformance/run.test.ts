@@ -34,22 +34,16 @@ test.each([
   ['accepts a failed call after a fault in background work', 2, undefined],
   ['reports a failed call when no fault was injected', 0, 'wrong-result'],
 ])('%s', async (_, fault, rule) => {
-  const site = {
-    name: 'flush',
-    description: 'During a background flush.',
-    onReturn: 'all later calls are rejected',
-  }
   const subject: AnySubject = {
     initial: 0,
     next: () => 'write',
     apply: (state) => ({ state, result: { returned: undefined }, isDurable: false }),
     observe: () => ({}),
     open(_directory, failpoints) {
-      failpoints.declare([site])
       let calls = 0
       const perform = () => {
         if (calls++ === 1) throw new Error('The store is poisoned')
-        failpoints.hit(site.name)
+        failpoints.hit('flush')
       }
       const nothing = () => undefined
       return { perform, observe: () => ({}), close: nothing, simulateCrash: nothing }

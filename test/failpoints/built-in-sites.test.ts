@@ -19,6 +19,7 @@ async function failureOf(call: () => unknown): Promise<(Error & { inDoubt?: bool
 /** Arms the site and starts the call that reaches it. */
 async function start(scenario: Scenario, actions: string) {
   const failpoints = new FailpointRegistry()
+  failpoints.countHits(true)
   const fixture = scenario.create(failpoints)
   const store = scenario.act && (await fixture.open())
   await scenario.prepare?.(store)
@@ -56,7 +57,10 @@ describe.each(scenarios.map((each) => [each.site, each.kind, each] as const))(
       ['return(ENOSPC)', site.effect],
       ['return(EIO)', site.effectOfEio],
     ])('%s has the documented effect', async (action, effect) => {
-      const { fixture, store, armed, outcome, changeAfterReopen } = await start(scenario, `1*${action}`)
+      const { failpoints, fixture, store, armed, outcome, changeAfterReopen } = await start(
+        scenario,
+        `1*${action}`,
+      )
       const error = await outcome
       const refusal = store === undefined ? undefined : await failureOf(() => fixture.probe(store))
       if (store !== undefined) await failureOf(() => fixture.close(store))
@@ -68,6 +72,8 @@ describe.each(scenarios.map((each) => [each.site, each.kind, each] as const))(
         store: isClosed ? 'closed' : refusal === undefined ? 'usable' : 'poisoned',
         change: await changeAfterReopen(),
       }).toEqual(effect)
+      // A site that is missing from the table would pass for a program's own.
+      expect(failpoints.sites().filter(({ description }) => description === undefined)).toEqual([])
     })
 
     if (!site.canHold) {

@@ -1,8 +1,6 @@
 import { expect, test } from 'vitest'
 import { type FailpointEnvironment, FailpointRegistry, failpoints } from '../../failpoints/index.ts'
 
-const SITE = { name: 'a', description: 'Test site', onReturn: 'No effect' }
-
 /** Wraps `settings` to count the reads of FAILPOINTS. */
 function observed(settings: FailpointEnvironment): FailpointEnvironment & { readonly reads: number } {
   let reads = 0
@@ -24,7 +22,6 @@ test('reads the environment once, on first use', () => {
   const environment = observed({ FAILPOINTS: 'a=return(x)' })
   const registry = new FailpointRegistry({ environment })
   expect(environment.reads).toBe(0)
-  registry.declare([SITE])
   expect(registry.hit('a')).toStrictEqual({ value: 'x' })
   expect(environment.reads).toBe(1)
 })
@@ -32,7 +29,6 @@ test('reads the environment once, on first use', () => {
 test.each<[string, (registry: FailpointRegistry) => unknown]>([
   ['seed', (registry) => registry.seed],
   ['armedCount', (registry) => registry.armedCount],
-  ['declare', (registry) => registry.declare([SITE])],
   ['sites', (registry) => registry.sites()],
   ['arm', (registry) => registry.arm('a', 'off')],
   ['configure', (registry) => registry.configure('')],
@@ -40,8 +36,6 @@ test.each<[string, (registry: FailpointRegistry) => unknown]>([
   ['disarmAll', (registry) => registry.disarmAll()],
   ['hit', (registry) => registry.hit('a')],
   ['countHits', (registry) => registry.countHits(true)],
-  ['pending', (registry) => registry.pending()],
-  ['nearestDeclared', (registry) => registry.nearestDeclared('a')],
 ])('%s throws on every use if FAILPOINTS is malformed', (_, use) => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: 'a=crsh' } })
   for (let time = 0; time < 2; time++) {
@@ -62,17 +56,14 @@ test('uses FAILPOINTS_SEED unless the seed option is set', () => {
   expect(new FailpointRegistry({ environment, seed: 0 }).seed).toBe(0)
 })
 
-test('stays on the fast path if the variables are empty', () => {
+test('arms nothing if the variables are empty', () => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: '', FAILPOINTS_SEED: '' } })
-  expect(registry.hit('never.declared')).toBeUndefined()
-  expect([registry.armedCount, registry.pending()]).toStrictEqual([0, []])
-  expect(registry.hit('never.declared')).toBeUndefined()
+  expect(registry.armedCount).toBe(0)
 })
 
 test('disarmAll() discards environment settings even on first use', () => {
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: 'a=throw' } })
   registry.disarmAll()
-  registry.declare([SITE])
   expect(registry.hit('a')).toBeUndefined()
 })
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { FailpointUsageError } from '../../failpoints/errors.ts'
 import {
+  checkSiteSyntax,
   formatActions,
-  isSiteName,
   type ParsedTerm,
   parseActions,
   parseSeed,
@@ -218,13 +218,13 @@ describe('formatActions()', () => {
   })
 })
 
-describe('isSiteName()', () => {
+describe('checkSiteSyntax()', () => {
   test.each(['a', 'log.commit.before', 'a-b.c_d.E9'])('accepts %j', (name) => {
-    expect(isSiteName(name)).toBe(true)
+    expect(() => checkSiteSyntax(name)).not.toThrow()
   })
 
   test.each(['', '.', 'a.', '.a', 'a..b', 'a b', 'a=b', ' a', 'a;', '-a', 'é'])('rejects %j', (name) => {
-    expect(isSiteName(name)).toBe(false)
+    expect(() => checkSiteSyntax(name)).toThrow(FailpointUsageError)
   })
 })
 

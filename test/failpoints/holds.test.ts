@@ -68,10 +68,17 @@ describe('the registry', () => {
       expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }),
     )
     expect(registry.armedCount).toBe(0)
+  })
+
+  test("holds an operation at a program's own site, unless the hit is blocking", async () => {
+    const registry = new FailpointRegistry()
+    const reached = registry.whenHeld('own')
     registry.configure('own=pause')
-    expect(() => registry.declare([{ name: 'own', description: '', onReturn: '' }])).toThrow(
-      expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }),
-    )
+    expect(() => registry.hit('own')).toThrow(expect.objectContaining({ code: 'FAILPOINT_CANNOT_HOLD' }))
+    const hold = registry.hitAsync('own')
+    await reached
+    expect(registry.release('own')).toBe(1)
+    await hold
   })
 })
 
@@ -83,8 +90,7 @@ describe('a log', () => {
   }
 
   test('reports a misspelled site in its own registry when it opens', () => {
-    const failpoints = new FailpointRegistry()
-    failpoints.configure('log.journal.wrte=pause')
+    const failpoints = new FailpointRegistry({ environment: { FAILPOINTS: 'log.journal.wrte=pause' } })
     expect(() => open(failpoints)).toThrow('did you mean "log.journal.write"?')
   })
 

@@ -104,6 +104,15 @@ describe('/SITE', () => {
     expect(registry.armedCount).toBe(0)
   })
 
+  test("controls a program's own site before its first hit", async () => {
+    const { registry, send } = await serve()
+    expect((await send('/vote.reply/count')).body).toBe('0\n')
+    expect((await send('/')).body).not.toContain('vote.reply')
+    await send('/vote.reply', { method: 'PUT', body: 'return(x)' })
+    expect((await send('/')).body).toContain('vote.reply=return(x)')
+    expect(registry.hit('vote.reply')).toEqual({ value: 'x' })
+  })
+
   test('PUT returns 400 with the parse error for malformed actions', async () => {
     const { registry, send } = await serve()
     const { status, body } = await send('/log.flush', { method: 'PUT', body: 'crsh' })
@@ -113,7 +122,7 @@ describe('/SITE', () => {
   })
 
   test.each(['GET', 'PUT', 'DELETE'])(
-    '%s returns 404 with a suggestion for an undeclared site',
+    '%s returns 404 with a suggestion for a misspelled site',
     async (method) => {
       const { send } = await serve()
       const { status, body } = await send(
@@ -122,7 +131,7 @@ describe('/SITE', () => {
       )
       expect({ status, body }).toEqual({
         status: 404,
-        body: 'No failpoint site "log.flsh" is declared: did you mean "log.flush"?\n',
+        body: expect.stringContaining('did you mean "log.flush"?'),
       })
     },
   )

@@ -2,12 +2,6 @@ import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { createRandom } from '../../failpoints/random.ts'
 
-function createRegistry(seed: number, ...names: string[]): FailpointRegistry {
-  const registry = new FailpointRegistry({ seed })
-  registry.declare(names.map((name) => ({ name, description: 'Test site', onReturn: 'No effect' })))
-  return registry
-}
-
 /** Returns one character per hit: `x` if the action fired, and `-` if not. */
 function decisions(registry: FailpointRegistry, site: string, count: number): string {
   return Array.from({ length: count }, () => (registry.hit(site) === undefined ? '-' : 'x')).join('')
@@ -19,29 +13,29 @@ function fired(output: string): number {
 
 describe('a percentage', () => {
   test('is deterministic for a given seed and site', () => {
-    const [first, second] = [createRegistry(7, 'a'), createRegistry(7, 'a')]
+    const [first, second] = [new FailpointRegistry({ seed: 7 }), new FailpointRegistry({ seed: 7 })]
     first.arm('a', '50%return')
     second.arm('a', '50%return')
     expect(decisions(first, 'a', 1000)).toBe(decisions(second, 'a', 1000))
   })
 
   test('varies with the seed', () => {
-    const [first, second] = [createRegistry(7, 'a'), createRegistry(8, 'a')]
+    const [first, second] = [new FailpointRegistry({ seed: 7 }), new FailpointRegistry({ seed: 8 })]
     first.arm('a', '50%return')
     second.arm('a', '50%return')
     expect(decisions(first, 'a', 100)).not.toBe(decisions(second, 'a', 100))
   })
 
   test('varies with the site', () => {
-    const registry = createRegistry(7, 'a', 'b')
+    const registry = new FailpointRegistry({ seed: 7 })
     registry.configure('a=50%return;b=50%return')
     expect(decisions(registry, 'a', 100)).not.toBe(decisions(registry, 'b', 100))
   })
 
   test('is unaffected by activity at other sites', () => {
-    const alone = createRegistry(7, 'a')
+    const alone = new FailpointRegistry({ seed: 7 })
     alone.arm('a', '50%return')
-    const crowded = createRegistry(7, 'z', 'b', 'a')
+    const crowded = new FailpointRegistry({ seed: 7 })
     crowded.configure('b=50%return;a=50%return')
     const output = Array.from({ length: 100 }, () => {
       crowded.hit('b')
@@ -52,9 +46,9 @@ describe('a percentage', () => {
   })
 
   test('continues its random stream when the site is rearmed', () => {
-    const once = createRegistry(7, 'a')
+    const once = new FailpointRegistry({ seed: 7 })
     once.arm('a', '50%return')
-    const often = createRegistry(7, 'a')
+    const often = new FailpointRegistry({ seed: 7 })
     const output = Array.from({ length: 100 }, () => {
       using _armed = often.arm('a', '50%return')
       return decisions(often, 'a', 1)
@@ -71,7 +65,7 @@ describe('a percentage', () => {
     [90, 5],
     [100, 6],
   ])('of %d fires at about that rate over 10,000 hits', (percent, seed) => {
-    const registry = createRegistry(seed, 'a')
+    const registry = new FailpointRegistry({ seed })
     registry.arm('a', `${percent}%return`)
     const share = percent / 100
     const deviation = Math.sqrt(10_000 * share * (1 - share))
@@ -81,7 +75,7 @@ describe('a percentage', () => {
   })
 
   test('falls through to the next term when it does not fire', () => {
-    const registry = createRegistry(9, 'a')
+    const registry = new FailpointRegistry({ seed: 9 })
     registry.arm('a', '50%return(first)->50%return(second)')
     const counts = new Map<string | undefined, number>()
     for (let hit = 0; hit < 10_000; hit++) {

@@ -35,7 +35,7 @@ describe('exit(code)', () => {
 describe('print', () => {
   test('writes the site and the message to standard error', () => {
     const child = run('hit', '3', { FAILPOINTS: 'child.site=1*print->1*print(a line; (and more))' })
-    expect(child.stderr).toBe('failpoint child.site\nfailpoint child.site: a line; (and more)\n')
+    expect(child.stderr).toContain('\nfailpoint child.site\nfailpoint child.site: a line; (and more)\n')
     expect(child.status).toBe(0)
   })
 
@@ -55,7 +55,7 @@ describe('print', () => {
   test('writes its line before a subsequent crash', () => {
     const child = run('hit', '2', { FAILPOINTS: 'child.site=1*print(last words)->crash' })
     expect(child.signal).toBe('SIGKILL')
-    expect(child.stderr).toBe('failpoint child.site: last words\n')
+    expect(child.stderr).toContain('\nfailpoint child.site: last words\n')
   })
 })
 
@@ -90,7 +90,7 @@ describe('the environment', () => {
   test('prints a seed that replays the run if percentages are used', () => {
     const settings = 'child.site=50%return(x)->50%return(y);other.site=1%off'
     const first = run('hit', '64', { FAILPOINTS: settings })
-    const seed = /^failpoints: replay this run with FAILPOINTS_SEED=(\d+)\n$/.exec(first.stderr)?.[1]
+    const seed = /^failpoints: replay this run with FAILPOINTS_SEED=(\d+)$/m.exec(first.stderr)?.[1]
     expect(seed).toBeDefined()
     const second = run('hit', '64', { FAILPOINTS: settings, FAILPOINTS_SEED: seed })
     expect(second.stdout).toBe(first.stdout)
@@ -105,7 +105,9 @@ describe('the environment', () => {
   })
 
   test('prints no seed if no percentage is used', () => {
-    expect(run('hit', '1', { FAILPOINTS: 'child.site=return(x)', FAILPOINTS_SEED: '7' }).stderr).toBe('')
+    expect(
+      run('hit', '1', { FAILPOINTS: 'child.site=return(x)', FAILPOINTS_SEED: '7' }).stderr,
+    ).not.toContain('SEED')
   })
 
   test.each([{ FAILPOINTS: 'child.site=crsh' }, { FAILPOINTS_SEED: 'x' }])(
@@ -145,6 +147,12 @@ describe('a store with the default registry', () => {
   ])('throws from every open with %s, and does not exit', (settings, code) => {
     const child = run('open-twice', temporaryDirectory(), { FAILPOINTS: settings })
     expect([child.status, child.stdout, child.stderr]).toStrictEqual([0, `${code}\n`.repeat(4), ''])
+  })
+
+  test("arms a program's own site that is first used after the store opens", () => {
+    const child = commitThrice('raft.vote.reply=return')
+    expect(child.stdout).toContain('reply lost')
+    expect(child.stderr).toBe('failpoints: armed raft.vote.reply=return (not a built-in site)\n')
   })
 
   test.each(['state.apply.before', 'raft.append', 'paxos.append_entry', 'replica.apply.before'])(

@@ -165,7 +165,6 @@ test('accepts an empty prefix', () => {
 test('failpoints_armed counts the armed failpoints of the global registry', async () => {
   const registry = new Registry()
   createMetrics({ registry })
-  failpoints.declare([{ name: 'a.b', description: 'A test failpoint', onReturn: 'Nothing' }])
   expect(await valueIn(registry, 'failpoints_armed')).toBe(0)
   using _armed = failpoints.arm('a.b', 'off')
   expect(await valueIn(registry, 'failpoints_armed')).toBe(1)

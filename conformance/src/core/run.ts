@@ -78,11 +78,29 @@ class HangError extends Error {
   override readonly name = 'HangError'
 }
 
+/** Passes hits to `intercept`. Arming would miss a store's own sites, which are unknown until they are hit. */
+class InterceptingRegistry extends FailpointRegistry {
+  readonly #intercept: FailpointRegistry['hit']
+
+  constructor(intercept: FailpointRegistry['hit']) {
+    super({ seed: 0 })
+    this.#intercept = intercept
+  }
+
+  override hit(site: string): ReturnType<FailpointRegistry['hit']> {
+    return super.hit(site) ?? this.#intercept(site)
+  }
+
+  override hitAsync(site: string, releaseSignal?: AbortSignal): ReturnType<FailpointRegistry['hitAsync']> {
+    return super.hitAsync(site, releaseSignal) ?? this.#intercept(site)
+  }
+}
+
 export class Run {
   readonly #subject: AnySubject
   readonly #directory: string
   readonly #options: RunOptions
-  readonly #failpoints = new FailpointRegistry({ seed: 0 })
+  readonly #failpoints = new InterceptingRegistry((site) => this.#hit(site))
   readonly #oracle: Oracle
   #storage: StoreDriver<unknown> | undefined
   /** Writes whose promise has not settled. */
@@ -212,17 +230,10 @@ export class Run {
       this.#emit({ kind: 'unusable', text: `open failed: ${result.threw}` })
       return
     }
-    this.#armAll()
     const observation = await this.#observe()
     if (observation === undefined)
       this.#emit({ kind: 'unusable', text: `read failed after opening: ${this.#readError}` })
     else this.#emit({ kind: 'opened', ...observation })
-  }
-
-  /** Arms new failpoints. Called after each open, because a store may declare its own then. */
-  #armAll(): void {
-    for (const { name, armed } of this.#failpoints.sites())
-      if (armed === undefined) this.#failpoints.arm(name, () => this.#hit(name))
   }
 
   #hit(site: string): { value: string | undefined } | undefined {

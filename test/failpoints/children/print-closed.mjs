@@ -3,7 +3,6 @@ import { closeSync, writeSync } from 'node:fs'
 import { failpoints } from '../../../dist/failpoints/index.js'
 
 closeSync(2)
-failpoints.declare([{ name: 'child.site', description: 'Test site', onReturn: 'Nothing' }])
 failpoints.arm('child.site', 'print(unheard)')
 for (let hit = 1; hit <= Number(process.argv[2]); hit++) {
   failpoints.hit('child.site')

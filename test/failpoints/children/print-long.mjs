@@ -2,6 +2,5 @@
 import { failpoints } from '../../../dist/failpoints/index.js'
 
 process.stderr.on('error', () => {})
-failpoints.declare([{ name: 'child.site', description: 'Test site', onReturn: 'Nothing' }])
 failpoints.arm('child.site', `print(${'a'.repeat(Number(process.argv[2]))})`)
 failpoints.hit('child.site')

@@ -9,7 +9,6 @@ export {
   type LmdbEnvironmentOptions,
   type LmdbPin,
   type LmdbWrite,
-  type Transaction,
   type TransactionSites,
 } from './environment.ts'
 export { NoSpaceError } from './preallocator.ts'

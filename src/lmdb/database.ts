@@ -31,6 +31,7 @@ interface DatabaseAccess {
 
 /** Allowance for the pages that LMDB copies, splits or adds to store one key, excluding its value. */
 const bytesPerKey = 3 * 4096
+const insertOptions = { noOverwrite: true } as const
 const appendOptions = { append: true } as const
 
 /** A named database of an environment, with keys in byte order. Write to it only inside `transact`. */
@@ -70,14 +71,14 @@ export class LmdbDatabase {
   }
 
   /**
-   * Appends a key without searching the tree. Returns false and writes nothing unless `key` sorts after all
-   * existing keys.
+   * Adds one of a series of adjacent keys. Returns false and writes nothing if it exists.
+   *
+   * @param isLast Whether it must sort after all existing keys, which saves the search of the tree.
    * @internal
    */
-  append(key: Uint8Array, value: Uint8Array): boolean {
-    // Double the size, because pages may be left half empty.
-    this.#beforeWrite(2 * (key.length + value.length + 64))
-    return this.#database.putSync(key, value, appendOptions)
+  insert(key: Uint8Array, value: Uint8Array, isLast = true): boolean {
+    this.#beforeWrite(bytesToInsert(key.length + value.length, isLast))
+    return this.#database.putSync(key, value, isLast ? appendOptions : insertOptions)
   }
 
   /**
@@ -164,6 +165,12 @@ export class LmdbDatabase {
 /** Returns the maximum file growth for writing `value`, or for a deletion if it is `undefined`. */
 export function bytesToWrite(value: Uint8Array | undefined): number {
   return bytesPerKey + (value?.length ?? 0)
+}
+
+/** Returns the maximum file growth for {@link LmdbDatabase.insert} of a key and value of `bytes` in total. */
+export function bytesToInsert(bytes: number, isLast: boolean): number {
+  // Pages may be left half empty, and a split before the last key halves them again.
+  return 2 * (bytes + 64) + (isLast ? 0 : Math.min(2 * (bytes + 64), bytesPerKey))
 }
 
 /** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */

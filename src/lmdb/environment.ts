@@ -20,6 +20,7 @@ import {
   InvalidArgumentError,
   LogLockedError,
   PoisonedError,
+  reasonOf,
   TimeSlice,
   WriteFailedError,
   WriteGuard,
@@ -65,6 +66,17 @@ export interface TransactionSites {
   readonly after: string
 }
 
+/** Changes that a store keeps in memory until the next group commit. */
+export interface StagedChanges {
+  /** Writes the changes, inside the transaction. */
+  write(): void
+  /** Called once they are durable. If it throws, the environment is poisoned. */
+  committed(): void
+}
+
+/** Bounds the memory of a group commit, and how long it blocks. */
+const maxStagedBytes = 16 * 1024 * 1024
+
 /** A put, or a deletion if `value` is `undefined`. */
 export interface LmdbWrite {
   readonly database: LmdbDatabase
@@ -94,6 +106,9 @@ export class LmdbEnvironment {
   /** Guard against reentrant calls, which could observe or join a transaction that may still abort. */
   readonly #guard: WriteGuard
   readonly #claimed = new Set<string>()
+  readonly #staged = new Set<StagedChanges>()
+  /** The file space that is allocated for them. No other transaction precedes theirs, so none can take it. */
+  #stagedBytes = 0
   /** ID of this owner's last commit, used to detect other writers. */
   #lastTransactionId: number
   /** The first in-doubt failure. Once set, calls are rejected until the environment is reopened. */
@@ -225,7 +240,7 @@ export class LmdbEnvironment {
 
   /**
    * Runs `work` in a write transaction, which is durable on return. If `work` throws, the transaction is
-   * aborted and the error propagates.
+   * aborted and the error propagates. The staged writes of this environment's logs are committed first.
    *
    * @throws {WriteFailedError} If the write fails. If `inDoubt` is set, the outcome is unknown and the
    *   environment is poisoned. Otherwise nothing was written.
@@ -238,29 +253,104 @@ export class LmdbEnvironment {
    * Like {@link transact}, on behalf of a store.
    * @internal
    */
-  writeSync({ log, operation, isSmall = false, sites }: Transaction, work: () => void): void {
+  writeSync(transaction: Transaction, work: () => void): void {
+    const { log, operation, isSmall = false, sites } = transaction
     this.assertUsable(log, operation)
+    this.flushSync(transaction)
     let isCommitted = false
     this.#guard.enter(operation)
     try {
       hit(sites, 'before')
-      this.#prepare(isSmall)
-      this.#root.transactionSync(() => {
+      this.#commit(isSmall, () => {
         work()
         hit(sites, 'inside')
       })
       isCommitted = true
-      this.#lastTransactionId = this.#root.env.info().lastTxnId
       hit(sites, 'after')
     } catch (cause) {
-      const failure = classifyWriteFailure(cause)
-      if (failure === undefined) throw cause
-      const inDoubt = isCommitted || failure.inDoubt || isLmdbError(cause)
-      if (inDoubt) this.#poison ??= { cause }
-      throw new WriteFailedError({ log, operation, cause, reason: failure.reason, inDoubt })
+      throw this.#toWriteError(transaction, cause, isCommitted)
     } finally {
       this.#guard.leave()
     }
+  }
+
+  /**
+   * Adds `changes` to the next group commit, and allocates `bytes` more of the file for them. Returns false if
+   * the disk or the group is full. Use {@link writeSync} then, which can still be rejected without effect.
+   *
+   * @throws {WriteFailedError} As {@link transact} does.
+   * @internal
+   */
+  stage(transaction: Transaction, changes: StagedChanges, bytes: number): boolean {
+    const { log, operation, sites } = transaction
+    this.assertUsable(log, operation)
+    const stagedBytes = this.#stagedBytes + bytes
+    this.#guard.enter(operation)
+    try {
+      if (stagedBytes > maxStagedBytes || !this.#preallocator.hasReserve(stagedBytes)) return false
+      hit(sites, 'before')
+      hit(sites, 'inside')
+    } catch (cause) {
+      throw this.#toWriteError(transaction, cause, false)
+    } finally {
+      this.#guard.leave()
+    }
+    this.#staged.add(changes)
+    this.#stagedBytes = stagedBytes
+    return true
+  }
+
+  /**
+   * Drops staged changes, as a crash would.
+   * @internal
+   */
+  unstage(changes: StagedChanges): void {
+    this.#staged.delete(changes)
+    if (this.#staged.size === 0) this.#stagedBytes = 0
+  }
+
+  /**
+   * Commits all staged changes in one transaction.
+   *
+   * @throws {WriteFailedError} Always in doubt, because the changes are already visible.
+   * @internal
+   */
+  flushSync({ log, operation }: Transaction): void {
+    if (this.#staged.size === 0) return
+    this.#guard.enter(operation)
+    try {
+      if (this.#poison) throw this.#poison.cause
+      if (this.#isClosed) throw new Error('the environment was closed before its logs')
+      // The changes have their own space. The reserve covers the deletions that go with them.
+      this.#commit(true, () => {
+        for (const changes of this.#staged) changes.write()
+      })
+      for (const changes of this.#staged) {
+        changes.committed()
+        this.unstage(changes)
+      }
+    } catch (cause) {
+      this.#poison ??= { cause }
+      const reason = classifyWriteFailure(cause)?.reason ?? reasonOf(cause)
+      throw new WriteFailedError({ log, operation, cause, reason, inDoubt: true })
+    } finally {
+      this.#guard.leave()
+    }
+  }
+
+  #commit(isSmall: boolean, work: () => void): void {
+    this.#prepare(isSmall)
+    this.#root.transactionSync(work)
+    this.#lastTransactionId = this.#root.env.info().lastTxnId
+  }
+
+  /** Poisons the environment if the outcome is in doubt. */
+  #toWriteError({ log, operation }: Transaction, cause: unknown, isCommitted: boolean): unknown {
+    const failure = classifyWriteFailure(cause)
+    if (failure === undefined) return cause
+    const inDoubt = isCommitted || failure.inDoubt || isLmdbError(cause)
+    if (inDoubt) this.#poison ??= { cause }
+    return new WriteFailedError({ log, operation, cause, reason: failure.reason, inDoubt })
   }
 
   /**
@@ -342,7 +432,8 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Closes the environment and its logs, and releases the owner lock. Commits nothing. Idempotent.
+   * Closes the environment and its logs, and releases the owner lock. Commits nothing, so close the logs
+   * first: their pending writes would fail. Idempotent.
    *
    * Further calls are rejected immediately, but the file and the lock are kept until the last pin is
    * released, because LMDB would otherwise crash. See {@link closed}.

@@ -3,7 +3,8 @@
  * conditions under which LMDB crashes the process.
  */
 
-export { LmdbDatabase, type LmdbEntry, type LmdbKeyRange } from './database.ts'
+export { bytesToInsert, bytesToWrite, LmdbDatabase, type LmdbEntry, type LmdbKeyRange } from './database.ts'
+export type { StagedChanges } from './environment.ts'
 export {
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
@@ -12,5 +13,4 @@ export {
   type TransactionSites,
 } from './environment.ts'
 export { NoSpaceError } from './preallocator.ts'
-
 export { LmdbView } from './view.ts'

@@ -36,7 +36,11 @@ export interface NativeDatabase {
   getKeys(options?: KeysOptions): Iterable<Uint8Array>
   getRange(options: RangeOptions): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>
   /** Returns false and writes nothing if `append` is set and the key does not sort last. */
-  putSync(key: Uint8Array, value: Uint8Array, options?: { readonly append: boolean }): boolean
+  putSync(
+    key: Uint8Array,
+    value: Uint8Array,
+    options?: { readonly append?: true; readonly noOverwrite?: true },
+  ): boolean
   removeSync(key: Uint8Array): boolean
   /**
    * `put` and `remove` run on the lmdb-js writer thread, as part of the enclosing {@link NativeRoot.batch}.

@@ -68,11 +68,12 @@ export class Preallocator {
     if (this.#budgetBytes < 0) throw this.#noSpaceError(bytes)
   }
 
-  /** Returns whether the reserve is intact, after growing the file if necessary. */
-  hasReserve(): boolean {
+  /** Returns whether the file has room for `bytes` besides an intact reserve, after growing it if necessary. */
+  hasReserve(bytes = 0): boolean {
     this.#isDiskFull = false
     try {
       this.begin(true)
+      this.reserve(bytes)
     } catch (error) {
       if (!(error instanceof NoSpaceError)) throw error
     }

@@ -97,6 +97,14 @@ export class LmdbView {
     throw new WriteFailedError({ log, operation, cause, reason: 'read_only', inDoubt: false })
   }
 
+  stage(transaction: Transaction): never {
+    return this.writeSync(transaction)
+  }
+
+  unstage(): void {}
+
+  flushSync(): void {}
+
   /** Returns the resource usage of the copied environment. */
   stats(): EnvironmentStats {
     return readEnvironmentStats(this.directory, this.#root, 0)

@@ -1,6 +1,6 @@
 /** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
 import type { DiscardedTail, Durability } from '../base/index.ts'
-import type { Cursor } from './cursor.ts'
+import { type Cursor, nextIndex } from './cursor.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 
 /** One atomic commit, with the cursor that results from it. */
@@ -12,6 +12,11 @@ export interface LogWrites {
   readonly runs: readonly EntryRun[]
   /** Metadata changes. `undefined` deletes a key. */
   readonly meta: ReadonlyMap<string, Uint8Array | undefined>
+}
+
+/** Returns the lowest index that a crash can remove or change until `writes`, which follow `before`, are durable. */
+export function firstChangedIndex(before: Cursor, { truncateFrom, runs }: LogWrites): number {
+  return Math.min(nextIndex(before), truncateFrom, runs[0]?.from ?? truncateFrom)
 }
 
 /** Consecutive entries starting at index `from`. */
@@ -78,7 +83,7 @@ export interface LogBackend {
    */
   flushSync(operation: string): void
 
-  /** Flushes without blocking the event loop. Concurrent callers share one flush (group commit). */
+  /** Flushes like {@link flushSync}, but concurrent callers share one flush (group commit). */
   flush(operation: string): Promise<void>
 
   /** Releases a flush that a failpoint holds, and lets no later one be held. */

@@ -2,7 +2,7 @@
  * Key layout of a log in an ordered key-value store. Each key starts with a one-byte tag. Entries have the
  * highest tag, so that an append always inserts at the end of the key space.
  *
- *     01                    the cursor: first, denseFrom, end, floor as four u64
+ *     01                    the cursor: first, denseFrom, end, floor as four u64, then staleEnd if above end
  *     02 name (UTF-8)       metadata
  *     03 index (u64)        an entry
  *
@@ -51,22 +51,30 @@ export function isMetaKey(key: Uint8Array): boolean {
   return key[0] === tags.meta && key.length > 1
 }
 
-export function encodeCursor({ first, denseFrom, end, floor }: Cursor): Uint8Array {
-  const bytes = new Uint8Array(cursorBytes)
+/** Entries that are stored in `[end, staleEnd)` have been truncated, and await deletion. */
+export interface StoredCursor extends Cursor {
+  readonly staleEnd: number
+}
+
+export function encodeCursor({ first, denseFrom, end, floor, staleEnd }: StoredCursor): Uint8Array {
+  const bytes = new Uint8Array(staleEnd > end ? cursorBytes + 8 : cursorBytes)
   writeU64(bytes, 0, first)
   writeU64(bytes, 8, denseFrom)
   writeU64(bytes, 16, end)
   writeU64(bytes, 24, floor)
+  if (staleEnd > end) writeU64(bytes, cursorBytes, staleEnd)
   return bytes
 }
 
 /** Returns `undefined` if `bytes` has the wrong length. The caller validates the bounds. */
-export function decodeCursor(bytes: Uint8Array): Cursor | undefined {
-  if (bytes.length !== cursorBytes) return undefined
+export function decodeCursor(bytes: Uint8Array): StoredCursor | undefined {
+  if (bytes.length !== cursorBytes && bytes.length !== cursorBytes + 8) return undefined
+  const end = readU64(bytes, 16)
   return {
     first: readU64(bytes, 0),
     denseFrom: readU64(bytes, 8),
-    end: readU64(bytes, 16),
+    end,
     floor: readU64(bytes, 24),
+    staleEnd: bytes.length > cursorBytes ? readU64(bytes, cursorBytes) : end,
   }
 }

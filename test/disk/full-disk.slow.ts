@@ -24,21 +24,24 @@ function expectUsable({ status, stderr, messages }: ChildRun, entries: number): 
 
 describe('on a full disk', () => {
   test.each([
-    [1, 5000],
-    [20, 3000],
-    [3, 50_000],
+    [1, 5000, 0],
+    [20, 3000, 0],
+    [3, 50_000, 0],
+    [1, 5000, 64],
+    [20, 3000, 1],
+    [3, 50_000, 64],
   ])(
-    'atomically rejects a batch of %i entries of %i bytes, and accepts appends after a trim',
-    (entries, bytes) => {
+    'atomically rejects a batch of %i entries of %i bytes with %i writers, and accepts appends after a trim',
+    (entries, bytes, writers) => {
       const directory = join(temporaryDirectory(), 'log')
-      const run = runChild('fill', [directory, String(entries), String(bytes)], underFileSizeLimit(4096))
+      const run = runChild('fill', [directory, entries, bytes, writers].map(String), underFileSizeLimit(4096))
       expectUsable(run, entries)
     },
   )
 
   test.skipIf(!canMount())('stays usable on a full tmpfs (needs permission to mount)', () => {
     const directory = join(mountTmpfs(temporaryDirectory(), 4), 'log')
-    expectUsable(runChild('fill', [directory, '7', '5000']), 7)
+    expectUsable(runChild('fill', [directory, '7', '5000', '8']), 7)
   })
 
   test.skipIf(!canMount())('runs `holdfast verify` (needs permission to mount)', () => {

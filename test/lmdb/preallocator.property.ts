@@ -8,14 +8,14 @@ import { temporaryDirectory } from '../temporary-directory.ts'
 const numberedKey = (number: number): Uint8Array => Buffer.from(`key ${String(number).padStart(9, '0')}`)
 
 interface Work {
-  readonly kind: 'put' | 'append' | 'remove' | 'removeRange'
+  readonly kind: 'put' | 'append' | 'insert' | 'remove' | 'removeRange'
   readonly count: number
   readonly bytes: number
   readonly isPinned: boolean
 }
 
 const work = fc.record({
-  kind: fc.constantFrom<Work['kind'][]>('put', 'append', 'append', 'remove', 'removeRange'),
+  kind: fc.constantFrom<Work['kind'][]>('put', 'append', 'append', 'insert', 'remove', 'removeRange'),
   count: fc.integer({ min: 1, max: 1000 }),
   bytes: fc.oneof(
     fc.integer({ min: 0, max: 200 }),
@@ -36,7 +36,8 @@ class Keys {
       // A prime stride spreads the accesses over all keys.
       const scatteredKey = numberedKey((at * 7919) % (this.to + 1))
       if (kind === 'put') database.put(scatteredKey, value)
-      if (kind === 'append') database.append(numberedKey(this.to++), value)
+      if (kind === 'append') database.insert(numberedKey(this.to++), value)
+      if (kind === 'insert') database.insert(Buffer.from(`before ${numberedKey(this.to++)}`), value, false)
       if (kind === 'remove') database.remove(scatteredKey)
       if (kind === 'removeRange') database.removeInRange(numberedKey(this.from++))
     }

@@ -15,6 +15,7 @@ const eventLoop = ['asynchronous-writes', 'write and defer never flush'] as cons
 const readOnlyBatch = ['asynchronous-writes', 'Paxos acknowledges'] as const
 const paxos = ['stores', 'the Paxos storage matches'] as const
 const durable = ['asynchronous-writes', 'durable entry survives'] as const
+const lmdbLog = ['lmdb-log', 'read their staged commits'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
 const replica = ['replica', 'a replica recovers'] as const
@@ -76,12 +77,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'cursors.nextIndex(this.#staged)',
     'Infinity',
   ],
-  'a staged compaction counts as durable': [
-    durable,
-    'log/journal-log/journal-backend.ts',
-    'nextIndex(content.cursor)',
-    'writes.truncateFrom',
-  ],
+  'a staged compaction counts as durable': [durable, 'log/backend.ts', 'nextIndex(before), ', ''],
   'a conflicting snapshot counts as durable': [
     durable,
     'raft/core.ts',
@@ -262,6 +258,20 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'void (0, encodeNumber(Math.min(',
   ],
 
+  'LMDB flush commits nothing': [lmdbLog, 'log/lmdb-log/lmdb-backend.ts', 'this.#staged !== staged', 'true'],
+  'LMDB keeps truncated entries staged': [
+    lmdbLog,
+    'log/lmdb-log/batch.ts',
+    'truncateFrom < this.cursor.end',
+    'false',
+  ],
+  'LMDB shows stale entries in a hole': [
+    lmdbLog,
+    'log/lmdb-log/lmdb-backend.ts',
+    'Math.max(first, batch.keptEnd)',
+    '[...batch.entries.keys()][0] ?? end',
+  ],
+  'LMDB forgets its stale entries': [lmdbLog, 'log/records.ts', 'bytes.length > cursorBytes', 'false'],
   'synchronous writes not durable': [
     log,
     'journal/segment-file.ts',

@@ -128,7 +128,7 @@ export class LmdbGeneration {
     const counts = new RowCounter(this.#counts)
     this.#transact('build', () => {
       for (const row of rows) {
-        const isAppended = this.tables.rows.append(
+        const isAppended = this.tables.rows.insert(
           row.key,
           encodeFrame(row.key, packedRowToBytes(packRow(row))),
         )

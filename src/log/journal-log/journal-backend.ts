@@ -10,8 +10,7 @@ import {
   WriteFailedError,
 } from '../../base/index.ts'
 import { type Journal, recordBytes } from '../../journal/index.ts'
-import type { BackendStats, LogWrites } from '../backend.ts'
-import { nextIndex } from '../cursor.ts'
+import { type BackendStats, firstChangedIndex, type LogWrites } from '../backend.ts'
 import { encodeChange, isFile, type LogChange, type MetaValue } from './change.ts'
 import { ContentBackend, type ContentBackendDeps } from './content-backend.ts'
 import { type RecordPart, splitIntoRecords, writePart } from './entry-records.ts'
@@ -69,9 +68,7 @@ export class JournalBackend extends ContentBackend {
       this.#removeValueFiles(change?.meta)
       throw error
     }
-    // Until this commit is durable, a crash can take the log back to its present end.
-    const end = nextIndex(content.cursor)
-    journal.trackIndex(Math.min(end, writes.truncateFrom, writes.runs[0]?.from ?? end))
+    journal.trackIndex(firstChangedIndex(content.cursor, writes))
     if (change === undefined) content.moveTo(writes.cursor)
     else this.#free(content.change(change))
     for (let position = 0; position < parts.length; position++) {

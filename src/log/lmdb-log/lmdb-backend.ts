@@ -1,15 +1,33 @@
-/** A log in a named database of an LMDB environment. */
+/**
+ * A log in a named database of an LMDB environment.
+ *
+ * Staged commits wait in a {@link Batch}, which reads consult first, and share one transaction (group commit).
+ * LMDB deletes one key at a time, so a trim or truncation only moves the cursor, and each transaction deletes a
+ * few of the entries outside it:
+ *
+ *     storedFrom        first            end         staleEnd
+ *         |   trimmed     |     live      |   stale     |
+ */
+import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { ClosedError, CorruptionError, FormatVersionError, WriteFailedError } from '../../base/index.ts'
+import {
+  ClosedError,
+  CorruptionError,
+  type Durability,
+  FormatVersionError,
+  hitSite,
+  WriteFailedError,
+} from '../../base/index.ts'
 import { decodeFrame, encodeFrame, formatFrameError, frameVersion } from '../../codec/index.ts'
 import {
   type LmdbDatabase,
   type LmdbEnvironment,
   NoSpaceError,
+  type StagedChanges,
   type TransactionSites,
 } from '../../lmdb/index.ts'
 import { describeReadError } from '../audit.ts'
-import type { BackendStats, EntryRun, LogBackend, LogWrites } from '../backend.ts'
+import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
 import { type Cursor, emptyCursor, isValidCursor } from '../cursor.ts'
 import type { AuditFinding } from '../log-store.ts'
 import {
@@ -22,33 +40,49 @@ import {
   isMetaKey,
   metaKey,
   metaKeyRange,
+  type StoredCursor,
   writeEntryKey,
 } from '../records.ts'
+import { Batch } from './batch.ts'
 
 const everyKey = { from: new Uint8Array(1), to: new Uint8Array(16).fill(0xff) } as const
 const noLimit = Number.MAX_SAFE_INTEGER
-/** Number of trimmed entries that a commit deletes, plus one for each entry that it appends. */
+/** Number of trimmed entries, and of stale ones, that a transaction deletes, plus one for each entry that it appends. */
 const removedPerCommit = 16
-/** Number of trimmed entries that a commit deletes to reclaim space on a full disk. */
+/** The number that it deletes to reclaim space on a full disk. */
 const removedWhenFull = 10_000
 
 interface LmdbBackendDeps {
   readonly name: string
-  readonly environment: Pick<LmdbEnvironment, 'isPoisoned' | 'assertUsable' | 'writeSync' | 'stats'>
+  readonly environment: Pick<
+    LmdbEnvironment,
+    'isPoisoned' | 'assertUsable' | 'writeSync' | 'stage' | 'unstage' | 'flushSync' | 'stats'
+  >
   readonly database: LmdbDatabase
   readonly failpoints: FailpointRegistry | undefined
   /** Called once, when the log is closed. */
   readonly release: () => void
 }
 
+/** The state after a transaction. */
+interface Stored {
+  readonly cursor: StoredCursor
+  /** No entry is stored below this index. */
+  readonly storedFrom: number
+}
+
+interface Staged extends StagedChanges {
+  readonly batch: Batch
+  /** Resolves once the current turn of the event loop has staged all of its commits. */
+  collected?: Promise<void>
+}
+
 export class LmdbBackend implements LogBackend {
   readonly name: string
   readonly #deps: LmdbBackendDeps
   readonly #sites: TransactionSites
-  /** No entry is stored below this index. */
-  #storedFrom = 0
-  /** The last committed cursor. */
-  #cursor = emptyCursor
+  #stored: Stored = { cursor: { ...emptyCursor, staleEnd: 0 }, storedFrom: 0 }
+  #staged: Staged | undefined
   #isReleased = false
   #areKeysAudited = false
   #lastStats: BackendStats | undefined
@@ -72,7 +106,7 @@ export class LmdbBackend implements LogBackend {
   /** Writes the cursor of a new log. Durable when it returns. */
   initialize(): void {
     this.#deps.environment.writeSync({ log: this.name, operation: 'create' }, () =>
-      this.#putCursor(emptyCursor),
+      this.#putCursor(this.#stored.cursor),
     )
   }
 
@@ -81,7 +115,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   get undurableFrom(): number {
-    return Number.POSITIVE_INFINITY
+    return this.#staged?.batch.undurableFrom ?? Number.POSITIVE_INFINITY
   }
 
   assertUsable(operation: string): void {
@@ -93,8 +127,9 @@ export class LmdbBackend implements LogBackend {
     const payload = this.#load(cursorKey, undefined, 'the cursor')
     const cursor = payload && decodeCursor(payload)
     if (cursor && isValidCursor(cursor)) {
-      this.#cursor = cursor
-      return cursor
+      this.#stored = { ...this.#stored, cursor }
+      const { staleEnd: _, ...bounds } = cursor
+      return this.#staged?.batch.cursor ?? bounds
     }
     throw new CorruptionError(
       { log: this.name, actualBytes: payload?.length },
@@ -103,11 +138,15 @@ export class LmdbBackend implements LogBackend {
   }
 
   entry(index: number): Uint8Array | undefined {
-    return this.#load(entryKey(index), index, `entry ${index}`)
+    const staged = this.#staged?.batch.entries.get(index)
+    if (staged === undefined && this.#isStale(index)) return undefined
+    return this.#load(entryKey(index), index, `entry ${index}`, staged)
   }
 
   meta(key: string): Uint8Array | undefined {
-    const payload = this.#load(metaKey(key), undefined, `metadata "${key}"`)
+    const staged = this.#staged?.batch.meta.get(key)
+    if (staged === undefined && this.#staged?.batch.meta.has(key)) return undefined
+    const payload = this.#load(metaKey(key), undefined, `metadata "${key}"`, staged)
     if (payload === undefined) this.#assertKeysIntact()
     return payload
   }
@@ -123,6 +162,7 @@ export class LmdbBackend implements LogBackend {
     this.#areKeysAudited = true
   }
 
+  /** Ignores staged commits, because only read-only views list their keys. */
   metaKeys(): string[] {
     return this.#deps.database
       .keys(metaKeyRange, noLimit)
@@ -130,33 +170,49 @@ export class LmdbBackend implements LogBackend {
   }
 
   storedIndexes(from: number, to: number, limit: number): number[] {
-    if (from >= to) return []
-    const lower = from === 0 ? entryKeyRange.from : entryKey(from)
-    const upper = to >= Number.MAX_SAFE_INTEGER ? entryKeyRange.to : entryKey(to)
-    return this.#deps.database.keys({ from: lower, to: upper }, limit, (key) => this.#decodeIndex(key))
+    const batch = this.#staged?.batch
+    const kept = this.#indexesOnDisk(from, Math.min(to, this.#keptEnd), limit)
+    const staged = [...(batch?.entries.keys() ?? [])].filter((index) => from <= index && index < to)
+    // A healthy log has nothing there, which the audit checks.
+    const beyond = this.#indexesOnDisk(Math.max(from, this.#stored.cursor.staleEnd), to, limit)
+    return [...kept, ...staged, ...beyond].slice(0, limit)
   }
 
   lastStoredIndex(): number | undefined {
-    for (const key of this.#deps.database.keysDescending(entryKeyRange)) return this.#decodeIndex(key)
-    return undefined
+    const lastBelow = (to: Uint8Array): number | undefined => {
+      for (const key of this.#deps.database.keysDescending({ ...entryKeyRange, to }))
+        return this.#decodeIndex(key)
+      return undefined
+    }
+    const last = lastBelow(entryKeyRange.to)
+    return last !== undefined && this.#isStale(last) ? lastBelow(entryKey(this.#keptEnd)) : last
   }
 
-  /** Commits the writes. LMDB commits are durable on return, so no flush is needed. */
-  stage(writes: LogWrites, operation: string): void {
-    try {
-      this.#commit(writes, operation, removedPerCommit)
-    } catch (error) {
-      const isFull = error instanceof WriteFailedError && error.cause instanceof NoSpaceError
-      if (!isFull || this.#storedFrom === this.#cursor.first) throw error
-      const emptyWrites = {
-        cursor: this.#cursor,
-        truncateFrom: noLimit,
-        runs: [],
-        meta: new Map<string, undefined>(),
+  stage(writes: LogWrites, operation: string, durability: Durability): void {
+    const { environment } = this.#deps
+    const transaction = { log: this.name, operation, sites: this.#sites }
+    if (durability === 'background') {
+      const staged = this.#staged ?? this.#createStaged()
+      if (environment.stage(transaction, staged, staged.batch.bytesToAdd(writes))) {
+        staged.batch.add(writes)
+        this.#staged = staged
+        return
       }
+    }
+    // In a transaction of its own, the commit can be rejected without affecting those that are visible.
+    environment.flushSync(transaction)
+    const batch = new Batch(this.#stored.cursor).add(writes)
+    const isSmall = writes.runs.length === 0 && isSmallChange(writes.meta, 2)
+    try {
+      this.#commit(batch, operation, isSmall, removedPerCommit)
+    } catch (error) {
+      const { cursor, storedFrom } = this.#stored
+      const isFull = error instanceof WriteFailedError && error.cause instanceof NoSpaceError
+      if (!isFull || (storedFrom === cursor.first && cursor.staleEnd === cursor.end)) throw error
       // Commit twice, because LMDB reuses a page only two commits after freeing it.
-      for (let commit = 0; commit < 2; commit++) this.#commit(emptyWrites, operation, removedWhenFull)
-      this.#commit(writes, operation, removedPerCommit)
+      for (let commit = 0; commit < 2; commit++)
+        this.#commit(new Batch(cursor), operation, true, removedWhenFull)
+      this.#commit(batch, operation, isSmall, removedPerCommit)
     }
   }
 
@@ -164,9 +220,20 @@ export class LmdbBackend implements LogBackend {
     return isSmallChange(meta, 1)
   }
 
-  flushSync(): void {}
+  flushSync(operation: string): void {
+    this.#deps.environment.flushSync({ log: this.name, operation })
+  }
 
-  async flush(): Promise<void> {}
+  async flush(operation: string): Promise<void> {
+    const staged = this.#staged
+    if (staged === undefined) return
+    staged.collected ??= setImmediate()
+    await staged.collected
+    if (this.#staged !== staged) return
+    if (!this.#isReleased) return this.flushSync(operation)
+    const cause = new Error('the log was closed without a flush')
+    throw new WriteFailedError({ log: this.name, operation, cause, reason: 'other', inDoubt: true })
+  }
 
   auditKeys(): AuditFinding[] {
     const findings: AuditFinding[] = []
@@ -199,36 +266,81 @@ export class LmdbBackend implements LogBackend {
   end(): void {
     if (this.#isReleased) return
     this.#isReleased = true
+    if (this.#staged !== undefined) this.#deps.environment.unstage(this.#staged)
     this.#deps.release()
   }
 
-  /** Commits the writes, and deletes up to `limit` trimmed entries plus one for each appended entry. */
-  #commit({ cursor, truncateFrom, runs, meta }: LogWrites, operation: string, limit: number): void {
-    const { environment, database } = this.#deps
-    const isSmall = runs.length === 0 && isSmallChange(meta, 2)
-    const transaction = { log: this.name, operation, isSmall, sites: this.#sites }
-    let storedFrom = this.#storedFrom
-    environment.writeSync(transaction, () => {
-      this.#putCursor(cursor)
-      for (const [name, value] of meta) this.#putMeta(metaKey(name), value)
-      for (const index of this.storedIndexes(truncateFrom, this.#cursor.end, noLimit))
-        database.removeInRange(entryKey(index))
-      for (const run of runs) this.#append(run)
-      storedFrom = this.#removeTrimmed(
-        cursor.first,
-        runs.reduce((count, { entries }) => count + entries.length, limit),
-      )
+  /** The end of the entries on disk that have not been truncated. */
+  get #keptEnd(): number {
+    return this.#staged?.batch.keptEnd ?? this.#stored.cursor.end
+  }
+
+  #isStale(index: number): boolean {
+    return this.#keptEnd <= index && index < this.#stored.cursor.staleEnd
+  }
+
+  #indexesOnDisk(from: number, to: number, limit: number): number[] {
+    if (from >= to) return []
+    const lower = from === 0 ? entryKeyRange.from : entryKey(from)
+    const upper = to >= Number.MAX_SAFE_INTEGER ? entryKeyRange.to : entryKey(to)
+    return this.#deps.database.keys({ from: lower, to: upper }, limit, (key) => this.#decodeIndex(key))
+  }
+
+  #createStaged(): Staged {
+    const batch = new Batch(this.#stored.cursor)
+    let stored = this.#stored
+    return {
+      batch,
+      write: () => {
+        stored = this.#write(batch, removedPerCommit)
+      },
+      committed: () => {
+        hitSite(this.#deps.failpoints, this.#sites.after)
+        this.#stored = stored
+        this.#staged = undefined
+      },
+    }
+  }
+
+  #commit(batch: Batch, operation: string, isSmall: boolean, limit: number): void {
+    let stored = this.#stored
+    this.#deps.environment.writeSync({ log: this.name, operation, isSmall, sites: this.#sites }, () => {
+      stored = this.#write(batch, limit)
     })
-    this.#storedFrom = storedFrom
-    this.#cursor = cursor
+    this.#stored = stored
+  }
+
+  /** Writes `batch` inside a transaction. See {@link removedPerCommit} for `limit`. */
+  #write(batch: Batch, limit: number): Stored {
+    const { database } = this.#deps
+    const { first, end } = batch.cursor
+    const { staleEnd } = this.#stored.cursor
+    // The stale entries that the log grows over must go now, or they would show through a hole.
+    for (const index of this.#indexesOnDisk(Math.max(first, batch.keptEnd), Math.min(end, staleEnd), noLimit))
+      database.removeInRange(entryKey(index))
+    const hasStale = this.#indexesOnDisk(end, staleEnd, 1).length > 0
+    const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end }
+    this.#putCursor(cursor)
+    for (const [name, frame] of batch.meta) {
+      if (frame === undefined) database.remove(metaKey(name))
+      else database.put(metaKey(name), frame)
+    }
+    const key = entryKey(0)
+    for (const [index, frame] of batch.entries) {
+      if (index < first || database.insert(writeEntryKey(key, index), frame, !hasStale)) continue
+      const description = `cannot append entry ${index} because an equal or greater key exists`
+      throw new CorruptionError({ log: this.name, index }, description)
+    }
+    this.#remove(end, cursor.staleEnd, limit + batch.entries.size)
+    return { cursor, storedFrom: this.#remove(this.#stored.storedFrom, first, limit + batch.entries.size) }
   }
 
   /**
-   * Deletes up to `limit` entries below `first`, stopping early if the free list has no space to grow.
+   * Deletes up to `limit` entries in `[from, to)`, stopping early if the free list has no space to grow.
    * Returns the index at which to resume.
    */
-  #removeTrimmed(first: number, limit: number): number {
-    const indexes = this.storedIndexes(this.#storedFrom, first, limit)
+  #remove(from: number, to: number, limit: number): number {
+    const indexes = this.#indexesOnDisk(from, to, limit)
     for (const index of indexes) {
       try {
         this.#deps.database.removeInRange(entryKey(index))
@@ -237,33 +349,20 @@ export class LmdbBackend implements LogBackend {
         throw error
       }
     }
-    return indexes.length < limit ? first : (indexes.at(-1) ?? 0) + 1
+    return indexes.length < limit ? to : (indexes.at(-1) ?? 0) + 1
   }
 
-  #append({ from, entries }: EntryRun): void {
-    const key = entryKey(from)
-    let index = from
-    for (const entry of entries) {
-      writeEntryKey(key, index)
-      if (!this.#deps.database.append(key, encodeFrame(key, entry))) {
-        const description = `cannot append entry ${index} because an equal or greater key exists`
-        throw new CorruptionError({ log: this.name, index }, description)
-      }
-      index += 1
-    }
-  }
-
-  #putCursor(cursor: Cursor): void {
+  #putCursor(cursor: StoredCursor): void {
     this.#deps.database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
   }
 
-  #putMeta(key: Uint8Array, value: Uint8Array | undefined): void {
-    if (value === undefined) this.#deps.database.remove(key)
-    else this.#deps.database.put(key, encodeFrame(key, value))
-  }
-
-  #load(key: Uint8Array, index: number | undefined, description: string): Uint8Array | undefined {
-    const stored = this.#deps.database.peek(key)
+  #load(
+    key: Uint8Array,
+    index: number | undefined,
+    description: string,
+    staged?: Uint8Array,
+  ): Uint8Array | undefined {
+    const stored = staged ?? this.#deps.database.peek(key)
     if (stored === undefined) return undefined
     const storedBytes = stored.length
     const { payload, error } = decodeFrame(key, stored)

@@ -1,0 +1,52 @@
+import { encodeFrame } from '../../codec/index.ts'
+import { bytesToInsert, bytesToWrite } from '../../lmdb/index.ts'
+import { firstChangedIndex, type LogWrites } from '../backend.ts'
+import type { Cursor } from '../cursor.ts'
+import { entryKey, metaKey, writeEntryKey } from '../records.ts'
+
+/** The net effect of the commits that share a transaction. Values are framed, and thereby copied. */
+export class Batch {
+  cursor: Cursor
+  /** The stored entries from this index on are truncated. */
+  keptEnd: number
+  /** The new entries by index, in ascending order. */
+  readonly entries: Map<number, Uint8Array> = new Map()
+  /** `undefined` deletes a key. */
+  readonly meta: Map<string, Uint8Array | undefined> = new Map()
+  /** See `LogBackend.undurableFrom`. */
+  undurableFrom: number = Number.POSITIVE_INFINITY
+
+  /** @param stored The cursor before the first commit. */
+  constructor(stored: Cursor) {
+    this.cursor = stored
+    this.keptEnd = stored.end
+  }
+
+  add(writes: LogWrites): this {
+    const { cursor, truncateFrom, runs, meta } = writes
+    if (truncateFrom < this.cursor.end)
+      for (const index of this.entries.keys()) if (index >= truncateFrom) this.entries.delete(index)
+    const key = entryKey(0)
+    for (const { from, entries } of runs)
+      for (const [offset, entry] of entries.entries())
+        this.entries.set(from + offset, encodeFrame(writeEntryKey(key, from + offset), entry))
+    for (const [name, value] of meta) this.meta.set(name, value && encodeFrame(metaKey(name), value))
+    this.keptEnd = Math.min(this.keptEnd, truncateFrom)
+    this.undurableFrom = Math.min(this.undurableFrom, firstChangedIndex(this.cursor, writes))
+    this.cursor = cursor
+    return this
+  }
+
+  /** Returns by how much adding `writes` can grow the data file. */
+  bytesToAdd({ runs, meta }: LogWrites): number {
+    // The first commit also pays for the cursor.
+    let bytes = this.undurableFrom === Number.POSITIVE_INFINITY ? bytesToWrite(undefined) : 0
+    for (const { entries } of runs)
+      for (const entry of entries) bytes += bytesToInsert(entry.length + maxOverheadBytes, false)
+    for (const value of meta.values()) bytes += bytesToWrite(value) + maxOverheadBytes
+    return bytes
+  }
+}
+
+/** An upper bound on the frame of a value together with the key of an entry. */
+const maxOverheadBytes = 32

@@ -152,8 +152,8 @@ export class FailpointRegistry {
     checkSite(site)
     if (isAsyncFunction(actions)) throw asyncCallbackError(site)
     const arming =
-      typeof actions === 'string'
-        ? this.#armTerms(site, parseActions(actions))
+      typeof actions !== 'function'
+        ? this.#armTerms(site, parseActions(String(actions)))
         : this.#arm(site, 'callback', [
             { percent: undefined, count: undefined, action: { kind: 'callback', callback: actions } },
           ])

@@ -1,4 +1,5 @@
 /** Exit codes of the `holdfast` command. */
+import { FailpointUsageError } from '../../failpoints/index.ts'
 import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
 import { CliUsageError, InconclusiveError } from './errors.ts'
 import { isIntegrityError } from './stores/store.ts'
@@ -19,7 +20,7 @@ export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 
 /** Returns the exit code for a command that threw `error`. */
 export function exitCodeForError(error: unknown): ExitCode {
-  const isUsageError = [CliUsageError, InvalidArgumentError, LogNotFoundError].some(
+  const isUsageError = [CliUsageError, FailpointUsageError, InvalidArgumentError, LogNotFoundError].some(
     (kind) => error instanceof kind,
   )
   if (isUsageError) return exitCodes.usage

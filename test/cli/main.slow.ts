@@ -68,3 +68,8 @@ test('a command that needs lmdb exits with 3 if the native module fails to load'
     stderr: expect.stringMatching(/^holdfast: Cannot load lmdb. Reinstall .* platform=plan9/),
   })
 })
+
+test('an invalid FAILPOINTS is a usage error', async () => {
+  const result = await run(['init', 'a'], { cwd: temporaryDirectory(), env: { FAILPOINTS: 'x==' } })
+  expect(result).toMatchObject({ code: 2, stderr: expect.stringMatching(/^holdfast: Invalid failpoint/) })
+})

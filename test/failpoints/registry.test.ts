@@ -236,6 +236,10 @@ describe('a callback', () => {
     expect(callback.mock.calls).toStrictEqual([['a']])
   })
 
+  test('is refused if it is not a function', () => {
+    expect(() => createRegistry().arm('a', undefined as never)).toThrow('Invalid failpoint syntax')
+  })
+
   test('may return nothing', () => {
     const registry = createRegistry()
     registry.arm('a', () => {})

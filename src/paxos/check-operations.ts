@@ -6,9 +6,9 @@
  * 2. A round is accepted only if it was promised, and no higher round was promised before.
  * 3. The decided index never decreases, and never exceeds the accepted index, which counts a stop sign.
  * 4. A decided entry is never replaced.
- * 5. A decided stop sign stays the end of the log, until a write promises a round of a later configuration.
+ * 5. A decided stop sign stays the end of the log, unless the same write promises a round of a later configuration.
  * 6. The compacted index never decreases. It passes the decided index only together with a snapshot.
- * 7. Only compacted entries are trimmed, and their snapshot is never cleared.
+ * 7. Only compacted entries are trimmed, and their snapshot is replaced only together with the compacted index.
  */
 import { InvalidArgumentError } from '../base/index.ts'
 import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
@@ -136,18 +136,20 @@ function checkCompaction(stored: StoredPaxos, ops: Ops, compactedIdx: number, de
           'Set the compacted index first, or in the same writeAtomically() call',
       )
   const snapshotOp = ops.findLast((op) => op.kind === 'setSnapshot')
-  if (snapshotOp?.snapshot !== undefined) return
+  const storesSnapshot = snapshotOp?.snapshot !== undefined
+  if (storesSnapshot && ops.some((op) => op.kind === 'setCompactedIdx')) return
   if (compactedIdx > Math.max(stored.compactedIdx, decidedIdx))
     throw new InvalidArgumentError(
       'index',
       `Cannot compact log "${log}" up to index ${compactedIdx}: its decided index is ${decidedIdx}. ` +
         "Compact only decided entries, or store a leader's snapshot in the same writeAtomically() call",
     )
+  // A snapshot is opaque, so only its index shows that it is not an older one.
   if (snapshotOp !== undefined && compactedIdx > 0 && stored.hasSnapshot())
     throw new InvalidArgumentError(
       'snapshot',
-      `Cannot clear the snapshot of log "${log}": it stands for the entries before index ${compactedIdx}. ` +
-        'Replace it with a newer one instead',
+      `Cannot ${storesSnapshot ? 'replace' : 'clear'} the snapshot of log "${log}": it stands for the entries before index ${compactedIdx}. ` +
+        'Store a newer snapshot and its compacted index in one writeAtomically() call',
     )
 }
 

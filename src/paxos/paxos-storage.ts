@@ -263,9 +263,8 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * Stores the snapshot of the entries below the compacted index. Until an entry is compacted, `undefined` clears
-   * it. Deferred. Prefer one {@link writeAtomically} call with its compacted index: a snapshot is opaque, so on its
-   * own an older one cannot be refused.
+   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. Once a snapshot
+   * stands for compacted entries, only a {@link writeAtomically} call that sets the compacted index can replace it.
    */
   setSnapshot(snapshot: S | undefined): void {
     this.#writeOne({ kind: 'setSnapshot', snapshot })

@@ -107,7 +107,10 @@ function keepsInvariants(before: ModelLog, writes: readonly Write[], after: Mode
     decided <= next ||
       (modelNextIndex(after) === next && after.meta['stop sign'] === before.meta['stop sign']),
     after.floor <= Math.max(before.floor, decidedOf(after)) || (has('setSnapshot') && hasSnapshot),
-    hasSnapshot || before.meta['snapshot'] === undefined || after.floor === 0,
+    !has('setSnapshot') ||
+      (hasSnapshot && has('setCompactedIdx')) ||
+      before.meta['snapshot'] === undefined ||
+      after.floor === 0,
   ].every(Boolean)
 }
 

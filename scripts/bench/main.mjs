@@ -6,7 +6,6 @@ import { mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { Agent, get } from 'node:http'
 import { availableParallelism, cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep, setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -15,8 +14,8 @@ import { benchCatchUp } from './catch-up.mjs'
 import { benchCluster, libraries, loads } from './cluster.mjs'
 import { benchFootprint } from './footprint.mjs'
 import { benchLargeState } from './large-state.mjs'
+import { benchLogs, stores, workloads } from './logs.mjs'
 import { benchNode } from './node.mjs'
-import { installPeers, openPeers, peers, programPeer } from './peers.mjs'
 import { publish } from './publish.mjs'
 import { slowerDisk } from './slow-disk.mjs'
 
@@ -24,15 +23,17 @@ const { values: options } = parseArgs({
   options: {
     directory: { type: 'string', default: tmpdir() },
     'slower-by': { type: 'string', default: '0' },
-    rounds: { type: 'string', default: '400' },
+    rounds: { type: 'string', default: '200' },
     seconds: { type: 'string', default: '10' },
     entries: { type: 'string', default: '10000000' },
-    peer: { type: 'string', multiple: true, default: [] },
+    store: { type: 'string', multiple: true, default: Object.keys(stores) },
+    workload: { type: 'string', multiple: true, default: Object.keys(workloads) },
+    turn: { type: 'string', default: '0.7' },
     mebibytes: { type: 'string', default: '1024' },
     part: {
       type: 'string',
       multiple: true,
-      default: ['commits', 'group', 'server', 'length', 'footprint', 'node', 'state', 'catch-up', 'cluster'],
+      default: ['logs', 'server', 'length', 'footprint', 'node', 'state', 'catch-up', 'cluster'],
     },
     load: { type: 'string', multiple: true, default: Object.keys(loads) },
     library: { type: 'string', multiple: true, default: Object.keys(libraries) },
@@ -46,28 +47,33 @@ if (options.help) {
   process.stdout.write(`Usage: npm run bench -- [options]
   --directory DIR      a directory on the disk to measure (default: the temporary directory)
   --slower-by N        microseconds added to each flush (default 0; needs Linux and a C compiler)
-  --rounds N           commits per batch size and storage engine (default 400)
+  --rounds N           rounds of the node run with one client (default 200)
   --seconds N          duration of each node run with 64 and 1,000 clients (default 10)
   --entries N          entries in the long log (default 10,000,000, which takes 2.6 GB)
-  --peer NAME=PROGRAM  compare with an external program: see programPeer in scripts/bench/peers.mjs
   --mebibytes N        size of the state that is transferred, and of the log that is copied (default 1,024, which takes 8 GB on disk)
-  --part NAME          commits, group, server, length, footprint, node, state, catch-up or cluster; repeatable (default: all)
+  --part NAME          logs, server, length, footprint, node, state, catch-up or cluster; repeatable (default: all)
+  --store NAME         logs: ${Object.keys(stores).join(', ')}; repeatable
+  --workload NAME      logs: ${Object.keys(workloads).join(', ')}; repeatable
+  --turn N             logs: seconds for each turn of a store (default 0.7)
   --load NAME          cluster: ${Object.keys(loads).join(', ')}; repeatable
   --library NAME       cluster: ${Object.keys(libraries).join(', ')}; repeatable
   --warm-up N          cluster: seconds of load between the cold and the warm rounds (default 2)
   --steady N           cluster: seconds of load before the steady rounds (default 15)
-  --write              put the commits, footprint, catch-up and cluster results in docs/benchmarks.md and the README
+  --write              put the logs, footprint, catch-up and cluster results in docs/benchmarks.md and the README
 `)
   process.exit()
 }
 
-for (const [option, known] of Object.entries({ load: loads, library: libraries }))
+for (const [option, known] of Object.entries({
+  store: stores,
+  workload: workloads,
+  load: loads,
+  library: libraries,
+}))
   for (const name of options[option])
     if (!(name in known)) throw new Error(`Unknown --${option} "${name}": see --help`)
 
 const entryBytes = 256
-/** Consecutive commits per peer, so that most samples are taken with warm CPU caches. */
-const burstLength = 10
 const slowerBy = Number(options['slower-by'])
 const root = mkdtempSync(join(options.directory, 'holdfast-bench-'))
 if (slowerBy > 0 && process.env.EXTRA_MICROSECONDS === undefined) {
@@ -90,76 +96,6 @@ const printed = []
 function print(line = '') {
   printed.push(line)
   process.stdout.write(`${line}\n`)
-}
-
-async function commits() {
-  installPeers()
-  const programs = options.peer.map((spec) => spec.split('='))
-  const opened = await openPeers(
-    { ...peers, ...Object.fromEntries(programs.map(([name, path]) => [name, programPeer(path)])) },
-    join(root, 'commits'),
-  )
-  const targets = { 1: 1.05, 10: 1.05, 100: 1.1, 1000: 1.3 }
-  // V8 needs several thousand calls to fully optimize a function.
-  await warmUp(opened, 10, 4000)
-  const rows = opened.map(() => [])
-  for (const size of Object.keys(targets).map(Number)) {
-    await warmUp(opened, size, 600)
-    const samples = opened.map(() => [])
-    for (let round = 0; round < options.rounds; round += burstLength) {
-      const order = opened.map((_, at) => [Math.random(), at]).sort(([a], [b]) => a - b)
-      for (const [, at] of order) {
-        for (let count = 0; count < burstLength; count++) {
-          const values = randomValues(size)
-          const startedAt = performance.now()
-          const reportedMs = await opened[at].commit(values)
-          samples[at].push(reportedMs ?? performance.now() - startedAt)
-          await yieldToEventLoop()
-        }
-      }
-    }
-    const floor = quantile(samples[0], 0.5)
-    for (const [at, times] of samples.entries()) {
-      const median = quantile(times, 0.5)
-      rows[at].push(
-        at === 0 ? ms(median) : `${(median / floor).toFixed(2)} (p99 ${ms(quantile(times, 0.99))})`,
-      )
-    }
-  }
-  for (const peer of opened) await peer.close()
-  print('| commit size | 1 entry | 10 | 100 | 1,000 |\n| --- | --- | --- | --- | --- |')
-  for (const [at, { name }] of opened.entries()) print(`| ${name} | ${rows[at].join(' | ')} |`)
-  print(`| target for holdfast | ${Object.values(targets).join(' | ')} |`)
-  print(
-    `\nMedians of ${options.rounds} commits, as multiples of the floor (a raw synced write). Entries are ${entryBytes} bytes.`,
-  )
-}
-
-async function warmUp(opened, size, ms) {
-  for (const { commit } of opened)
-    for (const end = performance.now() + ms; performance.now() < end; await yieldToEventLoop())
-      await commit(randomValues(size))
-}
-
-/** Measures group commit: 256 concurrent callers append one entry at a time to the same log. */
-async function group() {
-  const log = openLog(join(root, 'group'), { create: true })
-  const entries = randomValues(1)
-  const delay = monitorEventLoopDelay({ resolution: 1 })
-  let count = 0
-  const callUntil = async (end) => {
-    for (; performance.now() < end; count++) await log.write([{ kind: 'append', entries }])
-  }
-  await Promise.all(Array.from({ length: 256 }, () => callUntil(performance.now() + 1000)))
-  count = 0
-  delay.enable()
-  await Promise.all(Array.from({ length: 256 }, () => callUntil(performance.now() + 4000)))
-  delay.disable()
-  log.close()
-  print(
-    `256 callers of write(): ${Math.round(count / 4).toLocaleString('en')} durable entries/s; longest event loop delay ` +
-      `${ms(delay.max / 1e6)} (targets: 200,000 entries/s at 3,000 flushes/s; 10 ms)`,
-  )
 }
 
 /**
@@ -277,8 +213,15 @@ const setup =
   `${slowerBy > 0 ? `, ${slowerBy} µs added per flush` : ''}`
 print(`${setup}\n`)
 try {
+  const logs = () =>
+    benchLogs(root, {
+      storeNames: options.store,
+      workloadNames: options.workload,
+      turnSeconds: Number(options.turn),
+      print,
+    })
   const node = () =>
-    benchNode(root, { seconds: Number(options.seconds), rounds: Number(options.rounds) / 2, print })
+    benchNode(root, { seconds: Number(options.seconds), rounds: Number(options.rounds), print })
   const state = () => benchLargeState(root, { mebibytes: Number(options.mebibytes), print })
   const catchUp = () => benchCatchUp(root, { mebibytes: Number(options.mebibytes), print })
   const cluster = () =>
@@ -290,7 +233,7 @@ try {
       print,
     })
   const footprint = () => benchFootprint(root, { print })
-  const parts = { commits, group, server, length, footprint, node, state, 'catch-up': catchUp, cluster }
+  const parts = { logs, server, length, footprint, node, state, 'catch-up': catchUp, cluster }
   for (const part of options.part) {
     printed.length = 0
     const chart = await parts[part]()

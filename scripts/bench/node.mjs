@@ -1,5 +1,6 @@
 // Measures a put on a single node until it is durable, committed and applied. Compares it with the bare log
 // and with SQLite.
+import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
@@ -7,7 +8,7 @@ import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import { openLog } from '../../dist/src/api/holdfast.js'
 import { encodeCommand, FileStateMachine, LmdbStateMachine } from '../../dist/src/kv/index.js'
 import { RaftStorage } from '../../dist/src/raft/index.js'
-import { installPeers, peers } from './peers.mjs'
+import { openFloor } from './floor.mjs'
 import { openSoleLeader } from './sole-leader.mjs'
 import { quantileOf } from './statistics.mjs'
 
@@ -103,7 +104,7 @@ function assertSucceeded(result) {
 
 /** Measures single-client latency. Interleaves the contenders, so that disk speed affects them equally. */
 async function oneClient(opened, floor, rounds) {
-  const all = [{ name: 'floor', put: () => floor.commit([encodePut(0)]) }, ...opened]
+  const all = [{ name: 'floor', put: () => floor.writeSync(encodePut(0)) }, ...opened]
   const samples = all.map(() => [])
   // Vary the value, because SQLite skips writes that change nothing.
   let number = 0
@@ -154,14 +155,22 @@ async function manyClients({ name, put }, clients, seconds) {
 
 /** Prints results for 100-byte puts with 1, 64 and 1,000 clients. */
 export async function benchNode(root, { rounds, seconds, print }) {
-  installPeers()
+  // SQLite is not a dependency of the project.
+  execFileSync('npm', [
+    'install',
+    '--prefix',
+    import.meta.dirname,
+    '--no-audit',
+    '--no-fund',
+    '--no-package-lock',
+  ])
   const opened = []
   for (const [name, open] of Object.entries(contenders)) {
     const directory = join(root, `node-${opened.length}`)
     mkdirSync(directory)
     opened.push({ name, ...(await open(directory)) })
   }
-  const floor = peers.floor(root)
+  const floor = openFloor(root)
   const rows = await oneClient(opened, floor, rounds)
   floor.close()
   for (const clients of [64, 1000])

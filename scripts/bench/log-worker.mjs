@@ -1,0 +1,121 @@
+// The worker for Holdfast's stores and for the floor. See logs.mjs for its commands.
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
+import { bytesCodec } from '../../dist/src/api/holdfast.js'
+import { openLmdbLog } from '../../dist/src/api/lmdb.js'
+import { PaxosStorage } from '../../dist/src/api/paxos.js'
+import { RaftStorage, SnapshotStore } from '../../dist/src/api/raft.js'
+import { openFloor } from './floor.mjs'
+
+const [kind, directory] = process.argv.slice(2)
+const payload = randomBytes(4 * 2 ** 20)
+
+function onRaft(storage, method) {
+  let applied = { index: 0, term: 0 }
+  storage.attachStateMachine({ durableApplied: () => applied })
+  storage.saveSync({ hardState: { currentTerm: 1e6, votedFor: 1 } })
+  return {
+    save(after, count, data, term) {
+      const entries = []
+      for (let index = after + 1; index <= after + count; index++)
+        entries.push({ index, term, kind: 'command', data })
+      return storage[method]({ entries })
+    },
+    purge(index) {
+      applied = { index, term: storage.log.term(index) }
+      storage.log.purge(applied)
+    },
+    read: (after, count) => storage.log.entries(after + 1, after + 1 + count),
+    close: () => storage.close(),
+  }
+}
+
+const stores = {
+  save: () => onRaft(RaftStorage.open(directory, { create: true }), 'save'),
+  saveSync: () => onRaft(RaftStorage.open(directory, { create: true }), 'saveSync'),
+  LMDB() {
+    const log = openLmdbLog(directory, { create: true })
+    return onRaft(
+      new RaftStorage({ log, snapshots: SnapshotStore.open(join(directory, 'snapshots')) }),
+      'save',
+    )
+  },
+  Paxos() {
+    const storage = PaxosStorage.open(directory, { create: true, entryCodec: bytesCodec })
+    return {
+      save: (after, count, data) =>
+        storage.batch(() => storage.appendOnPrefix(after, new Array(count).fill(data))),
+      purge(index) {
+        storage.setDecidedIdx(index)
+        storage.setCompactedIdx(index)
+        storage.trim(index)
+      },
+      read: (after, count) => storage.getEntries(after, after + count),
+      close: () => storage.close(),
+    }
+  },
+  floor() {
+    const { write, close } = openFloor(directory)
+    return { save: (_, count, data) => write(payload.subarray(0, count * data.length)), purge() {}, close }
+  },
+}
+
+let log
+let [random, position] = [1, 0]
+
+const commands = {
+  open() {
+    log = { ...stores[kind](), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
+  },
+  close: () => log.close(),
+  save({ entries, data, purgeBytes }) {
+    if (purgeBytes > 0 && log.unpurgedBytes >= purgeBytes) {
+      log.purge(log.purgeIndex)
+      log.purgeIndex = log.last
+      log.unpurgedBytes = 0
+    }
+    log.unpurgedBytes += entries * data.length
+    log.last += entries
+    return log.save(log.last - entries, entries, data, log.term)
+  },
+  replace(request) {
+    log.last -= request.entries
+    log.term += 1
+    return commands.save({ ...request, entries: 1 })
+  },
+  scan({ entries }) {
+    position = (position + entries) % log.last
+    assert(log.read(position, entries).length === entries)
+  },
+  get() {
+    random = (random * 48271) % 2147483647
+    assert(log.read(random % log.last, 1).length === 1)
+  },
+}
+
+async function repeat(command, request) {
+  const times = []
+  let now = performance.now()
+  for (let yieldedAt = now, end = now + request.ms; times.length < request.calls && now < end; ) {
+    const result = command(request)
+    if (result !== undefined) await result
+    // A real program also lets the event loop run between blocking calls. The time counts.
+    else if (now - yieldedAt > 1) yieldedAt = await yieldToEventLoop(now)
+    const startedAt = now
+    now = performance.now()
+    times.push(now - startedAt)
+  }
+  return times
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const [name, ...numbers] = line.split(' ')
+  const [ms, calls, entries, bytes, writers, purgeBytes] = numbers.map(Number)
+  const request = { ms, calls, entries, data: payload.subarray(0, bytes), purgeBytes }
+  const startedAt = performance.now()
+  const times = await Promise.all(Array.from({ length: writers }, () => repeat(commands[name], request)))
+  process.stdout.write(`${JSON.stringify({ ms: performance.now() - startedAt, times: times.flat() })}\n`)
+}

@@ -1,0 +1,191 @@
+// Compares Holdfast's logs with those of Go and Rust libraries. Each store runs in a worker process, which reads
+// one request per line:
+//
+//     open|close|save|replace|scan|get MS CALLS ENTRIES BYTES WRITERS PURGE_BYTES
+//
+// Each of its writers repeats the command until either limit, MS or CALLS, is reached. The reply is one line of
+// JSON, `{ ms, times }`, with the elapsed milliseconds in total and for each call.
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { formatFigure, quantileOf } from './statistics.mjs'
+
+const here = import.meta.dirname
+const cache = join(here, '../../node_modules/.cache/log-peers')
+const mebibyte = 2 ** 20
+const unlimited = 1e9
+const rounds = 3
+
+function build(language, tool, args, program) {
+  try {
+    execFileSync(tool, args, { cwd: join(here, 'log-peers', language), stdio: 'inherit' })
+    return [join(cache, program)]
+  } catch (cause) {
+    throw new Error(`Cannot build a peer. Install ${tool}, or select other stores with --store`, { cause })
+  }
+}
+
+const node = () => [process.execPath, join(here, 'log-worker.mjs')]
+const go = () => build('go', 'go', ['build', '-buildvcs=false', '-o', join(cache, 'go'), '.'], 'go')
+const rust = () =>
+  build(
+    'rust',
+    'cargo',
+    ['build', '--quiet', '--release', '--target-dir', cache],
+    'release/raft-engine-worker',
+  )
+
+/** `lacks` lists the workloads that a store cannot run. */
+export const stores = {
+  floor: { program: node, lacks: ['writers', 'reads', 'replace'] },
+  save: { program: node },
+  saveSync: { program: node, lacks: ['writers'] },
+  Paxos: { program: node },
+  LMDB: { program: node },
+  'raft-wal': { program: go },
+  'etcd-wal': { program: go, lacks: ['reads'] },
+  'raft-boltdb': { program: go },
+  'raft-engine': { program: rust },
+}
+
+const shapes = {
+  '1 × 256 B': { entries: 1, bytes: 256 },
+  '10 × 256 B': { entries: 10, bytes: 256 },
+  '100 × 256 B': { entries: 100, bytes: 256 },
+  '1,000 × 256 B': { entries: 1000, bytes: 256 },
+  '1 × 64 KiB': { entries: 1, bytes: 65_536 },
+  '1 × 1 MiB': { entries: 1, bytes: mebibyte },
+  '4 × 1 MiB': { entries: 4, bytes: mebibyte },
+}
+const purgeBytes = 32 * mebibyte
+const fillAndPurge = { calls: 256, entries: 16, bytes: 65_536, purgeBytes }
+const fillMillion = { calls: 4000, entries: 250 }
+
+/** Each workload is a list of runs. A run starts with new logs, saves `fill`, and measures its rows. */
+export const workloads = {
+  growing: Object.entries(shapes).map(([label, shape]) => {
+    // The limit on a turn bounds the disk space.
+    const calls = Math.ceil((128 * mebibyte) / (shape.entries * shape.bytes))
+    return { rows: [[`Growing, ${label}`, 'save', { ...shape, calls }]] }
+  }),
+  purged: [
+    {
+      fill: fillAndPurge,
+      rows: Object.entries(shapes).map(([label, shape]) => [
+        `Purged, ${label}`,
+        'save',
+        { ...shape, purgeBytes },
+      ]),
+    },
+  ],
+  writers: [{ fill: fillAndPurge, rows: [['64 writers, 1 × 256 B', 'save', { writers: 64, purgeBytes }]] }],
+  reads: [
+    {
+      fill: fillMillion,
+      rows: [
+        ['Read 1,000 in order', 'scan', { entries: 1000 }],
+        ['Read 1 at random', 'get', {}],
+      ],
+    },
+  ],
+  replace: [
+    {
+      fill: { calls: 500, entries: 1000 },
+      rows: [
+        ['Replace the last 10', 'replace', { entries: 10, calls: 20 }],
+        ['Replace the last 100,000', 'replace', { entries: 100_000, calls: 1 }],
+      ],
+    },
+  ],
+}
+
+class Worker {
+  #child
+  #replies
+
+  constructor(name, directory) {
+    this.name = name
+    this.directory = directory
+    const [program, ...args] = stores[name].program()
+    this.#child = spawn(program, [...args, name, directory], { stdio: ['pipe', 'pipe', 'inherit'] })
+    this.#replies = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
+  }
+
+  async run(
+    command,
+    { ms = unlimited, calls = 1, entries = 1, bytes = 256, writers = 1, purgeBytes = 0 } = {},
+  ) {
+    this.#child.stdin.write(`${[command, ms, calls, entries, bytes, writers, purgeBytes].join(' ')}\n`)
+    const { value } = await this.#replies.next()
+    if (value === undefined) throw new Error(`${this.name} ended during "${command}"`)
+    return JSON.parse(value)
+  }
+
+  async end() {
+    this.#child.stdin.end()
+    await once(this.#child, 'exit')
+  }
+}
+
+async function withNewLogs(workers, fill, work) {
+  for (const worker of workers) {
+    mkdirSync(worker.directory)
+    await worker.run('open')
+    if (fill !== undefined) await worker.run('save', fill)
+  }
+  await work?.()
+  for (const worker of workers) {
+    await worker.run('close')
+    rmSync(worker.directory, { recursive: true, maxRetries: 5 })
+  }
+  execFileSync('sync')
+}
+
+/** Lets the workers take turns, so that a change in the machine's speed affects all of them. */
+async function measure(workers, command, request) {
+  const turns = new Map(workers.map(({ name }) => [name, []]))
+  // Round 0 is the warm-up.
+  for (let round = 0; round <= rounds; round++)
+    for (const worker of round % 2 === 0 ? workers : workers.toReversed()) {
+      const reply = await worker.run(command, request)
+      if (round > 0) turns.get(worker.name).push(reply)
+      // Keep a store's background work out of the next turn.
+      await sleep(50)
+    }
+  return turns
+}
+
+function formatCell(turns) {
+  if (turns === undefined) return ''
+  const times = turns.flatMap((turn) => turn.times)
+  const meanMs = turns.reduce((sum, { ms }) => sum + ms, 0) / times.length
+  return `${formatFigure(1000 * meanMs)} (${formatFigure(1000 * quantileOf(times, 0.99))})`
+}
+
+export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, print }) {
+  const all = storeNames.map((name) => new Worker(name, join(root, `log-${name}`)))
+  const printRow = (cells) => print(`| ${cells.join(' | ')} |`)
+  // V8 needs several thousand calls to fully optimize a function.
+  await withNewLogs(all, { ms: 3000 * turnSeconds, calls: 10_000, entries: 2 })
+  printRow(['Mean µs per call (p99)', ...storeNames])
+  printRow(Array(storeNames.length + 1).fill('---'))
+  for (const workload of workloadNames) {
+    const workers = all.filter(({ name }) => !stores[name].lacks?.includes(workload))
+    for (const { fill, rows } of workloads[workload])
+      await withNewLogs(workers, fill, async () => {
+        for (const [label, command, request] of rows) {
+          const turns = await measure(workers, command, {
+            ms: Math.ceil(1000 * turnSeconds),
+            calls: unlimited,
+            ...request,
+          })
+          printRow([label, ...storeNames.map((name) => formatCell(turns.get(name)))])
+        }
+      })
+  }
+  for (const worker of all) await worker.end()
+  print(`\nEach store had a turn to warm up, and then ${rounds} turns of up to ${turnSeconds} s.`)
+}

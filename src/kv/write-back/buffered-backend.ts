@@ -31,12 +31,15 @@ import {
   summarizeRow,
 } from '../commands/values.ts'
 import { ChangeBuffer } from './change-buffer.ts'
+import { ExpiryWindow } from './expiry-window.ts'
 import { LayeredState } from './layered-state.ts'
 
 /** A flush starts when the buffer reaches this row count or size, or its oldest change reaches this age. */
 const flushThreshold = { rows: 1000, bytes: 4 * 1024 * 1024, ageMs: 1000 } as const
 /** Backpressure limit: writes wait for a flush once the buffer reaches this multiple of the threshold. */
 const backpressureFactor = 4
+/** As many as the buffer usually holds, so that a refill has a constant cost per entry. At most 1 MiB of keys. */
+const windowEntries = flushThreshold.rows
 
 /** Flushes still in flight after `simulateCrash()`, by directory. Recovery waits for them. */
 const orphanedFlushes = new Map<string, Promise<unknown>>()
@@ -48,6 +51,9 @@ export class BufferedBackend implements StateBackend {
   #changes = new ChangeBuffer()
   #state: LayeredState | undefined
   #counts: StoredCounts = emptyCounts
+  /** The next keys to collect, and the next to expire. Any number of expired keys may lie between them. */
+  #oldest = new ExpiryWindow(windowEntries)
+  #upcoming = new ExpiryWindow(windowEntries)
   /** The flush in progress, if any. */
   #inFlight: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
@@ -97,8 +103,9 @@ export class BufferedBackend implements StateBackend {
   }
 
   expiries(range: ExpiryRange, limit: number): ExpiryEntry[] {
-    // Every batch calls this. Searching an empty index would add about 10% to the cost of applying an entry.
-    return this.#counts.expiringKeys === 0 ? [] : this.#layered.expiries(range, limit)
+    if (this.#counts.expiringKeys === 0) return []
+    const window = range.from > this.applied.time ? this.#upcoming : this.#oldest
+    return window.read(this.#layered, range, limit)
   }
 
   async stage({ rows, after, collected }: StateWrites): Promise<void> {
@@ -175,6 +182,8 @@ export class BufferedBackend implements StateBackend {
   /** Discards buffered changes and adopts the on-disk state. */
   #resetToDisk(): void {
     this.#changes = new ChangeBuffer()
+    this.#oldest = new ExpiryWindow(windowEntries)
+    this.#upcoming = new ExpiryWindow(windowEntries)
     this.#counts = this.#disk.counts()
     this.#state = new LayeredState(this.#disk.applied, this.#disk, this.#changes)
   }
@@ -195,6 +204,8 @@ export class BufferedBackend implements StateBackend {
       if (change.before !== undefined) counts.remove(change.before)
       if (change.after !== undefined) counts.add(change.after)
       this.#changes.add(keyString, change)
+      this.#oldest.update(keyString, change)
+      this.#upcoming.update(keyString, change)
     }
     this.#counts = counts.counts
     if (applied !== this.applied) this.#state = new LayeredState(applied, this.#disk, this.#changes)

@@ -64,15 +64,13 @@ export interface StateStats {
   readonly appliedIndex: number
   /** The last applied index that would survive a power failure. */
   readonly durableIndex: number
-  /** The number of visible keys, which excludes expired keys. */
+  /** The number of stored keys, including expired keys that have not been removed yet. */
   readonly keys: number
-  /** The number of keys with a TTL. */
+  /** The number of stored keys with a TTL. */
   readonly expiringKeys: number
-  /** The number of expired keys that have not been removed yet. */
-  readonly expiredKeys: number
-  /** The total size of the visible keys and their values. */
+  /** The total size of the stored keys and their values. */
   readonly usedBytes: number
-  /** The limit on `usedBytes`, or 0 if there is none. */
+  /** The limit on the size of the unexpired keys and their values, or 0 if there is none. */
   readonly quotaBytes: number
   /** The total size of the state machine's files. */
   readonly sizeBytes: number

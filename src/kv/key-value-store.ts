@@ -553,15 +553,14 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   #stats(): StateStats {
     const { applied, durable } = this.#backend
-    const { keys, expiringKeys, bytes, quotaBytes } = visibleSize(this.#backend)
+    const { keys, expiringKeys, bytes } = this.#backend.counts()
     return {
       appliedIndex: applied.index,
       durableIndex: durable.index,
       keys,
       expiringKeys,
-      expiredKeys: this.#backend.counts().keys - keys,
       usedBytes: bytes,
-      quotaBytes,
+      quotaBytes: applied.quotaBytes,
       sizeBytes: this.#backend.sizeBytes(),
       hasFailed: this.#writer.hasFailed,
     }

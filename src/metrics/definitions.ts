@@ -137,13 +137,13 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   stateGauge({
     name: 'state_keys',
     aggregator: 'sum',
-    help: 'Keys in the state machine, excluding expired keys.',
+    help: 'Keys in the state machine, including expired keys that await removal.',
     read: ({ keys }) => keys,
   }),
   stateGauge({
     name: 'state_used_bytes',
     aggregator: 'max',
-    help: 'Size of the keys and values in bytes, excluding expired keys.',
+    help: 'Size of the keys and values in bytes, including expired keys that await removal.',
     read: ({ usedBytes }) => usedBytes,
   }),
   stateGauge({

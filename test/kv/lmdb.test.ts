@@ -246,11 +246,7 @@ test.each<[string, (directory: string) => void]>([
 
 test('tells its owner of the corruption that any kind of read finds', async () => {
   const directory = temporaryDirectory()
-  const statsReaders: (() => unknown)[] = []
-  const machine = create(directory, {
-    collectPerApply: 0,
-    observer: { onOpen: ({ stats }) => void statsReaders.push(stats) },
-  })
+  const machine = create(directory, { collectPerApply: 0 })
   const reported: unknown[] = []
   const owner = { storeId: 'one', onCorrupt: (error: unknown) => void reported.push(error) }
   await machine.disk.open(owner)
@@ -259,7 +255,7 @@ test('tells its owner of the corruption that any kind of read finds', async () =
   const key = bytes('k')
   tamper(directory, 'state.rows', key, bytes('garbage'))
   await machine.disk.open(owner)
-  const reads = [
+  const reads: (() => unknown)[] = [
     () => machine.get(key),
     () => machine.getMulti([key]),
     () => machine.scan({ limit: 1 }),
@@ -270,7 +266,6 @@ test('tells its owner of the corruption that any kind of read finds', async () =
     () => machine.size(),
     () => machine.expiries.expireAt(key),
     () => machine.collectExpired(1),
-    () => statsReaders.at(-1)?.(),
   ]
   for (const read of reads) {
     const error = await Promise.resolve()

@@ -150,7 +150,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
    *   written.
    */
   stage(writes: StateWrites): void | Promise<void>
-  /** Deletes expired rows returned by `expiries`. Does not change `applied` or `durable`. */
+  /** Deletes expired rows returned by `expiries`. Does not change `applied`. Fails like `stage`. */
   collect(expiries: readonly ExpiryEntry[]): void | Promise<void>
   counts(): StoredCounts
   /** Makes all previous writes durable. */

@@ -108,7 +108,7 @@ export class BufferedBackend implements StateBackend {
     return window.read(this.#layered, range, limit)
   }
 
-  async stage({ rows, after, collected }: StateWrites): Promise<void> {
+  async stage({ rows, after, collected }: Omit<StateWrites, 'encoded'>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#reachesThreshold(backpressureFactor)) await this.#flush()
     this.#change([...rows, ...this.#toDeletions(collected)], after)
@@ -116,8 +116,8 @@ export class BufferedBackend implements StateBackend {
     else this.#scheduleFlush()
   }
 
-  collect(expiries: readonly ExpiryEntry[]): void {
-    this.#change(this.#toDeletions(expiries), this.applied)
+  collect(expiries: readonly ExpiryEntry[]): Promise<void> {
+    return this.stage({ rows: new Map(), after: this.applied, collected: expiries })
   }
 
   counts(): StoredCounts {

@@ -126,7 +126,7 @@ export const builtInSites: readonly BuiltInSite[] = [
   site('state.open', 'Before a key-value store starts recovery.', openFails),
   site('state.apply.before', 'After a batch is validated and planned, before it is written.', rejected),
   site('state.apply.after', 'After a batch becomes visible, before its caller is told.', inDoubtKept),
-  site('state.collect', 'Before `collectExpired()` removes rows.', readFails),
+  site('state.collect', 'Before `collectExpired()` or background collection removes rows.', readFails),
   site('state.snapshot.begin', 'Before a snapshot of the state is taken.', readFails),
   site('state.install.build', 'Before a new state is built from a snapshot.', rejected),
   site('state.install.publish', 'After the new state is durable, before it is activated.', rejected),

@@ -11,6 +11,7 @@ import {
   reportOpenFailure,
   type StateStats,
   toRecoverableError,
+  WriteFailedError,
 } from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
 import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../replica/index.ts'
@@ -36,7 +37,7 @@ import {
 import { PinnedView } from './store/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
 import { StateWriter } from './store/state-writer.ts'
-import { StoredExpiries, visibleSize } from './store/stored-expiries.ts'
+import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
 import { type WatchEvent, type WatchedKeys, Watchers, type WatchOptions } from './store/watchers.ts'
 import type {
   DigestOptions,
@@ -52,6 +53,11 @@ import type {
   StateSnapshot,
   StateView,
 } from './types.ts'
+
+/** Delay before background collection starts or retries. In a busy store, batches usually finish it first. */
+const collectAfterMs = 1000
+/** Pause between two steps of background collection, in which other work runs. */
+const collectPauseMs = 1
 
 /** Runs asynchronous tasks one at a time, in FIFO order. */
 class Mutex {
@@ -123,6 +129,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   #owner: MachineOwner | undefined
   #opening: Promise<RecoveryInfo> | undefined
   #closing: Promise<void> | undefined
+  /** Set from the time that a step of background collection is scheduled until it starts. */
+  #cancelCollection: (() => void) | undefined
 
   /** @internal */
   constructor(createBackend: () => StateBackend, options: StateMachineOptions = {}) {
@@ -155,6 +163,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     if (this.state === 'created') await this.open()
     this.#lifecycle.assertOpen('start')
     this.#lifecycle.transitionTo('running')
+    this.#scheduleCollection(collectAfterMs)
   }
 
   /** Stops serving and flushes. Idempotent. */
@@ -213,7 +222,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   applyBatch(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
     return this.#mutex.run(() => {
       this.#lifecycle.assertServing('apply')
-      return this.#writer.apply(commands, through)
+      return this.#apply(commands, through)
     })
   }
 
@@ -245,7 +254,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       const index = this.#backend.applied.index + 1
       let { term, revision } = this.#backend.applied
       const batch = copies.map((command) => ({ index, term, time, revision: ++revision, command }))
-      return this.#writer.apply(batch, { index, term, time, revision })
+      return this.#apply(batch, { index, term, time, revision })
     })
   }
 
@@ -397,6 +406,37 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.close()
   }
 
+  async #apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+    const results = await this.#writer.apply(commands, through)
+    this.#scheduleCollection(collectAfterMs)
+    return results
+  }
+
+  /**
+   * One batch can expire every key, and no other may follow to collect them. Each replica collects on its own
+   * timer, which is safe because no result depends on whether an expired row is still stored.
+   */
+  #scheduleCollection(delayMs: number): void {
+    if (this.state !== 'running' || this.#settings.collectPerApply === 0) return
+    if (this.#backend.counts().expiringKeys === 0) return
+    this.#cancelCollection ??= this.#backend.directory.fileSystem.clock.setTimer(delayMs, () => {
+      void this.#mutex.run(() => this.#collectStep())
+    })
+  }
+
+  async #collectStep(): Promise<void> {
+    this.#cancelCollection = undefined
+    if (this.state !== 'running' || this.#writer.hasFailed) return
+    try {
+      if (findExpired(this.#backend, 1).length === 0) return
+      await this.#writer.collect(this.#settings.collectPerApply)
+      this.#scheduleCollection(collectPauseMs)
+    } catch (error) {
+      this.#reportFailure('state_collect', error)
+      if (error instanceof WriteFailedError) this.#scheduleCollection(collectAfterMs)
+    }
+  }
+
   /** Starts over with a new backend, so that nothing in memory survives a failure. */
   async #renew(): Promise<void> {
     await Promise.allSettled([this.#opening, this.#closing])
@@ -469,6 +509,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const { hasFailed } = this.#writer
     this.#lifecycle.transitionTo('closed')
     this.#releaseHolds.abort()
+    this.#cancelCollection?.()
+    this.#cancelCollection = undefined
     this.#watchers.invalidate()
     for (const pin of this.#pins) pin.release()
     if (state !== 'created' && state !== 'closed')

@@ -28,8 +28,8 @@ export interface StateMachineOptions {
    */
   readonly isTtlEnabled?: boolean | undefined
   /**
-   * Number of expired keys to garbage-collect per batch, in addition to one per command. 0 leaves all of them
-   * to `collectExpired`. Default: 64.
+   * Number of expired keys to garbage-collect per batch, in addition to one per command, and per step of
+   * background collection. 0 leaves all of them to `collectExpired`. Default: 64.
    */
   readonly collectPerApply?: number | undefined
   readonly failpoints?: FailpointRegistry | undefined

@@ -32,12 +32,13 @@ export class LayeredState implements StateReader {
   }
 
   rows(range: RowRange, limit: RowLimit): Row[] {
-    for (let rest = range; ; ) {
-      const page = this.#disk.rows(rest, limit)
+    for (let rest = range, { rows } = limit; ; rows *= 2) {
+      const page = this.#disk.rows(rest, { ...limit, rows })
       const last = page.at(-1)?.key
       const found = this.#merge(page, last === undefined ? rest : rangeThrough(rest, last))
       if (found.length > 0 || last === undefined) return applyLimit(found, limit)
-      // Every row in this page has a buffered deletion, so continue with the next page.
+      // Every row in this page has a buffered deletion, so continue with the next. Pages grow, because
+      // collection leaves long runs of deletions, and each merge visits the whole buffer.
       rest = rangeAfter(rest, last)
     }
   }

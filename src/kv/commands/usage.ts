@@ -26,6 +26,8 @@ export class Usage {
   readonly #subtracted = new Set<string>()
   /** The expiry times that this batch has written, except those that were examined after they had passed. */
   #written: ExpiryEntry[] = []
+  /** The time at which `#written` was last examined. No other entry expires until the clock advances. */
+  #examinedAt: number | undefined
   /** Every stored row that expires before this time has been examined. */
   #storedFrom = 0
 
@@ -45,8 +47,11 @@ export class Usage {
   isAtMost(maxBytes: number): boolean {
     if (this.#bytes <= maxBytes) return true
     const { time } = this.#state
-    this.#subtract(this.#written.filter((entry) => !isVisible(entry, time)))
-    this.#written = this.#written.filter((entry) => isVisible(entry, time))
+    if (time !== this.#examinedAt) {
+      this.#examinedAt = time
+      this.#subtract(this.#written.filter((entry) => !isVisible(entry, time)))
+      this.#written = this.#written.filter((entry) => isVisible(entry, time))
+    }
     // Read no more than necessary, because one step of the clock can expire the entire state.
     for (let limit = firstReadEntries; this.#bytes > maxBytes && this.#storedFrom <= time; limit *= 2) {
       const expired = this.#state.expiriesBeforeBatch({ from: this.#storedFrom, to: time + 1 }, limit)

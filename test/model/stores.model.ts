@@ -27,7 +27,14 @@ test.each(
       ] satisfies [number, number[]][],
     },
     { name: 'Raft storage', subject: log.subjects.raft },
-    { name: 'Paxos storage', subject: log.subjects.paxos },
+    {
+      name: 'Paxos storage',
+      subject: log.subjects.paxos,
+      examples: [
+        // Finds 'decided stop sign replaced'.
+        [124093404, [570526648, 691238553, 731899661, 2019184497]],
+      ] satisfies [number, number[]][],
+    },
     {
       name: 'snapshot store',
       subject: snapshotSubject,

@@ -14,6 +14,7 @@ export interface CommandOptions {
   /** The child's `TMPDIR`. Defaults to a new directory. */
   readonly tmpDir?: string
   readonly cwd?: string
+  readonly env?: NodeJS.ProcessEnv
   /** Whether to run as the unprivileged user `nobody`. Applies only if the tests run as root. */
   readonly isNobody?: boolean
 }
@@ -39,7 +40,7 @@ export function start(args: readonly string[], options: CommandOptions = {}) {
     cwd,
     ...user,
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, TMPDIR: tmpDir, NO_COLOR: '' },
+    env: { ...process.env, TMPDIR: tmpDir, NO_COLOR: '', ...options.env },
   })
   onTestFinished(() => void child.kill('SIGKILL'))
   return child

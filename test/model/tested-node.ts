@@ -139,7 +139,11 @@ export class TestedNode {
         .end(`${index}`)
         .finish()
       await storage.snapshots.retain(1)
-    } else storage.setSnapshot(index)
+    } else
+      storage.writeAtomically([
+        { kind: 'setSnapshot', snapshot: index },
+        { kind: 'setCompactedIdx', index },
+      ])
     this.#snapshotIndex = index
   }
 

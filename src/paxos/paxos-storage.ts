@@ -19,7 +19,7 @@ import {
   reportOpenFailure,
   WriteFailedError,
 } from '../base/index.ts'
-import { type Codec, createCborCodec, readU64, writeU64 } from '../codec/index.ts'
+import { type Codec, createTransientCborCodec, readU64, writeU64 } from '../codec/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import {
@@ -97,8 +97,8 @@ export class PaxosStorage<T, S = unknown> {
   constructor(log: LogStore, options: PaxosStorageOptions<T, S> = {}) {
     checkStoreOptions(options, ['entryCodec', 'snapshotCodec', 'failpoints', 'observer'])
     const {
-      entryCodec = createCborCodec<T>(),
-      snapshotCodec = createCborCodec<S>(),
+      entryCodec = createTransientCborCodec<T>(),
+      snapshotCodec = createTransientCborCodec<S>(),
       failpoints,
       observer,
     } = options
@@ -483,7 +483,7 @@ export class PaxosStorage<T, S = unknown> {
   #encodeEntry(entry: T, position: number): Uint8Array {
     const bytes = this.#entryCodec.encode(entry, () => `entries[${position}]`)
     // A codec may reuse its buffer for the next entry. The entry's own bytes last until the log has copied them.
-    return bytes === entry ? bytes : new Uint8Array(bytes)
+    return bytes === entry ? bytes : Buffer.from(bytes)
   }
 
   #encodeSnapshot(snapshot: S): Uint8Array {

@@ -12,6 +12,7 @@ import {
 import { bytesCodec, type Codec } from '../codec/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import { assertOwnLog, EngineLog, StoredCodec } from '../log/index.ts'
+import { Arena } from './arena.ts'
 import {
   decodeEntryHeader,
   type EntryHeader,
@@ -111,13 +112,14 @@ export class RaftCore<T> {
     change: (state: RaftState) => RaftChange<T>,
     durability: Durability = 'blocking',
   ): void {
+    const arena = Arena.acquire()
     let changed: RaftChange<T>
     let ops: LogOp[]
     let parts: RaftOperation[] | undefined
     try {
       const before = this.state
       changed = change(before)
-      ops = this.#translate(before, changed)
+      ops = this.#translate(before, changed, arena)
       if (changed.state.boundary !== before.boundary) {
         // Of a discarded log, only the committed entries are certain to agree with the snapshot.
         const kept = changed.discardsLog ? committedIndex(before) : changed.state.boundary.index
@@ -134,6 +136,7 @@ export class RaftCore<T> {
       this.#engineLog.write(operation, durability, ops, parts)
     } finally {
       this.#runningWrites -= 1
+      arena.release()
     }
     if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
   }
@@ -179,7 +182,7 @@ export class RaftCore<T> {
   }
 
   /** Converts a state change to log operations. */
-  #translate(before: RaftState, { state, suffix, discardsLog }: RaftChange<T>): LogOp[] {
+  #translate(before: RaftState, { state, suffix, discardsLog }: RaftChange<T>, arena: Arena): LogOp[] {
     const { hardState, boundary, terms } = state
     if (boundary.index > before.boundary.index) this.#assertCovered(state)
     const ops: LogOp[] = []
@@ -196,7 +199,7 @@ export class RaftCore<T> {
     if (this.log.compactedIndex !== begin && (ops.length > 0 || suffix !== undefined))
       ops.push({ kind: 'trim', upTo: begin }, { kind: 'compact', index: begin })
     if (suffix !== undefined) {
-      const entries = suffix.entries.map((entry, position) => this.#encode(entry, position))
+      const entries = suffix.entries.map((entry, position) => this.#encode(entry, position, arena))
       ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })
       if (entries.length > 0) ops.push(...this.#codec.recordingOps())
     }
@@ -209,11 +212,12 @@ export class RaftCore<T> {
     if (index > covered) throw new PurgeRefusedError(this.log.name, index, covered)
   }
 
-  #encode(entry: RaftEntry<T>, position: number): Uint8Array {
-    if (entry.kind === 'noop' && entry.data === undefined) return encodeEntry(entry, undefined)
+  #encode(entry: RaftEntry<T>, position: number, arena: Arena): Uint8Array {
+    if (entry.kind === 'noop' && entry.data === undefined) return encodeEntry(entry, undefined, arena)
     return encodeEntry(
       entry,
       this.#codec.encode(entry.data as T, () => `entries[${position}].data`),
+      arena,
     )
   }
 

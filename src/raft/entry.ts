@@ -1,6 +1,7 @@
 /** Raft log entries and their encoding: a fixed-size header followed by the encoded data. */
 import type { LogId } from '../base/index.ts'
 import { readU32, writeU64 } from '../codec/index.ts'
+import { Arena } from './arena.ts'
 
 /** All kinds of Raft entry. */
 export const entryKinds = ['command', 'noop', 'config'] as const
@@ -38,8 +39,12 @@ const offsets = { kind: 1, term: 2, tag: 2, data: entryOverheadBytes } as const
 /** The kind byte of a `noop` without data. The others count `entryKinds` from 1. */
 const bareNoop = 4
 
-export function encodeEntry({ term, kind, tag = 0 }: EntryHeader, data: Uint8Array | undefined): Uint8Array {
-  const bytes = Buffer.allocUnsafe(offsets.data + (data?.length ?? 0))
+export function encodeEntry(
+  { term, kind, tag = 0 }: EntryHeader,
+  data: Uint8Array | undefined,
+  arena: Arena = new Arena(),
+): Uint8Array {
+  const bytes = arena.allocate(offsets.data + (data?.length ?? 0))
   bytes[0] = entryFormatVersion
   bytes[offsets.kind] = data === undefined ? bareNoop : entryKinds.indexOf(kind) + 1
   // Terms are below 2^53, so the tag can occupy the high byte of the u64.

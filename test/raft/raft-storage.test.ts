@@ -415,3 +415,13 @@ test('a noop needs no data, whatever the codec', () => {
   // @ts-expect-error: only a noop may omit its data.
   expect(() => storage.log.append([{ index: 4, term: 0, kind: 'command' }])).toThrow('entries[0].data')
 })
+
+test('a save that starts inside another does not overwrite its encoded entries', () => {
+  const failpoints = new FailpointRegistry()
+  const [outer, inner] = [new MemoryNode(new MemoryLog({ failpoints })), nodeWith([1, 1, 1])]
+  failpoints.arm('log.commit.before', () => {
+    for (const index of [4, 5]) inner.log.append(commands(index, [1]))
+  })
+  outer.log.append(commands(1, [0, 0]))
+  expect(outer.log.entries(1, 3)).toEqual(commands(1, [0, 0]))
+})

@@ -40,7 +40,7 @@ export class VisibleEntries {
     return this.#runRead(from, () => {
       const values: Uint8Array[] = []
       let bytes = 0
-      for (let index = from; index < to; index++) {
+      for (let index = from; index < to && bytes <= maxBytes; index++) {
         const value = this.#readStored(index, denseFrom)
         assert(value !== undefined, 'an index without a hole has an entry')
         bytes += value.length

@@ -67,7 +67,7 @@ const files: Bugs = {
   ],
   'lookups use only the first sparse index entry': [
     'log/journal-log/entry-index.ts',
-    '[this.#entries[low - 1], this.#entries[low]]',
+    '[lower, this.#entries[upper]]',
     '[this.#entries[0], this.#entries[1]]',
   ],
   'truncation across segments affects only the last segment': [

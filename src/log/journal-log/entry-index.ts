@@ -130,9 +130,10 @@ interface SparseIndexEntry {
   readonly offset: number
 }
 
-const intervalBytes = 16 * 1024
+/** Less than a full record, so that each of those is sampled. */
+const intervalBytes = 12 * 1024
 
-/** Maps entry indexes to record offsets in one range. To save memory, it samples one record per 16 KiB. */
+/** Maps entry indexes to record offsets in one range. To save memory, it samples one record per 12 KiB. */
 export class SparseIndex {
   readonly #entries: SparseIndexEntry[] = []
 
@@ -144,15 +145,22 @@ export class SparseIndex {
 
   /**
    * Returns the index entries `[lower, upper]` that bracket `index`. Its record starts in
-   * `[lower.offset, upper.offset)`.
+   * `[lower.offset, upper.offset)`, which spans at least `minBytes`.
    */
-  around(index: number): readonly [SparseIndexEntry | undefined, SparseIndexEntry | undefined] {
+  around(
+    index: number,
+    minBytes: number,
+  ): readonly [SparseIndexEntry | undefined, SparseIndexEntry | undefined] {
     let low = 0
     for (let high = this.#entries.length; low < high; ) {
       const middle = (low + high) >>> 1
       if ((this.#entries[middle] as SparseIndexEntry).index <= index) low = middle + 1
       else high = middle
     }
-    return [this.#entries[low - 1], this.#entries[low]]
+    const lower = this.#entries[low - 1]
+    const minEnd = (lower?.offset ?? 0) + minBytes
+    let upper = low
+    while ((this.#entries[upper]?.offset ?? minEnd) < minEnd) upper += 1
+    return [lower, this.#entries[upper]]
   }
 }

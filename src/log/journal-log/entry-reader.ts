@@ -11,7 +11,7 @@ import {
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
-import { uncheckedPart } from './entry-records.ts'
+import { maxEntryBytesPerRecord, uncheckedPart } from './entry-records.ts'
 
 /** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. */
 export type ReadSegment = (sequence: number, from: number, to: number) => SegmentBytes
@@ -35,11 +35,14 @@ interface ReadCursor {
   at: number
 }
 
+/** How much a sequential read fetches at once. A random read fetches only the records around its entry. */
+const readAheadBytes = 96 * 1024
+
 export class EntryReader {
   readonly #log: string
   readonly #readSegment: ReadSegment
   readonly #sparseIndexes = new WeakMap<Readonly<EntryRange>, SparseIndex>()
-  /** The position after the last entry read, so that sequential reads need no search. */
+  /** The position of the last entry read, so that sequential reads need no search. */
   #cursor: ReadCursor | undefined
 
   constructor(log: string, readSegment: ReadSegment) {
@@ -74,22 +77,28 @@ export class EntryReader {
     const start = cursor.at + 4
     const end = start + view.getUint32(cursor.at, true)
     assert(cursor.index === index && base + end <= cursor.recordEnd, 'the entry lies in a verified record')
-    cursor.index += 1
-    cursor.at = end
     return copyEntry(bytes.subarray(start, end))
   }
 
-  /** Locates entry `index` from the read cursor, if it directly follows the last entry read. */
+  /** Locates entry `index` from the read cursor, if it is the last entry read or the one after it. */
   #next(range: Readonly<EntryRange>, index: number): ReadCursor | undefined {
     const cursor = this.#cursor
-    if (cursor?.index !== index || cursor.region.range !== range) return undefined
-    return index < cursor.to ? cursor : search(cursor.region, cursor.recordEnd, index)
+    if (cursor === undefined || cursor.region.range !== range) return undefined
+    const entryBytes = cursor.region.segment.view.getUint32(cursor.at, true)
+    // A read with `maxBytes` starts with the entry that did not fit into the previous one. Fetch a large one once.
+    if (index === cursor.index && entryBytes > maxEntryBytesPerRecord) return cursor
+    if (index !== cursor.index + 1) return undefined
+    if (index === cursor.to) return search(cursor.region, cursor.recordEnd, index)
+    cursor.at += 4 + entryBytes
+    cursor.index = index
+    return cursor
   }
 
   #find(range: Readonly<EntryRange>, index: number): ReadCursor {
     const { sequence, startOffset, endOffset } = range
     if (sequence === lostSequence) throw new LostEntriesError(this.#log, { from: index, to: range.to })
-    const [before, after] = this.#loadSparseIndex(range).around(index)
+    const isSequential = this.#cursor?.index === index - 1
+    const [before, after] = this.#loadSparseIndex(range).around(index, isSequential ? readAheadBytes : 0)
     const from = before?.offset ?? startOffset
     const segment = this.#readSegment(sequence, from, after?.offset ?? endOffset)
     const region = { range, segment, toOffset: after?.offset }

@@ -8,13 +8,13 @@
  *     u32  number of entries
  *          for each entry: u32 length, then its bytes
  *
- * A record holds at most 64 KiB of entries, or a single larger entry. This bounds read amplification, because
+ * A record holds at most 16 KiB of entries, or a single larger entry. This bounds read amplification, because
  * reading one entry verifies its entire record.
  */
 import type { SegmentBytes } from '../../journal/index.ts'
 import type { EntryRun } from '../backend.ts'
 
-const maxEntryBytesPerRecord = 64 * 1024
+export const maxEntryBytesPerRecord: number = 16 * 1024
 const lengthBytes = 4
 const fixedBytes = 16
 

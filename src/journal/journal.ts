@@ -47,7 +47,12 @@ import {
   segmentName,
   segmentSeed,
 } from './segment-header.ts'
-import { defaultSegmentBytes, maxCommitBytes, maxReserveBytes } from './segment-size.ts'
+import {
+  defaultSegmentBytes,
+  maxCommitBytes,
+  maxReserveBytes,
+  segmentBytesForCommits,
+} from './segment-size.ts'
 
 let closedPort: MessagePort | undefined
 
@@ -194,6 +199,8 @@ export class Journal {
   readonly #open: OpenSegment[]
   #tail: OpenSegment
   #summaryBytes: number
+  /** The largest commit that has started a segment since the journal was opened. */
+  #largestCommitBytes = 0
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
   readonly #prerequisites: Prerequisite[] = []
@@ -244,7 +251,11 @@ export class Journal {
         // Grow with the summary, or a large one would leave room for only one commit per segment.
         fileBytes: () =>
           Math.max(
-            segmentBytes ?? defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
+            segmentBytes ??
+              Math.max(
+                defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
+                segmentBytesForCommits(directory, this.#largestCommitBytes),
+              ),
             roundUpToPage(3 * this.#summaryBytes),
           ),
         obsolete: older.filter((number) => !needed.has(number)),
@@ -581,6 +592,7 @@ export class Journal {
     const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
     const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, durability)
     assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
+    this.#largestCommitBytes = Math.max(this.#largestCommitBytes, bytes)
     const header = {
       kind: this.#options.kind,
       journalId: this.#journalId,

@@ -72,6 +72,8 @@ export class SegmentAllocator {
   readonly #spares: SpareSegment[] = []
   /** The first segment without an open file. The journal may already have commits for it in memory. */
   #nextSequence: number
+  /** The last segment whose file a flush has waited for. */
+  #awaitedSequence = 0
   #next: NextFile | undefined
   #filling: { readonly path: Path; readonly bytes: number; readonly done: Promise<void> } | undefined
   /** The outcome of the last allocation, which reveals limits that `statfs` does not show. */
@@ -167,6 +169,7 @@ export class SegmentAllocator {
 
   /** Allocates the file of segment `sequence` off the event loop, unless it is taken meanwhile. */
   async makeReady(sequence: number, bytes: number): Promise<void> {
+    this.#awaitedSequence = sequence
     while (sequence === this.#nextSequence && !this.#isClosed && !this.isReady(bytes)) {
       if (this.#nextOrRecycledBytes() === bytes) await this.#flushName(this.#next as NextFile)
       else if (this.#filling !== undefined) await this.#filling.done
@@ -229,7 +232,8 @@ export class SegmentAllocator {
     const { directory, fileBytes, onFailure } = this.#options
     const bytes = tryTo(() => {
       const size = directory.join(segmentName(sequence)).stat()?.size
-      return this.#nextBytes() > 0 && size === fileBytes() ? size : undefined
+      const hasNext = this.#nextBytes() > 0 || this.#filling !== undefined
+      return hasNext && size === fileBytes() ? size : undefined
     }, onFailure)
     if (bytes !== undefined) this.#spares.push({ sequence, bytes })
     return bytes !== undefined
@@ -309,7 +313,7 @@ export class SegmentAllocator {
   #fill(bytes: number, replaces: boolean): Promise<void> {
     const sequence = this.#nextSequence
     const path = temporaryPath(this.#options.directory)
-    const filled = fillFile(path, bytes)
+    const filled = fillFile(path, bytes, () => this.#awaitedSequence === this.#nextSequence)
       .then(() => {
         this.#lastAllocation = 'succeeded'
         if (this.#isClosed) return

@@ -16,6 +16,8 @@ import {
  * scans the whole folio on each later write, which slows small commits by 10%.
  */
 const zeros = Buffer.alloc(64 * 1024)
+const minFillStepBytes = 256 * 1024
+const fillSteps = 16
 
 /** A segment file that is open for durable writes, and locked against other writers. */
 export class SegmentFile {
@@ -97,16 +99,31 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
   }
 }
 
-/** Creates a zero-filled file of length `bytes`, and flushes it. */
-export async function fillFile(path: Path, bytes: number): Promise<void> {
+/**
+ * Creates a zero-filled file of length `bytes`, and flushes it.
+ *
+ * Commits share the thread pool and the disk with it. So it makes one call at a time, and flushes in steps, which
+ * is all that a commit can queue behind.
+ *
+ * @param isAwaited Whether commits are waiting for this file. It then skips those flushes.
+ */
+export async function fillFile(
+  path: Path,
+  bytes: number,
+  isAwaited: () => boolean = () => true,
+): Promise<void> {
   assertSpace(path.parent, bytes)
+  // The number of steps is fixed, because each waits for a tick of a busy event loop.
+  const stepBytes = Math.max(minFillStepBytes, roundUpToPage(bytes / fillSteps))
   const file = path.open('create-new')
   try {
-    // Issue the writes together: in sequence, each would wait for a tick of a busy event loop.
-    const offsets = Array.from({ length: Math.ceil(bytes / zeros.length) }, (_, part) => part * zeros.length)
-    const writes = offsets.map((at) => writeFully(file, [zeros.subarray(0, bytes - at)], at))
-    for (const write of await Promise.allSettled(writes)) if (write.status === 'rejected') throw write.reason
-    await file.flush()
+    for (let from = 0; from < bytes; from += stepBytes) {
+      const to = Math.min(bytes, from + stepBytes)
+      const chunks: Buffer[] = []
+      for (let at = from; at < to; at += zeros.length) chunks.push(zeros.subarray(0, to - at))
+      await writeFully(file, chunks, from)
+      if (to === bytes || !isAwaited()) await file.flush()
+    }
   } finally {
     file.closeSync()
   }

@@ -10,6 +10,8 @@ export const maxCommitBytes: number = 2 ** 30
 export const maxReserveBytes: number = 2 ** 28
 
 const maxFileBytes = 4 * 1024 * 1024
+/** The tail is held in memory and read by every open, so only a journal with large commits gets larger files. */
+const maxFileBytesForCommits = 32 * 1024 * 1024
 const minFileBytes = 64 * 1024
 /** Target limit on the number of segments, which bounds the time to open a store. */
 const maxSegments = 1024
@@ -34,4 +36,14 @@ export function fullSegmentBytes(directory: Path, usedBytes = 0): number {
  */
 export function defaultSegmentBytes(directory: Path, sequence: number, usedBytes = 0): number {
   return Math.min(minFileBytes * 2 ** (sequence - 1), fullSegmentBytes(directory, usedBytes))
+}
+
+/**
+ * Returns a size that holds several commits of `commitBytes`, as far as the disk has room to spare. A commit never
+ * spans segments, so one that is larger than the prepared file has to wait for another one to be filled.
+ */
+export function segmentBytesForCommits(directory: Path, commitBytes: number): number {
+  const bytes = Math.min(8 * commitBytes, maxFileBytesForCommits)
+  if (bytes < 2 * maxFileBytes) return 0
+  return 2 ** Math.floor(Math.log2(Math.min(bytes, directory.space().freeBytes / 64)))
 }

@@ -9,7 +9,8 @@ export interface StoreOptions extends FileSystemOptions {
   readonly create?: boolean | undefined
   /**
    * Size of new segment files in bytes: a multiple of 8, from 4,096 to 1 GiB. By default, sizes double from
-   * 64 KiB to 4 MiB. That limit is lower on a disk below 64 MiB, and higher in a store above 4 GiB.
+   * 64 KiB to 4 MiB. That limit is lower on a disk below 64 MiB, and higher in a store above 4 GiB. After a
+   * commit of 1 MiB or more, it is up to 32 MiB.
    */
   readonly segmentBytes?: number | undefined
   /**

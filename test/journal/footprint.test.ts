@@ -23,11 +23,11 @@ function append(log: LogStore, bytes: number, count = 1): void {
   log.writeSync([{ kind: 'append', entries }])
 }
 
-/** Returns a function that reports the number of bytes read since this call. */
-function countReads(disk: SimulatedDisk): () => number {
+/** Returns a function that reports the number of bytes read or written since this call. */
+function countBytes(disk: SimulatedDisk, counted: 'read' | 'write'): () => number {
   let bytes = 0
   disk.onCall = ({ syscall, range }) => {
-    if (syscall === 'read' && range !== undefined) bytes += range.to - range.from
+    if (syscall === counted && range !== undefined) bytes += range.to - range.from
     return undefined
   }
   return () => bytes
@@ -40,7 +40,7 @@ test('a small log takes less than 1 MiB of disk, and opening it loads less than 
   await disk.idle()
   expect(disk.usedBytes).toBeLessThan(mebibyte)
   log.close()
-  const bytesRead = countReads(disk)
+  const bytesRead = countBytes(disk, 'read')
   open(disk)
   expect(bytesRead()).toBeLessThan(256 * kibibyte)
 })
@@ -90,7 +90,7 @@ test.each([0, 3, 10, 30])(
 
 test.each([
   { bytes: 1000, perCommit: 1, maxBytes: 32 * kibibyte },
-  { bytes: 256, perCommit: 1000, maxBytes: 512 * kibibyte },
+  { bytes: 256, perCommit: 1000, maxBytes: 20 * kibibyte },
   { bytes: 500 * kibibyte, perCommit: 1, maxBytes: 640 * kibibyte },
 ])('only the first read of $bytes bytes scans a sealed segment', ({ bytes, perCommit, maxBytes }) => {
   const disk = new SimulatedDisk()
@@ -102,7 +102,7 @@ test.each([
   log.read(0, 1)
   for (const fraction of [0.85, 0.31]) {
     const index = Math.floor(fraction * count)
-    const bytesRead = countReads(disk)
+    const bytesRead = countBytes(disk, 'read')
     expect(Buffer.concat(log.read(index, index + 1)).equals(entry(index, bytes))).toBe(true)
     expect(bytesRead()).toBeGreaterThan(bytes)
     expect(bytesRead()).toBeLessThan(maxBytes)
@@ -172,4 +172,53 @@ test('an idle log frees its buffers without a garbage collection, and stays usab
   expect(before - process.memoryUsage().arrayBuffers).toBeGreaterThan(7.5 * mebibyte)
   append(log, 100)
   expect(Buffer.concat(log.read(8, 10)).equals(Buffer.concat([entry(8, mebibyte), entry(9, 100)]))).toBe(true)
+})
+
+test('commits of 4 MiB are written once, and their larger segments block no vote on a full disk', async () => {
+  const disk = new SimulatedDisk({ capacityBytes: 4096 * mebibyte })
+  const log = open(disk)
+  const entries = [Buffer.alloc(4 * mebibyte)]
+  const write = async (count: number) => {
+    for (let at = 0; at < count; at++)
+      await log.write([
+        { kind: 'trim', upTo: log.nextIndex },
+        { kind: 'append', entries },
+      ])
+    await disk.idle()
+  }
+  await write(21)
+  const bytesWritten = countBytes(disk, 'write')
+  await write(7)
+  expect(bytesWritten()).toBeLessThan(1.1 * 7 * 4 * mebibyte)
+  disk.capacityBytes = 0
+  await expect(async () => {
+    for (;;) await log.write([{ kind: 'append', entries }])
+  }).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
+  for (let vote = 0; vote < 1500; vote++)
+    await log.write([{ kind: 'setMeta', key: 'vote', value: entry(vote, 4000) }])
+})
+
+test('a segment is filled in the background with little data in each flush', async () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk, 4 * mebibyte)
+  const flushedBytes: number[] = []
+  let bytes = 0
+  disk.onCall = ({ syscall, path, range }) => {
+    if (!path.includes('/new-')) return undefined
+    if (range !== undefined) bytes += range.to - range.from
+    if (syscall === 'fsync') flushedBytes.push(bytes)
+    return undefined
+  }
+  for (const index of [0, 1]) await log.write([{ kind: 'append', entries: [entry(index, 3 * mebibyte)] }])
+  await disk.idle()
+  expect(flushedBytes).toEqual(Array.from({ length: 16 }, (_, step) => (step + 1) * 256 * kibibyte))
+})
+
+test.each([100, 300])('reads of at most %i KiB fetch each large entry once', (limit) => {
+  const disk = new SimulatedDisk()
+  const log = open(disk, mebibyte)
+  while (log.nextIndex < 16) log.writeSync([{ kind: 'append', entries: [entry(0, 200 * kibibyte)] }])
+  const bytesRead = countBytes(disk, 'read')
+  for (let from = 0; from < 10; ) from += log.read(from, 10, { maxBytes: limit * kibibyte }).length
+  expect(bytesRead() / (200 * kibibyte)).toBeCloseTo(10, 1)
 })

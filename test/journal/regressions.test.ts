@@ -64,6 +64,8 @@ test('entries that one commit appends and trims do not keep their segment alive'
   using log = open(disk)
   log.writeSync([append('a'), { kind: 'trim', upTo: 1 }])
   log.writeSync([append('b'.repeat(5000))])
+  // Until then, it is kept as a spare.
+  log.close()
   expect(disk.statSync(firstSegment)).toBeUndefined()
 })
 

@@ -5,7 +5,7 @@ import { FailpointRegistry } from '../../failpoints/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import * as values from '../../src/kv/commands/values.ts'
 import { FilesBackend } from '../../src/kv/file-state/files-backend.ts'
-import { type Command, FileStateMachine, type KeyValueStore } from '../../src/kv/index.ts'
+import { type Command, FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/kv/index.ts'
 import { LmdbTables } from '../../src/kv/lmdb-state/tables.ts'
 import { BufferedBackend } from '../../src/kv/write-back/buffered-backend.ts'
 import { ExpiryWindow } from '../../src/kv/write-back/expiry-window.ts'
@@ -176,4 +176,26 @@ test('LMDB scans past keys that it has just collected in a few reads', async () 
   const reads = vi.spyOn(LmdbTables.prototype, 'rowsIn')
   expect(store.scan({ limit: 1 }).items).toHaveLength(1)
   expect(reads.mock.calls.length).toBeLessThan(15)
+})
+
+test('on a full disk, collection leaves room in the write buffer of LMDB', async () => {
+  const failpoints = new FailpointRegistry()
+  await using store = new LmdbStateMachine(fastDirectory(), {
+    create: true,
+    failpoints,
+    collectPerApply: 0,
+  })
+  await store.start()
+  const keys = Array.from({ length: 5000 }, (_, at) => Buffer.from(`${at}`))
+  await store.execute(
+    keys.map((key) => ({ kind: 'put', key, value: key, ttlMs: 1 })),
+    { time: 1 },
+  )
+  await store.execute([], { time: 10 })
+  await store.flush()
+  using _full = failpoints.arm('state.lmdb.commit.before', 'return(ENOSPC)')
+  await expect(async () => {
+    for (let step = 0; step < 10; step++) await store.collectExpired(500)
+  }).rejects.toMatchObject({ reason: 'no_space' })
+  await store.execute([{ kind: 'delete', key: Buffer.from('a') }], { time: 10 })
 })

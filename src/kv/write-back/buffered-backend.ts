@@ -116,8 +116,10 @@ export class BufferedBackend implements StateBackend {
     else this.#scheduleFlush()
   }
 
-  collect(expiries: readonly ExpiryEntry[]): Promise<void> {
-    return this.stage({ rows: new Map(), after: this.applied, collected: expiries })
+  async collect(expiries: readonly ExpiryEntry[]): Promise<void> {
+    // Leave the rest of the buffer to writes, in case flushes fail on a full disk.
+    if (this.#reachesThreshold(1)) await this.#flush()
+    await this.stage({ rows: new Map(), after: this.applied, collected: expiries })
   }
 
   counts(): StoredCounts {

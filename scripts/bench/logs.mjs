@@ -61,7 +61,8 @@ const shapes = {
   '4 × 1 MiB': { entries: 4, bytes: mebibyte },
 }
 const purgeBytes = 32 * mebibyte
-const fillAndPurge = { calls: 256, entries: 16, bytes: 65_536, purgeBytes }
+/** Saves of 1 MiB would give Holdfast larger segments for the small saves that follow. */
+const fillAndPurge = { calls: 512, entries: 8, bytes: 65_536, purgeBytes }
 const fillMillion = { calls: 4000, entries: 250 }
 
 /** Each workload is a list of runs. A run starts with new logs, saves `fill`, and measures its rows. */

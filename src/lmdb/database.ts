@@ -101,10 +101,13 @@ export class LmdbDatabase {
    * @internal
    */
   removeInRange(key: Uint8Array): boolean {
-    const value = this.peek(key)
-    if (value === undefined) return false
-    this.#beforeWrite(16 + value.length / 256)
+    this.#beforeWrite(this.bytesToRemoveInRange(key))
     return this.#database.removeSync(key)
+  }
+
+  /** @internal */
+  bytesToRemoveInRange(key: Uint8Array): number {
+    return 16 + (this.peek(key)?.length ?? 0) / 256
   }
 
   /** Returns the first `limit` keys of `range` in ascending order, copied or mapped through `decode`. */

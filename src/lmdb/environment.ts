@@ -70,6 +70,8 @@ export interface TransactionSites {
 export interface StagedChanges {
   /** Writes the changes, inside the transaction. */
   write(): void
+  /** Makes optional deletions. They follow all writes of the group, because they may use up its space. */
+  collect(): void
   /** Called once they are durable. If it throws, the environment is poisoned. */
   committed(): void
 }
@@ -321,9 +323,10 @@ export class LmdbEnvironment {
     try {
       if (this.#poison) throw this.#poison.cause
       if (this.#isClosed) throw new Error('the environment was closed before its logs')
-      // The changes have their own space. The reserve covers the deletions that go with them.
+      // The changes have their own space. Optional deletions may also use the reserve.
       this.#commit(true, () => {
         for (const changes of this.#staged) changes.write()
+        for (const changes of this.#staged) changes.collect()
       })
       for (const changes of this.#staged) {
         changes.committed()

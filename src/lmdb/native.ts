@@ -35,7 +35,7 @@ export interface NativeDatabase {
   getBinaryFast(key: Uint8Array, options?: ReadOptions): Uint8Array | undefined
   getKeys(options?: KeysOptions): Iterable<Uint8Array>
   getRange(options: RangeOptions): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>
-  /** Returns false and writes nothing if `append` is set and the key does not sort last. */
+  /** Returns false and writes nothing if the key does not sort last (`append`), or exists (`noOverwrite`). */
   putSync(
     key: Uint8Array,
     value: Uint8Array,

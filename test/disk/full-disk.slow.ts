@@ -1,8 +1,9 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { describe, expect, test } from 'vitest'
-import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import type { LogOp } from '../../src/api/holdfast.ts'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/api/lmdb.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { canMount, fillUp, mountTmpfs } from '../tmpfs.ts'
 import { type ChildRun, runChild } from './run-child.ts'
@@ -55,3 +56,53 @@ describe('on a full disk', () => {
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
   })
 })
+
+describe.skipIf(!canMount())(
+  'logs that share an environment on a full disk (needs permission to mount)',
+  () => {
+    const append = (count: number, bytes: number): LogOp => ({
+      kind: 'append',
+      entries: Array(count).fill(new Uint8Array(bytes)),
+    })
+    const truncate: LogOp = { kind: 'replaceSuffix', from: 1, entries: [] }
+    const vote: LogOp = { kind: 'setMeta', key: 'vote', value: new Uint8Array(10) }
+
+    function openLogs(mebibytes: number) {
+      const directory = join(mountTmpfs(temporaryDirectory(), mebibytes), 'logs')
+      const environment = LmdbEnvironment.open(directory, { create: true })
+      onTestFinished(() => environment.close())
+      const open = (name: string) => openLmdbLogIn(environment, name, { create: true })
+      return { directory, open, a: open('a'), b: open('b') }
+    }
+
+    test('deletions leave room for a vote in the same group', async () => {
+      const { directory, open, b } = openLogs(700)
+      const logs = Array.from({ length: 40 }, (_, at) => open(`${at}`))
+      for (const log of logs) while (log.nextIndex < 16) log.writeSync([append(1, 2 ** 20)])
+      fillUp(directory)
+      await Promise.all([...logs.map((log) => log.write([{ kind: 'trim', upTo: 16 }])), b.write([vote])])
+    })
+
+    test('a write that must delete many stale entries is not left in doubt', async () => {
+      const { directory, a, b } = openLogs(24)
+      while (a.nextIndex < 150_000) a.writeSync([append(1000, 1)])
+      a.writeSync([truncate])
+      fillUp(directory)
+      const written = a.write([{ kind: 'compact', index: 150_000 }, append(1, 1)])
+      await expect(written).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
+      await b.write([vote])
+    })
+
+    test.each([truncate, { kind: 'trim', upTo: 1e6 } as const])(
+      '$kind frees space for the other log',
+      async (op) => {
+        const { a, b } = openLogs(8)
+        expect(() => {
+          for (;;) a.writeSync([append(20, 1000)])
+        }).toThrow('full')
+        await a.write([op])
+        for (let count = 0; count < 100; count++) await b.write([append(20, 1000)])
+      },
+    )
+  },
+)

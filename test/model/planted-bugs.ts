@@ -268,8 +268,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'LMDB shows stale entries in a hole': [
     lmdbLog,
     'log/lmdb-log/lmdb-backend.ts',
-    'Math.max(first, batch.keptEnd)',
-    '[...batch.entries.keys()][0] ?? end',
+    'batch.keptEnd))',
+    '[...batch.entries.keys()][0] ?? end))',
   ],
   'LMDB forgets its stale entries': [lmdbLog, 'log/records.ts', 'bytes.length > cursorBytes', 'false'],
   'synchronous writes not durable': [

@@ -77,6 +77,9 @@ interface Staged extends StagedChanges {
   collected?: Promise<void>
 }
 
+/** The open logs of each environment, whose trimmed and stale entries take space from all of them. */
+const openLogs = new WeakMap<LmdbBackendDeps['environment'], Set<LmdbBackend>>()
+
 export class LmdbBackend implements LogBackend {
   readonly name: string
   readonly #deps: LmdbBackendDeps
@@ -90,6 +93,7 @@ export class LmdbBackend implements LogBackend {
   constructor(deps: LmdbBackendDeps) {
     this.name = deps.name
     this.#deps = deps
+    openLogs.set(deps.environment, (openLogs.get(deps.environment) ?? new Set()).add(this))
     this.#sites = {
       failpoints: deps.failpoints,
       before: 'log.commit.before',
@@ -189,11 +193,17 @@ export class LmdbBackend implements LogBackend {
   }
 
   stage(writes: LogWrites, operation: string, durability: Durability): void {
-    const { environment } = this.#deps
+    const { environment, database } = this.#deps
     const transaction = { log: this.name, operation, sites: this.#sites }
     if (durability === 'background') {
       const staged = this.#staged ?? this.#createStaged()
-      if (environment.stage(transaction, staged, staged.batch.bytesToAdd(writes))) {
+      let bytes = staged.batch.bytesToAdd(writes)
+      for (const index of this.#staleWithin(
+        writes.cursor,
+        Math.min(staged.batch.cursor.end, writes.truncateFrom),
+      ))
+        bytes += database.bytesToRemoveInRange(entryKey(index))
+      if (environment.stage(transaction, staged, bytes)) {
         staged.batch.add(writes)
         this.#staged = staged
         return
@@ -206,12 +216,12 @@ export class LmdbBackend implements LogBackend {
     try {
       this.#commit(batch, operation, isSmall, removedPerCommit)
     } catch (error) {
-      const { cursor, storedFrom } = this.#stored
       const isFull = error instanceof WriteFailedError && error.cause instanceof NoSpaceError
-      if (!isFull || (storedFrom === cursor.first && cursor.staleEnd === cursor.end)) throw error
+      const collectable = [...(openLogs.get(environment) ?? [])].filter((log) => log.#hasGarbage)
+      if (!isFull || collectable.length === 0) throw error
       // Commit twice, because LMDB reuses a page only two commits after freeing it.
-      for (let commit = 0; commit < 2; commit++)
-        this.#commit(new Batch(cursor), operation, true, removedWhenFull)
+      for (const log of [...collectable, ...collectable])
+        log.#commit(new Batch(log.#stored.cursor), operation, true, removedWhenFull)
       this.#commit(batch, operation, isSmall, removedPerCommit)
     }
   }
@@ -267,12 +277,23 @@ export class LmdbBackend implements LogBackend {
     if (this.#isReleased) return
     this.#isReleased = true
     if (this.#staged !== undefined) this.#deps.environment.unstage(this.#staged)
+    openLogs.get(this.#deps.environment)?.delete(this)
     this.#deps.release()
   }
 
   /** The end of the entries on disk that have not been truncated. */
   get #keptEnd(): number {
     return this.#staged?.batch.keptEnd ?? this.#stored.cursor.end
+  }
+
+  get #hasGarbage(): boolean {
+    const { cursor, storedFrom } = this.#stored
+    return storedFrom < cursor.first || cursor.end < cursor.staleEnd
+  }
+
+  /** Returns the stale entries from `keptEnd` on that the log grows over. They would show through a hole. */
+  #staleWithin({ first, end }: Cursor, keptEnd: number): number[] {
+    return this.#indexesOnDisk(Math.max(first, keptEnd), Math.min(end, this.#stored.cursor.staleEnd), noLimit)
   }
 
   #isStale(index: number): boolean {
@@ -292,7 +313,10 @@ export class LmdbBackend implements LogBackend {
     return {
       batch,
       write: () => {
-        stored = this.#write(batch, removedPerCommit)
+        stored = this.#write(batch)
+      },
+      collect: () => {
+        stored = this.#collect(stored, removedPerCommit + batch.entries.size)
       },
       committed: () => {
         hitSite(this.#deps.failpoints, this.#sites.after)
@@ -305,18 +329,17 @@ export class LmdbBackend implements LogBackend {
   #commit(batch: Batch, operation: string, isSmall: boolean, limit: number): void {
     let stored = this.#stored
     this.#deps.environment.writeSync({ log: this.name, operation, isSmall, sites: this.#sites }, () => {
-      stored = this.#write(batch, limit)
+      stored = this.#collect(this.#write(batch), limit + batch.entries.size)
     })
     this.#stored = stored
   }
 
-  /** Writes `batch` inside a transaction. See {@link removedPerCommit} for `limit`. */
-  #write(batch: Batch, limit: number): Stored {
+  /** Writes `batch` inside a transaction. */
+  #write(batch: Batch): Stored {
     const { database } = this.#deps
     const { first, end } = batch.cursor
     const { staleEnd } = this.#stored.cursor
-    // The stale entries that the log grows over must go now, or they would show through a hole.
-    for (const index of this.#indexesOnDisk(Math.max(first, batch.keptEnd), Math.min(end, staleEnd), noLimit))
+    for (const index of this.#staleWithin(batch.cursor, batch.keptEnd))
       database.removeInRange(entryKey(index))
     const hasStale = this.#indexesOnDisk(end, staleEnd, 1).length > 0
     const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end }
@@ -331,8 +354,13 @@ export class LmdbBackend implements LogBackend {
       const description = `cannot append entry ${index} because an equal or greater key exists`
       throw new CorruptionError({ log: this.name, index }, description)
     }
-    this.#remove(end, cursor.staleEnd, limit + batch.entries.size)
-    return { cursor, storedFrom: this.#remove(this.#stored.storedFrom, first, limit + batch.entries.size) }
+    return { ...this.#stored, cursor }
+  }
+
+  /** Deletes up to `limit` stale entries, and as many trimmed ones. */
+  #collect({ cursor, storedFrom }: Stored, limit: number): Stored {
+    this.#remove(cursor.end, cursor.staleEnd, limit)
+    return { cursor, storedFrom: this.#remove(storedFrom, cursor.first, limit) }
   }
 
   /**

@@ -284,7 +284,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     "#forAsyncWrites = path.open('write-durable')",
     "#forAsyncWrites = path.open('write')",
   ],
-  'allocation not flushed': [log, 'journal/segment-file.ts', 'await file.flush()', ''],
+  'allocation not flushed': [log, 'journal/segment-file.ts', 'await file.flush()', '{}'],
   'segment name not flushed': [log, 'journal/segment-allocator.ts', '!this.#next?.isNameDurable', 'false'],
   'tail not rewritten': [
     log,

@@ -74,7 +74,7 @@ interface Stored {
 interface Staged extends StagedChanges {
   readonly batch: Batch
   /** Resolves once the current turn of the event loop has staged all of its commits. */
-  collected?: Promise<void>
+  turnEnded?: Promise<void>
 }
 
 /** The open logs of each environment, whose trimmed and stale entries take space from all of them. */
@@ -198,10 +198,8 @@ export class LmdbBackend implements LogBackend {
     if (durability === 'background') {
       const staged = this.#staged ?? this.#createStaged()
       let bytes = staged.batch.bytesToAdd(writes)
-      for (const index of this.#staleWithin(
-        writes.cursor,
-        Math.min(staged.batch.cursor.end, writes.truncateFrom),
-      ))
+      const keptEnd = Math.min(staged.batch.cursor.end, writes.truncateFrom)
+      for (const index of this.#staleWithin(writes.cursor, keptEnd))
         bytes += database.bytesToRemoveInRange(entryKey(index))
       if (environment.stage(transaction, staged, bytes)) {
         staged.batch.add(writes)
@@ -237,8 +235,8 @@ export class LmdbBackend implements LogBackend {
   async flush(operation: string): Promise<void> {
     const staged = this.#staged
     if (staged === undefined) return
-    staged.collected ??= setImmediate()
-    await staged.collected
+    staged.turnEnded ??= setImmediate()
+    await staged.turnEnded
     if (this.#staged !== staged) return
     if (!this.#isReleased) return this.flushSync(operation)
     const cause = new Error('the log was closed without a flush')

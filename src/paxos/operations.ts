@@ -45,3 +45,9 @@ const deferredKinds: readonly unknown[] = ['setDecidedIdx', 'setCompactedIdx', '
 export function isDeferred(op: PaxosOp<unknown, unknown>): boolean {
   return deferredKinds.includes(op?.kind)
 }
+
+/** A snapshot that the engine stores elsewhere shows as a write that both decides and compacts. */
+export function mayInstallSnapshot(ops: readonly PaxosOp<unknown, unknown>[]): boolean {
+  const has = (kind: PaxosOpKind): boolean => ops.some((op) => op.kind === kind)
+  return has('setSnapshot') || (has('setCompactedIdx') && has('setDecidedIdx'))
+}

@@ -33,7 +33,7 @@ import {
 import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
 import { checkOperations, type StoredPaxos } from './check-operations.ts'
-import { isDeferred, opFields, type PaxosOp } from './operations.ts'
+import { isDeferred, mayInstallSnapshot, opFields, type PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
 /** The codecs and instrumentation of {@link PaxosStorage}. */
@@ -85,8 +85,8 @@ export class PaxosStorage<T, S = unknown> {
   #snapshots: SnapshotStore | undefined
   /** The running `batch()` callback, with the error of its first failed write. */
   #batch: { failure?: { readonly error: unknown } } | undefined
-  /** Whether a snapshot, compacted index or trim may still be deferred. An engine acknowledges these too. */
-  #hasDeferredCompaction = false
+  /** Whether a snapshot may still be deferred. An engine acknowledges it like entries. */
+  #hasDeferredSnapshot = false
 
   /**
    * Takes ownership of `log`: `close()` closes it.
@@ -305,8 +305,8 @@ export class PaxosStorage<T, S = unknown> {
   /**
    * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible
    * immediately. Hold the engine's outgoing messages until the promise resolves. It also waits for the writes
-   * of earlier batches, which `work` may have read. Of the deferred writes, only the decided index may stay
-   * deferred, and it alone causes no flush.
+   * of earlier batches, which `work` may have read. A snapshot is durable by then too. Deciding entries, or
+   * trimming decided ones, causes no flush by itself.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
@@ -369,8 +369,8 @@ export class PaxosStorage<T, S = unknown> {
   async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
     try {
       const label = { operation: 'batch', parts: [] }
-      if (this.#hasDeferredCompaction) this.#log.stage([], label)
-      this.#hasDeferredCompaction = false
+      if (this.#hasDeferredSnapshot) this.#log.stage([], label)
+      this.#hasDeferredSnapshot = false
       if (this.#log.hasPendingWrites) await this.#log.flush(label)
     } catch (error) {
       if (failure === undefined || error instanceof WriteFailedError) throw error
@@ -388,8 +388,7 @@ export class PaxosStorage<T, S = unknown> {
           ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
           : undefined
       this.#engineLog.write(operation, durability, logOps, parts)
-      this.#hasDeferredCompaction ||=
-        durability === 'deferred' && ops.some(({ kind }) => kind !== 'setDecidedIdx')
+      this.#hasDeferredSnapshot ||= durability === 'deferred' && mayInstallSnapshot(ops)
     } catch (error) {
       // The engine may swallow the error, or wrap it in one of its own.
       if (batch !== undefined) batch.failure ??= { error }

@@ -68,7 +68,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'batch leaves a snapshot deferred': [
     ['asynchronous-writes', 'receives snapshots'],
     'paxos/paxos-storage.ts',
-    'if (this.#hasDeferredCompaction)',
+    'if (this.#hasDeferredSnapshot)',
     'if (false)',
   ],
   'a deferred compaction counts as durable': [

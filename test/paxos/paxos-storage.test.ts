@@ -227,6 +227,16 @@ test('batch() does not flush for a decided index alone', async () => {
   expect([storage.getDecidedIdx(), storage.logStore.stats().deferredOps]).toEqual([5, 1])
 })
 
+test("batch() flushes for a leader's snapshot that is stored elsewhere, but not for a local trim", async () => {
+  const storage = storageWith()
+  await storage.batch(() => storage.writeAtomically(snapshotAt(3).slice(1)))
+  expect(storage.logStore.stats().deferredOps).toBe(3)
+  await storage.batch(() =>
+    storage.writeAtomically([...snapshotAt(9).slice(1), { kind: 'setDecidedIdx', index: 9 }]),
+  )
+  expect(storage.logStore.durableIndex).toBe(9)
+})
+
 test('a batch that ends in a deferred write still makes its other writes durable', async () => {
   const log = new MemoryLog()
   const storage = storageWith(log)

@@ -204,11 +204,10 @@ export const paxosModel: Model<ModelLog, Call> = {
     if (typeof state === 'string')
       return { state: log, result: { threw: state, orThrew: 'InvalidArgumentError' }, isDurable: false }
     const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
-    // A batch may leave only a decided index deferred.
-    const isDeferred =
-      call.kind === 'batch'
-        ? writes.at(-1)?.kind === 'setDecidedIdx'
-        : writes.every(({ kind }) => deferred.includes(kind))
+    // Deferred writes at the end of a batch may stay deferred, unless it stores a snapshot.
+    const deciding = call.kind === 'batch' ? writes.slice(-1) : writes
+    const flushesSnapshot = call.kind === 'batch' && writes.some(({ kind }) => kind === 'setSnapshot')
+    const isDeferred = !flushesSnapshot && deciding.every(({ kind }) => deferred.includes(kind))
     return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
   },
   misplaces: (call, visible, onDisk) => 'ops' in call && movesAppend(call.ops.map(toLogOp), visible, onDisk),

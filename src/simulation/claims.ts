@@ -293,7 +293,7 @@ class DurablePaxos {
   #differs(open: PaxosStorage<unknown>, count: number): boolean {
     const { logStore: log } = this.#storage
     const from = Math.max(this.#storage.getDecidedIdx(), log.firstIndex, open.logStore.firstIndex)
-    for (let index = from; index < Math.min(count, log.nextIndex, open.logStore.nextIndex); index++)
+    for (let index = from; index < Math.min(count, log.nextIndex, open.nextIndex); index++)
       if (!isSame(log.get(index), open.logStore.get(index))) return true
     return false
   }

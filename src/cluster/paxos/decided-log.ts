@@ -19,7 +19,7 @@
  */
 import assert from 'node:assert/strict'
 import { createCborCodec } from '../../codec/index.ts'
-import type { Ballot, PaxosOp, PaxosStorage } from '../../paxos/index.ts'
+import { type Ballot, type PaxosOp, type PaxosStorage, zeroBallot } from '../../paxos/index.ts'
 
 type Operation = PaxosOp<Uint8Array, unknown>
 
@@ -61,7 +61,7 @@ export class DecidedLog {
 
   constructor(storage: PaxosStorage<Uint8Array>) {
     const stored = storage.logStore.getMeta(startsKey)
-    const { configId } = storage.getPromise() ?? firstBallot(0)
+    const { configId } = storage.getPromise() ?? zeroBallot
     this.storage = storage
     this.#starts = (stored ? startsCodec.decode(stored) : []).filter(
       (start) => start.configurationId <= configId,
@@ -70,7 +70,7 @@ export class DecidedLog {
 
   /** A member that joins later is in configuration 0 until it has received a snapshot. */
   get promise(): Ballot {
-    return this.storage.getPromise() ?? firstBallot(0)
+    return this.storage.getPromise() ?? zeroBallot
   }
 
   /** The promise as one number, which has the same order. */
@@ -91,7 +91,7 @@ export class DecidedLog {
 
   /** Begins a cluster: decides the whole log and `entry`, which then precede a new configuration. */
   begin(entry: Uint8Array, { configId, n }: Pick<Ballot, 'configId' | 'n'>): void {
-    const { nextIndex } = this.storage.logStore
+    const { nextIndex } = this.storage
     // A salvaged log may have been cut before the start of its last configurations.
     this.#starts = this.#starts.filter(({ index }) => index <= nextIndex)
     const start = { configurationId: configId, index: nextIndex + 1, previousBallot: this.promise }
@@ -224,7 +224,7 @@ export class DecidedLog {
 
 /** The engine takes a ballot without a member for none. */
 function firstBallot(configId: number): Ballot {
-  return { configId, n: 0, priority: 0, pid: 0 }
+  return { ...zeroBallot, configId }
 }
 
 /** Both must belong to one configuration. */

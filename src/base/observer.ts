@@ -15,7 +15,7 @@ import {
 /**
  * When a write to a log becomes durable. It is always visible on return.
  * - `blocking`: before the call returns, as with `writeSync`.
- * - `background`: with the next flush, which runs off the event loop, as with `stage` and `write`.
+ * - `background`: with the next flush, as with `stage` and `write`.
  * - `deferred`: with the next write or flush, as with `defer`. Until then it is only in memory.
  */
 export type Durability = 'blocking' | 'background' | 'deferred'

@@ -135,8 +135,8 @@ export interface LogStore {
   defer(ops: readonly DeferrableOp[]): void
 
   /**
-   * Resolves when everything that is visible now is durable, including deferred operations. The flush runs
-   * off the event loop, and concurrent calls share it (group commit).
+   * Resolves when everything that is visible now is durable, including deferred operations. Concurrent calls
+   * share one flush (group commit). It runs off the event loop, except on LMDB.
    *
    * @throws {WriteFailedError} If the flush fails.
    */

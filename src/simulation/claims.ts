@@ -8,14 +8,16 @@ import { AssertionError } from 'node:assert'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import {
+  ClosedError,
   CorruptionError,
   checkFields,
   checkIndex,
   checkObject,
   invalidArgument,
   type LogId,
+  PoisonedError,
 } from '../base/index.ts'
-import { bytesCodec, type Codec } from '../codec/index.ts'
+import { bytesCodec } from '../codec/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
 import { type LogStore, openLogView, readCodecName } from '../log/index.ts'
 import {
@@ -59,6 +61,26 @@ export interface PaxosClaim {
 
 export type Claim = RaftClaim | PaxosClaim
 
+/** A Raft term or a Paxos ballot. */
+export type Term = number | Ballot
+
+/** What a node would recover from its store, in the terms that both protocols share. */
+export interface StoredState {
+  readonly log: LogStore
+  /** The current term, or the promised ballot. */
+  readonly term: Term
+  readonly vote?: ServerId | undefined
+  /** What an election compares: the term of the last entry or the accepted round, and then the length. */
+  readonly rank: readonly [Term, number]
+  /** Describes an entry by its commands, because nodes may store equal entries as different bytes. */
+  entry(index: number): string | undefined
+  /** Returns whether a snapshot supersedes the entry at `index`. */
+  isCompacted(index: number): boolean
+  /** @param open The sender's open store, which tells which entries a Paxos claim stands for. */
+  findOffense(claim: Claim, open?: StoredState): string | undefined
+  describe(): string
+}
+
 /** A claim that a power failure would make false. */
 export interface Breach {
   /** What the sender did, such as "granted its vote in term 5 before that vote was durable". */
@@ -80,8 +102,9 @@ export function assertDurable(disk: SimulatedDisk, directory: string, claim: Raf
   if (!(disk instanceof SimulatedDisk)) throw invalidArgument('disk', 'a SimulatedDisk', disk)
   checkObject('claim', claim, 'a claim such as { term, vote } or { promise }')
   const isPaxos = !('term' in claim) && ['promise', 'acceptedRound', 'snapshot'].some((name) => name in claim)
-  checkClaim(claim, isPaxos ? 'paxos' : 'raft')
-  const breach = new DurableStore(disk, directory).findBreach(claim)
+  const protocol = isPaxos ? 'paxos' : 'raft'
+  checkClaim(claim, protocol)
+  const breach = new DurableStore(disk, directory, protocol).findBreach(claim)
   if (breach === undefined) return
   const message = `The node in ${directory} ${formatBreach(claim, breach)}`
   throw new AssertionError({ message, stackStartFn: assertDurable })
@@ -139,23 +162,25 @@ function checkPaxosClaim(claim: PaxosClaim): void {
 export class DurableStore {
   readonly disk: SimulatedDisk
   readonly #directory: string
-  #view: DurableView | undefined
+  readonly #protocol: 'raft' | 'paxos'
+  #cached: { readonly flushes: number; readonly state: StoredState } | undefined
 
-  constructor(disk: SimulatedDisk, directory: string) {
+  constructor(disk: SimulatedDisk, directory: string, protocol: 'raft' | 'paxos') {
     this.disk = disk
     this.#directory = directory
+    this.#protocol = protocol
   }
 
-  /**
-   * @param claim A valid claim of the store's protocol.
-   * @param open The sender's open store, which tells which entries a Paxos claim stands for.
-   */
-  findBreach(claim: Claim, open?: PaxosStorage<unknown>): Breach | undefined {
+  get state(): StoredState {
+    const { flushes } = this.disk
+    if (this.#cached?.flushes !== flushes) this.#cached = { flushes, state: this.#read() }
+    return this.#cached.state
+  }
+
+  findBreach(claim: Claim, open?: StoredState): Breach | undefined {
     try {
-      const view = this.#read()
-      view.state ??= 'term' in claim ? new DurableRaft(view) : new DurablePaxos(view)
-      const offense = view.state.findOffense(claim as RaftClaim & PaxosClaim, open)
-      return offense === undefined ? undefined : { offense, onDisk: view.state.describe() }
+      const offense = this.state.findOffense(claim, open)
+      return offense === undefined ? undefined : { offense, onDisk: this.state.describe() }
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error
       const offense = 'sent a message although a power failure would corrupt its store'
@@ -163,52 +188,73 @@ export class DurableStore {
     }
   }
 
-  /** Returns whether the log has these bytes at `index`, or has been compacted beyond it. */
-  hasEntry(index: number, bytes: Uint8Array): boolean {
-    const { log, snapshots } = this.#read()
-    const isCovered = (): boolean => snapshots.list().some((snapshot) => snapshot.index >= index)
-    return index < log.firstIndex || isSame(log.get(index), bytes) || isCovered()
-  }
-
-  #read(): DurableView {
-    const { flushes } = this.disk
-    if (this.#view?.flushes === flushes) return this.#view
+  /** Nothing has to be closed, because the view is on a disk of its own. */
+  #read(): StoredState {
     const fileSystem = this.disk.crash({ unsynced: 'lost' })
     const log = openLogView(this.#directory, { fileSystem })
     const snapshots = SnapshotStore.view(join(this.#directory, 'snapshots'), { fileSystem })
-    this.#view = { flushes, log, snapshots }
-    return this.#view
+    // The checks decode no data, so they only have to present the name of the store's codec.
+    const codec = (key: string) => ({ ...bytesCodec, name: readCodecName(log, key) })
+    if (this.#protocol === 'raft')
+      return new StoredRaft(new RaftStorage({ log, snapshots }, { codec: codec(raftMetaKeys.codec) }))
+    const codecs = {
+      entryCodec: codec(paxosMetaKeys.entryCodec),
+      snapshotCodec: codec(paxosMetaKeys.snapshotCodec),
+    }
+    return new StoredPaxos(new PaxosStorage(log, codecs), snapshots)
   }
 }
 
-/** Nothing has to be closed, because the view is on a disk of its own. */
-interface DurableView {
-  readonly flushes: number
-  readonly log: LogStore
-  readonly snapshots: SnapshotStore
-  state?: DurableRaft | DurablePaxos
+/** Returns the state of an open store, which a crash would leave if every write so far survived. */
+export function stateOf(storage: RaftStorage<unknown> | PaxosStorage<unknown>): StoredState | undefined {
+  try {
+    return storage instanceof RaftStorage
+      ? new StoredRaft(storage)
+      : new StoredPaxos(storage, storage.snapshots)
+  } catch (error) {
+    if (error instanceof ClosedError || error instanceof PoisonedError) return undefined
+    throw error
+  }
 }
 
-class DurableRaft {
-  readonly #storage: RaftStorage
-  readonly #term: number
-  readonly #vote: ServerId | undefined
+class StoredRaft implements StoredState {
+  readonly log: LogStore
+  readonly term: number
+  readonly vote: ServerId | undefined
+  readonly #storage: RaftStorage<unknown>
 
-  constructor({ log, snapshots }: DurableView) {
-    this.#storage = new RaftStorage({ log, snapshots }, { codec: storedCodec(log, raftMetaKeys.codec) })
-    const { currentTerm = 0, votedFor } = this.#storage.hardState ?? {}
-    this.#term = currentTerm
-    this.#vote = votedFor
+  constructor(storage: RaftStorage<unknown>) {
+    const { currentTerm = 0, votedFor } = storage.hardState ?? {}
+    this.log = storage.logStore
+    this.term = currentTerm
+    this.vote = votedFor
+    this.#storage = storage
+  }
+
+  get rank(): [Term, number] {
+    const { log, snapshots } = this.#storage
+    const isPending = (snapshot: LogId): boolean => ['beyond', 'conflict'].includes(log.match(snapshot).kind)
+    const { term, index } = snapshots.usable().find(isPending) ?? log.lastLogId
+    return [term, index]
+  }
+
+  entry(index: number): string | undefined {
+    const bytes = this.log.get(index)
+    return bytes && `${describeEntry(bytes)} of term ${this.#storage.log.term(index)}`
+  }
+
+  isCompacted(index: number): boolean {
+    return index < this.log.firstIndex || index <= (this.#storage.snapshots.usable()[0]?.index ?? 0)
   }
 
   findOffense({ term, vote, entries = 0, snapshot = 0 }: RaftClaim): string | undefined {
-    if (this.#term > term) return undefined
-    const durableVote = this.#term === term ? this.#vote : undefined
+    if (this.term > term) return undefined
+    const durableVote = this.term === term ? this.vote : undefined
     if (vote !== undefined && durableVote === undefined)
       return `granted its vote in term ${term} before that vote was durable`
     if (vote !== undefined && `${vote}` !== `${durableVote}`)
       return `granted its vote in term ${term} to ${vote}, although it had voted for ${durableVote}`
-    if (this.#term < term) return `sent a message in term ${term} before that term was durable`
+    if (this.term < term) return `sent a message in term ${term} before that term was durable`
     if (!this.#holds(snapshot))
       return `acknowledged a snapshot at ${formatPosition(snapshot)} before that snapshot was durable`
     if (!this.#holds(entries))
@@ -220,8 +266,8 @@ class DurableRaft {
     const { log, snapshots } = this.#storage
     const [newest] = snapshots.usable()
     return [
-      `term ${this.#term}`,
-      this.#vote === undefined ? 'no vote' : `a vote for ${this.#vote}`,
+      `term ${this.term}`,
+      this.vote === undefined ? 'no vote' : `a vote for ${this.vote}`,
       log.lastIndex === 0 ? 'no entries' : `a log through ${formatPosition(log.lastLogId)}`,
       newest ? `a snapshot at ${formatPosition(newest)}` : 'no snapshot',
     ].join(', ')
@@ -242,38 +288,50 @@ class DurableRaft {
   }
 }
 
-class DurablePaxos {
-  readonly #storage: PaxosStorage<Uint8Array, Uint8Array>
+class StoredPaxos implements StoredState {
+  readonly log: LogStore
+  readonly term: Ballot
+  readonly #storage: PaxosStorage<unknown>
   readonly #snapshots: SnapshotStore
 
-  constructor({ log, snapshots }: DurableView) {
-    this.#storage = new PaxosStorage(log, {
-      entryCodec: storedCodec(log, paxosMetaKeys.entryCodec),
-      snapshotCodec: storedCodec(log, paxosMetaKeys.snapshotCodec),
-    })
+  constructor(storage: PaxosStorage<unknown>, snapshots: SnapshotStore) {
+    this.log = storage.logStore
+    this.term = storage.getPromise() ?? zeroBallot
+    this.#storage = storage
     this.#snapshots = snapshots
+  }
+
+  get rank(): [Ballot, number] {
+    return [this.#storage.getAcceptedRound() ?? zeroBallot, this.#length]
+  }
+
+  entry(index: number): string | undefined {
+    const bytes = this.log.get(index)
+    return bytes && describeEntry(bytes)
+  }
+
+  isCompacted(index: number): boolean {
+    return index < this.log.compactedIndex || index < this.#snapshotIndex
   }
 
   findOffense(
     { promise, acceptedRound, entries = 0, snapshot = 0 }: PaxosClaim,
-    open?: PaxosStorage<unknown>,
+    open?: StoredState,
   ): string | undefined {
-    const order = (durable: Ballot | undefined, claimed: Ballot): number =>
-      compareBallots(durable ?? zeroBallot, claimed)
-    if (promise && order(this.#storage.getPromise(), promise) < 0)
+    if (promise && compareBallots(this.term, promise) < 0)
       return `promised ballot (${formatBallot(promise)}) before that promise was durable`
     if (snapshot > this.#length && snapshot > this.#snapshotIndex)
       return `acknowledged a snapshot at index ${snapshot} before that snapshot was durable`
     if (acceptedRound === undefined) return undefined
-    const roundOrder = order(this.#storage.getAcceptedRound(), acceptedRound)
+    const [storedRound] = this.rank
+    const roundOrder = compareBallots(storedRound, acceptedRound)
     const round = `round (${formatBallot(acceptedRound)})`
     if (roundOrder < 0) return `accepted ${round} before that accepted round was durable`
     // A round at or above the promise may have been accepted after the message was created.
-    if (roundOrder > 0 && promise && order(this.#storage.getAcceptedRound(), promise) < 0)
+    if (roundOrder > 0 && promise && compareBallots(storedRound, promise) < 0)
       return `reported ${round} with its promise, although it had accepted a later one`
     if (roundOrder > 0) return undefined
-    const isReplaced =
-      open && order(open.getAcceptedRound(), acceptedRound) === 0 && this.#differs(open, entries)
+    const isReplaced = open && compareTerms(open.rank[0], acceptedRound) === 0 && this.#differs(open, entries)
     if (entries > this.#length || isReplaced)
       return `acknowledged ${entries} entries in ${round} before they were durable`
     return undefined
@@ -290,11 +348,18 @@ class DurablePaxos {
   }
 
   /** Returns whether the open store has replaced any of the first `count` entries. */
-  #differs(open: PaxosStorage<unknown>, count: number): boolean {
-    const { logStore: log } = this.#storage
-    const from = Math.max(this.#storage.getDecidedIdx(), log.firstIndex, open.logStore.firstIndex)
-    for (let index = from; index < Math.min(count, log.nextIndex, open.nextIndex); index++)
-      if (!isSame(log.get(index), open.logStore.get(index))) return true
+  #differs({ log }: StoredState, count: number): boolean {
+    const from = Math.max(this.#storage.getDecidedIdx(), this.log.firstIndex, log.firstIndex)
+    for (let index = from; index < Math.min(count, this.log.nextIndex, log.nextIndex); index++) {
+      const [a, b] = [this.log.get(index), log.get(index)]
+      if (
+        a &&
+        b &&
+        Buffer.compare(a, b) !== 0 &&
+        !(commandsIn(a)[0] && describeEntry(a) === describeEntry(b))
+      )
+        return true
+    }
     return false
   }
 
@@ -303,20 +368,32 @@ class DurablePaxos {
   }
 
   get #snapshotIndex(): number {
-    const isInLog = this.#storage.getSnapshot() !== undefined
+    const isInLog = this.log.getMeta(paxosMetaKeys.snapshot) !== undefined
     return Math.max(isInLog ? this.#storage.getCompactedIdx() : 0, this.#snapshots.list()[0]?.index ?? 0)
   }
 }
 
-/** Engines report this ballot until they have stored one. */
-
-/** The check decodes no data, so it only has to present the name of the store's codec. */
-function storedCodec(log: LogStore, key: string): Codec<Uint8Array> {
-  return { ...bytesCodec, name: readCodecName(log, key) }
+export function compareTerms(a: Term, b: Term): number {
+  const toBallot = (term: Term): Ballot => (typeof term === 'number' ? { ...zeroBallot, n: term } : term)
+  return compareBallots(toBallot(a), toBallot(b))
 }
 
-function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
-  return a === undefined || b === undefined ? a === b : Buffer.compare(a, b) === 0
+/** Returns a unique command. Its fixed width keeps it from being a part of another. */
+export function nameCommand(prefix: 'command' | 'probe', number: number): string {
+  return `${prefix}-${`${number}`.padStart(5, '0')}`
+}
+
+/** Finds nothing if the engine encodes commands in a way that hides their text. */
+export function commandsIn(data: Uint8Array | string): string[] {
+  return (
+    Buffer.from(data)
+      .toString('latin1')
+      .match(/(command|probe)-\d{5}/g) ?? []
+  )
+}
+
+function describeEntry(bytes: Uint8Array): string {
+  return [...new Set(commandsIn(bytes))].sort().join(' and ') || 'an entry'
 }
 
 function formatPosition(position: number | LogId): string {

@@ -1,18 +1,16 @@
-/**
- * The phases of one run of a user's engine. After the random faults, every run aims a few more at the paths that
- * chance reaches only in some seeds.
- */
+/** The phases of one run of a user's engine. Safety is checked throughout, and liveness after each phase. */
 
 import { SeededRandom } from '../../failpoints/index.ts'
-import { compareBallots } from '../paxos/index.ts'
+import { compareTerms, nameCommand } from './claims.ts'
 import { type EngineReport, emptyEngineReport } from './engine.ts'
-import { EngineHistory, type NodeEvent, nameCommand } from './engine-history.ts'
+import { EngineHistory, type NodeEvent } from './engine-history.ts'
 import { type Engine, EngineHost, type EngineWorld } from './engine-process.ts'
-import type { FaultEvent, FaultSchedule, HostFault } from './fault-schedule.ts'
+import type { FaultSchedule } from './fault-schedule.ts'
 import { MemoryNetwork } from './memory-network.ts'
+import { SafetyMonitor } from './safety-monitor.ts'
 import type { SimulatedFault } from './scenarios.ts'
 import type { ScheduleViolation } from './seeds.ts'
-import { forever, type OwnEvent, patienceSteps, SimulatedCluster } from './simulated-cluster.ts'
+import { type InstantEvent, type OwnEvent, patienceSteps, SimulatedCluster } from './simulated-cluster.ts'
 import { stepMs, Timeline } from './timeline.ts'
 
 export interface EngineRun {
@@ -21,6 +19,9 @@ export interface EngineRun {
   readonly events: readonly NodeEvent[]
 }
 
+export const phases = 5
+/** The steps of the schedule that are set aside for each phase. It ends after its last event. */
+export const phaseSteps = 400
 /** Number of commands that a follower misses. An engine that compacts more often must then send a snapshot. */
 const missedCommands = 50
 const retrySteps = 10
@@ -32,7 +33,6 @@ const noClaimAdvice =
   'no message claimed anything, so durability was not checked. Make `claims` return a claim for each message ' +
   'that grants a vote or a promise, or acknowledges entries or a snapshot'
 
-/** @param faults The faults that may be aimed after the schedule. */
 export async function runEngine(
   schedule: FaultSchedule,
   engine: Engine,
@@ -41,34 +41,23 @@ export async function runEngine(
   const timeline = new Timeline()
   const [history, report] = [new EngineHistory(timeline), emptyEngineReport()]
   const network = new MemoryNetwork({ manual: true })
-  const cluster = new EngineCluster({
-    engine,
-    schedule,
-    timeline,
-    network,
-    history,
-    report,
-    hosts: new Map(),
-  })
+  const hosts = new Map<number, EngineHost>()
+  const monitor = new SafetyMonitor(hosts, history)
+  const cluster = new EngineCluster({ engine, schedule, timeline, network, history, monitor, report, hosts })
+  const random = new SeededRandom(schedule.seed, 'phases')
+  const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
   await cluster.run(async () => {
     // Most runs let the cluster form first, however long its elections take.
-    if (new SeededRandom(schedule.seed, 'warm-up').chance(0.7))
-      await cluster.commit('the new cluster', [...cluster.world.hosts.values()])
-    await cluster.injectFaults()
-    const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
-    if (canLose(schedule.lastingFault === 'down' ? 'crash' : 'partition'))
-      await cluster.commit('a healthy quorum', cluster.breakMinority())
-    await cluster.converge()
-    if (canLose('partition')) {
-      await leaveBehind(cluster)
-      await splitOffLeader(cluster, faults)
-      await returnOldLeader(cluster, faults)
-      if (faults.includes('hung disk')) await stallLeader(cluster)
+    if (random.chance(0.7)) await cluster.commit('the new cluster', [...hosts.values()])
+    for (let phase = 0; phase < phases; phase++) {
+      const isLast = phase === phases - 1
+      if (isLast && canLose('partition')) await cluster.leaveBehind(random.integer(1, hosts.size))
+      const last = schedule.events.findLast(({ at }) => at < (phase + 1) * phaseSteps)
+      await cluster.injectFaults(phase * phaseSteps, (last?.at ?? 0) + retrySteps)
+      if (phase % 2 === 1 && canLose(schedule.lastingFault === 'down' ? 'crash' : 'partition'))
+        await cluster.commit('a healthy quorum', cluster.breakMinority())
+      await cluster.converge()
     }
-    const roles = faults.includes('partition') ? ['follower', 'leader', 'voter'] : ['follower', 'leader']
-    for (const fault of ['full disk', 'failing disk'] as const)
-      if (faults.includes(fault)) for (const role of roles) await failWrite(cluster, fault, role)
-    if (faults.includes('blackout')) await blackOut(cluster)
     // Commands that were acknowledged during the last phase need a later one to show that they survived.
     await cluster.converge()
     if (report.claims === 0) history.fail(noClaimAdvice)
@@ -76,163 +65,39 @@ export async function runEngine(
   report.commands = history.applied.length
   report.acknowledged = history.acknowledged.size
   report.elections = history.leaders.size
-  const { failure: message, cause, events } = history
-  const violation = message === undefined ? undefined : { message, cause, trace: cluster.formatTrace() }
+  const { failure: message, rule, cause, events } = history
+  const violation = message === undefined ? undefined : { message, rule, cause, trace: cluster.formatTrace() }
   return { violation, report, events }
 }
 
-async function leaveBehind(cluster: EngineCluster): Promise<void> {
-  const follower = cluster.pickFollower()
-  const others = [...cluster.world.hosts.values()].filter((host) => host !== follower)
-  cluster.isolate(follower)
-  cluster.note(`the others commit ${missedCommands} commands`)
-  await cluster.commit('a healthy quorum', others, missedCommands)
-  await cluster.converge()
-}
-
-/** The largest group without a majority gets the leader, clients and a candidate. It must achieve nothing. */
-async function splitOffLeader(cluster: EngineCluster, faults: readonly SimulatedFault[]): Promise<void> {
-  const { hosts, network } = cluster.world
-  const leaderFirst = [...new Set([cluster.leader?.id ?? 1, ...hosts.keys()])]
-  const [minority, others] = [leaderFirst.slice(0, hosts.size >> 1), leaderFirst.slice(hosts.size >> 1)]
-  cluster.note(`the network splits into ${minority.join(', ')} and ${others.join(', ')}`)
-  network.partition(minority, others)
-  if (faults.includes('bad link')) {
-    cluster.note('every message is repeated')
-    network.inject({ kind: 'duplicate' })
-  }
-  await cluster.proposeFor(6)
-  await cluster.wait(6)
-  const candidate = minority[1]
-  if (candidate !== undefined && faults.includes('clock')) await cluster.urge(candidate)
-  await cluster.converge()
-}
-
-/** A deposed leader returns with the longest log, which lacks a committed command, and campaigns first. */
-async function returnOldLeader(cluster: EngineCluster, faults: readonly SimulatedFault[]): Promise<void> {
-  const { hosts } = cluster.world
-  const { leader: deposed } = cluster
-  if (deposed === undefined) return
-  cluster.isolate(deposed)
-  await cluster.proposeFor(8)
-  const others = [...hosts.values()].filter((host) => host !== deposed)
-  await cluster.commit('a healthy quorum', others)
-  const successor = others.find(({ status }) => status?.isLeader)
-  cluster.note(`node ${deposed.id} is reconnected`)
-  cluster.heal()
-  if (successor) cluster.isolate(successor)
-  await cluster.wait(4)
-  if (faults.includes('clock')) await cluster.urge(deposed.id)
-  const remaining = [...hosts.values()].filter((host) => host !== successor)
-  await cluster.commit('a healthy quorum', remaining)
-  await cluster.converge()
-}
-
-/** With a bare quorum, a leader that counts itself before its flush commits what too few nodes have. */
-async function stallLeader(cluster: EngineCluster): Promise<void> {
-  const { hosts } = cluster.world
-  const { leader } = cluster
-  if (leader === undefined) return
-  await cluster.settle(leader)
-  const followers = [...hosts.values()].filter((host) => host !== leader)
-  for (const follower of followers.slice(hosts.size >> 1)) cluster.isolate(follower)
-  cluster.note(`node ${leader.id} has a hung disk`)
-  leader.inject('hung disk', forever)
-  await cluster.proposeFor(1)
-  await cluster.wait(retrySteps)
-  await cluster.converge()
-}
-
-/** A voter is a follower whose leader is isolated. */
-async function failWrite(cluster: EngineCluster, fault: HostFault, role: string): Promise<void> {
-  const { leader } = cluster
-  const victim = (role === 'leader' ? leader : undefined) ?? cluster.pickFollower()
-  await cluster.settle(victim)
-  if (role === 'voter' && leader) cluster.isolate(leader)
-  cluster.note(`node ${victim.id} has a ${fault} until a write fails`)
-  victim.inject(fault, forever)
-  const { diskErrors } = victim
-  // A voter may have no reason to write, so this does not wait for long.
-  for (let step = 0; step < 200 && victim.diskErrors === diskErrors; step++) {
-    if (role !== 'voter' && step % 2 === 0) cluster.proposeToLeaders()
-    await cluster.step()
-  }
-  await cluster.converge()
-}
-
-async function blackOut(cluster: EngineCluster): Promise<void> {
-  await cluster.proposeFor(4)
-  cluster.note('all nodes lose power while commands are in flight')
-  for (const host of cluster.world.hosts.values()) host.crash({ isPowerLost: true, durationSteps: 0 })
-  await cluster.converge()
-}
-
 class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
-  readonly #random: SeededRandom
   #probes = 0
 
   constructor(world: EngineWorld) {
     super(world, 'node')
-    this.#random = new SeededRandom(world.schedule.seed, 'aimed faults')
     for (let id = 1; id <= world.schedule.members; id++) world.hosts.set(id, new EngineHost(world, id))
   }
 
   override get leader(): EngineHost | undefined {
-    const ballotOf = ({ status }: EngineHost) =>
-      typeof status?.term === 'object'
-        ? status.term
-        : { configId: 0, n: status?.term ?? 0, priority: 0, pid: 0 }
-    return [...this.world.hosts.values()]
-      .filter(({ status }) => status?.isLeader)
-      .sort((a, b) => compareBallots(ballotOf(b), ballotOf(a)))[0]
+    return this.#leaders.sort((a, b) => compareTerms(b.status?.term ?? 0, a.status?.term ?? 0))[0]
   }
 
-  pickFollower(): EngineHost {
-    const { leader } = this
-    return this.#random.pick([...this.world.hosts.values()].filter((host) => host !== leader))
+  /** The nodes that believe that they lead. */
+  get #leaders(): EngineHost[] {
+    return [...this.world.hosts.values()].filter(({ status }) => status?.isLeader)
   }
 
-  /** Proposes a new command to every node that believes that it leads, and returns the commands. */
-  proposeToLeaders(): string[] {
-    const leaders = [...this.world.hosts.values()].filter(({ status }) => status?.isLeader)
-    return leaders.map(({ process }) => {
-      const command = nameCommand('probe', ++this.#probes)
-      process?.propose(command)
-      return command
-    })
-  }
-
-  async proposeFor(steps: number): Promise<void> {
-    for (let step = 0; step < steps; step++) {
-      this.proposeToLeaders()
-      await this.step()
-    }
-  }
-
-  async wait(steps: number): Promise<void> {
-    for (let step = 0; step < steps; step++) await this.step()
-  }
-
-  /** Lets a node finish the writes that no message depends on, so that the next fault hits one that matters. */
-  async settle({ volume }: EngineHost): Promise<void> {
-    for (let rounds = 0, flushes = -1; rounds < 5 && flushes !== volume.disk.flushes; rounds++) {
-      flushes = volume.disk.flushes
-      await this.wait(retrySteps)
-    }
-  }
-
-  /** Isolates a node until the next healing. */
-  isolate({ id }: EngineHost): void {
-    this.note(`node ${id} is isolated`)
-    this.world.network.isolate(id)
-  }
-
-  /** Makes a node campaign a few times before the others would, by running its clock ahead. */
-  async urge(id: number): Promise<void> {
-    for (const ticks of [20, 40, 200]) {
-      this.perform({ at: 0, member: id, kind: 'clock', ticks, wallMs: 0 })
-      await this.wait(6)
-    }
+  /** Makes a node need a snapshot, which it then receives amid the next faults. */
+  async leaveBehind(id: number): Promise<void> {
+    const { hosts, network } = this.world
+    this.note(`node ${id} is isolated while the others commit ${missedCommands} commands`)
+    network.isolate(id)
+    await this.commit(
+      'a healthy quorum',
+      [...hosts.values()].filter((host) => host.id !== id),
+      missedCommands,
+    )
+    network.heal()
   }
 
   /** Ends all faults, and waits until every node has applied a new command. */
@@ -254,21 +119,25 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     const violation = (): string =>
       history.leaders.size === 0
         ? `no node became the leader ${limit}. ${noLeaderAdvice}. At the end`
-        : `${subject} did not apply new commands on each node ${limit}`
+        : `Liveness violated: ${subject} did not apply new commands on each node ${limit}`
     await this.advanceUntil(violation, () => {
       const steps = timeline.step - start
       if (proposed.size < count || steps % retrySteps === 0)
-        for (const command of this.proposeToLeaders()) proposed.add(command)
+        for (const { process } of this.#leaders) {
+          const command = nameCommand('probe', ++this.#probes)
+          proposed.add(command)
+          process?.propose(command)
+        }
       return hosts.every(hasApplied)
     })
     history.checkSurvival(acknowledged)
   }
 
-  /** A follower's client goes to the leader, but a deposed leader that does not know it keeps its clients. */
-  override perform(event: FaultEvent): void {
-    const isMisdirected =
-      event.kind === 'propose' && !this.world.hosts.get(event.member as number)?.status?.isLeader
-    super.perform(isMisdirected ? { ...event, member: 'leader' } : event)
+  /** Clients also reach a deposed leader that does not know it yet. */
+  override perform(event: InstantEvent): void {
+    const leaders = this.#leaders
+    const leader = leaders[Number(event.member) % leaders.length]
+    super.perform(event.kind === 'propose' ? { ...event, member: leader?.id ?? 'leader' } : event)
   }
 
   protected override performOwn(host: EngineHost, event: OwnEvent): void {

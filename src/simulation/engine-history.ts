@@ -2,20 +2,39 @@
 import { inspect } from 'node:util'
 import { deserialize } from 'node:v8'
 import { formatValue } from '../base/index.ts'
-import type { Ballot } from '../paxos/index.ts'
 import { formatBallot } from '../paxos/index.ts'
+import { type Claim, commandsIn, compareTerms, formatClaim, type Term } from './claims.ts'
 import { formatStep, type Timeline } from './timeline.ts'
 
-/** Something that a node did. Two runs of one seed must have equal events, apart from `detail`. */
-export interface NodeEvent {
+/** The rules that `docs/reference/simulation.md` defines. */
+type Rule =
+  | 'Durability'
+  | 'Election Safety'
+  | 'Log Matching'
+  | 'Commit Quorum'
+  | 'Leader Completeness'
+  | 'State Machine Safety'
+  | 'Liveness'
+  | 'Node Interface'
+
+/** Something that a node did. Two runs of one seed must agree on `step`, `id` and `text`. */
+export interface NodeEvent extends EventDetails {
   readonly step: number
   readonly id: number
   readonly text: string
-  /** A serialized message or the text of an error, which may contain random ids. */
-  readonly detail: Uint8Array | string | undefined
 }
 
-const shownEvents = 10
+interface EventDetails {
+  /** A serialized message or the text of an error, which may contain random ids. */
+  readonly detail?: Uint8Array | string | undefined
+  readonly claim?: Claim | undefined
+  /** Tells the kinds of messages apart. */
+  readonly kind?: string | undefined
+  /** The terms of the node and of the message, as far as they are known. */
+  readonly terms?: readonly (Term | undefined)[]
+}
+
+const shownEvents = 8
 const maxDetailLength = 160
 /** Far above what a step needs, and low enough to be reached before the memory is exhausted. */
 const maxEventsPerStep = 5000
@@ -30,6 +49,7 @@ export class EngineHistory {
   readonly leaders: Map<string, number> = new Map()
   /** Description of the first violation found, and the error behind it. */
   failure: string | undefined
+  rule: Rule | undefined
   cause: unknown
   readonly #timeline: Timeline
   readonly #proposed = new Set<string>()
@@ -44,21 +64,35 @@ export class EngineHistory {
     this.failure ??= message
   }
 
-  /** Reports a violation by node `id`, together with its last events. */
-  blame(id: number, offense: string, cause?: unknown): void {
+  /** Reports a violation by node `id`, with the events of its last term and of the commands in `offense`. */
+  blame(rule: Rule, id: number, offense: string, cause?: unknown): void {
     if (this.failure !== undefined) return
-    const events = this.events.filter((event) => event.id === id).slice(-shownEvents)
-    this.failure = [`node ${id} ${offense}`, `Last events of node ${id}:`, ...events.map(formatEvent)].join(
-      '\n',
-    )
+    const own = this.events.filter((event) => event.id === id)
+    const current = own.findLast(({ terms }) => terms)?.terms ?? []
+    const term = current.reduce<Term>((a, b = a) => (compareTerms(a, b) > 0 ? a : b), 0)
+    const isInTerm = ({ terms }: NodeEvent) => terms?.some((other = 0) => compareTerms(other, term) === 0)
+    const recent = own.slice(Math.max(0, own.findIndex(isInTerm) - 1))
+    const related = withoutRepeats(recent.reverse())
+    for (const command of commandsIn(offense.split('\n')[0] ?? '').slice(0, 2)) {
+      const hasCommand = ({ text, detail = text }: NodeEvent) => commandsIn(detail).includes(command)
+      const since = this.events.slice(this.events.findIndex(hasCommand))
+      related.push(
+        ...withoutRepeats(since.filter((event) => hasCommand(event) && !event.text.startsWith('sends'))),
+      )
+      related.push(...withoutRepeats(since.filter(({ text }) => text.startsWith('leads'))))
+    }
+    const lines = this.events.filter((event) => related.includes(event)).map(formatEvent)
+    this.failure = [`${rule} violated: node ${id} ${offense}`, 'Related events:', ...lines].join('\n')
+    this.rule = rule
     this.cause = cause
   }
 
-  record(id: number, text: string, detail?: Uint8Array | string): void {
+  record(id: number, text: string, details?: EventDetails): void {
     const { step } = this.#timeline
-    this.events.push({ step, id, text, detail })
+    this.events.push({ step, id, text, ...details })
     if (this.events.at(-maxEventsPerStep)?.step === step)
       this.blame(
+        'Liveness',
         id,
         `is part of a message storm: one step had ${maxEventsPerStep} events. Check for a loop of replies`,
       )
@@ -74,13 +108,18 @@ export class EngineHistory {
   }
 
   /** Returns whether the term had no leader before. */
-  recordLeader(id: number, term: number | Ballot): boolean {
+  recordLeader(id: number, term: Term): boolean {
     const name = formatTerm(term)
     const other = this.leaders.get(name)
     if (other === id) return false
-    this.record(id, `leads in ${name}`)
+    this.record(id, `leads in ${name}`, { terms: [term] })
     if (other === undefined) this.leaders.set(name, id)
-    else this.blame(id, `became the leader in ${name}, in which node ${other} was already elected`)
+    else
+      this.blame(
+        'Election Safety',
+        id,
+        `became the leader in ${name}, in which node ${other} was already elected`,
+      )
     return other === undefined
   }
 
@@ -93,16 +132,19 @@ export class EngineHistory {
       if (command === agreed && agreed !== undefined) continue
       if (!this.#proposed.has(command))
         this.blame(
+          'Node Interface',
           id,
           `applied ${formatValue(command)}, which was never proposed. \`applied\` must list only the strings ` +
             'that were passed to `propose`, without no-op entries',
         )
-      else if (commands.indexOf(command) < position) this.blame(id, `applied ${command} twice`)
+      else if (commands.indexOf(command) < position)
+        this.blame('State Machine Safety', id, `applied ${command} twice`)
       else if (agreed !== undefined)
         this.blame(
+          'State Machine Safety',
           id,
           `applied ${command} as command number ${position + 1}, where node ${this.#witnesses.get(agreed)} had ` +
-            `applied ${agreed}. The engine has lost a committed entry, or \`applied\` omits the snapshot`,
+            `applied ${agreed}. One of them was not committed, or \`applied\` omits entries or a snapshot`,
         )
       else {
         newest = command
@@ -118,14 +160,16 @@ export class EngineHistory {
   checkSurvival(acknowledged: readonly (readonly [command: string, id: number])[]): void {
     for (const [command, id] of acknowledged)
       if (!this.isApplied(command))
-        this.fail(
-          `node ${id} acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
+        this.blame(
+          'Commit Quorum',
+          id,
+          `acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
             'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
         )
   }
 }
 
-export function formatTerm(term: number | Ballot): string {
+export function formatTerm(term: Term): string {
   return typeof term === 'number' ? `term ${term}` : `ballot (${formatBallot(term)})`
 }
 
@@ -135,12 +179,16 @@ export function formatMessage(bytes: Uint8Array, maxLength: number): string {
   return text.length > maxLength ? `${text.slice(0, maxLength)}...` : text
 }
 
-export function formatEvent({ step, id, text, detail }: NodeEvent): string {
+export function formatEvent({ step, id, text, detail, claim }: NodeEvent): string {
   const suffix = detail instanceof Uint8Array ? formatMessage(detail, maxDetailLength) : detail
-  return formatStep(step, `node ${id} ${text}${suffix === undefined ? '' : `: ${suffix}`}`)
+  const claiming = claim ? `, claiming ${formatClaim(claim)}` : ''
+  return formatStep(step, `node ${id} ${text}${claiming}${suffix === undefined ? '' : `: ${suffix}`}`)
 }
 
-/** Returns a unique command. Its fixed width keeps it from being a part of another. */
-export function nameCommand(prefix: string, number: number): string {
-  return `${prefix}-${`${number}`.padStart(5, '0')}`
+/** Returns the first few events, with only one message of each kind on each link, so that heartbeats do not fill them. */
+function withoutRepeats(events: readonly NodeEvent[]): NodeEvent[] {
+  const isRepeat = (a: NodeEvent, b: NodeEvent) => a.id === b.id && a.text === b.text && a.kind === b.kind
+  return events
+    .filter((event) => events.find((other) => isRepeat(event, other)) === event)
+    .slice(0, shownEvents)
 }

@@ -6,23 +6,23 @@ import {
   checkFunction,
   checkIndex,
   checkObject,
+  type FailureEvent,
   findStorageFailure,
   invalidArgument,
   isThenable,
   messageOf,
   reasonOf,
 } from '../base/index.ts'
-import type { DiskCall, DiskFault } from '../disk/index.ts'
 import { checkBallot, PaxosStorage } from '../paxos/index.ts'
 import { RaftStorage } from '../raft/index.ts'
 import type { Transport } from '../transport/index.ts'
-import { checkClaim, DurableStore, formatClaim } from './claims.ts'
-import { DurabilityMonitor } from './durability-monitor.ts'
+import { type Claim, checkClaim, commandsIn, DurableStore, type StoredState, stateOf } from './claims.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
-import { type EngineHistory, formatTerm } from './engine-history.ts'
+import { type EngineHistory, formatTerm, type NodeEvent } from './engine-history.ts'
 import { storageCrashSites } from './fault-schedule.ts'
 import { type Environment, Host, type HostProcess, restartSteps } from './host.ts'
 import { type ProcessGlobals, runWithGlobals, toDelayMs } from './process-globals.ts'
+import type { SafetyMonitor } from './safety-monitor.ts'
 import { tickMs } from './timeline.ts'
 import { storeDirectory } from './volume.ts'
 
@@ -39,25 +39,27 @@ export interface Engine {
 export interface EngineWorld extends Environment<EngineHost> {
   readonly engine: Engine
   readonly history: EngineHistory
+  readonly monitor: SafetyMonitor
   readonly report: EngineReport
 }
 
+/** Twice the longest election timeout that is supported. */
+const maxTimeoutTicks = 200
+
 export class EngineHost extends Host<EngineWorld, EngineProcess> {
-  readonly monitor: DurabilityMonitor = new DurabilityMonitor(this)
-  diskErrors = 0
   /** Why the last proposal was refused, unless a later one was not. */
   refusal: string | undefined
   #durable: DurableStore | undefined
 
   get durable(): DurableStore {
     const { disk } = this.volume
-    if (this.#durable?.disk !== disk) this.#durable = new DurableStore(disk, storeDirectory)
+    if (this.#durable?.disk !== disk)
+      this.#durable = new DurableStore(disk, storeDirectory, this.world.engine.protocol)
     return this.#durable
   }
 
-  /** The open store, unless a disk error may have poisoned it. */
-  get storage(): Storage | undefined {
-    return this.process?.hasSeenDiskError ? undefined : this.process?.storage
+  get open(): StoredState | undefined {
+    return this.process?.storage && stateOf(this.process.storage)
   }
 
   /** The node's status in the last step, or `undefined` unless it is running. */
@@ -77,6 +79,10 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
     return remarks.filter(Boolean).join('. ')
   }
 
+  override campaign(): void {
+    this.process?.campaign()
+  }
+
   protected override createProcess(): EngineProcess {
     return new EngineProcess(this)
   }
@@ -92,6 +98,9 @@ export class EngineProcess implements HostProcess {
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
   #appliedCount = 0
+  /** How far the clock may still run ahead. It stops when the node acts, so that just one election starts. */
+  #urgentTicks = 0
+  #hasUncheckedWrite = false
 
   constructor(host: EngineHost) {
     const { disk } = host.volume
@@ -108,7 +117,11 @@ export class EngineProcess implements HostProcess {
       call: (work) => this.#call(work),
       exit: (error) => this.#exit(error),
     }
-    disk.onCall = (call) => this.#onDiskCall(call)
+    disk.onCall = (call) => {
+      const fault = host.faultFor(this, call)
+      if (fault?.kind === 'error') this.#onDiskError(`${fault.code} from ${call.syscall}`)
+      return fault
+    }
   }
 
   get #isAlive(): boolean {
@@ -140,6 +153,12 @@ export class EngineProcess implements HostProcess {
   step(): void {
     const host = this.#host
     if (host.has('pause')) return
+    for (const peer of host.world.hosts.values()) {
+      // It may have been under way for long, so no partition stops it.
+      const old = host.pickOldMessage(peer.id, peer.status?.isLeader ? 1 : 0.25)
+      if (old && peer.process && !peer.has('pause')) peer.process.#receive(old)
+    }
+    this.#runToTimeout()
     host.stepDisk()
     if (host.isTickDue) this.#call(() => this.#node?.tick?.())
     this.#call(() => this.#observe())
@@ -151,6 +170,11 @@ export class EngineProcess implements HostProcess {
       disk.advanceTime(tickMs)
       this.#call(() => this.#node?.tick?.())
     }
+  }
+
+  campaign(): void {
+    this.#urgentTicks = maxTimeoutTicks
+    this.#runToTimeout()
   }
 
   /** Does nothing unless the node leads. */
@@ -169,7 +193,7 @@ export class EngineProcess implements HostProcess {
         await result
         if (!this.#isAlive) return
         history.acknowledged.set(command, host.id)
-        if (!history.isApplied(command)) host.monitor.checkCommit('acknowledged', command)
+        if (!history.isApplied(command)) host.world.monitor.checkCommit(host, 'acknowledged', command)
       } catch (error) {
         if (isStoreError(error) || isMistake(error)) throw error
         host.refusal = messageOf(error)
@@ -182,8 +206,6 @@ export class EngineProcess implements HostProcess {
     const { storage } = this
     if (node === undefined) return
     this.#node = undefined
-    // The checks must not read it any more, because the node may close it itself.
-    this.storage = undefined
     this.status = undefined
     this.#call(async () => {
       await node.close?.()
@@ -199,6 +221,15 @@ export class EngineProcess implements HostProcess {
     void this.#transport.close()
   }
 
+  /** Proceeds in portions and between writes, because an engine may act on a timeout only later. */
+  #runToTimeout(): void {
+    if (this.#urgentTicks === 0 || this.#host.open?.log.hasPendingWrites) return
+    for (let tick = 0; tick < 20 && this.#urgentTicks > 0; tick++) {
+      this.#urgentTicks -= 1
+      this.rush(1)
+    }
+  }
+
   #openStorage(): Storage {
     const { world, volume } = this.#host
     const options = {
@@ -206,11 +237,28 @@ export class EngineProcess implements HostProcess {
       fileSystem: volume.disk,
       create: true,
       segmentBytes: world.schedule.segmentBytes,
-      failpoints: this.#host.createFailpoints(this, Object.values(storageCrashSites)),
+      failpoints: this.#host.createFailpoints(this, Object.values(storageCrashSites), (site) => {
+        if (site !== 'log.commit.before' && site !== 'log.defer') return
+        this.#checkWrite()
+        this.#hasUncheckedWrite = true
+        this.#urgentTicks = 0
+      }),
+      observer: {
+        onFailure: ({ reason, operation }: FailureEvent) => {
+          if (reason === 'no_space') this.#onDiskError(`ENOSPC from ${operation}`)
+        },
+      },
     }
     return world.engine.protocol === 'raft'
       ? RaftStorage.open(storeDirectory, options)
       : PaxosStorage.open(storeDirectory, options)
+  }
+
+  /** Called before the next write at the latest, because a crash can separate any two, even in one batch. */
+  #checkWrite(): void {
+    if (!this.#hasUncheckedWrite || !this.#isAlive) return
+    this.#hasUncheckedWrite = false
+    this.#host.world.monitor.checkWrite(this.#host)
   }
 
   async #connect(ids: readonly number[]): Promise<void> {
@@ -221,7 +269,7 @@ export class EngineProcess implements HostProcess {
       {
         greeted: () => undefined,
         connected: (peer) => this.#onConnected(peer),
-        message: (from, bytes) => this.#receive(from, bytes),
+        message: (_, packet) => this.#receive(packet),
         snapshot: () => Promise.reject(new Error('An engine sends its snapshots as messages')),
       },
     )
@@ -248,33 +296,53 @@ export class EngineProcess implements HostProcess {
     }
   }
 
-  #receive(from: number, bytes: Uint8Array): void {
+  /** @param packet The position of the message's `sends` event in the history. */
+  #receive(packet: Uint8Array): void {
     const { id, world } = this.#host
     if (!this.#isAlive || this.#node === undefined) return
-    world.history.record(id, `receives from node ${from}`, bytes)
-    this.#call(() => this.#node?.receive(deserialize(Buffer.from(bytes)), from))
+    const { id: from, detail, kind, terms = [] } = world.history.events[Number(`${packet}`)] as NodeEvent
+    world.history.record(id, `receives from node ${from}`, {
+      detail,
+      kind,
+      terms: [this.#host.open?.term, ...terms],
+    })
+    this.#call(() => this.#node?.receive(deserialize(Buffer.from(detail as Uint8Array)), from))
   }
 
   #send(to: number, message: unknown): void {
     const { id, world } = this.#host
     if (!this.#isAlive || world.history.failure !== undefined) return
+    this.#urgentTicks = 0
     try {
       if (!world.hosts.has(to)) throw invalidArgument('to', `a number from 1 to ${world.hosts.size}`, to)
       const bytes = serialize(message)
       const claim = world.engine.claims(message, { from: id, to }) ?? undefined
       if (claim !== undefined) checkClaim(claim, world.engine.protocol)
-      world.history.record(id, `sends to node ${to}${claim ? `, claiming ${formatClaim(claim)}` : ''}`, bytes)
-      if (claim !== undefined) this.#host.monitor.checkSend(claim, to, bytes)
-      if (to === id) world.timeline.after(1, () => this.#receive(id, bytes))
-      else this.#transport.send([to], [bytes])
+      const [packet, kind] = [Buffer.from(`${world.history.events.length}`), kindOf(message, bytes, claim)]
+      world.history.record(id, `sends to node ${to}`, {
+        detail: bytes,
+        claim,
+        kind,
+        terms: [this.#host.open?.term],
+      })
+      if (claim !== undefined) {
+        countClaim(world.report, claim)
+        world.monitor.checkSend(this.#host, claim, to, bytes)
+      }
+      if (to === id) world.timeline.after(1, () => this.#receive(packet))
+      else {
+        this.#host.recordSend(to, kind, packet)
+        this.#transport.send([to], [packet])
+      }
     } catch (error) {
       // The engine might swallow the error.
-      world.history.blame(id, `could not send a message: ${messageOf(error)}`, error)
+      world.history.blame('Node Interface', id, `could not send a message: ${messageOf(error)}`, error)
     }
   }
 
   #observe(): void {
-    const { id, world, monitor } = this.#host
+    const { id, world } = this.#host
+    this.#checkWrite()
     const status = this.#node?.status()
     if (this.#node === undefined || !this.#isAlive) return
     checkObject('status', status, '{ isLeader, term, applied }')
@@ -284,39 +352,57 @@ export class EngineProcess implements HostProcess {
     if (isLeader) {
       if (typeof term === 'object') checkBallot('status.term', term)
       else checkIndex('status.term', term)
-      if (world.history.recordLeader(id, term) && typeof term === 'number') monitor.checkElection(term)
+      if (world.history.recordLeader(id, term) && world.engine.protocol === 'raft')
+        world.monitor.checkElection(this.#host, term)
     }
     if (applied.length < this.#appliedCount)
-      world.history.blame(id, `went back from ${this.#appliedCount} to ${applied.length} applied commands`)
+      world.history.blame(
+        'State Machine Safety',
+        id,
+        `went back from ${this.#appliedCount} to ${applied.length} applied commands`,
+      )
     this.#appliedCount = applied.length
     const newest = world.history.recordApplied(id, applied)
-    if (newest !== undefined) monitor.checkCommit('applied', newest)
+    if (newest !== undefined) world.monitor.checkCommit(this.#host, 'applied', newest)
     this.status = { isLeader, term, applied }
   }
 
-  #onDiskCall(call: DiskCall): DiskFault | undefined {
-    const host = this.#host
-    const fault = host.faultFor(this, call)
-    if (fault?.kind !== 'error') return fault
+  #onDiskError(text: string): void {
+    const { id, world } = this.#host
     this.hasSeenDiskError = true
-    host.diskErrors += 1
-    host.world.report.diskErrors += 1
-    host.world.history.record(host.id, `gets ${fault.code} from ${call.syscall}`)
-    return fault
+    world.report.diskErrors += 1
+    world.history.record(id, `gets ${text}`)
   }
 
   #exit(error: unknown): void {
     const host = this.#host
     const { history } = host.world
     if (!this.#isAlive) return
+    // The store does not report the failures of the node's other files.
+    this.hasSeenDiskError ||= host.has('full disk') || findStorageFailure(error) !== undefined
     const verb = this.status ? 'stopped' : 'cannot start or close'
     const context = this.hasSeenDiskError ? 'while it handled a disk error' : 'on a healthy disk'
     if (!this.hasSeenDiskError || isMistake(error))
-      history.blame(host.id, `${verb} ${context}: ${messageOf(error)}`, error)
-    history.record(host.id, 'stops', messageOf(error))
+      history.blame('Liveness', host.id, `${verb} ${context}: ${messageOf(error)}`, error)
+    history.record(host.id, 'stops', { detail: messageOf(error) })
     host.inject('down', restartSteps)
     host.halt(false)
   }
+}
+
+/** Guesses the kind of a message, whose format only the engine knows. */
+function kindOf(message: unknown, bytes: Uint8Array, claim: Claim | undefined): string {
+  const { kind, type, ...fields } =
+    ArrayBuffer.isView(message) || typeof message === 'string' ? {} : Object(message)
+  return `${[kind, type, Object.keys(fields), Object.keys(claim ?? {}), commandsIn(bytes).length > 0]}`
+}
+
+function countClaim(report: EngineReport, claim: Claim): void {
+  const [vote, round] = 'term' in claim ? [claim.vote] : [claim.promise, claim.acceptedRound]
+  report.claims += 1
+  if (vote !== undefined) report.voteClaims += 1
+  if ((claim.entries ?? round) !== undefined) report.entryClaims += 1
+  if (claim.snapshot !== undefined) report.snapshotClaims += 1
 }
 
 /** Such an error is never a refusal, or a reaction to a failed write. */

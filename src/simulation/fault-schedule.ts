@@ -41,6 +41,7 @@ export type HostFault =
   | 'failing disk'
   | 'slow machine'
   | 'failing snapshot'
+  | 'replay of old messages'
 
 export interface ClientRequest {
   readonly number: number
@@ -58,6 +59,17 @@ export interface CrashEvent {
   readonly site: string | undefined
   readonly diskCalls: number
   readonly isPowerLost: boolean
+  readonly durationSteps: number
+}
+
+/** An election among the first majority of `order`, without the leader if possible. */
+export interface ElectionEvent {
+  readonly kind: 'election'
+  readonly order: readonly number[]
+  /** A member that campaigns at the same time. */
+  readonly rival: number | undefined
+  /** Whether that majority is cut off from the others, until `durationSteps` after the election. */
+  readonly isSplit: boolean
   readonly durationSteps: number
 }
 
@@ -80,6 +92,7 @@ export type FaultAction =
   | ({ readonly kind: 'propose' } & ClientRequest)
   | { readonly kind: 'read' | 'snapshot' | 'corrupt snapshot' | 'bit rot' | 'divergence' | 'wrong clock' }
   | CrashEvent
+  | ElectionEvent
   | { readonly kind: 'restart' | 'isolate'; readonly durationSteps: number }
   | { readonly kind: 'host fault'; readonly fault: HostFault; readonly durationSteps: number }
   | { readonly kind: 'clock'; readonly ticks: number; readonly wallMs: number }
@@ -153,6 +166,8 @@ export function formatEvent(event: FaultEvent, noun: 'member' | 'node'): string 
       return `${who} shuts down and restarts ${event.durationSteps} steps later`
     case 'isolate':
       return `${who} is isolated for ${event.durationSteps} steps`
+    case 'election':
+      return `${noun}s ${event.order.join(', ')} ${event.isSplit ? 'are split off and ' : ''}hold an election`
     case 'host fault':
       return `${who} has a ${event.fault} for ${event.durationSteps} steps`
     case 'clock':

@@ -1,7 +1,7 @@
 import { SeededRandom } from '../../failpoints/index.ts'
 import type { Protocol } from '../cluster/index.ts'
 import { type ClientRequest, type FaultEvent, type FaultSchedule, lastingFaults } from './fault-schedule.ts'
-import { faultScenarios, type SimulatedFault, type WeightedScenario, workload } from './scenarios.ts'
+import { faultScenarios, type SimulatedFault, type Stage, workload } from './scenarios.ts'
 
 export interface ScheduleOptions {
   readonly commands: (random: () => number) => unknown
@@ -18,7 +18,6 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
   const request = requestSource(seed, options)
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
   const durationSteps = random.integer(150, random.pick([300, 300, 600]))
-  const scenarios = [...workload, ...faults.map((fault) => faultScenarios[fault])]
   const victim = new SeededRandom(seed, 'victim').integer(1, members)
   const schedule = {
     seed,
@@ -38,7 +37,13 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     maxSkewMs: random.pick([50, 5000, 100_000_000]),
     turnsPerStep: random.pick([2, 4]),
     durationSteps,
-    events: generateEvents(random, { victim, members, durationSteps, scenarios, request }),
+    // Most runs let the cluster form first, because little else can happen until it has.
+    events: generateEvents(
+      random,
+      { victim, members, faults, request },
+      random.pick([0, 60, 60]),
+      durationSteps,
+    ),
     lastingFault: random.pick(
       lastingFaults.filter((fault) => faults.includes('hung disk') || !fault.includes('disk')),
     ),
@@ -58,7 +63,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
  *
  * @see Groce et al. 2012, Swarm Testing
  */
-export function selectSwarm<Fault>(random: SeededRandom, faults: readonly Fault[]): Fault[] {
+function selectSwarm<Fault>(random: SeededRandom, faults: readonly Fault[]): Fault[] {
   const share = random.pick([0.15, 0.3, 0.5])
   return faults.filter(() => random.chance(share))
 }
@@ -75,24 +80,31 @@ function requestSource(seed: number, { commands }: ScheduleOptions): () => Clien
   })
 }
 
-interface EventOptions extends Pick<FaultSchedule, 'members' | 'durationSteps'> {
-  readonly victim: number
-  readonly scenarios: readonly WeightedScenario[]
-  readonly request: () => ClientRequest
+interface EventOptions extends Pick<Stage, 'victim' | 'faults' | 'request'> {
+  readonly members: number
+  /** The one scenario to repeat. Default: the workload, mixed with the scenarios of all `faults`. */
+  readonly only?: SimulatedFault | undefined
 }
 
-function generateEvents(
+/** Composes the scenarios that start in the steps `[from, to)`. */
+export function generateEvents(
   random: SeededRandom,
-  { victim, members, durationSteps, scenarios, request }: EventOptions,
+  { victim, members, faults, only, request }: EventOptions,
+  from: number,
+  to: number,
 ): FaultEvent[] {
+  const scenarios = only
+    ? [faultScenarios[only]]
+    : [...workload, ...faults.map((fault) => faultScenarios[fault])]
   const urn = scenarios.flatMap(([weight, compose]) => Array.from({ length: weight }, () => compose))
   const ids = Array.from({ length: members }, (_, index) => index + 1)
   const events: FaultEvent[] = []
-  // Most runs let the cluster form first, because little else can happen until it has.
-  for (let at = random.pick([0, 60, 60]); at < durationSteps; at += random.integer(0, 10)) {
+  for (let at = from; at < to; ) {
+    let waitSteps: number | undefined
     const member = random.pick(ids)
     random.pick(urn)({
       random,
+      faults,
       ids,
       member,
       victim,
@@ -101,7 +113,11 @@ function generateEvents(
       request,
       add: (target, action, afterSteps = 0) =>
         events.push({ ...action, at: at + afterSteps, member: target }),
+      wait: (steps) => {
+        waitSteps = steps
+      },
     })
+    at += waitSteps ?? random.integer(0, 10)
   }
   return events.sort((a, b) => a.at - b.at)
 }

@@ -34,6 +34,7 @@ export interface HostProcess {
 export const restartSteps = 20
 
 const logPrefix = resolve(storeDirectory, 'segment-')
+const appendSites = ['raft.append', 'paxos.append_entry', 'paxos.append_entries', 'paxos.append_on_prefix']
 const mutatingCalls = new Set(['write', 'fsync', 'ftruncate', 'mkdir', 'rmdir', 'unlink', 'rename'])
 
 export abstract class Host<W extends Environment = Environment, P extends HostProcess = HostProcess> {
@@ -46,6 +47,8 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
   /** A crash that waits for its failpoint and disk calls. It outlasts restarts, so it can hit a recovery. */
   pendingCrash: CrashEvent | undefined
   skewMs: number
+  /** The messages that the host has sent, by recipient and kind, so that a rare kind is replayed as often as a heartbeat. */
+  readonly #sent = new Map<number, Map<string, Uint8Array[]>>()
   /** The step at which each fault ends. */
   readonly #faults = new Map<HostFault, number>()
 
@@ -90,12 +93,32 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
     this.pendingCrash = undefined
   }
 
+  recordSend(to: number, kind: string, bytes: Uint8Array): void {
+    const kinds = this.#sent.get(to) ?? new Map<string, Uint8Array[]>()
+    if (!kinds.get(kind)?.push(bytes)) this.#sent.set(to, kinds.set(kind, [bytes]))
+  }
+
+  /** Returns a message of any age to replay, if that fault is active. */
+  pickOldMessage(to: number, share: number): Uint8Array | undefined {
+    const { random } = this
+    if (!this.has('replay of old messages') || !random.chance(share)) return undefined
+    const messages = random.pick([...(this.#sent.get(to)?.values() ?? [])]) ?? []
+    return random.pick(messages.slice(random.pick([0, -3, -10])))
+  }
+
   step(): void {
+    const { disk } = this.volume
+    disk.capacityBytes = this.has('full disk') ? disk.usedBytes : Number.POSITIVE_INFINITY
     if (this.process) this.process.step()
     else if (!this.has('down')) {
       this.process = this.createProcess()
       void this.process.start()
     }
+  }
+
+  /** Runs the clock ahead by an election timeout. */
+  campaign(): void {
+    this.process?.rush(20)
   }
 
   crash({ isPowerLost, durationSteps }: Pick<CrashEvent, 'isPowerLost' | 'durationSteps'>): void {
@@ -141,17 +164,23 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
   faultFor(process: P, { syscall, path }: DiskCall): DiskFault | undefined {
     if (this.process === process && mutatingCalls.has(syscall)) this.#crashIfDue(1)
     if (this.process !== process) return { kind: 'hang' }
-    if (syscall === 'write' && this.has('full disk')) return { kind: 'error', code: 'ENOSPC' }
     if (syscall === 'fsync' && this.has('failing disk') && this.random.chance(0.3))
       return { kind: 'error', code: 'EIO' }
     return this.isDiskSlow(path) ? { kind: 'hang' } : undefined
   }
 
   /** Returns the failpoints for `process`, whose `sites` start the countdown of a pending crash. */
-  createFailpoints(process: P, sites: readonly string[]): FailpointRegistry {
+  createFailpoints(process: P, sites: readonly string[], onHit?: (site: string) => void): FailpointRegistry {
     const failpoints = new FailpointRegistry({ seed: 0 })
+    // A log rejects appends only once its preallocated segments are used up, which takes longer than most runs.
+    // Even then, a small append may fit.
+    for (const site of appendSites)
+      failpoints.arm(site, () =>
+        this.has('full disk') && this.random.chance(0.7) ? { value: 'ENOSPC' } : undefined,
+      )
     for (const site of sites)
       failpoints.arm(site, () => {
+        onHit?.(site)
         if (this.process !== process || this.pendingCrash?.site !== site) return
         this.pendingCrash = { ...this.pendingCrash, site: undefined }
         this.#crashIfDue(0)

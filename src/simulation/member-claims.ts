@@ -1,9 +1,15 @@
 /** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
 import assert from 'node:assert/strict'
-import { decodeMessage, decodePacket, PaxosStore, type ProtocolStore } from '../cluster/index.ts'
+import {
+  decodeMessage,
+  decodePacket,
+  PaxosStore,
+  type Protocol,
+  type ProtocolStore,
+} from '../cluster/index.ts'
 import { decodeRaftMessage, raftMessageTypes } from '../engines/index.ts'
 import type { Ballot } from '../paxos/index.ts'
-import { DurableStore, formatBreach, type PaxosClaim, type RaftClaim } from './claims.ts'
+import { DurableStore, formatBreach, type PaxosClaim, type RaftClaim, stateOf } from './claims.ts'
 import { storeDirectory } from './volume.ts'
 import type { MonitoredHost } from './world.ts'
 
@@ -20,7 +26,7 @@ export class MemberClaims {
 
   constructor(host: MonitoredHost) {
     this.#host = host
-    this.#durable = new DurableStore(host.volume.disk, storeDirectory)
+    this.#durable = new DurableStore(host.volume.disk, storeDirectory, host.world.schedule.tuning.protocol)
   }
 
   check(to: number, bytes: Uint8Array, store: ProtocolStore): void {
@@ -31,7 +37,10 @@ export class MemberClaims {
       store instanceof PaxosStore ? this.#paxosClaim(to, message.body, store) : raftClaim(to, message.body)
     if (claim === undefined) return
     world.report.claims += 1
-    const breach = this.#durable.findBreach(claim, store instanceof PaxosStore ? store.storage : undefined)
+    const breach = this.#durable.findBreach(
+      claim,
+      store instanceof PaxosStore ? stateOf(store.storage) : undefined,
+    )
     if (breach) world.history.fail(`member ${id} ${formatBreach(claim, breach, `to member ${to}`)}`)
   }
 
@@ -60,6 +69,12 @@ export class MemberClaims {
     const [promise, acceptedRound, _decided, entries] = [readBallot(), readBallot(), readIndex(), readIndex()]
     return { promise, acceptedRound, entries }
   }
+}
+
+export function kindOf(bytes: Uint8Array, protocol: Protocol): string {
+  const message = decodeMessage(bytes)
+  if (message?.kind !== 'engine') return `${message?.kind}`
+  return `${protocol === 'raft' ? decodeRaftMessage(message.body)?.type : decodePacket(message.body)?.kind}`
 }
 
 /** A request for votes claims nothing, because a candidate counts its own vote only once that is durable. */

@@ -31,7 +31,7 @@ import type { NumberedCommand } from './history.ts'
 import { Host, type HostProcess, restartSteps } from './host.ts'
 import { LeaderMonitor } from './leader-monitor.ts'
 import { LogMonitor } from './log-monitor.ts'
-import { MemberClaims } from './member-claims.ts'
+import { kindOf, MemberClaims } from './member-claims.ts'
 import { RecordingMachine } from './recording-machine.ts'
 import { splitChunks } from './split-chunks.ts'
 import { stateDirectory } from './tested-machine.ts'
@@ -140,6 +140,8 @@ class MemberProcess implements HostProcess {
   monitor: LeaderMonitor
   readonly #host: MemberHost
   readonly #transport: Transport
+  /** Sends a message without checking or recording it. */
+  readonly #send: Transport['send']
   readonly #calls = new Set<PendingCall>()
   readonly #hasFastDisk: boolean
   #member: Supervisor<NumberedCommand, number> | undefined
@@ -164,12 +166,16 @@ class MemberProcess implements HostProcess {
     this.#transport.start = (self, receiver) =>
       this.#isAlive ? start(self, receiver) : Promise.reject(new Error('The process has died'))
     const claims = new MemberClaims(host)
-    const send = this.#transport.send.bind(this.#transport)
+    this.#send = this.#transport.send.bind(this.#transport)
     this.#transport.send = (to, chunks) => {
-      // A flipped bit may have destroyed what was durable.
-      if (this.#isAlive && this.store && !host.volume.hasRotted)
-        for (const id of to) claims.check(id, Buffer.concat(chunks), this.store)
-      send(to, chunks)
+      const bytes = Buffer.concat(chunks)
+      for (const id of this.#isAlive ? to : []) {
+        // A flipped bit may have destroyed what was durable.
+        if (this.store && !host.volume.hasRotted) claims.check(id, bytes, this.store)
+        if (!host.volume.isWrong)
+          host.recordSend(id, kindOf(bytes, host.world.schedule.tuning.protocol), bytes)
+      }
+      this.#send(to, chunks)
     }
     // Split snapshots into chunks, so that transfers can be interrupted and resumed.
     const sendSnapshot = this.#transport.sendSnapshot.bind(this.#transport)
@@ -211,10 +217,15 @@ class MemberProcess implements HostProcess {
     const host = this.#host
     this.#nowMs += stepMs
     this.#wasFaulty ||= !host.isHealthy
+    this.hasSeenDiskError ||= host.has('full disk')
     if (host.has('pause')) return
     for (const { name, deadlineTick } of this.#calls)
       if (this.#ticks > deadlineTick)
         host.world.history.fail(`${name} on member ${host.id} ignored its timeout`)
+    for (const to of host.world.hosts.keys()) {
+      const old = host.pickOldMessage(to, 0.5)
+      if (old) this.#send([to], [old])
+    }
     host.stepDisk()
     this.#watchRepair()
     this.#watchDispute()
@@ -415,7 +426,7 @@ class MemberProcess implements HostProcess {
     const fault = host.faultFor(this, call)
     if (call.syscall === 'fsync' && (host.isDiskSlow(call.path) || !this.#hasFastDisk))
       this.#nowMs += slowFlushMs
-    if (fault?.kind === 'error') this.hasSeenDiskError = true
+    if (fault?.kind === 'error' || host.has('full disk')) this.hasSeenDiskError = true
     return fault
   }
 

@@ -12,6 +12,8 @@ import {
 /** A schedule under construction, at one step. */
 export interface Stage {
   readonly random: SeededRandom
+  /** The faults that are enabled. */
+  readonly faults: readonly SimulatedFault[]
   /** The ids used so far. */
   readonly ids: number[]
   /** Two random members, which differ if possible. */
@@ -22,6 +24,8 @@ export interface Stage {
   /** Either {@link member} or the leader. */
   readonly target: FaultEvent['member']
   add(member: FaultEvent['member'], action: FaultAction, afterSteps?: number): void
+  /** Postpones the next scenario. */
+  wait(steps: number): void
   request(): ClientRequest
 }
 
@@ -50,7 +54,8 @@ export type SimulatedFault =
   | 'bad link'
   | 'slow links'
   | 'partition'
-  | 'disputed election'
+  | 'churn'
+  | 'old messages'
   | 'overload'
   | 'membership'
   | 'wrong address'
@@ -61,7 +66,7 @@ export type SimulatedFault =
   | 'wrong removal'
   | 'transfer'
 
-export type WeightedScenario = readonly [weight: number, compose: (stage: Stage) => void]
+type WeightedScenario = readonly [weight: number, compose: (stage: Stage) => void]
 
 /** Limit on the ids of a run, because each needs its own WebAssembly instance. */
 const maxIds = 7
@@ -80,7 +85,7 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
   restart: [2, restart],
   pause: [1, hostFault('pause', 150)],
   clock: [2, clockJump],
-  'full disk': [1, hostFault('full disk', 30)],
+  'full disk': [2, hostFault('full disk', 60)],
   'failing disk': [3, failingDisk],
   'slow disk': [3, hostFault('slow disk', 200)],
   'hung disk': [1, hostFault('hung disk', 300)],
@@ -94,7 +99,8 @@ export const faultScenarios: Readonly<Record<SimulatedFault, WeightedScenario>> 
     3,
     ({ add, target, random }) => add(target, { kind: 'isolate', durationSteps: random.integer(10, 200) }),
   ],
-  'disputed election': [1, disputedElection],
+  churn: [12, churn],
+  'old messages': [3, hostFault('replay of old messages', 100)],
   overload: [1, overload],
   membership: [4, changeMembers],
   transfer: [
@@ -254,22 +260,44 @@ function slowLinks({ add, member, random }: Stage): void {
 }
 
 /**
- * Two candidates request votes in the same term, and the voters crash after replying to the first. A voter
- * that did not persist its vote would vote twice.
+ * One short round that splits the cluster, starts an election and proposes. It ends before the cluster has settled,
+ * so the next one starts from logs that differ, and from writes and messages in flight.
  */
-function disputedElection({ add, ids, member, other, random }: Stage): void {
-  const reboot = crash(random, { isPowerLost: true, durationSteps: 0 })
-  const campaign = { kind: 'clock', ticks: 20, wallMs: 0 } as const
-  const recoverySteps = 10
-  const votedAfter = recoverySteps + random.integer(4, 8)
-  for (const id of ids) {
-    add(id, reboot)
-    if (id !== member && id !== other) add(id, reboot, votedAfter)
+function churn({ add, wait, faults, ids, member, other, random, request }: Stage): void {
+  const durationSteps = random.integer(1, random.pick([2, 6, 10, 16]))
+  // The schedule stands still during the election, so a fault at step 0 hits that, and a later one the new leader.
+  const moment = (): number => random.pick([0, 1, random.integer(1, durationSteps)])
+  const has = (fault: SimulatedFault, share: number) => faults.includes(fault) && random.chance(share)
+  for (const kind of ['duplicate', 'delay', 'drop'] as const) {
+    const fault = { kind, every: random.integer(1, 3), delaySteps: random.integer(0, 6) }
+    if (has('bad link', kind === 'duplicate' ? 0.5 : 0.15))
+      add(member, { kind: 'link', fault, durationSteps: 8 }, moment())
   }
-  add(other, { kind: 'isolate', durationSteps: votedAfter })
-  add(member, campaign, recoverySteps)
-  add(member, { kind: 'link', fault: { kind: 'drop', from: member }, durationSteps: 60 }, votedAfter - 1)
-  add(other, campaign, votedAfter + recoverySteps)
+  for (const id of ids) {
+    const impair = (fault: HostFault): void =>
+      add(id, { kind: 'host fault', fault, durationSteps: random.integer(2, 12) }, moment())
+    for (const fault of ['slow disk', 'hung disk', 'full disk'] as const) if (has(fault, 0.2)) impair(fault)
+    if (has('failing disk', 0.05)) impair('failing disk')
+    if (has('old messages', 0.6)) impair('replay of old messages')
+    if (has('crash', 0.1)) add(id, crash(random, { durationSteps: 0 }), moment())
+    if (has('crash in write', 0.1))
+      add(id, crash(random, { durationSteps: 0, diskCalls: random.integer(1, 8) }), moment())
+  }
+  const propose = (id: FaultEvent['member'], count: number, at: number): void => {
+    for (let left = count; left > 0; left--) add(id, { kind: 'propose', ...request() }, at)
+  }
+  const isSplit = random.chance(0.85)
+  // What the old leader gets now is mostly never committed, but its minority may acknowledge it.
+  propose('leader', random.pick(isSplit ? [0, 0, 0, 1, 2, 12] : [0, 1]), 0)
+  add(member, {
+    kind: 'election',
+    order: random.shuffled(ids),
+    rival: random.pick([other, undefined]),
+    isSplit,
+    durationSteps,
+  })
+  propose(random.pick(['leader', member]), random.pick([0, 1, 1, 2]), moment())
+  wait(durationSteps)
 }
 
 function overload({ add, target, random, request }: Stage): void {

@@ -26,6 +26,8 @@ export const seedOptionNames: readonly string[] = ['faults', 'seeds', 'seed', 's
 export interface ScheduleViolation {
   readonly message: string
   readonly trace: string
+  /** Shrinking preserves this, so that it does not drift to a later symptom. */
+  readonly rule?: string | undefined
   /** The error that the code under test threw, if any. */
   readonly cause?: unknown
 }
@@ -63,35 +65,24 @@ export function addReport<K extends string>(total: Record<K, number>, report: Re
   for (const name of Object.keys(total) as K[]) total[name] += report[name]
 }
 
-/** Returns the violation of the shortest failing schedule that it finds. */
+const maxShrinkRuns = 100
+
+/**
+ * Returns the violation of the shortest failing schedule that it finds. It removes progressively smaller chunks
+ * of events, keeping each removal after which the run still fails (delta debugging, Zeller 1999).
+ */
 export async function minimize(
   schedule: FaultSchedule,
   original: ScheduleViolation,
   run: (schedule: FaultSchedule) => Promise<{ readonly violation: ScheduleViolation | undefined }>,
 ): Promise<ScheduleViolation> {
-  let smallest = original
-  await shrinkEvents(schedule.events, async (events) => {
-    const { violation } = await run({ ...schedule, events })
-    smallest = violation ?? smallest
-    return violation !== undefined
-  })
-  return smallest
-}
-
-/**
- * Shrinks a failing input by removing progressively smaller chunks, keeping each removal after which the
- * input still fails (delta debugging, Zeller 1999).
- */
-async function shrinkEvents<T>(
-  items: readonly T[],
-  stillFails: (items: readonly T[]) => Promise<boolean>,
-): Promise<readonly T[]> {
-  let smallest = items
-  for (let size = Math.ceil(smallest.length / 2); size > 0; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let from = 0; from < smallest.length; ) {
-      const candidate = [...smallest.slice(0, from), ...smallest.slice(from + size)]
-      if (await stillFails(candidate)) smallest = candidate
-      else from += size
+  let [events, smallest, runs] = [schedule.events, original, 0]
+  for (let size = events.length; size > 0; size >>= 1) {
+    // Start at the end, where the events follow the violation.
+    for (let end = events.length; end > 0 && runs++ < maxShrinkRuns; end -= size) {
+      const fewer = events.filter((_, position) => position < end - size || position >= end)
+      const { violation } = await run({ ...schedule, events: fewer })
+      if (violation && violation.rule === original.rule) [events, smallest] = [fewer, violation]
     }
   }
   return smallest

@@ -7,13 +7,13 @@ import type { Codec } from '../codec/index.ts'
 import { checkCodec } from '../log/index.ts'
 import type { PaxosStorage } from '../paxos/index.ts'
 import type { RaftStorage } from '../raft/index.ts'
-import type { PaxosClaim, RaftClaim } from './claims.ts'
+import { nameCommand, type PaxosClaim, type RaftClaim } from './claims.ts'
 import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
-import { type EngineRun, runEngine } from './engine-cluster.ts'
-import { formatEvent, type NodeEvent, nameCommand } from './engine-history.ts'
+import { type EngineRun, phaseSteps, phases, runEngine } from './engine-cluster.ts'
+import { formatEvent, type NodeEvent } from './engine-history.ts'
 import type { Engine } from './engine-process.ts'
 import { type FaultEvent, type FaultSchedule, storageCrashSites } from './fault-schedule.ts'
-import { generateSchedule, selectSwarm } from './generate-schedule.ts'
+import { generateEvents, generateSchedule } from './generate-schedule.ts'
 import { withReplacedGlobals } from './process-globals.ts'
 import {
   addReport,
@@ -41,7 +41,8 @@ const engineFaults = [
   'bad link',
   'slow links',
   'partition',
-  'disputed election',
+  'churn',
+  'old messages',
   'overload',
 ] as const
 
@@ -97,10 +98,8 @@ const determinismAdvice =
  *
  * Within the nodes, the global timers, clocks and `Math.random` are simulated. Other code is unaffected.
  *
- * @throws {SimulationError} If a claim is not durable, a leader or a commit lacks a majority, a term has two leaders,
- *   nodes apply different commands,
- *   an acknowledged command is lost, a node stops on a healthy disk, or a healthy quorum makes no progress. Also
- *   if a run checks no claim, elects no leader or is not deterministic.
+ * @throws {SimulationError} If the engine breaks a rule of consensus, which the message names. Also if a run checks
+ *   no claim, elects no leader or is not deterministic.
  * @throws {InvalidArgumentError} If an option is unknown or invalid.
  */
 export async function simulateEngine<Message, T = Uint8Array>(
@@ -145,33 +144,47 @@ function toEngine(options: AnyOptions): Engine {
   return { protocol, codecs, start: start as Engine['start'], claims }
 }
 
-/** Adapts a schedule for members: an engine serves no reads, and has only the failpoints of its store. */
-function generateEngineSchedule(seed: number, { nodes, faults }: AnyOptions): FaultSchedule {
+/** Each phase of a run has its own subset of the faults. In all but one, rounds of churn inject them. */
+function generateEngineSchedule(seed: number, { nodes, faults = engineFaults }: AnyOptions): FaultSchedule {
   const random = new SeededRandom(seed, 'engine')
-  const schedule = generateSchedule(seed, {
-    commands: () => undefined,
-    members: nodes ?? random.pick([3, 3, 3, 4, 5]),
-    faults: faults ?? selectSwarm(random, engineFaults),
+  const members = nodes ?? ([3, 5, 3, 4, 5][seed % 5] as number)
+  let number = 0
+  const request = () => ({
+    number: ++number,
+    command: nameCommand('command', number),
+    hasKey: false,
+    abortSteps: undefined,
   })
+  const calmPhase = random.integer(0, phases - 1)
+  const events = Array.from({ length: phases }, (_, phase) => {
+    const only = faults.includes('churn') && phase !== calmPhase ? 'churn' : undefined
+    const swarm = faults.filter((fault) => fault !== 'churn' && random.chance(0.5))
+    if (phase > 0 && faults.length === 0) return []
+    const from = phase * phaseSteps
+    return generateEvents(
+      random,
+      { members, victim: 1, faults: swarm, only, request },
+      from,
+      from + (only ? 90 : 230),
+    )
+  })
+  // An engine serves no reads, and has only the failpoints of its store.
   const adapt = (event: FaultEvent): FaultEvent[] => {
-    if (event.kind === 'propose')
-      return [
-        { ...event, command: nameCommand('command', event.number), hasKey: false, abortSteps: undefined },
-      ]
     if (event.kind === 'crash') return [{ ...event, site: event.site && storageCrashSites[event.site] }]
     return event.kind === 'read' || event.kind === 'snapshot' ? [] : [event]
   }
-  const lasting = (['down', 'isolated'] as const).filter(
-    (fault) => faults?.includes(fault === 'down' ? 'crash' : 'partition') ?? true,
+  const lasting = (['down', 'isolated'] as const).filter((fault) =>
+    faults.includes(fault === 'down' ? 'crash' : 'partition'),
   )
   return {
-    ...schedule,
-    events: schedule.events.flatMap(adapt),
+    ...generateSchedule(seed, { commands: () => undefined, members, faults: [] }),
+    events: events.flat().flatMap(adapt),
+    // With one turn, every write outlasts the step that began it.
+    turnsPerStep: random.pick([1, 2, 4]),
     // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
     lastingFault: random.pick(lasting) ?? 'down',
-    lastingDelaySteps: 0,
     // Each check of a claim may read the last segment.
-    segmentBytes: 8192,
+    segmentBytes: 4096,
   }
 }
 

@@ -2,14 +2,16 @@
 import { setImmediate } from 'node:timers/promises'
 import { SeededRandom } from '../../failpoints/index.ts'
 import { TimeSlice } from '../base/index.ts'
-import { type FaultEvent, formatEvent } from './fault-schedule.ts'
+import { type ElectionEvent, type FaultEvent, formatEvent } from './fault-schedule.ts'
 import type { Environment, Host } from './host.ts'
 import { formatStep } from './timeline.ts'
+
+export type InstantEvent = Exclude<FaultEvent, { kind: 'election' }>
 
 /** An event whose effect depends on the program that the hosts run. */
 export type OwnEvent = Exclude<
   FaultEvent,
-  { kind: 'crash' | 'restart' | 'host fault' | 'clock' | 'isolate' | 'link' }
+  { kind: 'crash' | 'restart' | 'host fault' | 'clock' | 'isolate' | 'link' | 'election' }
 >
 
 /** Thrown to end a run once its history has a violation. */
@@ -19,6 +21,9 @@ export const forever: number = Number.POSITIVE_INFINITY
 
 /** One minute of simulated time, which allows for many split elections. */
 export const patienceSteps = 2400
+
+/** Time that a candidate gets before the next one campaigns. */
+const campaignSteps = 8
 
 export abstract class SimulatedCluster<H extends Host, W extends Environment<H>> {
   readonly world: W
@@ -91,18 +96,18 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
     }
   }
 
-  /** Executes the events of the schedule, whose steps count from now. */
-  async injectFaults(): Promise<void> {
-    const { schedule, timeline } = this.world
-    const start = timeline.step
-    for (const event of schedule.events.filter(({ at }) => at < schedule.durationSteps)) {
-      while (timeline.step < start + event.at) await this.step()
-      this.perform(event)
+  /** Executes the events in the steps `[from, to)` of the schedule, starting now. */
+  async injectFaults(from = 0, to: number = this.world.schedule.durationSteps): Promise<void> {
+    let now = from
+    for (const event of this.world.schedule.events.filter(({ at }) => from <= at && at < to)) {
+      for (; now < event.at; now++) await this.step()
+      if (event.kind === 'election') await this.#elect(event)
+      else this.perform(event)
     }
-    while (timeline.step < start + schedule.durationSteps) await this.step()
+    for (; now < to; now++) await this.step()
   }
 
-  perform(event: FaultEvent): void {
+  perform(event: InstantEvent): void {
     const host = event.member === 'leader' ? this.leader : this.world.hosts.get(event.member)
     if (host === undefined) return
     const { timeline, network } = this.world
@@ -169,6 +174,25 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
 
   protected stepHosts(): void {
     for (const host of this.world.hosts.values()) host.step()
+  }
+
+  /** The voters campaign in turn, because one with a stale log or term loses. Returns as soon as one leads. */
+  async #elect(event: FaultEvent & ElectionEvent): Promise<void> {
+    const { hosts, network, timeline } = this.world
+    const { leader } = this
+    const others = event.order.toSorted((a, b) => Number(a === leader?.id) - Number(b === leader?.id))
+    const voters = others.splice(0, (others.length >> 1) + 1)
+    this.note({ ...event, order: voters })
+    const heal = network.partition(voters, event.isSplit ? others : [])
+    const isElected = (): boolean => this.leader !== leader && voters.includes(this.leader?.id ?? 0)
+    // Let the links of the last round come up again.
+    await this.step()
+    if (event.rival !== voters[0]) hosts.get(event.rival ?? 0)?.campaign()
+    for (const id of [...voters, ...voters]) {
+      if (!isElected()) hosts.get(id)?.campaign()
+      for (let step = 0; step < campaignSteps && !isElected(); step++) await this.step()
+    }
+    timeline.after(event.durationSteps, heal)
   }
 
   #breakForGood(host: H): void {

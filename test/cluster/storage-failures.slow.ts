@@ -60,12 +60,12 @@ forEachProtocol((protocol, test) => {
   test('the backoff keeps growing on a full disk, where the store opens but cannot append', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     const [leader, full] = await cluster.ready()
-    full.disk.capacityBytes = full.disk.usedBytes
+    full.inject('full disk', Number.POSITIVE_INFINITY)
     await cluster.write(leader.id, 'x'.repeat(300_000))
     await cluster.while(() => full.count('failed') < 4)
     expect(retryDelays(full)).toEqual([250, 500, 1000, 2000])
     expect(full.supervisor.status.failure?.reason).toBe('no_space')
-    full.disk.capacityBytes = Number.POSITIVE_INFINITY
+    full.heal()
     await cluster.ready()
     expect(await cluster.write(full.id)).toBe(2)
   })

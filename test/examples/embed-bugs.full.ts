@@ -26,7 +26,7 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
   'swallows a write error': [
     persist,
     `${persist}.catch(() => {})`,
-    /before (they were|that \w+ was) durable|while it was durable on/,
+    /before (they were|that \w+ was) durable|Commit Quorum violated/,
   ],
   'purges before the snapshot': [
     "await writeSnapshot(next, 'create')",
@@ -36,7 +36,7 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
   'does not wait for its own flush as the leader': [
     persist,
     `const saved = persist(ready, received); if (!isLeader()) await saved`,
-    /while it was durable on|before that term was durable/,
+    /Commit Quorum violated|before that term was durable/,
   ],
   'does not load a received snapshot': [
     '[received, [...received.data],',

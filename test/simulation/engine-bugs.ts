@@ -1,53 +1,159 @@
-/** The bugs of the small engines, and how `simulateEngine` must report them. */
+/** Bugs to plant in the small engines, and how `simulateEngine` must report them. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import typescript from 'typescript'
+import * as ballots from '../../src/paxos/ballot.ts'
 import {
   type EngineFault,
   type EngineReport,
   type SeedOptions,
   simulateEngine,
 } from '../../src/simulation/index.ts'
-import { type PaxosBug, smallPaxos } from './small-paxos.ts'
-import { type RaftBug, smallRaft } from './small-raft.ts'
+
+type Edit = readonly [find: string, replace: string]
 
 interface EngineBug {
   readonly name: string
   readonly violation: RegExp
-  /** Whether each single seed must find it. */
-  readonly isCertain: boolean
   simulate(options: SeedOptions<EngineFault>): Promise<EngineReport>
 }
 
-const raft = (bug: RaftBug, violation: RegExp, isCertain = true): EngineBug => ({
-  name: `Raft: ${bug}`,
-  violation,
-  isCertain,
-  simulate: (options) => simulateEngine({ ...smallRaft(bug), ...options }),
-})
+/** Returns the options of a small engine whose source has been edited. */
+export function editEngine(
+  protocol: 'Raft' | 'Paxos',
+  ...edits: readonly Edit[]
+): Parameters<typeof simulateEngine>[0] {
+  let source = readFileSync(`test/simulation/small-${protocol.toLowerCase()}.ts`, 'utf8')
+  for (const [find, replace] of edits) {
+    assert.equal(source.split(find).length, 2, `The engine must contain this exactly once: ${find}`)
+    source = source.replace(find, () => replace)
+  }
+  const code = typescript.transpile(source, {
+    target: typescript.ScriptTarget.ES2022,
+    module: typescript.ModuleKind.CommonJS,
+  })
+  return new Function('exports', 'require', `${code}; return small${protocol}()`)({}, () => ballots)
+}
 
-const paxos = (bug: PaxosBug, violation: RegExp, isCertain = true): EngineBug => ({
-  name: `Paxos: ${bug}`,
-  violation,
-  isCertain,
-  simulate: (options) => simulateEngine({ ...smallPaxos(bug), ...options }),
-})
+const bugIn =
+  (protocol: 'Raft' | 'Paxos') =>
+  (name: string, violation: RegExp, ...edits: readonly Edit[]): EngineBug => ({
+    name: `${protocol}: ${name}`,
+    violation,
+    simulate: (options) => simulateEngine({ ...editEngine(protocol, ...edits), ...options }),
+  })
+const [raft, paxos] = [bugIn('Raft'), bugIn('Paxos')]
 
-const lostCommand = /where node \d had applied|stopped on a healthy disk|while it was durable on|went back/
+const before = (find: string, code: string): Edit => [find, `${code}; ${find}`]
+const staleTerm = 'message.term < term'
+const staleBallot = 'compareBallots(ballot, promise) < 0'
+const unsafeCommit = /(Commit Quorum|Leader Completeness) violated/
 
-export const engineBugs: readonly EngineBug[] = [
-  raft('forgotten vote', /node \d granted its vote in term \d+ before that vote was durable/),
+/** Every seed finds these. */
+export const blatantBugs: readonly EngineBug[] = [
+  raft('forgotten vote', /Durability violated: node \d granted its vote in term \d+ before/, [
+    'term, votedFor }',
+    'term }',
+  ]),
+  raft('election without a quorum', /Election Safety violated/, before('await reply(peers', 'lead()')),
   raft(
-    'election without a quorum',
-    /became the leader in term \d+ with the durable votes of|already elected/,
+    'commit without a quorum',
+    /Commit Quorum violated/,
+    before('await committed', 'if (progress) applyThrough(index)'),
   ),
-  raft('commit without a quorum', /(applied|acknowledged) \S+ while it was durable on only node \d/),
-  raft('early acknowledgement to the client', /acknowledged \S+ while it was durable on only node \d/),
-  raft('longest log wins', lostCommand),
-  raft('truncation by a stale append', /removed entries that it had acknowledged earlier/, false),
-  raft('conflict acknowledged early', /acknowledged the entries through index \d+ of term \d+ before/, false),
-  paxos('unsynced promise', /node \d promised ballot \(.*\) before that promise was durable/),
-  paxos('early accept', /node \d (accepted round|acknowledged \d+ entries in round) .* durable/),
-  paxos('forgotten accepted round', /node \d accepted round \(.*\) before that accepted round was durable/),
-  paxos('swallowed error', /before (they were|that .* was) durable|Let that error escape/, false),
-  paxos('accepted round not loaded', /reported round .* although it had accepted a later one/),
-  paxos('late replacement', /acknowledged \d+ entries in round .* before they were durable/, false),
-  paxos('longest log wins', lostCommand, false),
+  raft('early acknowledgement to the client', /Commit Quorum violated: node \d acknowledged/, [
+    'await committed',
+    '',
+  ]),
+  paxos('reply before the flush', /Durability violated: node \d promised ballot/, ['await durable', '']),
+  paxos('early accept', /Durability violated: node \d (accepted round|acknowledged)/, [
+    'await durable',
+    "if (message?.kind !== 'accepted') await durable",
+  ]),
+  paxos('forgotten accepted round', /before that accepted round was durable/, [
+    "{ kind: 'setAcceptedRound', ballot },",
+    '',
+  ]),
+]
+
+/** These need faults, mostly several at once. */
+export const subtleBugs: readonly EngineBug[] = [
+  raft('longest log wins', /Leader Completeness violated: node \d became the leader/, [
+    'message.last.term - log.lastLogId.term',
+    '0',
+  ]),
+  raft(
+    'truncation by a stale append',
+    /Durability violated: node \d removed/,
+    before('const replied', 'if (index >= applied.length && entries.length > 0) log.truncate(index + 1)'),
+  ),
+  raft(
+    'truncation and append in two writes',
+    /Durability violated: node \d removed/,
+    before(
+      'const replied',
+      'if (index >= log.lastIndex && previous.index >= applied.length) log.truncate(previous.index + 1)',
+    ),
+  ),
+  raft('conflict acknowledged early', /Durability violated: node \d acknowledged/, [
+    "const replied = reply([from], { kind: 'appended', term, index }, entries)",
+    `const isEarly = entries[0] && log.match(entries.at(-1)).kind === 'conflict' && storage.hardState.currentTerm === term
+     const replied = reply([from], { kind: 'appended', term, index }, entries)
+     if (isEarly) send(from, { kind: 'appended', term, index })`,
+  ]),
+  raft(
+    'repeated append acknowledged at once',
+    /Durability violated/,
+    before(
+      'const replied',
+      "if (entries[0]?.term === term && log.match(entries.at(-1)).kind === 'same') return send(from, { kind: 'appended', term, index })",
+    ),
+  ),
+  raft('append acknowledged on a full disk', /Durability violated/, ['=== false) return', '!== false)']),
+  raft('vote from an earlier term', /Election Safety violated/, [
+    staleTerm,
+    `${staleTerm} && message.kind !== 'vote'`,
+  ]),
+  raft('repeated vote', /Election Safety violated/, ['votes?.add(from)', 'votes?.add({})']),
+  raft('acknowledgement from an earlier term', unsafeCommit, [
+    staleTerm,
+    `${staleTerm} && (message.kind !== 'appended' || message.index > log.lastIndex)`,
+  ]),
+  raft('commit of an earlier term (figure 8)', /Leader Completeness violated: node \d applied/, [
+    ' && log.term(committed) === term',
+    '',
+  ]),
+  raft('leader counts itself before its flush', unsafeCommit, ['storage.durable.index', 'log.lastIndex']),
+  raft('term of the previous entry ignored', /Log Matching violated/, [
+    ".kind !== 'same'",
+    ".kind === 'beyond'",
+  ]),
+  paxos('swallowed error', /Durability violated/, ['await durable', 'await durable.catch(() => {})']),
+  paxos('accepted round not loaded', /although it had accepted a later one/, [
+    'storage.getAcceptedRound() ?? ',
+    '',
+  ]),
+  paxos('round and log in two writes', /Leader Completeness violated: node \d made a write/, [
+    'storage.writeAtomically(ops)',
+    'for (const op of ops) storage.writeAtomically([op])',
+  ]),
+  paxos('stale entries kept in a new round', /Log Matching violated/, [
+    'from: applied.length, entries: log.slice(applied.length)',
+    'from: Math.min(log.length, storage.nextIndex), entries: log.slice(storage.nextIndex)',
+  ]),
+  paxos(
+    'truncation by a stale accept',
+    /Durability violated: node \d removed/,
+    before('for (const command', 'if (log.length >= applied.length) storage.appendOnPrefix(log.length, [])'),
+  ),
+  paxos('longest log wins', unsafeCommit, ['compareBallots(b.round, a.round)', '0']),
+  paxos('promise for an earlier ballot', /Election Safety violated/, [
+    staleBallot,
+    `${staleBallot} && message.kind !== 'promise'`,
+  ]),
+  paxos('repeated promise', /Election Safety violated/, ['promises.set(from,', 'promises.set({},']),
+  paxos('acknowledgement from an earlier round', unsafeCommit, [
+    staleBallot,
+    `${staleBallot} && message.kind !== 'accepted'`,
+  ]),
 ]

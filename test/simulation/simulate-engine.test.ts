@@ -4,7 +4,7 @@ import { setImmediate as nextTurn, scheduler, setTimeout as sleep } from 'node:t
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/api/holdfast.ts'
 import { type RaftEngineOptions, SimulationError, simulateEngine } from '../../src/simulation/index.ts'
-import { engineBugs } from './engine-bugs.ts'
+import { blatantBugs, editEngine } from './engine-bugs.ts'
 import { smallPaxos } from './small-paxos.ts'
 import { type RaftMessage, smallRaft } from './small-raft.ts'
 
@@ -37,27 +37,94 @@ test('correct engines pass, even at the same time, and the globals are restored'
   expect(globals().filter((value, at) => value !== before[at])).toEqual([])
 })
 
-test.for(engineBugs.filter(({ isCertain }) => isCertain))('finds $name', async ({ simulate, violation }) => {
+test.for(blatantBugs)('finds $name', async ({ simulate, violation }) => {
   await expect(simulate({ seed: 1, seeds: 1, shrink: false })).rejects.toThrow(violation)
 })
 
-test('a failure shows the message, the claim, the disk, the last events, a short trace and the seed', async () => {
-  const error = await simulateEngine({ ...smallRaft('forgotten vote'), seed: 5 }).catch((caught) => caught)
+test('a failure shows the rule, the message, the claim, the disk, related events, a short trace and the seed', async () => {
+  const error = await blatantBugs[0]?.simulate({ seed: 5 }).catch((caught) => caught)
   expect(error).toBeInstanceOf(SimulationError)
   expect(error.seed).toBe(5)
   expect(error.message).toMatchInlineSnapshot(`
-    "Simulation failed with seed 5: node 1 granted its vote in term 1 before that vote was durable
-      Message: to node 4: { kind: 'vote', term: 1 }
-      Claim:   { term: 1, vote: 4 }
+    "Simulation failed with seed 5: Durability violated: node 2 granted its vote in term 1 before that vote was durable
+      Message: to node 1: { kind: 'vote', term: 1 }
+      Claim:   { term: 1, vote: 1 }
       On disk: term 1, no vote, no entries, no snapshot
-    Last events of node 1:
-         1  node 1 starts
-        32  node 1 receives from node 4: { kind: 'request vote', term: 1, last: { index: 0, term: 0 } }
-        32  node 1 sends to node 4, claiming { term: 1, vote: 4 }: { kind: 'vote', term: 1 }
+    Related events:
+         1  node 2 starts
+        35  node 2 receives from node 1: { kind: 'request vote', term: 1, last: { index: 0, term: 0 } }
+        35  node 2 sends to node 1, claiming { term: 1, vote: 1 }: { kind: 'vote', term: 1 }
     Trace:
-         0  a cluster of 4 starts
+         0  a cluster of 3 starts
     To reproduce, pass \`seed: 5\`"
   `)
+})
+
+test('a failure shows what happened to the offending entry', async () => {
+  const engine = editEngine('Raft', ['await committed', 'applyThrough(index)'])
+  await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
+    /Commit Quorum violated: node \d \w+ (\S+) of term 1 at index .*Node 3: .*is asked to propose \1/s,
+  )
+})
+
+test('nodes may store equal entries as different bytes', async () => {
+  let writes = 0
+  const encode = (data: Uint8Array | string) => Buffer.concat([Buffer.of(writes++), Buffer.from(data)])
+  await run({ codec: { name: 'numbered', encode, decode: (bytes) => bytes.subarray(1) } })
+  const entryCodec = {
+    name: 'numbered',
+    encode,
+    decode: (bytes: Uint8Array) => `${Buffer.from(bytes.subarray(1))}`,
+  }
+  await simulateEngine({ ...smallPaxos(), ...quick, entryCodec })
+})
+
+test('a full disk rejects appends, and leaves the store usable', async () => {
+  const outcomes = new Set<string>()
+  await run({
+    faults: ['full disk'],
+    seeds: 2,
+    start(context) {
+      const save = context.storage.save.bind(context.storage)
+      let failure = 'nothing'
+      context.storage.save = async (changes) => {
+        await save(changes).catch((error) => {
+          failure = `${error.reason}, in doubt: ${error.inDoubt}`
+          throw error
+        })
+        outcomes.add(`saved after ${failure}`)
+      }
+      return correct.start(context)
+    },
+  })
+  expect(outcomes).toContain('saved after no_space, in doubt: false')
+})
+
+test.for([
+  [['churn', 'crash', 'slow disk', 'partition'], []],
+  [
+    ['churn', 'old messages'],
+    ['append', 'appended', 'rejected', 'request vote', 'vote'],
+  ],
+] as const)('with %j, these messages arrive out of order: %j', async ([faults, kinds]) => {
+  const [reordered, latest] = [new Set<string>(), new Map<string, number>()]
+  let sent = 0
+  await run({
+    faults,
+    async start(context) {
+      const send = (to: number, message: RaftMessage) =>
+        context.send(to, Object.assign({ number: ++sent }, message))
+      const node = await correct.start({ ...context, send })
+      const receive = (message: RaftMessage, from: number) => {
+        const [link, number] = [`${from} ${context.id}`, Reflect.get(message, 'number')]
+        if (number <= (latest.get(link) ?? 0)) reordered.add(message.kind)
+        else latest.set(link, number)
+        return node.receive(message, from)
+      }
+      return { ...node, receive }
+    },
+  })
+  expect([...reordered].sort()).toEqual(kinds)
 })
 
 test('a run without claims fails with advice', async () => {
@@ -90,7 +157,9 @@ test('a node that ignores a failed write for good is told what to do', async () 
     const node = await correct.start({ ...context, clock })
     return { ...node, receive: (...message) => guard(() => node.receive(...message)) }
   }
-  await expect(run({ start, faults: ['full disk'] })).rejects.toThrow(/did not apply.*Let that error escape/s)
+  await expect(run({ start, faults: ['churn', 'failing disk'], seeds: 10 })).rejects.toThrow(
+    /did not apply.*Let that error escape/s,
+  )
 })
 
 test('each node has simulated timers and clocks, while other code keeps the real ones', async () => {

@@ -1,16 +1,7 @@
-/** A minimal Raft without snapshots for the tests of `simulateEngine`, with optional bugs. It runs on `clock`. */
-import type { LogId } from '../../src/base/index.ts'
+/** A minimal Raft without snapshots for the tests of `simulateEngine`. It runs on `clock`. */
+import type { LogId, WriteFailedError } from '../../src/base/index.ts'
 import type { RaftEntry, RaftStorage } from '../../src/raft/index.ts'
 import type { EngineContext, EngineNode, RaftEngineOptions } from '../../src/simulation/index.ts'
-
-export type RaftBug =
-  | 'forgotten vote'
-  | 'truncation by a stale append'
-  | 'conflict acknowledged early'
-  | 'election without a quorum'
-  | 'commit without a quorum'
-  | 'longest log wins'
-  | 'early acknowledgement to the client'
 
 type Append = { kind: 'append'; previous: LogId; entries: RaftEntry[]; commit: number }
 export type RaftMessage = { term: number } & (
@@ -20,9 +11,9 @@ export type RaftMessage = { term: number } & (
   | { kind: 'appended' | 'rejected'; index: number }
 )
 
-export function smallRaft(bug?: RaftBug): RaftEngineOptions<RaftMessage, Uint8Array> {
+export function smallRaft(): RaftEngineOptions<RaftMessage, Uint8Array> {
   return {
-    start: (context) => start(context, bug),
+    start,
     claims(message, { to }) {
       const { kind, term } = message
       if (kind === 'vote') return { term, vote: to }
@@ -31,10 +22,14 @@ export function smallRaft(bug?: RaftBug): RaftEngineOptions<RaftMessage, Uint8Ar
   }
 }
 
-function start(
-  { id, ids, storage, clock, random, send }: EngineContext<RaftStorage, RaftMessage>,
-  bug: RaftBug | undefined,
-): EngineNode<RaftMessage> {
+function start({
+  id,
+  ids,
+  storage,
+  clock,
+  random,
+  send,
+}: EngineContext<RaftStorage, RaftMessage>): EngineNode<RaftMessage> {
   const { log } = storage
   const peers = ids.filter((peer) => peer !== id)
   const quorum = Math.floor(ids.length / 2) + 1
@@ -51,23 +46,18 @@ function start(
       postponeElection()
       if (progress) return
       ;[term, votedFor, votes] = [term + 1, id, new Set([id])]
-      if (bug === 'election without a quorum') lead()
       await reply(peers, { kind: 'request vote', term, last: log.lastLogId })
     })
   }
 
   async function reply(to: readonly number[], message: RaftMessage, entries: RaftEntry[] = []) {
-    const [only, ...others] = entries
-    // The bug is confined to replies that the durable term and the length of the old log would justify.
-    const isEarly =
-      bug === 'conflict acknowledged early' &&
-      only !== undefined &&
-      others.length === 0 &&
-      log.match(only).kind === 'conflict' &&
-      storage.hardState?.currentTerm === term
-    const hardState = { currentTerm: term, votedFor: bug === 'forgotten vote' ? undefined : votedFor }
-    const saved = storage.save({ hardState, entries })
-    if (!isEarly) await saved
+    try {
+      await storage.save({ hardState: { currentTerm: term, votedFor }, entries })
+    } catch (error) {
+      // A full disk rejects the entries and leaves the store usable. The leader sends them again.
+      if ((error as WriteFailedError).inDoubt === false) return
+      throw error
+    }
     for (const peer of to) send(peer, message)
   }
 
@@ -90,8 +80,6 @@ function start(
     if (log.match(previous).kind !== 'same')
       return reply([from], { kind: 'rejected', term, index: Math.min(previous.index - 1, log.lastIndex) })
     const index = previous.index + entries.length
-    if (bug === 'truncation by a stale append' && index >= applied.length && entries.length > 0)
-      log.truncate(index + 1)
     const replied = reply([from], { kind: 'appended', term, index }, entries)
     applyThrough(Math.min(commit, previous.index))
     return replied
@@ -125,8 +113,7 @@ function start(
         peer.next = Math.max(peer.match, Math.min(message.index, peer.next - 1)) + 1
       if (message.kind === 'vote' && (votes?.add(from).size ?? 0) >= quorum) lead()
       if (message.kind !== 'request vote' || (votedFor ?? from) !== from) return
-      const termOrder = bug === 'longest log wins' ? 0 : message.last.term - log.lastLogId.term
-      if ((termOrder || message.last.index - log.lastIndex) < 0) return
+      if ((message.last.term - log.lastLogId.term || message.last.index - log.lastIndex) < 0) return
       votedFor = from
       postponeElection()
       await reply([from], { kind: 'vote', term })
@@ -135,8 +122,7 @@ function start(
       const index = log.lastIndex + 1
       const committed = new Promise<void>((resolve) => waiting.set(command, resolve))
       await storage.save({ entries: [{ index, term, kind: 'command', data: Buffer.from(command) }] })
-      if (bug === 'commit without a quorum' && progress) applyThrough(index)
-      if (bug !== 'early acknowledgement to the client') await committed
+      await committed
     },
     status: () => ({ isLeader: progress !== undefined, term, applied }),
   }

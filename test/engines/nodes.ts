@@ -102,32 +102,41 @@ export interface PaxosNode extends EngineNode {
   readonly engine: OmniPaxos
 }
 
-export async function startPaxosNodes(...ids: readonly number[]): Promise<PaxosNode[]> {
+export function startPaxosNodes(...ids: readonly number[]): Promise<PaxosNode[]> {
+  return Promise.all(ids.map((id) => startPaxosNode(id, ids)))
+}
+
+/** @param copied Decided entries that the node has copied from a peer, without accepting their round. */
+export async function startPaxosNode(
+  id: number,
+  ids: readonly number[],
+  copied: readonly Uint8Array[] = [],
+): Promise<PaxosNode> {
   const start = await loadOmniPaxos()
-  return ids.map((id) => {
-    const storage = new PaxosStorage(new MemoryLog(), { entryCodec: bytesCodec })
-    const sent: SentMessage[] = []
-    const engine = start({
-      id,
-      configurationId: 1,
-      nodes: ids,
-      storage,
-      baseIndex: 0,
-      roundTicks: 4,
-      admit: () => true,
-      send: (to, chunks) => sent.push({ from: id, to, data: Buffer.concat(chunks) }),
-    })
-    return {
-      id,
-      engine,
-      get applied() {
-        return storage.getEntries(0, Math.min(storage.getDecidedIdx(), storage.logStore.nextIndex)).map(text)
-      },
-      propose: (data) => engine.leader() === id && engine.append(data),
-      receive: (from, message) => engine.receive(from, message),
-      work: () => sent.splice(0),
-    }
+  const storage = new PaxosStorage(new MemoryLog(), { entryCodec: bytesCodec })
+  storage.appendEntries(copied)
+  storage.setDecidedIdx(copied.length)
+  const sent: SentMessage[] = []
+  const engine = start({
+    id,
+    configurationId: 1,
+    nodes: ids,
+    storage,
+    baseIndex: 0,
+    roundTicks: 4,
+    admit: () => true,
+    send: (to, chunks) => sent.push({ from: id, to, data: Buffer.concat(chunks) }),
   })
+  return {
+    id,
+    engine,
+    get applied() {
+      return storage.getEntries(0, Math.min(storage.getDecidedIdx(), storage.logStore.nextIndex)).map(text)
+    },
+    propose: (data) => engine.leader() === id && engine.append(data),
+    receive: (from, message) => engine.receive(from, message),
+    work: () => sent.splice(0),
+  }
 }
 
 /** Delivers messages until there are none. */

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import { paxosTest } from './engine-test.ts'
-import { type PaxosNode, settle, startPaxosNodes } from './nodes.ts'
+import { type PaxosNode, settle, startPaxosNode, startPaxosNodes } from './nodes.ts'
 
 /** A promise has a u32 length, four bytes that name its kind and its nodes, and four for the promised ballot. */
 const acceptedConfigurationOffset = 12
@@ -27,5 +27,27 @@ paxosTest(
     expect(candidate.receive(follower.id, promise)).toBe(true)
     settle([follower, candidate])
     expect(candidate.applied).toEqual(['a'])
+  },
+)
+
+paxosTest(
+  'a candidate that has copied the log counts a voter with a later round but fewer entries',
+  async () => {
+    const ids = [1, 2, 3, 4, 5]
+    const nodes = await startPaxosNodes(...ids)
+    const [leader, , current, lagging] = nodes as [PaxosNode, PaxosNode, PaxosNode, PaxosNode]
+    settle(nodes)
+    leader.engine.campaign()
+    settle(nodes)
+    for (const entry of 'ab') leader.propose(Buffer.from(entry))
+    settle(nodes.slice(0, 3))
+
+    const candidate = await startPaxosNode(5, ids, [Buffer.from('a')])
+    const quorum = [current, lagging, candidate]
+    candidate.engine.campaign()
+    settle(quorum)
+    candidate.propose(Buffer.from('c'))
+    settle(quorum)
+    expect(quorum.map(({ applied }) => applied.join(''))).toEqual(['abc', 'abc', 'abc'])
   },
 )

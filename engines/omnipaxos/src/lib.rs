@@ -148,7 +148,10 @@ impl Node {
         if let Message::SequencePaxos(message) = &mut message {
             match &mut message.msg {
                 PaxosMsg::AcceptSync(accept) => align_sync(&mut accept.log_sync),
-                PaxosMsg::Promise(promise) => promise.log_sync.iter_mut().for_each(align_sync),
+                PaxosMsg::Promise(promise) => {
+                    ignore_short_log(promise);
+                    promise.log_sync.iter_mut().for_each(align_sync);
+                }
                 _ => (),
             }
         }
@@ -203,6 +206,20 @@ impl Node {
             self.excluded_rounds = 0;
             self.paxos.try_become_leader();
         }
+    }
+}
+
+/// A candidate that has copied decided entries can have more of them than a voter with a later accepted round.
+/// That voter's log cannot be adopted. It never has to be, because the best log of any quorum has every decided
+/// entry. So only the promise counts.
+fn ignore_short_log(promise: &mut Promise<Command>) {
+    let Some(sync) = &promise.log_sync else {
+        return;
+    };
+    let decided = read(Field::DecidedIndex).min(read(Field::NextIndex));
+    if promise.accepted_idx < decided + usize::from(sync.stopsign.is_some()) {
+        promise.n_accepted = Ballot::default();
+        promise.log_sync = None;
     }
 }
 

@@ -392,6 +392,12 @@ export function commandsIn(data: Uint8Array | string): string[] {
   )
 }
 
+/** Compares two results of {@link StoredState.entry}. An entry that shows no command may hide any. */
+export function isSameEntry(a: string | undefined, b: string | undefined): boolean {
+  const hide = (entry: string | undefined) => entry?.replace(/^.*?(?= of term|$)/, 'an entry')
+  return a === b || a === hide(b) || hide(a) === b
+}
+
 function describeEntry(bytes: Uint8Array): string {
   return [...new Set(commandsIn(bytes))].sort().join(' and ') || 'an entry'
 }

@@ -122,7 +122,10 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
         : `Liveness violated: ${subject} did not apply new commands on each node ${limit}`
     await this.advanceUntil(violation, () => {
       const steps = timeline.step - start
-      if (proposed.size < count || steps % retrySteps === 0)
+      // Back off once the commands are committed, because more of them could cure a follower that is stuck.
+      const isDue =
+        steps % retrySteps === 0 && (!hosts.some(hasApplied) || Math.log2(steps / retrySteps) % 1 === 0)
+      for (let left = proposed.size < count || isDue ? Math.min(count, 5) : 0; left > 0; left--)
         for (const { process } of this.#leaders) {
           const command = nameCommand('probe', ++this.#probes)
           proposed.add(command)

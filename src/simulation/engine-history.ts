@@ -79,7 +79,7 @@ export class EngineHistory {
       related.push(
         ...withoutRepeats(since.filter((event) => hasCommand(event) && !event.text.startsWith('sends'))),
       )
-      related.push(...withoutRepeats(since.filter(({ text }) => text.startsWith('leads'))))
+      related.push(...withoutRepeats(since.filter(({ text }) => /^(leads|gets|starts)/.test(text))))
     }
     const lines = this.events.filter((event) => related.includes(event)).map(formatEvent)
     this.failure = [`${rule} violated: node ${id} ${offense}`, 'Related events:', ...lines].join('\n')

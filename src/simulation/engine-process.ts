@@ -74,7 +74,7 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
     const remarks = [
       `${role}, and has applied ${status.applied.length} commands`,
       refusal && `It refused its last proposal: ${refusal}`,
-      process?.hasSeenDiskError && 'A write has failed. Let that error escape, so that the node is restarted',
+      process?.diskErrorStep && 'A write has failed. Let that error escape, so that the node is restarted',
     ]
     return remarks.filter(Boolean).join('. ')
   }
@@ -91,7 +91,8 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
 export class EngineProcess implements HostProcess {
   status: EngineStatus | undefined
   storage: Storage | undefined
-  hasSeenDiskError = false
+  /** The step of the last disk error, which excuses an exit until the node has resumed writing. */
+  diskErrorStep: number | undefined
   readonly #host: EngineHost
   readonly #transport: Transport
   readonly #globals: ProcessGlobals
@@ -162,6 +163,7 @@ export class EngineProcess implements HostProcess {
     host.stepDisk()
     if (host.isTickDue) this.#call(() => this.#node?.tick?.())
     this.#call(() => this.#observe())
+    this.#checkWrite()
   }
 
   rush(ticks: number): void {
@@ -238,10 +240,7 @@ export class EngineProcess implements HostProcess {
       create: true,
       segmentBytes: world.schedule.segmentBytes,
       failpoints: this.#host.createFailpoints(this, Object.values(storageCrashSites), (site) => {
-        if (site !== 'log.commit.before' && site !== 'log.defer') return
-        this.#checkWrite()
-        this.#hasUncheckedWrite = true
-        this.#urgentTicks = 0
+        if (site === 'log.commit.before' || site === 'log.defer') this.#beforeWrite()
       }),
       observer: {
         onFailure: ({ reason, operation }: FailureEvent) => {
@@ -252,6 +251,14 @@ export class EngineProcess implements HostProcess {
     return world.engine.protocol === 'raft'
       ? RaftStorage.open(storeDirectory, options)
       : PaxosStorage.open(storeDirectory, options)
+  }
+
+  #beforeWrite(): void {
+    this.#checkWrite()
+    this.#hasUncheckedWrite = true
+    this.#urgentTicks = 0
+    const isLater = this.#host.world.timeline.step > (this.diskErrorStep ?? 0) + restartSteps
+    if (isLater && !this.storage?.logStore.hasPendingWrites) this.diskErrorStep = undefined
   }
 
   /** Called before the next write at the latest, because a crash can separate any two, even in one batch. */
@@ -342,7 +349,6 @@ export class EngineProcess implements HostProcess {
 
   #observe(): void {
     const { id, world } = this.#host
-    this.#checkWrite()
     const status = this.#node?.status()
     if (this.#node === undefined || !this.#isAlive) return
     checkObject('status', status, '{ isLeader, term, applied }')
@@ -363,13 +369,14 @@ export class EngineProcess implements HostProcess {
       )
     this.#appliedCount = applied.length
     const newest = world.history.recordApplied(id, applied)
-    if (newest !== undefined) world.monitor.checkCommit(this.#host, 'applied', newest)
+    if (newest !== undefined && !world.history.acknowledged.has(newest))
+      world.monitor.checkCommit(this.#host, 'applied', newest)
     this.status = { isLeader, term, applied }
   }
 
   #onDiskError(text: string): void {
     const { id, world } = this.#host
-    this.hasSeenDiskError = true
+    this.diskErrorStep = world.timeline.step
     world.report.diskErrors += 1
     world.history.record(id, `gets ${text}`)
   }
@@ -379,10 +386,10 @@ export class EngineProcess implements HostProcess {
     const { history } = host.world
     if (!this.#isAlive) return
     // The store does not report the failures of the node's other files.
-    this.hasSeenDiskError ||= host.has('full disk') || findStorageFailure(error) !== undefined
+    const isExcused = this.diskErrorStep || host.has('full disk') || findStorageFailure(error)
     const verb = this.status ? 'stopped' : 'cannot start or close'
-    const context = this.hasSeenDiskError ? 'while it handled a disk error' : 'on a healthy disk'
-    if (!this.hasSeenDiskError || isMistake(error))
+    const context = isExcused ? 'while it handled a disk error' : 'on a healthy disk'
+    if (!isExcused || isMistake(error))
       history.blame('Liveness', host.id, `${verb} ${context}: ${messageOf(error)}`, error)
     history.record(host.id, 'stops', { detail: messageOf(error) })
     host.inject('down', restartSteps)

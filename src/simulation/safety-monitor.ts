@@ -11,6 +11,7 @@ import {
   compareTerms,
   type DurableStore,
   formatBreach,
+  isSameEntry,
   type StoredState,
   type Term,
 } from './claims.ts'
@@ -34,7 +35,7 @@ type States = readonly (readonly [id: number, state: StoredState])[]
 
 const maxMessageLength = 600
 const maxComparedEntries = 16
-const atomicityAdvice = 'A crash can follow any write, even within a batch, so change the log in a single one'
+const atomicityAdvice = 'Even if the next write restores it, a crash can come first'
 
 export class SafetyMonitor {
   readonly #nodes: ReadonlyMap<number, Node>
@@ -210,7 +211,7 @@ export class SafetyMonitor {
 }
 
 function holds(state: StoredState, { index, entry }: Position): boolean {
-  return state.entry(index) === entry || state.isCompacted(index)
+  return isSameEntry(state.entry(index), entry) || state.isCompacted(index)
 }
 
 function formatEntry({ index, entry }: Position): string {

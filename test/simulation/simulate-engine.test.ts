@@ -79,6 +79,39 @@ test('nodes may store equal entries as different bytes', async () => {
   await simulateEngine({ ...smallPaxos(), ...quick, entryCodec })
 })
 
+test('one node may hide the text of its entries', async () => {
+  const engine = editEngine(
+    'Raft',
+    ['Buffer.from(command)', 'Buffer.from(command, id === 1 ? "utf16le" : "utf8")'],
+    ['?? []).toString()', '?? []).toString().replaceAll("\\0", "")'],
+    [
+      'const replied',
+      `for (const entry of entries)
+       entry.data = Buffer.from(Buffer.from(entry.data).toString().replaceAll("\\0", ""), id === 1 ? "utf16le" : "utf8")
+     const replied`,
+    ],
+  )
+  await simulateEngine({ ...engine, ...quick })
+})
+
+test('a handled disk error does not excuse a later crash', async () => {
+  const engine = editEngine('Raft', [
+    '=== false) return',
+    '=== false) return void clock.setTimer(5000, () => { throw new Error("boom") })',
+  ])
+  await expect(simulateEngine({ ...engine, ...quick, faults: ['full disk'], seeds: 10 })).rejects.toThrow(
+    'on a healthy disk: boom',
+  )
+})
+
+test('the probes do not cure a follower that waits for more entries', async () => {
+  const engine = editEngine('Raft', [
+    'applyThrough(Math.min(',
+    'if (commit > applied.length + 20) applyThrough(Math.min(',
+  ])
+  await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow('Liveness violated')
+})
+
 test('a full disk rejects appends, and leaves the store usable', async () => {
   const outcomes = new Set<string>()
   await run({

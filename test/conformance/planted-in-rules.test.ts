@@ -3,10 +3,10 @@
 import { type LogOp, type LogStore, MemoryLog } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
-import { Fixture } from '../../conformance/src/holdfast/cases/fixture.ts'
-import { logRules } from '../../conformance/src/holdfast/cases/log-rules.ts'
-import { rules } from '../../conformance/src/holdfast/cases/rules.ts'
-import { type FixtureOptions, storeApis } from '../../conformance/src/holdfast/cases/store-apis.ts'
+import { Fixture } from './cases/fixture.ts'
+import { logRules } from './cases/log-rules.ts'
+import { rules } from './cases/rules.ts'
+import { type FixtureOptions, storeApis } from './cases/store-apis.ts'
 
 interface Bug {
   /** Returns buggy overrides for members of the correct `log`. */

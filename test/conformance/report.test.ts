@@ -82,21 +82,18 @@ test('prints one table of stores and fault modes, then the notes and the verdict
     },
     passed,
     { ...passed, id: 'kill raft', kind: 'raft', outcome: 'incomplete', reason: 'no strace', counts: {} },
-    { ...passed, id: 'LOG-1', counts: {} },
-    { ...passed, id: 'LOG-2', counts: {} },
   )
   expect(formatText(report)).toBe(`\
-Fault mode   Checked       log on mine           raft on mine
-power-loss   crash states  passed (44 of 1,203)  passed (44 of many)
-kill         kills         passed (1,200)        INCOMPLETE
-named cases  rules         passed (2)
+Fault mode  Checked       log on mine           raft on mine
+power-loss  crash states  passed (44 of 1,203)  passed (44 of many)
+kill        kills         passed (1,200)        INCOMPLETE
 
 warning     power-loss: no rotation
 INCOMPLETE  kill: no strace
 note        "of many": the number of distinct crash states is too large to count
 note        To accept a run without the incomplete tests, add --skip kill
 
-INCOMPLETE: 0 findings. Tests: 1 incomplete, 5 passed. Seed 1.`)
+INCOMPLETE: 0 findings. Tests: 1 incomplete, 3 passed. Seed 1.`)
 })
 
 test('lists the worst finding first, and before the table', () => {

@@ -76,9 +76,7 @@ export interface Table {
   }[]
 }
 
-const namedCases = 'named cases'
-const modeOf = ({ id, kind }: TestResult): string =>
-  id.endsWith(` ${kind}`) ? id.slice(0, -kind.length - 1) : namedCases
+const modeOf = ({ id, kind }: TestResult): string => id.slice(0, -kind.length - 1)
 
 /** Arranges the results in one row per fault mode and one column per store and kind. */
 export function toTable(results: readonly TestResult[]): Table {
@@ -91,13 +89,12 @@ export function toTable(results: readonly TestResult[]): Table {
     const row = results.filter((result) => modeOf(result) === mode)
     const measure = measures.find((name) => row.some(({ counts }) => name in counts)) ?? ''
     const cells = stores.map((store) => {
-      const members = row.filter((result) => storeOf(result) === store)
-      if (members[0] === undefined) return undefined
-      const ran = members.filter(({ outcome }) => outcome !== 'cancelled').length
-      const work = mode === namedCases ? `${ran || ''}` : formatWork(members[0], measure)
-      return { outcome: worstOutcome(members), work: work && `(${work})` }
+      const result = row.find((member) => storeOf(member) === store)
+      if (result === undefined) return undefined
+      const work = formatWork(result, measure)
+      return { outcome: result.outcome, work: work && `(${work})` }
     })
-    return { mode, measure: mode === namedCases ? 'rules' : measure, cells }
+    return { mode, measure, cells }
   })
   return { stores, rows }
 }

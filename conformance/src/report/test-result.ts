@@ -1,9 +1,9 @@
-/** The data behind every report: one result per named case, and one per fault mode and storage kind. */
+/** The data behind every report: one result per fault mode and storage kind. */
 import type { FileSystemModel } from 'holdfast/internal'
 import type { Trial } from '../faults/fault-mode.ts'
 
 export interface TestResult {
-  /** A fault mode and kind (`kill log`), or a case ID. */
+  /** A fault mode and kind (`power-loss log`). */
   readonly id: string
   /** The adapter's name. */
   readonly storage: string

@@ -9,7 +9,6 @@ import { adoptChildren } from '../core/cleanup.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { faultModes, type Target } from '../faults/index.ts'
 import { workloadMode } from '../faults/workload.ts'
-import { cases, listCases, supportsCases } from '../holdfast/cases/index.ts'
 import {
   formatCount,
   formatText,
@@ -23,7 +22,7 @@ import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
 import { replay } from './replay.ts'
-import { findFaultMode, type Job, type JobOptions, loadTargets, runCase, runJob } from './run.ts'
+import { findFaultMode, type Job, type JobOptions, loadTargets, runJob } from './run.ts'
 import { cancelled, runTests, type Test } from './schedule.ts'
 
 const exitCodes = { passed: 0, failed: 1, incomplete: 3 }
@@ -58,8 +57,7 @@ async function main(args: readonly string[]): Promise<number> {
 /** Returns the text to print instead of running tests, if the arguments ask for one. */
 function findInformation(options: Options): string | undefined {
   if (options.help) return help.replace('FAULT_MODES', faultModes.map(({ name }) => name).join(', '))
-  if (options.version) return readVersion()
-  return options.adapter === 'list' ? listCases() : undefined
+  return options.version ? readVersion() : undefined
 }
 
 const readVersion = (): string =>
@@ -72,7 +70,7 @@ async function run(options: Options, jobOptions: JobOptions): Promise<TestResult
     .filter(({ mode }) => isThirdParty && mode === jobs[0]?.mode)
     .map((job) => ({ ...job, mode: noFaultsMode }))
   if (options.replay !== undefined) return [await replay(options.replay, [...jobs, ...baselines], jobOptions)]
-  const tests = [...jobs.map(toTest), ...(options.fault === undefined ? await listCaseTests(jobs) : [])]
+  const tests = jobs.map(toTest)
   print(`Running ${formatCount(tests.length, 'test')} with seed ${options.seed}`)
   const failed = (await runTests(baselines.map(toTest), jobOptions)).filter(
     ({ outcome }) => outcome === 'failed',
@@ -108,15 +106,6 @@ const toTest = (job: Job): Test => ({
   job,
   run: (options) => runJob(job, options),
 })
-
-async function listCaseTests(jobs: readonly Job[]): Promise<Test[]> {
-  const tests: Test[] = []
-  for (const job of jobs)
-    if (job.mode.name === 'in-process' && (await supportsCases(job.adapterUrl)))
-      for (const testCase of cases.filter(({ kind }) => kind === job.kind))
-        tests.push({ id: testCase.id, job, run: (options) => runCase(testCase, job, options) })
-  return tests
-}
 
 async function listJobs(options: Options): Promise<Job[]> {
   const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem, isBuiltIn } = options

@@ -7,11 +7,9 @@ export class CommandLineError extends Error {}
 
 export const help = `Usage: holdfast-conformance [ADAPTER] [options]
        holdfast-conformance --workload COMMAND --check COMMAND [options]
-       holdfast-conformance list
 
 Injects crashes and disk faults into a store and checks the recovered data. ADAPTER is a module whose
 default export is defineAdapter({ ... }). Without it, Holdfast's own stores are tested.
-"list" prints the named cases and their rules.
 
   --command COMMAND   test a line protocol program instead of ADAPTER, such as 'python3 store.py'
   --fault MODE        run only this fault mode (repeatable):

@@ -1,11 +1,10 @@
-/** Reproduces a finding from a replay token or case ID. */
+/** Reproduces a finding from a replay token. */
 
 import { IncompleteError } from '../core/incomplete-error.ts'
-import { cases } from '../holdfast/cases/index.ts'
 import type { TestResult } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
-import { type Job, type JobOptions, runCase, toFindings, toTestResult } from './run.ts'
+import { type Job, type JobOptions, toFindings, toTestResult } from './run.ts'
 import { shrinkTrial } from './search.ts'
 import { parseToken } from './token.ts'
 
@@ -14,12 +13,8 @@ const maxAttempts = 10
 
 /** @throws {CommandLineError} If the token is malformed or names a kind that the store does not support. */
 export async function replay(token: string, jobs: readonly Job[], options: JobOptions): Promise<TestResult> {
-  const namedCase = cases.find(({ id }) => id === token)
   const parsed = parseToken(token)
-  const job = jobs.find(
-    ({ kind, mode }) => kind === namedCase?.kind || (kind === parsed?.kind && mode.name === parsed.mode),
-  )
-  if (job !== undefined && namedCase !== undefined) return await runCase(namedCase, job, options)
+  const job = jobs.find(({ kind, mode }) => kind === parsed?.kind && mode.name === parsed.mode)
   if (job === undefined || parsed === undefined)
     throw new CommandLineError(
       `Invalid replay token "${token}" for this store. Copy the complete token from the report`,

@@ -1,9 +1,8 @@
-/** Runs fault modes and named cases, and turns their trials into results. */
+/** Runs fault modes, and turns their trials into results. */
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Kind, loadAdapter } from '../core/adapter.ts'
 import { type FaultMode, faultModes, type Target, type Trial } from '../faults/index.ts'
-import type { Case } from '../holdfast/cases/index.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { straceProblem } from '../trace/strace.ts'
@@ -101,16 +100,6 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   return incomplete === undefined || result.outcome === 'failed'
     ? result
     : { ...result, outcome: 'incomplete' }
-}
-
-export async function runCase(
-  { id, rule, run }: Case,
-  target: NamedTarget,
-  options: JobOptions,
-): Promise<TestResult> {
-  const startedAt = performance.now()
-  const trial = { ...(await run(target.adapterUrl)), cause: `${id} is violated: ${rule}` }
-  return toTestResult(id, target, toFindings(target, trial, id, options), startedAt)
 }
 
 /** Returns the finding of a trial, if it failed, and keeps its files if that was requested. */

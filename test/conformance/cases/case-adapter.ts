@@ -2,7 +2,7 @@
  * Wraps an adapter so that it generates the calls of named cases, which lets fault modes replay them. The URL
  * selects the wrapped adapter: `case-adapter.js?on=file:///...`.
  */
-import { type Adapter, type Kind, loadAdapter } from '../../core/adapter.ts'
+import { type Adapter, type Kind, loadAdapter } from '../../../conformance/src/core/adapter.ts'
 import { withCases } from './case.ts'
 import { histories } from './histories.ts'
 

@@ -2,8 +2,10 @@
  * A named case is a rule and a hand-written history that demonstrates it. The model checks every call as
  * usual. Cases add explicit expectations for subtle rules, to catch bugs that the store and the model share.
  */
-import type { Action } from '../../core/oracle.ts'
-import type { AnySubject, CallResult, ObservedState } from '../../core/subject.ts'
+import type { StepChoices } from '../../../conformance/src/core/draw.ts'
+import type { Action } from '../../../conformance/src/core/oracle.ts'
+import { choicesForAction } from '../../../conformance/src/core/run.ts'
+import type { AnySubject, CallResult, ObservedState } from '../../../conformance/src/core/subject.ts'
 
 export interface NamedCase {
   /** A stable ID such as `LOG-APPEND-002`. The IDs of deleted cases are never reused. */
@@ -50,6 +52,12 @@ type CaseTable<C> = Readonly<Record<string, readonly [rule: string, ...steps: Ca
 
 export const defineCases = <C>(table: CaseTable<C>): NamedCase[] =>
   Object.entries(table).map(([id, [rule, ...steps]]) => ({ id, rule, steps }))
+
+/** Returns the history that makes {@link withCases} execute case number `at`. */
+export const choicesForCase = (cases: readonly NamedCase[], at: number): StepChoices[] =>
+  (cases[at]?.steps ?? []).map((step) =>
+    typeof step === 'string' ? choicesForAction(step as Action['kind']) : [...choicesForAction('call'), at],
+  )
 
 /** Wraps a subject so that each step draws a case index and executes the corresponding step of that case. */
 export function withCases(subject: AnySubject, cases: readonly NamedCase[]): AnySubject {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { LogStore, StoreObserver } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import type { KeyValueStore } from 'holdfast/kv'
-import { createRunDirectory } from '../../core/cleanup.ts'
+import { createRunDirectory } from '../../../conformance/src/core/cleanup.ts'
 import type { FixtureOptions, MethodCall, OpenBackingStore, StoreApi } from './store-apis.ts'
 
 /** Members that need not throw on a closed or poisoned store. */

@@ -1,5 +1,5 @@
 /** All history-based cases, keyed by storage kind. */
-import type { Kind } from '../../core/adapter.ts'
+import type { Kind } from '../../../conformance/src/core/adapter.ts'
 import type { NamedCase } from './case.ts'
 import { logCases } from './log.ts'
 import { paxosCases } from './paxos.ts'

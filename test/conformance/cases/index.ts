@@ -1,69 +1,66 @@
 /**
  * Named cases specify the contracts of Holdfast's store interfaces. Each has a stable ID and is checked by a
- * short history or a function, so that a report can name the exact rule that an implementation violates.
+ * short history or a function, so that a failure can name the exact rule that an implementation violates.
  */
-import type { Kind } from '../../core/adapter.ts'
-import { inProcessMode } from '../../faults/in-process.ts'
-import type { FaultMode, Trial } from '../../faults/index.ts'
+
+import assert from 'node:assert/strict'
+import type { Adapter, Kind } from '../../../conformance/src/core/adapter.ts'
+import { replayScript } from '../../../conformance/src/core/run.ts'
+import type { AnySubject } from '../../../conformance/src/core/subject.ts'
+import { runInProcess } from '../../../conformance/src/faults/in-process.ts'
+import { choicesForCase, withCases } from './case.ts'
 import { Fixture } from './fixture.ts'
 import { histories } from './histories.ts'
 import { logRules } from './log-rules.ts'
-import { type Rule, rules } from './rules.ts'
-import { runHistoryCase } from './run-history.ts'
+import { rules } from './rules.ts'
 import { stateMachineRules } from './state-machine-rules.ts'
 import { type OpenBackingStore, storeApis } from './store-apis.ts'
 
-export interface Case {
-  readonly id: string
-  readonly kind: Kind
-  readonly rule: string
-  /** Whether the history contains a crash, which makes it worth running in other fault modes too. */
-  readonly hasCrash: boolean
-  /** Runs the case against an adapter that passes {@link supportsCases}. The default mode is `in-process`. */
-  run(adapterUrl: string, mode?: FaultMode): Promise<Trial>
+/** A module in `conformance/src/holdfast/stores`. */
+interface Store {
+  readonly default: Adapter
+  readonly open: unknown
 }
 
-export const cases: readonly Case[] = [
-  ...Object.entries(histories).flatMap(([name, ofKind]) =>
-    ofKind.map(({ id, rule, steps }, at) => {
-      const kind = name as Kind
-      return {
-        id,
-        kind,
-        rule,
-        hasCrash: steps.includes('crash'),
-        run: (adapterUrl: string, mode = inProcessMode) => runHistoryCase({ kind, adapterUrl }, at, mode),
-      }
+interface Case {
+  readonly id: string
+  readonly kind: string
+  readonly rule: string
+  /** Rejects if the store violates the rule. */
+  run(store: Store): Promise<void>
+}
+
+const historyCases = Object.entries(histories).flatMap(([kind, ofKind]) =>
+  ofKind.map(
+    ({ id, rule }, at): Case => ({
+      id,
+      kind,
+      rule,
+      async run(store) {
+        const subject = withCases(store.default.subjects[kind as Kind] as AnySubject, ofKind)
+        const { violation } = await runInProcess(subject, replayScript(subject, choicesForCase(ofKind, at)))
+        assert.equal(violation, undefined)
+      },
     }),
   ),
-  ...[...rules, ...logRules, ...stateMachineRules].flatMap((rule) =>
-    Object.entries(rule.ids).map(([kind, id]) => ({
+)
+
+const ruleCases = [...rules, ...logRules, ...stateMachineRules].flatMap(({ ids, rule, run }) =>
+  Object.entries(ids).map(
+    ([kind, id]): Case => ({
       id,
-      kind: kind as keyof typeof storeApis,
-      rule: rule.rule,
-      hasCrash: false,
-      run: (adapterUrl: string) => runRule(rule, kind as keyof typeof storeApis, adapterUrl),
-    })),
+      kind,
+      rule,
+      async run({ open }) {
+        const fixture = new Fixture(storeApis[kind as keyof typeof storeApis], open as OpenBackingStore)
+        try {
+          await run(fixture)
+        } finally {
+          fixture.dispose()
+        }
+      },
+    }),
   ),
-].sort((a, b) => (a.id < b.id ? -1 : 1))
+)
 
-/** Formats each case's ID and rule on one line. */
-export const listCases = (): string => cases.map(({ id, rule }) => `${id.padEnd(18)} ${rule}`).join('\n')
-
-/** Checks whether the adapter module exports the `open` function that named cases require. */
-export const supportsCases = async (adapterUrl: string): Promise<boolean> =>
-  typeof ((await import(adapterUrl)) as { readonly open?: unknown }).open === 'function'
-
-async function runRule(rule: Rule, kind: keyof typeof storeApis, adapterUrl: string): Promise<Trial> {
-  const { open } = (await import(adapterUrl)) as { readonly open: OpenBackingStore }
-  const fixture = new Fixture(storeApis[kind], open)
-  const trial = { steps: [], faultParams: [], trace: [], counts: {} }
-  try {
-    await rule.run(fixture)
-    return { ...trial, violation: undefined }
-  } catch (error) {
-    return { ...trial, violation: { rule: 'wrong-result', text: (error as Error).message } }
-  } finally {
-    fixture.dispose()
-  }
-}
+export const cases: readonly Case[] = [...historyCases, ...ruleCases]

@@ -2,7 +2,7 @@
  * Named cases for the Paxos storage contract that OmniPaxos relies on. The "floor" is the compacted index.
  */
 import type { Ballot, PaxosOp, StopSign } from 'holdfast/paxos'
-import type { paxosModel } from '../subjects/paxos.ts'
+import type { paxosModel } from '../../../conformance/src/holdfast/subjects/paxos.ts'
 import { defineCases, expectError, expectResult, expectState } from './case.ts'
 import { numbered, withDefaultSize } from './values.ts'
 

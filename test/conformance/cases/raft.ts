@@ -1,6 +1,6 @@
 /** Named cases for the Raft log and hard state. The "boundary" is the last purged entry. */
 import type { HardState, LogId } from 'holdfast/raft'
-import type { raftModel } from '../subjects/raft.ts'
+import type { raftModel } from '../../../conformance/src/holdfast/subjects/raft.ts'
 import { defineCases, expectError, expectResult, expectState } from './case.ts'
 
 type Call = Parameters<(typeof raftModel)['apply']>[1]

@@ -1,7 +1,7 @@
 /** Generic rules that apply across the methods of several storage kinds. Each is checked by a function. */
 import { deepEqual, equal } from 'node:assert/strict'
 import type { LogStore } from 'holdfast'
-import type { Kind } from '../../core/adapter.ts'
+import type { Kind } from '../../../conformance/src/core/adapter.ts'
 import type { Fixture } from './fixture.ts'
 import type { MethodCall } from './store-apis.ts'
 

@@ -5,7 +5,7 @@
 
 import { deepEqual, equal, rejects } from 'node:assert/strict'
 import type { KeyValueStore } from 'holdfast/kv'
-import { exportSnapshot } from '../subjects/state-machine-driver.ts'
+import { exportSnapshot } from '../../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import {
   applyModelEntries,
   type CommandStep,
@@ -13,7 +13,7 @@ import {
   noop,
   put,
   readModelView,
-} from '../subjects/state-machine-entries.ts'
+} from '../../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import type { Fixture } from './fixture.ts'
 import type { Rule } from './rules.ts'
 

@@ -1,6 +1,6 @@
 /** Named cases for the key-value state machine, whose state must be a deterministic function of its log. */
-import type { ObservedState } from '../../core/subject.ts'
-import type { MachineCall } from '../subjects/state-machine.ts'
+import type { ObservedState } from '../../../conformance/src/core/subject.ts'
+import type { MachineCall } from '../../../conformance/src/holdfast/subjects/state-machine.ts'
 import {
   at,
   type CommandStep,
@@ -10,8 +10,8 @@ import {
   put,
   remove,
   touch,
-} from '../subjects/state-machine-entries.ts'
-import type { ModelEntry } from '../subjects/state-machine-model.ts'
+} from '../../../conformance/src/holdfast/subjects/state-machine-entries.ts'
+import type { ModelEntry } from '../../../conformance/src/holdfast/subjects/state-machine-model.ts'
 import { defineCases, expectError, expectResult, expectState } from './case.ts'
 
 const applyEntries = (entries: readonly ModelEntry[]): MachineCall => ({ kind: 'apply', entries })

@@ -4,7 +4,7 @@ import type { FailpointRegistry } from 'holdfast/failpoints'
 import type { KeyValueStore } from 'holdfast/kv'
 import { type Ballot, PaxosStorage, type StopSign } from 'holdfast/paxos'
 import { MemorySnapshotStore, type RaftEntry, RaftStorage } from 'holdfast/raft'
-import type { Awaitable } from '../../core/subject.ts'
+import type { Awaitable } from '../../../conformance/src/core/subject.ts'
 
 export interface FixtureOptions {
   readonly failpoints: FailpointRegistry

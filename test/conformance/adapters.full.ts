@@ -14,11 +14,12 @@ test.each([
   ['log', 'early-ack', 'power-loss'],
   ['log', 'overlap-ack', 'power-loss'],
   ['log', 'append-in-parts', 'power-loss'],
-  ['log', 'small-cache', 'in-process'],
-  ['log', 'trim-too-much', 'in-process'],
+  ['log', 'small-cache', 'power-loss'],
+  ['log', 'trim-too-much', 'power-loss'],
+  ['raft', 'deferred-vote', 'power-loss'],
   ['raft', 'deferred-vote', 'kill'],
-  ['raft', '32-bit-terms', 'in-process'],
-  ['paxos', 'deferred-promise', 'in-process'],
+  ['raft', '32-bit-terms', 'power-loss'],
+  ['paxos', 'deferred-promise', 'power-loss'],
 ])('detects the %s bug %s in mode %s', async (kind, bug, mode) => {
   expect(await find(mode, kind, adapterUrl(`kind=${kind}&bug=${bug}`))).toBeDefined()
 })

@@ -26,7 +26,7 @@ test('kills real processes instead if there is no strace', () => {
   )
   expect(status, output).toBe(0)
   expect(storesThatPass(results, 'kill')).toEqual(stores)
-  expect(output).toMatch(/power-loss, io-errors.*: strace is not installed/)
+  expect(output).toMatch(/only the simulated disk lost power, because strace is not installed/)
 })
 
 test('replays a finding on the store that had it', async () => {

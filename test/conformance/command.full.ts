@@ -13,7 +13,7 @@ test.each([
   ['partial-checksum', 'power-loss'],
   ['keep-torn-tail', 'power-loss'],
   ['no-recovery-sync', 'power-loss'],
-  ['stuck-rotation', 'syscall-kills'],
+  ['stuck-rotation', 'power-loss'],
   ['ignore-sync-error', 'io-errors'],
   ['ignore-short-write', 'io-errors'],
   ['read-error-is-end', 'io-errors'],

@@ -35,11 +35,41 @@ test('passes a store that needs no more than ext4 guarantees with --filesystem e
   expect(status, output).toBe(0)
 })
 
-test('exits with 3 without strace, unless the modes that need it are skipped', () => {
-  const run = (...args: string[]) => crashTest([...args, '--effort', '0.02'], { PATH: '/nowhere' })
-  const { status, output } = run('--command', store('no-sync'))
+test('falls back to kills without strace, and exits with 3', () => {
+  const { status, output, results } = crashTest(['--command', store('no-sync'), '--effort', '0.02'], {
+    PATH: '/nowhere',
+  })
   expect(status, output).toBe(3)
-  expect(run('--command', store(), ...(output.match(/--skip .*/)?.[0].split(' ') ?? [])).status).toBe(0)
+  expect(results.filter(({ outcome }) => outcome === 'passed').map(({ id }) => id)).toEqual([
+    'in-process log',
+    'kill log',
+  ])
+  expect(output).not.toContain('--skip')
+})
+
+test('falls back to kills if the trace cannot follow the store', () => {
+  const url = new URL('planted-file.mjs?bug=link-outside', import.meta.url).href
+  const { status, results } = crashTest([url, '--effort=0.02', '--skip=io-errors', '--skip=corruption'])
+  expect([status, ...results.map(({ id }) => id.split(' ')[0])]).toEqual([
+    3,
+    'power-loss',
+    'in-process',
+    'kill',
+  ])
+})
+
+test('a store that can be traced gets three modes', async () => {
+  const tests = await crashTests(new URL('planted-file.mjs', import.meta.url))
+  expect(tests.map(({ name }) => name.split(' ')[0])).toEqual(['power-loss', 'io-errors', 'corruption'])
+})
+
+test('no choice of modes passes without a power failure', async () => {
+  const { status, output } = crashTest(['--command', store('no-sync'), '--fault=kill', '--effort=0.02'])
+  expect(status, output).toBe(3)
+  for (const faultModes of [[], ['corruption']]) {
+    const tests = await crashTests(await commandUrl(store('no-sync')), { faultModes })
+    await expect(tests.at(-1)?.run()).rejects.toThrow('durability was not tested')
+  }
 })
 
 test.each([
@@ -113,6 +143,5 @@ test('crashTests() rejects unknown modes, and fails a test that cannot follow th
   await expect(crashTests(url, { faultModes: ['powerloss'] })).rejects.toThrow('Unknown fault mode')
   await expect(crashTests(url, { fileSystem: 'xfs' as never })).rejects.toThrow('expected posix or ext4')
   const [only] = await crashTests(url, { faultModes: ['power-loss'] })
-  expect(only?.skip).toBeUndefined()
   await expect(only?.run()).rejects.toThrow('outside its directory')
 })

@@ -23,7 +23,7 @@ test.each([
   expect(await findIn(storage, bug, mode)).toBeDefined()
 })
 
-test.each(['power-loss', 'io-errors', 'in-process', 'kill', 'syscall-kills'])(
+test.each(['power-loss', 'io-errors', 'in-process', 'kill'])(
   'passes correct stores in mode %s',
   async (mode) => {
     for (const storage of ['planted-file', 'planted-log'] as const)

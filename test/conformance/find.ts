@@ -1,6 +1,6 @@
 /** Runs one fault mode with a fixed seed and no shrinking. */
 import type { Kind } from '../../conformance/dist/core/adapter.js'
-import { findFaultMode } from '../../conformance/dist/run/run.js'
+import { findFaultMode } from '../../conformance/dist/run/plan.js'
 
 /** Returns the first violation, or `undefined` if the mode finishes its work without one. */
 export async function find(mode: string, kind: string, adapterUrl: string, effort = 1) {

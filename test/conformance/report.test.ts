@@ -115,10 +115,9 @@ test('lists the worst finding first, and before the table', () => {
 })
 
 test.each([
-  [['passed', 'skipped', 'known'], 'passed'],
+  [['passed', 'known'], 'passed'],
   [['passed', 'incomplete'], 'incomplete'],
   [['passed', 'cancelled'], 'incomplete'],
-  [['skipped'], 'incomplete'],
   [[], 'incomplete'],
   [['incomplete', 'failed', 'cancelled'], 'failed'],
 ] as const)('the verdict on %j is %s', (outcomes, verdict) => {
@@ -130,7 +129,7 @@ describe('JUnit', () => {
     new DOMParser().parseFromString(writers.junit(report), 'text/xml').documentElement
 
   test('counts tests, failures and skips', () => {
-    const skipped = { ...passed, outcome: 'skipped', reason: 'no "strace"' } as const
+    const skipped = { ...passed, outcome: 'known', findings: [{ ...lost, known: '"lazy"' }] } as const
     const suite = parse(reportOf(passed, failed, skipped, { ...passed, outcome: 'cancelled' }))
     const counts = ['tests', 'failures', 'skipped'].map((name) => suite?.getAttribute(name))
     expect(counts).toEqual(['4', '1', '2'])

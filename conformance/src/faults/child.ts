@@ -89,8 +89,6 @@ async function reportErrors<T>(body: () => T | PromiseLike<T>): Promise<T> {
     return await body()
   } catch (error) {
     const { name, message } = error as Error
-    // If strace killed a line protocol program, exit too, as this process would with a JavaScript store.
-    if (request.hasExternalFaults && /exited with SIGKILL/.test(message)) kill()
     hasThrown = true
     send({ kind: 'threw', name, message })
     throw error

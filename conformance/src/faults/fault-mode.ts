@@ -68,6 +68,8 @@ export interface FaultMode {
   /** The number of replays that a test may spend on shrinking. */
   readonly shrinkAttempts: number
   readonly needsStrace?: boolean
+  /** Whether it discards unsynced data, without which a store that never syncs would pass. */
+  readonly cutsPower?: boolean
   /** Returns why the mode does not apply, such as "the store is in-memory", or `undefined` if it does. */
   skipReason(target: Target): Promise<string | undefined>
   /**

@@ -6,7 +6,7 @@ import { failpointsMode, inProcessMode } from './in-process.ts'
 import { killMode } from './kill.ts'
 import { powerLossMode } from './power-loss.ts'
 import { simulatedDiskMode } from './simulated-disk.ts'
-import { ioErrorsMode, syscallKillsMode } from './syscall-faults.ts'
+import { ioErrorsMode } from './syscall-faults.ts'
 
 export type { FaultMode, Target, Trial } from './fault-mode.ts'
 
@@ -18,6 +18,5 @@ export const faultModes: readonly FaultMode[] = [
   inProcessMode,
   failpointsMode,
   killMode,
-  syscallKillsMode,
   corruptionMode,
 ]

@@ -177,6 +177,7 @@ export const powerLossMode: FaultMode = {
   requiredCounts: ['crash states', 'acknowledged writes'],
   shrinkAttempts: 40,
   needsStrace: true,
+  cutsPower: true,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)

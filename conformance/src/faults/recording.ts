@@ -70,8 +70,6 @@ export interface Tampering {
   readonly request?: Partial<RunRequest>
   /** The run of the same history without the fault. */
   readonly baseline?: Recording
-  /** The system call at which strace kills the store. */
-  readonly killsAt?: string | undefined
 }
 
 export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
@@ -264,16 +262,13 @@ export class Recording {
     // Failing a read at the end of a file would hide a store that takes every read error for the end.
     const isSpared = isReading && (result === '0' || this.#adapter.ignoresReadErrors)
     if (!this.#isClosing && !isSpared) this.syscalls.push(syscall)
-    const isKilled = result.startsWith('?') && name === this.#tampering?.killsAt
     const isShort =
       effect === 'write' &&
       this.#tampering?.request?.sizeLimit &&
       Number(result) < parseTracedBytes(args[1]).length
     const [, code] = /^-1 (EFBIG|\w+(?=.*INJECTED))/.exec(result) ?? []
-    if (!isKilled && !isShort && code === undefined) return
-    const text = isKilled
-      ? `SIGKILL before ${name} ${path}`
-      : `${name} ${path} ${code ? `fails with ${code}` : 'is cut short'}`
+    if (!isShort && code === undefined) return
+    const text = `${name} ${path} ${code ? `fails with ${code}` : 'is cut short'}`
     this.faults.push(syscall)
     this.recorder.mark('fault', text, path)
     this.#onEvent({ kind: 'faulted', text })

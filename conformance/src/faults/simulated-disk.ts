@@ -21,6 +21,7 @@ export const simulatedDiskMode: FaultMode = {
   name: 'simulated-disk',
   requiredCounts: ['recoveries'],
   shrinkAttempts: 300,
+  cutsPower: true,
   async skipReason({ adapterUrl }) {
     return (await loadAdapter(adapterUrl)).acceptsFileSystem
       ? undefined

@@ -1,5 +1,5 @@
 /**
- * Injects an error or SIGKILL at one system call per run. Fault-free recordings first list the sites at which
+ * Injects an error at one system call per run. Fault-free recordings first list the sites at which
  * the store makes calls, so that a rare rename is hit as surely as the write of an append.
  */
 
@@ -40,8 +40,7 @@ import {
 import { childProcessSkipReason, messageSink } from './storage-process.ts'
 import { describeSymptom } from './symptoms.ts'
 
-type Fault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'short write' | 'SIGKILL'
-type FaultsFor = (call: StoreSyscall) => readonly Fault[]
+type Fault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'short write'
 
 interface Injection {
   readonly site: string
@@ -50,6 +49,7 @@ interface Injection {
   readonly baseline: Recording
 }
 
+const faultsPerTest = 80
 const stepsAfterFault = 4
 const attemptsPerSite = 3
 /** The faults that can run at once. It is fixed, so that the number of cores does not change the choices. */
@@ -73,7 +73,12 @@ const errors: Readonly<Record<string, Fault>> = {
   symlink: 'ENOSPC',
 }
 
-const listInjections = (baseline: Recording, faultsFor: FaultsFor): Injection[] =>
+function faultsFor({ name, middle }: StoreSyscall): Fault[] {
+  const error = errors[syscallEffects.get(name) ?? '']
+  return error === undefined ? [] : middle === undefined ? [error] : [error, 'short write']
+}
+
+const listInjections = (baseline: Recording): Injection[] =>
   baseline.syscalls
     .flatMap((call) =>
       faultsFor(call).map((fault) => ({ site: `${fault} ${call.site}`, fault, call, baseline })),
@@ -88,7 +93,7 @@ function tamperingFor({ point: injection, seed }: Sample<Injection>): Tampering 
   const { steps, from } = baseline.scenario
   const paths = call.isShadowed ? [call.path] : [...new Set(baseline.syscalls.map(({ path }) => path))]
   const ordinal = call.isShadowed ? call.pathOrdinal : call.ordinal
-  const action = `inject=${call.name}:${fault === 'SIGKILL' ? 'signal' : 'error'}=${fault}:when=${ordinal}`
+  const action = `inject=${call.name}:error=${fault}:when=${ordinal}`
   return {
     strace: (root) => [
       ...oneThread,
@@ -98,13 +103,12 @@ function tamperingFor({ point: injection, seed }: Sample<Injection>): Tampering 
       ),
     ],
     baseline,
-    killsAt: fault === 'SIGKILL' ? call.name : undefined,
     request: {
       hasExternalFaults: true,
       killsOnCrash: true,
       steps: [...steps.slice(0, call.at - from + 1 + stepsAfterFault), choicesForAction('crash')],
       // Only the end of a filtered trace can be checked, and later writes might mask an ignored error.
-      crashAt: isFiltered(injection) && fault !== 'SIGKILL' && seed % 4 > 0 ? call.at + 1 : undefined,
+      crashAt: isFiltered(injection) && seed % 4 > 0 ? call.at + 1 : undefined,
       sizeLimit: fault === 'short write' ? { at: call.at, bytes: call.middle ?? 0 } : undefined,
     },
   }
@@ -134,10 +138,10 @@ async function* checkAftermath(
   const { fault } = injection
   const operation = fault === 'short write' ? fault : `failed ${syscallEffects.get(hit.name)}`
   // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
-  const errorBefore = ({ promises }: StorePoint): IoError | undefined => {
+  const errorBefore = ({ promises }: StorePoint): IoError => {
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
     const { path, phase } = repeated ?? hit
-    return fault === 'SIGKILL' ? undefined : { operation, file: run.recorder.roles.ofPath(path), phase }
+    return { operation, file: run.recorder.roles.ofPath(path), phase }
   }
   const draw = seeded(seed)
   const check = async (point: StorePoint, variant: Variant): Promise<Verdict> => {
@@ -147,17 +151,15 @@ async function* checkAftermath(
   }
   const end = run.recorder.addPoint('end', false, finalDisk(run, injection))
   if (violation !== undefined) {
-    const error = errorBefore(end)
     const verdict = {
       ...recordedTrial(run),
-      ...(error ? blameError(violation, error) : { cause: `${describeSymptom(violation)} after a kill` }),
+      ...blameError(violation, errorBefore(end)),
       isBeforeData: run.oracle.acknowledged === 0,
       timeline: end.marks(),
     }
     return yield await recheckWithoutError(verdict, { point: end, seed: seedFor('kill', draw) }, injection)
   }
   yield await check(end, 'kill')
-  if (fault === 'SIGKILL') return
   // Wait for all overlapping calls, because the fault may have hit any of them.
   const next = run.points
     .slice(hit.pointsBefore)
@@ -211,12 +213,12 @@ async function recheckWithoutError(
 }
 
 /** Also returns the site that the fault has tested, if any. */
-async function inject(sample: Sample<Injection>, faultsFor: FaultsFor): Promise<Trial & { site?: string }> {
+async function inject(sample: Sample<Injection>): Promise<Trial & { site?: string }> {
   const { baseline, call, fault } = sample.point
   const run = await Recording.of(baseline.scenario, tamperingFor(sample))
   const [hit] = run.faults
   if (hit === undefined || run.hasMisfired) return emptyTrial
-  const siblings = listInjections(baseline, faultsFor).map((other) =>
+  const siblings = listInjections(baseline).map((other) =>
     other.call === call && other.fault === fault ? sample.point : other,
   )
   let last: Verdict = emptyTrial
@@ -276,7 +278,6 @@ function pickOccurrence(members: readonly Injection[], draw: Source): Injection 
 async function* injectAtSites(
   injections: readonly Injection[],
   { min, max }: { readonly min: number; readonly max: number },
-  faultsFor: FaultsFor,
   draw: Source,
 ): AsyncGenerator<Trial> {
   const sites = shuffle([...groupBy(injections, ({ site }) => site)], draw)
@@ -295,10 +296,7 @@ async function* injectAtSites(
       throw new IncompleteError(
         `only ${injected} of ${min} faults hit the store, because its threads or file names vary between runs`,
       )
-    const results = inParallel(
-      batch,
-      async (sample) => [sample.site, await inject(sample, faultsFor)] as const,
-    )
+    const results = inParallel(batch, async (sample) => [sample.site, await inject(sample)] as const)
     for await (const [site, trial] of results) {
       const reached = sites.find(({ name }) => name === trial.site)
       if (reached !== site) Object.assign(site, { cost: site.cost + 2.5, misses: site.misses + 1 })
@@ -314,18 +312,19 @@ async function* injectAtSites(
   yield { ...emptyTrial, counts, ...(max > 0 && missed.length > 0 && { warning }) }
 }
 
-const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor): FaultMode => ({
-  name,
+export const ioErrorsMode: FaultMode = {
+  name: 'io-errors',
   requiredCounts: ['faults after open', 'acknowledged writes'],
   shrinkAttempts: 6,
   needsStrace: true,
+  cutsPower: true,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {
     const injections: Injection[][] = []
     const draw = seeded(seed)
     for await (const baseline of recordBaselines(target, effort, draw)) {
       const trial = recordedTrial(baseline)
-      if (trial.violation === undefined) injections.push(listInjections(baseline, faultsFor))
+      if (trial.violation === undefined) injections.push(listInjections(baseline))
       else yield trial
     }
     // Every history has failed without a fault.
@@ -333,22 +332,12 @@ const syscallMode = (name: string, faultsPerTest: number, faultsFor: FaultsFor):
     yield* injectAtSites(
       injections.flat(),
       { min: Math.ceil(faultsPerTest * effort), max: effort < 1 ? 0 : 5 * faultsPerTest * effort },
-      faultsFor,
       draw,
     )
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)
-    const [sample] = decodeSamples(listInjections(baseline, faultsFor), faultParams.slice(-sampleLength))
-    return sample === undefined ? recordedTrial(baseline) : await inject(sample, faultsFor)
+    const [sample] = decodeSamples(listInjections(baseline), faultParams.slice(-sampleLength))
+    return sample === undefined ? recordedTrial(baseline) : await inject(sample)
   },
-})
-
-export const ioErrorsMode: FaultMode = syscallMode('io-errors', 80, ({ name, middle }) => {
-  const error = errors[syscallEffects.get(name) ?? '']
-  return error === undefined ? [] : middle === undefined ? [error] : [error, 'short write']
-})
-
-export const syscallKillsMode: FaultMode = syscallMode('syscall-kills', 40, ({ isPassive }) =>
-  isPassive ? [] : ['SIGKILL'],
-)
+}

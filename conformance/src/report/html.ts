@@ -39,7 +39,7 @@ pre { background: #8882; padding: 1rem; white-space: pre-wrap; font-size: 14px }
 .failed, .incomplete, .lost, .torn, .fault { font-weight: bold; color: var(--bad) }
 .passed, .sync, .acknowledgement { color: var(--good) }
 .known, .warning, .directory { color: var(--warning) }
-.skipped, .cancelled, .note, small { color: var(--muted) }
+.cancelled, .note, small { color: var(--muted) }
 figure { margin: 0; font-size: 14px }
 text { fill: currentColor; font: 12px monospace; dominant-baseline: central }
 .mark { font: 16px sans-serif; text-anchor: middle; cursor: default }

@@ -19,13 +19,12 @@ export const labels: Readonly<Record<Outcome, string>> = {
   cancelled: 'cancelled',
   known: 'known',
   passed: 'passed',
-  skipped: 'skipped',
 }
 
 const outcomes = Object.keys(labels) as Outcome[]
 
 const worstOutcome = (results: readonly TestResult[]): Outcome =>
-  outcomes.find((wanted) => results.some(({ outcome }) => outcome === wanted)) ?? 'skipped'
+  outcomes.find((wanted) => results.some(({ outcome }) => outcome === wanted)) ?? 'incomplete'
 
 /** A run passes only if at least one test applied, and every such test did all of its work. */
 export function verdictOf(results: readonly TestResult[]): 'passed' | 'failed' | 'incomplete' {
@@ -132,7 +131,13 @@ export function listNotes({ results, warnings }: RunReport): Note[] {
   if (results.some(({ possibleStates }) => possibleStates === 'too many'))
     notes.push({ kind: 'note', text: '"of many": the number of distinct crash states is too large to count' })
   const gaps = new Set(results.filter(({ outcome }) => outcome === 'incomplete').map(modeOf))
-  if (gaps.size > 0 && results.some((result) => !gaps.has(modeOf(result)))) {
+  // Leaving tests out helps only if the rest have tested durability.
+  const rest = results.filter((result) => !gaps.has(modeOf(result)))
+  if (
+    gaps.size > 0 &&
+    verdictOf(rest) === 'passed' &&
+    rest.some((result) => modeOf(result) === 'power-loss')
+  ) {
     const flags = Array.from(gaps, (mode) => `--skip ${mode}`).join(' ')
     notes.push({ kind: 'note', text: `To accept a run without the incomplete tests, add ${flags}` })
   }

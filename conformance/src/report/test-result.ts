@@ -14,13 +14,11 @@ export interface TestResult {
     | 'failed'
     /** All of its findings are listed as known. */
     | 'known'
-    /** The fault mode applies to the store, but could not do all of its work. */
+    /** It could not do all of its work. */
     | 'incomplete'
     /** It did not run, or not to its end, because another test failed. */
     | 'cancelled'
-    /** The fault mode does not apply to the store. */
-    | 'skipped'
-  /** Why the test was skipped or cancelled, or is incomplete. */
+  /** Why the test was cancelled or is incomplete. */
   readonly reason?: string | undefined
   readonly findings: readonly Finding[]
   readonly warnings: readonly string[]

@@ -20,8 +20,8 @@ const isAdapter = (value: unknown): value is Adapter =>
   typeof value === 'object' && value !== null && 'subjects' in value
 
 /**
- * Makes a few calls in a child process, before any other mode runs. A malformed reply is the adapter's error.
- * Any other violation is a finding, which the other modes would only repeat and blame on their faults.
+ * Reads the store after every call of a history, before any other mode runs. A malformed reply is the adapter's
+ * error. Any other violation is a finding, which the other modes would only repeat and blame on their faults.
  */
 export const noFaultsMode: FaultMode = {
   name: 'no-faults',
@@ -32,7 +32,7 @@ export const noFaultsMode: FaultMode = {
     const subject = await loadSubject(target.kind, target.adapterUrl)
     yield await runWithoutFaults(
       target,
-      drawSteps(subject, { seed: 1, length: 12, without: ['crash', 'reopen'] }),
+      drawSteps(subject, { seed: 1, length: 100, without: ['crash', 'reopen'] }),
     )
   },
   replay: runWithoutFaults,

@@ -3,16 +3,14 @@ import type { FileSystemModel } from 'holdfast/internal'
 import { CommandLineError, parseFileSystem, parsePositive } from './options.ts'
 
 export interface CrashTest {
-  /** The fault mode and storage kind, such as `kill log`. */
+  /** The fault mode and storage kind, such as `power-loss log`. */
   readonly name: string
-  /** Why the fault mode does not apply to the store, or `undefined` if it does. */
-  readonly skip: string | undefined
   /** Runs the test. Rejects with a report if it has a new finding or could not do all of its work. */
   readonly run: () => Promise<void>
 }
 
 export interface CrashTestOptions {
-  /** Names of the fault modes to run. Default: all. */
+  /** Names of the fault modes to run. Default: those that apply to the store. */
   readonly faultModes?: readonly string[] | undefined
   /** A positive factor for the amount of work. Default: 1. */
   readonly effort?: number | undefined
@@ -25,7 +23,8 @@ export interface CrashTestOptions {
 }
 
 /**
- * Creates one test for each fault mode and each storage kind that the adapter supports.
+ * Creates one test for each fault mode and each storage kind that the adapter supports. They cannot all pass
+ * unless durability was tested.
  *
  * @param adapterUrl The URL of a module whose default export is the adapter. Child processes import it too.
  * @throws If an option or fault mode is unknown, or the adapter is invalid.
@@ -42,14 +41,13 @@ export async function crashTests(
   parsePositive('effort', String(effort))
   parseFileSystem('fileSystem', fileSystem)
   // Load the runner late, because every child process imports this module through its adapter.
-  const { faultModes } = await import('../faults/index.ts')
   const { formatProblems } = await import('../report/index.ts')
   const { checkAdapter, noFaultsMode } = await import('./check-adapter.ts')
-  const { findFaultMode, loadTargets, runJob, skipReasonOf } = await import('./run.ts')
-  const chosen = names?.map(findFaultMode) ?? faultModes
+  const { loadTargets, planJobs } = await import('./plan.ts')
+  const { runJob } = await import('./run.ts')
   await checkAdapter(String(adapterUrl))
-  const targets = await loadTargets([String(adapterUrl)])
-  const jobs = targets.flatMap((target) => chosen.map((mode) => ({ ...target, mode, fileSystem })))
+  const targets = await loadTargets([String(adapterUrl)], fileSystem)
+  const jobs = await planJobs(targets, { fault: names })
   const flags = fileSystem === undefined ? '' : ` --filesystem ${fileSystem}`
   const replayCommand = (token: string): string =>
     `npx holdfast-conformance ${adapterUrl}${flags} --replay ${token}`
@@ -57,15 +55,12 @@ export async function crashTests(
   const baselines = await Promise.all(
     targets.map((target) => runJob({ ...target, mode: noFaultsMode }, jobOptions)),
   )
-  return Promise.all(
-    jobs.map(async (job) => ({
-      name: `${job.mode.name} ${job.kind}`,
-      skip: await skipReasonOf(job),
-      async run() {
-        const failed = baselines.find(({ kind, outcome }) => kind === job.kind && outcome === 'failed')
-        const result = failed ?? (await runJob(job, jobOptions))
-        if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
-      },
-    })),
-  )
+  return jobs.map((job) => ({
+    name: `${job.mode.name} ${job.kind}`,
+    async run() {
+      const failed = baselines.find(({ kind, outcome }) => kind === job.kind && outcome === 'failed')
+      const result = failed ?? (await runJob(job, jobOptions))
+      if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
+    },
+  }))
 }

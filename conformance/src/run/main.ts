@@ -17,13 +17,15 @@ import {
   verdictOf,
   writers,
 } from '../report/index.ts'
-import { builtInAdapterUrls, listBuiltInModes, sampleWarning } from './built-in-stores.ts'
+import { straceProblem } from '../trace/strace.ts'
+import { builtInAdapterUrls, sampleWarning } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
+import { type Job, loadTargets, planFallbacks, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
-import { findFaultMode, type Job, type JobOptions, loadTargets, runJob } from './run.ts'
-import { cancelled, runTests, type Test } from './schedule.ts'
+import type { JobOptions } from './run.ts'
+import { cancelled, runTests } from './schedule.ts'
 
 const exitCodes = { passed: 0, failed: 1, incomplete: 3 }
 
@@ -50,6 +52,8 @@ async function main(args: readonly string[]): Promise<number> {
     (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
   )
   if (options.isBuiltIn && options.effort < 1) warnings.push(sampleWarning)
+  if (options.isBuiltIn && straceProblem())
+    warnings.push(`only the simulated disk lost power, because ${straceProblem()}`)
   writeReports({ results, warnings, host: describeHost(options) }, options)
   return exitCodes[verdictOf(results)]
 }
@@ -64,26 +68,17 @@ const readVersion = (): string =>
   JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version
 
 async function run(options: Options, jobOptions: JobOptions): Promise<TestResult[]> {
-  const jobs = await listJobs(options)
-  const isThirdParty = options.adapter !== undefined || options.command !== undefined
-  const baselines = jobs
-    .filter(({ mode }) => isThirdParty && mode === jobs[0]?.mode)
-    .map((job) => ({ ...job, mode: noFaultsMode }))
+  const { jobs, baselines } = await listJobs(options)
   if (options.replay !== undefined) return [await replay(options.replay, [...jobs, ...baselines], jobOptions)]
-  const tests = jobs.map(toTest)
-  print(`Running ${formatCount(tests.length, 'test')} with seed ${options.seed}`)
-  const failed = (await runTests(baselines.map(toTest), jobOptions)).filter(
-    ({ outcome }) => outcome === 'failed',
-  )
+  print(`Running ${formatCount(jobs.length, 'test')} with seed ${options.seed}`)
+  const failed = (await runTests(baselines, jobOptions)).filter(({ outcome }) => outcome === 'failed')
   const reason = 'the store fails without any fault. Fix that first, or list the finding in --known'
-  if (failed.length > 0) return [...failed, ...tests.map((test) => cancelled(test, reason))]
-  const results = await runTests(tests, jobOptions)
-  // A mode that was asked for by name must apply to the store.
-  return results.map((result) =>
-    options.fault !== undefined && result.outcome === 'skipped'
-      ? { ...result, outcome: 'incomplete' }
-      : result,
-  )
+  if (failed.length > 0) return [...failed, ...jobs.map((job) => cancelled(job, reason))]
+  const results = await runTests(jobs, jobOptions)
+  const fallbacks = jobs
+    .filter((_, at) => results[at]?.outcome === 'incomplete')
+    .flatMap((job) => planFallbacks(job, jobs, options))
+  return [...results, ...(await runTests(fallbacks, jobOptions))]
 }
 
 /** Runs before the tests, so that a mistyped path does not waste their results. */
@@ -101,26 +96,26 @@ function createOutputDirectories({ junit, json, html, keep }: Options): void {
     }
 }
 
-const toTest = (job: Job): Test => ({
-  id: `${job.mode.name} ${job.kind}`,
-  job,
-  run: (options) => runJob(job, options),
-})
-
-async function listJobs(options: Options): Promise<Job[]> {
+/** The baselines run first, without faults. */
+async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job[] }> {
   const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem, isBuiltIn } = options
   if (workload !== undefined && check !== undefined) {
     const mode = workloadMode({ workload, check, setup, volatileFiles, dataDirectories: options.data })
-    return [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', fileSystem }]
+    return {
+      jobs: [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', fileSystem }],
+      baselines: [],
+    }
   }
-  const skipped = options.skip?.map(findFaultMode) ?? []
-  const chosen = options.fault?.map(findFaultMode) ?? (isBuiltIn ? listBuiltInModes() : faultModes)
-  const modes = chosen.filter((mode) => !skipped.includes(mode))
-  const targets = await loadTargets(await resolveAdapterUrls(options), options.kind)
+  const all = await loadTargets(await resolveAdapterUrls(options), fileSystem)
+  const targets = all.filter(({ kind }) => options.kind?.includes(kind) ?? true)
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
-  // Order by mode, so that the most effective mode runs on every target first.
-  return modes.flatMap((mode) => targets.map((target) => ({ ...target, mode, fileSystem, isBuiltIn })))
+  // A token may name any mode.
+  const selection = options.replay === undefined ? options : { fault: faultModes.map(({ name }) => name) }
+  return {
+    jobs: await planJobs(targets, selection),
+    baselines: isBuiltIn ? [] : targets.map((target) => ({ ...target, mode: noFaultsMode })),
+  }
 }
 
 async function resolveAdapterUrls({ adapter, command }: Options): Promise<readonly string[]> {

@@ -37,7 +37,8 @@ To test an unmodified program, give shell commands. They run in the data directo
   --data DIRECTORY    a further data directory, absolute and empty or missing (repeatable)
   --volatile NAME     a file that need not survive a power failure (repeatable)
 
-Exit codes: 0 passed, 1 new findings, 2 invalid usage or adapter, 3 a test could not do its work.
+Exit codes: 0 passed, 1 new findings, 2 invalid usage or adapter, 3 a test could not do its work,
+or durability was not tested.
 `
 
 const programOptions = ['check', 'setup', 'data', 'volatile'] as const

@@ -4,7 +4,8 @@ import { IncompleteError } from '../core/incomplete-error.ts'
 import type { TestResult } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
-import { type Job, type JobOptions, toFindings, toTestResult } from './run.ts'
+import type { Job } from './plan.ts'
+import { type JobOptions, toFindings, toTestResult } from './run.ts'
 import { shrinkTrial } from './search.ts'
 import { parseToken } from './token.ts'
 
@@ -25,6 +26,6 @@ export async function replay(token: string, jobs: readonly Job[], options: JobOp
   for (let attempts = 1; attempts < maxAttempts * options.effort && trial.violation === undefined; attempts++)
     trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
   const shrunk = await shrinkTrial(job.mode, job, trial, 0)
-  const result = toTestResult(`${job.mode.name} ${job.kind}`, job, toFindings(job, shrunk, token, options))
+  const result = toTestResult(job, toFindings(job, shrunk, token, options))
   return { ...result, reason: trial.violation ? 'reproduced' : 'the finding did not reproduce' }
 }

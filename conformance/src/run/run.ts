@@ -1,14 +1,13 @@
 /** Runs fault modes, and turns their trials into results. */
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { type Kind, loadAdapter } from '../core/adapter.ts'
-import { type FaultMode, faultModes, type Target, type Trial } from '../faults/index.ts'
+import type { Target, Trial } from '../faults/index.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { straceProblem } from '../trace/strace.ts'
 import { bugOf, causeOf, explanationsOf, findingId, mergeFailures, severityOf } from './findings.ts'
 import type { KnownFindings } from './known-findings.ts'
-import { CommandLineError } from './options.ts'
+import type { Job } from './plan.ts'
 import { type Search, searchForViolations, shrinkTrial } from './search.ts'
 import { formatToken } from './token.ts'
 
@@ -27,49 +26,11 @@ export interface JobOptions {
   readonly onProgress?: ((search: Search) => void) | undefined
 }
 
-export interface NamedTarget extends Target {
-  readonly storage: string
-  /** Whether the store is part of the run without an adapter. */
-  readonly isBuiltIn?: boolean
-}
-
-export interface Job extends NamedTarget {
-  readonly mode: FaultMode
-}
-
-/** Lists a target for each adapter and storage kind, optionally restricted to `kinds`. */
-export async function loadTargets(
-  adapterUrls: readonly string[],
-  kinds?: readonly string[],
-): Promise<NamedTarget[]> {
-  const targets: NamedTarget[] = []
-  for (const adapterUrl of adapterUrls) {
-    const { name: storage, subjects } = await loadAdapter(adapterUrl)
-    for (const kind of Object.keys(subjects) as Kind[]) targets.push({ kind, adapterUrl, storage })
-  }
-  return targets.filter(({ kind }) => kinds?.includes(kind) ?? true)
-}
-
-/** @throws {CommandLineError} If there is no such mode. */
-export function findFaultMode(name: string): FaultMode {
-  const found = faultModes.find((mode) => mode.name === name)
-  if (found !== undefined) return found
-  throw new CommandLineError(
-    `Unknown fault mode "${name}": expected one of ${faultModes.map((mode) => mode.name).join(', ')}`,
-  )
-}
-
-/** Returns the reason to skip a job, if any. The run without an adapter does not require strace. */
-export const skipReasonOf = async (job: Job): Promise<string | undefined> =>
-  (await job.mode.skipReason(job)) ?? (job.isBuiltIn && job.mode.needsStrace ? straceProblem() : undefined)
-
 export async function runJob(job: Job, options: JobOptions): Promise<TestResult> {
   const { mode, kind } = job
-  const [id, startedAt] = [`${mode.name} ${kind}`, performance.now()]
-  const skipReason = await skipReasonOf(job)
-  const reason = skipReason ?? (mode.needsStrace ? straceProblem() : undefined)
-  if (reason !== undefined)
-    return { ...toTestResult(id, job, []), outcome: skipReason ? 'skipped' : 'incomplete', reason }
+  const startedAt = performance.now()
+  const reason = job.obstacle ?? (mode.needsStrace ? straceProblem() : undefined)
+  if (reason !== undefined) return { ...toTestResult(job, []), outcome: 'incomplete', reason }
   const isKnown = (bug: string): boolean => findingId(job, bug) in options.known
   const isNew = (trial: Trial): boolean =>
     trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
@@ -91,7 +52,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
       findings.push({ ...finding, occurrences, related })
   }
   const result = {
-    ...toTestResult(id, job, findings.sort(compareFindings), startedAt),
+    ...toTestResult(job, findings.sort(compareFindings), startedAt),
     counts,
     possibleStates,
     warnings,
@@ -129,8 +90,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
 }
 
 export function toTestResult(
-  id: string,
-  { storage, kind }: NamedTarget,
+  { mode, storage, kind }: Job,
   findings: readonly Finding[],
   startedAt: number = performance.now(),
 ): TestResult {
@@ -140,7 +100,7 @@ export function toTestResult(
       ? 'known'
       : 'passed'
   return {
-    id,
+    id: `${mode.name} ${kind}`,
     storage,
     kind,
     outcome,

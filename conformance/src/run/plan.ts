@@ -1,0 +1,90 @@
+/** Decides which fault modes run on which stores. */
+import { type Kind, loadAdapter } from '../core/adapter.ts'
+import { inProcessMode } from '../faults/in-process.ts'
+import { type FaultMode, faultModes, type Target } from '../faults/index.ts'
+import { killMode } from '../faults/kill.ts'
+import { powerLossMode } from '../faults/power-loss.ts'
+import { straceProblem } from '../trace/strace.ts'
+import { CommandLineError } from './options.ts'
+
+export interface NamedTarget extends Target {
+  readonly storage: string
+}
+
+export interface Job extends NamedTarget {
+  readonly mode: FaultMode
+  /** Why the job cannot run, which makes its test incomplete. */
+  readonly obstacle?: string | undefined
+}
+
+interface Selection {
+  /** The modes to run. Default: those that apply. */
+  readonly fault?: readonly string[] | undefined
+  readonly skip?: readonly string[] | undefined
+  /** Whether this is the run without an adapter, which does not require strace. */
+  readonly isBuiltIn?: boolean
+}
+
+/** `power-loss` checks every state that these can leave, so they run only where tracing cannot see. */
+const fallbacks = [inProcessMode, killMode]
+
+/** Lists a target for each adapter and storage kind. */
+export async function loadTargets(
+  adapterUrls: readonly string[],
+  fileSystem: Target['fileSystem'],
+): Promise<NamedTarget[]> {
+  const targets: NamedTarget[] = []
+  for (const adapterUrl of adapterUrls) {
+    const { name: storage, subjects } = await loadAdapter(adapterUrl)
+    for (const kind of Object.keys(subjects) as Kind[])
+      targets.push({ kind, adapterUrl, storage, fileSystem })
+  }
+  return targets
+}
+
+/** @throws {CommandLineError} If there is no such mode. */
+export function findFaultMode(name: string): FaultMode {
+  const found = faultModes.find((mode) => mode.name === name)
+  if (found !== undefined) return found
+  throw new CommandLineError(
+    `Unknown fault mode "${name}": expected one of ${faultModes.map((mode) => mode.name).join(', ')}`,
+  )
+}
+
+/** Orders the jobs by mode, most effective first. A plan that never cuts the power cannot pass. */
+export async function planJobs(targets: readonly NamedTarget[], selection: Selection): Promise<Job[]> {
+  const named = selection.fault?.map(findFaultMode)
+  const skipped = selection.skip?.map(findFaultMode) ?? []
+  const jobs: Job[] = []
+  for (const mode of (named ?? faultModes).filter((mode) => !skipped.includes(mode)))
+    for (const target of targets) {
+      const job = { ...target, mode, obstacle: await mode.skipReason(target) }
+      if (named !== undefined || (await runsByDefault(job, selection))) jobs.push(job)
+    }
+  if (jobs.some(({ mode }) => mode.cutsPower)) return jobs
+  for (const target of targets) {
+    const reason = (await findTracingProblem(target)) ?? 'this mode was left out'
+    jobs.push({ ...target, mode: powerLossMode, obstacle: `durability was not tested, because ${reason}` })
+  }
+  return jobs
+}
+
+async function runsByDefault(job: Job, { isBuiltIn }: Selection): Promise<boolean> {
+  const { mode, obstacle } = job
+  if (obstacle !== undefined) return false
+  if (isBuiltIn && mode.needsStrace) return straceProblem() === undefined
+  // That run has no `no-faults` test, so this mode takes its place.
+  if (isBuiltIn && mode === inProcessMode) return true
+  return !fallbacks.includes(mode) || (await findTracingProblem(job)) !== undefined
+}
+
+const findTracingProblem = async (target: Target): Promise<string | undefined> =>
+  (await powerLossMode.skipReason(target)) ?? straceProblem()
+
+/** Lists the jobs that stand in for an incomplete one, if the store proved untraceable only during the run. */
+export function planFallbacks(incomplete: Job, planned: readonly Job[], { fault, skip }: Selection): Job[] {
+  if (incomplete.mode !== powerLossMode || incomplete.obstacle !== undefined || fault !== undefined) return []
+  return fallbacks
+    .filter((mode) => !skip?.includes(mode.name) && !planned.some((job) => job.mode === mode))
+    .map((mode) => ({ ...incomplete, mode }))
+}

@@ -5,7 +5,7 @@ import { Draw, recorded, seeded } from '../../conformance/src/core/draw.ts'
 import { Oracle } from '../../conformance/src/core/oracle.ts'
 import { attempt, replayScript } from '../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
-import { drawHistory } from '../../conformance/src/faults/draw-steps.ts'
+import { drawHistory, drawLongHistory } from '../../conformance/src/faults/draw-steps.ts'
 import { runInProcess } from '../../conformance/src/faults/in-process.ts'
 
 const valid = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read: () => ({ entries: [] }) }
@@ -67,7 +67,7 @@ test('the histories of a default run reach the limits of a store', async () => {
 
 const kinds = Object.keys(storageKinds) as (keyof typeof storageKinds)[]
 
-test.each(kinds)('every seed gives a %s store exactly one value above 10 MiB', (kind) => {
+function completeSubject(kind: (typeof kinds)[number]): AnySubject {
   const methods = Object.keys(storageKinds[kind].calls).map((name) => [name, () => undefined])
   const adapter = defineAdapter({
     name: 'mine',
@@ -75,7 +75,25 @@ test.each(kinds)('every seed gives a %s store exactly one value above 10 MiB', (
     open: () => 0,
     ...Object.fromEntries(methods),
   } as never)
-  const subject = adapter.subjects[kind] as AnySubject
+  return adapter.subjects[kind] as AnySubject
+}
+
+test.each(kinds)('the long history gives a %s store thousands of items, and removes many', (kind) => {
+  const subject = completeSubject(kind)
+  const steps = drawLongHistory(seeded(1))
+  const script = replayScript(subject, steps)
+  const sizes: number[] = []
+  let state = subject.initial
+  for (let at = 0; at < steps.length - 1; at++) {
+    state = subject.apply(state, script(state, at)?.call).state
+    sizes.push((state.entries ?? Object.keys(state)).length)
+  }
+  expect(Math.max(...sizes)).toBeGreaterThan(2000)
+  expect(sizes.filter((size, at) => size < (sizes[at - 1] ?? 0)).length).toBeGreaterThan(30)
+})
+
+test.each(kinds)('every seed gives a %s store exactly one value above 10 MiB', (kind) => {
+  const subject = completeSubject(kind)
   for (let seed = 0; seed < 100; seed++) {
     const { steps } = drawHistory(subject, seeded(seed), 5)
     const script = replayScript(subject, steps)

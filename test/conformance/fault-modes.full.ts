@@ -5,6 +5,7 @@ import { find } from './find.ts'
 const kinds = {
   'planted-file': 'key-value',
   'planted-background': 'key-value',
+  'planted-journal': 'key-value',
   'planted-log': 'log',
 } as const
 
@@ -17,6 +18,10 @@ test.each([
   ['planted-file', 'no-checksum', 'corruption'],
   ['planted-file', 'type-error', 'corruption'],
   ['planted-file', 'recover-in-place', 'power-loss'],
+  ['planted-journal', 'compact-in-place', 'power-loss'],
+  ['planted-journal', 'compact-drops-keys', 'power-loss'],
+  ['planted-journal', 'compact-without-sync', 'power-loss'],
+  ['planted-journal', 'compact-without-directory-sync', 'power-loss'],
   ['planted-log', 'hole', 'io-errors'],
   ['planted-log', 'trust-cache', 'io-errors'],
 ] as const)('detects the %s bug %s in mode %s', async (storage, bug, mode) => {
@@ -43,4 +48,8 @@ test('passes a store that loses a recovered, unacknowledged write, unless it set
 
 test('passes a store that detects corruption', async () => {
   expect(await findIn('planted-file', 'none', 'corruption', 0.25)).toBeUndefined()
+})
+
+test.each(['power-loss', 'io-errors'])('passes a correct compaction in mode %s', async (mode) => {
+  expect(await findIn('planted-journal', 'none', mode)).toBeUndefined()
 })

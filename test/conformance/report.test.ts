@@ -194,9 +194,14 @@ describe('progress', () => {
 })
 
 test('round-trips steps and fault parameters through a replay token', () => {
-  const replay = { mode: 'power-loss', kind: 'log', steps: [[0, 40], [], [1]], faultParams: [7, 0] } as const
+  const replay = {
+    mode: 'power-loss',
+    kind: 'log',
+    steps: [[0, 40], [], [1], [1]],
+    faultParams: [7, 0],
+  } as const
   const token = formatToken(replay)
-  expect(token).toMatch(/^power-loss:log:0\.14,,1:7\.0:\w+$/)
+  expect(token).toMatch(/^power-loss:log:0\.14,,1-2:7\.0:\w+$/)
   expect(parseToken(token)).toEqual(replay)
   for (let length = 0; length < token.length; length++)
     expect(parseToken(token.slice(0, length))).toBeUndefined()

@@ -98,7 +98,8 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
     anyFirstIndex,
     canBeEmptied,
     has: (method) => methodsOf(definition)[method] !== undefined,
-    drawValue: (draw, stepId, at = 0) => drawValue(draw, `v${stepId}.${at}`, definition),
+    drawValue: (draw, stepId, at = 0, bulkBytes) =>
+      drawValue(draw, `v${stepId}.${at}`, definition, bulkBytes),
   })
   const subject: AnySubject = {
     ...model,

@@ -1,7 +1,7 @@
 /** Call table and model for key-value stores. */
 import type { Draw } from '../core/draw.ts'
 import type { CallTable, FieldValues } from './calls.ts'
-import { durableWrite, readOnly, type StorageKind } from './kind.ts'
+import { type Capabilities, durableWrite, readOnly, type StorageKind } from './kind.ts'
 
 export const keyValueCalls = {
   set: {
@@ -45,11 +45,29 @@ function nextValues(draw: Draw, count: number, valueAt: (at: number) => string):
   return Object.fromEntries(chosen.map((key, at) => [key, valueAt(at)]))
 }
 
+/**
+ * Adds, overwrites and deletes small values, and keeps replacing one large value. That fills a journal or a
+ * memtable with megabytes, while the data stays small enough for a store that rewrites all of it every time.
+ */
+function nextBulkCall(
+  values: State,
+  draw: Draw,
+  stepId: number,
+  { has, drawValue }: Pick<Capabilities, 'has' | 'drawValue'>,
+): Call {
+  const kind = draw.weighted({ add: 10, large: 3, overwrite: 3, delete: has('delete') ? 3 : 0 })
+  if (kind === 'large') return { kind: 'set', values: { k1: drawValue(draw, stepId, 0, 8000) } }
+  const key = `k${kind === 'add' ? stepId : draw.between(1, stepId)}`
+  if (kind === 'delete' && key in values) return { kind, key }
+  return { kind: 'set', values: { [key]: drawValue(draw, stepId) } }
+}
+
 export const keyValueKind: StorageKind<State, Call> = {
   calls: keyValueCalls,
   model: ({ has, drawValue }) => ({
     initial: {},
     next(values, draw, stepId) {
+      if (draw.isBulk) return nextBulkCall(values, draw, stepId, { has, drawValue })
       const kind = draw.weighted({
         set: 6,
         setAll: has('setAll') ? 3 : 0,

@@ -3,15 +3,15 @@ import type { Draw } from '../core/draw.ts'
 import type { Model, Transition } from '../core/subject.ts'
 import type { CallTable, Invocations } from './calls.ts'
 
-interface Capabilities {
+export interface Capabilities {
   /** Checks whether the adapter implements an optional method. */
   has(name: string): boolean
   /** Whether each call is crash-atomic. */
   readonly isAtomic: boolean
   readonly anyFirstIndex: boolean
   readonly canBeEmptied: boolean
-  /** Draws the name of value number `at` of a step. */
-  drawValue(draw: Draw, stepId: number, at?: number): string
+  /** Draws the name of value number `at` of a step. `bulkBytes` is its size in a bulk step. Default: 16. */
+  drawValue(draw: Draw, stepId: number, at?: number, bulkBytes?: number): string
 }
 
 export interface StorageKind<S, C> {
@@ -24,6 +24,12 @@ export interface StorageKind<S, C> {
 
 /** The size of a batch that overflows typical caches and index blocks. */
 export const manyEntries = 2_000
+
+/** Returns how many of `count` entries a call may remove. Bulk steps let a log grow long first. */
+export function maxRemoved(draw: Draw, count: number): number {
+  if (!draw.isBulk || count > manyEntries + 100) return count
+  return draw.below(8) === 0 ? Math.min(count, 3) : 0
+}
 
 /** Draws the first index of an empty log. High ones lie just below a power of two, so appends cross it. */
 export const drawFirstIndex = (draw: Draw, lowest: number): number =>

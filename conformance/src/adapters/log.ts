@@ -7,6 +7,7 @@ import {
   drawRangeRead,
   durableWrite,
   manyEntries,
+  maxRemoved,
   partialTruncations,
   properPrefixes,
   type RangeRead,
@@ -108,8 +109,8 @@ export const logKind: StorageKind<State, Call> = {
       const end = first + entries.length
       if (kind === 'readRange') return drawRangeRead(draw, first, end)
       return kind === 'truncate'
-        ? { kind, from: draw.backFrom(end, entries.length - (canBeEmptied ? 0 : 1)) }
-        : { kind, upTo: draw.between(first, end - 1) }
+        ? { kind, from: draw.backFrom(end, maxRemoved(draw, entries.length - (canBeEmptied ? 0 : 1))) }
+        : { kind, upTo: draw.between(first, first + maxRemoved(draw, entries.length - 1)) }
     },
     apply(state, call) {
       const { first, entries } = state

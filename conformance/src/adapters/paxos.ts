@@ -1,7 +1,14 @@
 /** Call table and model for the persistent state of a Multi-Paxos node. Names follow OmniPaxos. */
 import { expandNames, valueRange } from '../core/values.ts'
 import type { CallTable, FieldValues } from './calls.ts'
-import { durableWrite, manyEntries, partialTruncations, properPrefixes, type StorageKind } from './kind.ts'
+import {
+  durableWrite,
+  manyEntries,
+  maxRemoved,
+  partialTruncations,
+  properPrefixes,
+  type StorageKind,
+} from './kind.ts'
 
 export const paxosCalls = {
   appendEntries: { description: 'Appends `entries` in order.', params: { entries: 'texts' } },
@@ -82,14 +89,15 @@ export const paxosKind: StorageKind<State, Call> = {
       const ballot = { configId: 1, n: lastRound + 1, priority: 0, pid: draw.between(1, 3) }
       if (kind === 'setDecidedIdx')
         return { kind, index: draw.between(decidedIdx, Math.max(decidedIdx, end)) }
-      if (kind === 'trim') return { kind, upTo: draw.between(first, end - 1) }
+      if (kind === 'trim')
+        return { kind, upTo: draw.between(first, first + maxRemoved(draw, entries.length - 1)) }
       if (kind !== 'appendEntries' && kind !== 'appendOnPrefix') return { kind, ballot }
       const more = draw.list(2, (at) => drawValue(draw, stepId, at + 1))
       const added = [drawValue(draw, stepId), ...more]
       if (draw.reaches('many entries'))
         return { kind: 'appendEntries', entries: expandNames([valueRange(stepId, manyEntries, 100)]) }
       if (kind === 'appendEntries') return { kind, entries: added }
-      return { kind, from: draw.backFrom(end, entries.length), entries: added }
+      return { kind, from: draw.backFrom(end, maxRemoved(draw, entries.length)), entries: added }
     },
     apply(state, call) {
       switch (call.kind) {

@@ -6,6 +6,7 @@ import {
   drawRangeRead,
   durableWrite,
   manyEntries,
+  maxRemoved,
   partialTruncations,
   properPrefixes,
   type RangeRead,
@@ -116,7 +117,8 @@ export const raftKind: StorageKind<State, Call> = {
       const removable = entries.slice(canBeEmptied && knowsStart ? 0 : 1)
       const newEntries = (term: number) => {
         // Append at the end, or overwrite entries from an earlier term.
-        const from = draw.backFrom(last + 1, removable.filter((entry) => entry.term < term).length)
+        const stale = removable.filter((entry) => entry.term < term)
+        const from = draw.backFrom(last + 1, maxRemoved(draw, stale.length))
         const overwrites = entries.some((entry) => entry.index === from && entry.term < term)
         const first = overwrites ? from : last === 0 && anyFirstIndex ? drawFirstIndex(draw, 1) : last + 1
         if (draw.reaches('many entries'))
@@ -146,9 +148,10 @@ export const raftKind: StorageKind<State, Call> = {
       const [oldest, ...others] = entries
       if (kind === 'append' || oldest === undefined || removable.length === 0)
         return { kind: 'append', entries: newEntries(currentTerm) }
-      if (kind === 'truncate') return { kind, from: draw.backFrom(last, removable.length - 1) }
+      if (kind === 'truncate')
+        return { kind, from: draw.backFrom(last, maxRemoved(draw, removable.length - 1)) }
       if (kind === 'readRange') return drawRangeRead(draw, oldest.index, last + 1)
-      const { index, term } = draw.pick([oldest, ...others])
+      const { index, term } = draw.pick([oldest, ...others.slice(0, maxRemoved(draw, others.length))])
       return kind === 'trim' ? { kind, upTo: index } : { kind, index, term }
     },
     apply(state, call) {

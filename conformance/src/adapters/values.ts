@@ -22,7 +22,7 @@ type Shape = Readonly<Record<string, keyof Fields>>
 type Json = Readonly<Record<string, unknown>>
 
 /** Draws a value name. Sizes cluster below sector and page boundaries, leaving room for any record header. */
-export function drawValue(draw: Draw, label: string, options: ValueOptions): string {
+export function drawValue(draw: Draw, label: string, options: ValueOptions, bulkBytes = 16): string {
   const { minValueBytes = 0, maxValueBytes = defaultMaxValueBytes } = options
   const sizes = {
     small: () => 16,
@@ -32,7 +32,9 @@ export function drawValue(draw: Draw, label: string, options: ValueOptions): str
     large: () => draw.between(32_768, 140_000),
     empty: () => 0,
   }
-  const drawn = sizes[draw.weighted({ small: 30, sector: 20, page: 14, any: 14, large: 1, empty: 4 })]()
+  const drawn = draw.isBulk
+    ? bulkBytes
+    : sizes[draw.weighted({ small: 30, sector: 20, page: 14, any: 14, large: 1, empty: 4 })]()
   const size = draw.reaches('huge value')
     ? maxValueBytes
     : Math.min(Math.max(drawn, minValueBytes), maxValueBytes)

@@ -85,15 +85,18 @@ interface InFlight {
   outcomes(): readonly Candidate[]
 }
 
+/** Keeping every state of a long history would take quadratic space. */
+const maxSeenStates = 128
+
 export class Oracle {
   readonly #subject: AnySubject
   // Collections are replaced rather than mutated, because `copy()` shares them.
   /** The states that recovery may produce, oldest first. */
   #recoverable: readonly Candidate[]
-  /** Every state so far, used to distinguish resurrected data from phantom writes. */
+  /** The latest states, used to distinguish resurrected data from phantom writes. */
   #seen: readonly unknown[]
   #inFlight: InFlight | undefined
-  /** The expected transition of each step, kept for writes that settle later. */
+  /** The expected transition of each step that has not ended, or whose write is pending. */
   #transitions: ReadonlyMap<number, Transition<unknown>> = new Map()
   /** Whether an already visible write has failed. The store may then roll back to any recoverable state. */
   #mayRollBack = false
@@ -107,7 +110,9 @@ export class Oracle {
   #hasLostPower = false
   /** The durable index that the store last reported. */
   #durable: number | undefined
-  events: readonly Event[] = []
+  /** Copies share this array for as long as their events are a prefix of it. */
+  #events: Event[] = []
+  eventCount = 0
   /** The model state that the store is currently in. */
   state: unknown
   /** The first violation detected. */
@@ -123,6 +128,10 @@ export class Oracle {
     this.state = start
   }
 
+  get events(): readonly Event[] {
+    return this.#events.slice(0, this.eventCount)
+  }
+
   copy(): Oracle {
     const copy = new Oracle(this.#subject)
     copy.#recoverable = this.#recoverable
@@ -134,7 +143,8 @@ export class Oracle {
     copy.#unsyncedRecovery = this.#unsyncedRecovery
     copy.#hasLostPower = this.#hasLostPower
     copy.#durable = this.#durable
-    copy.events = this.events
+    copy.#events = this.#events
+    copy.eventCount = this.eventCount
     copy.state = this.state
     copy.acknowledged = this.acknowledged
     copy.violation = this.violation
@@ -156,7 +166,8 @@ export class Oracle {
   }
 
   record(event: Event): void {
-    this.events = [...this.events, event]
+    if (this.#events.length > this.eventCount) this.#events = this.#events.slice(0, this.eventCount)
+    this.eventCount = this.#events.push(event)
     switch (event.kind) {
       case 'started':
         if (event.action.kind !== 'reopen' && event.action.kind !== 'crash') this.#begin(event)
@@ -243,7 +254,7 @@ export class Oracle {
       outcomes: () => (outcomes ??= [...partialStates(), transition.state].map((state) => ({ state, at }))),
     }
     this.#transitions = new Map([...this.#transitions, [at, transition]])
-    this.#seen = [...this.#seen, transition.state]
+    this.#seen = [...this.#seen.slice(1 - maxSeenStates), transition.state]
   }
 
   #acknowledgePart({ at, part }: Extract<Event, { kind: 'part-durable' }>): void {
@@ -269,6 +280,7 @@ export class Oracle {
     const call = this.#inFlight
     const { at, transition, durableParts } = call
     this.#inFlight = undefined
+    if (!('isPending' in result)) this.#forgetTransition(at)
     const before = this.state
     const isExpected = 'isPending' in result || isSameResult(transition.result, result)
     if (isExpected) this.#advance(call, 'isPending' in result)
@@ -293,6 +305,10 @@ export class Oracle {
       this.#report('unusable', `read failed: ${readError ?? 'unknown error'}`)
   }
 
+  #forgetTransition(at: number): void {
+    this.#transitions = new Map([...this.#transitions].filter(([step]) => step !== at))
+  }
+
   #advance({ at, transition, outcomes }: InFlight, isPending: boolean): void {
     const { state, isDurable } = transition
     if (isDurable && !isPending) this.acknowledged += 1
@@ -304,6 +320,7 @@ export class Oracle {
   #settle({ at, result, isFaulted }: Extract<Event, { kind: 'settled' }>): void {
     const transition = this.#transitions.get(at)
     if (transition === undefined) throw new Error('Received a "settled" event for a step that never started')
+    this.#forgetTransition(at)
     if (!isSameResult(transition.result, result)) {
       if (!isFaulted || 'returned' in result)
         this.#reportWrongResult(`the write of step ${at + 1}`, result, transition.result)
@@ -342,12 +359,10 @@ export class Oracle {
     const expected = candidates
       .toSpliced(20, Math.max(0, candidates.length - 40))
       .map(({ state }) => this.#subject.observe(state))
-    const seen = this.#seen.map((state) => this.#subject.observe(state))
     for (const name of new Set([...expected, found].flatMap(Object.keys))) {
       const values = new Set(expected.map((observed) => observed[name]))
       const actual = found[name]
       if (values.has(actual)) continue
-      const existedBefore = seen.some((observed) => observed[name] === actual)
       // When a log loses entries from its middle, the later ones move up.
       const hasMovedUp =
         typeof actual === 'string' &&
@@ -355,11 +370,21 @@ export class Oracle {
         Object.keys(found).length < Math.min(...expected.map((observed) => Object.keys(observed).length))
       const expectedText = [...values].map(formatObserved).join(' or ')
       this.#report(
-        actual === undefined || hasMovedUp ? 'lost' : existedBefore ? 'resurrected' : 'phantom-write',
+        actual === undefined || hasMovedUp
+          ? 'lost'
+          : this.#mayHaveExisted(name, actual)
+            ? 'resurrected'
+            : 'phantom-write',
         `${name} is ${formatObserved(actual)}, expected ${expectedText}`,
       )
+      return
     }
     this.#report('partial', 'each value is valid on its own, but they never existed together')
+  }
+
+  #mayHaveExisted(name: string, value: string | number): boolean {
+    if (this.#seen.length === maxSeenStates) return !`${value}`.includes('unrecognized')
+    return this.#seen.some((state) => this.#subject.observe(state)[name] === value)
   }
 
   #reportWrongResult(label: string, result: CallResult, expected: CallResult): void {

@@ -4,7 +4,7 @@
  */
 import { setImmediate } from 'node:timers/promises'
 import { FailpointRegistry } from 'holdfast/failpoints'
-import { Draw, recorded, type Source, type StepChoices } from './draw.ts'
+import { Draw, recorded, type Source, type StepChoices, seeded } from './draw.ts'
 import { formatEvents } from './format-events.ts'
 import { type Action, type Event, type Observation, Oracle, type Violation } from './oracle.ts'
 import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from './subject.ts'
@@ -28,6 +28,12 @@ export function choicesForAction(kind: Action['kind']): StepChoices {
   return [0, names.slice(0, names.indexOf(kind)).reduce((sum, name) => sum + actionWeights[name], 0)]
 }
 
+/** A first choice that no fault has. */
+const bulkChoice = 36 ** 3 - 1
+
+/** Returns the choices of a call that follows from `seed` and its position, so that thousands fit in a token. */
+export const choicesForBulkCall = (seed: number): StepChoices => [bulkChoice, seed]
+
 /** Returns the action for the zero-based step `at`, given the model state. `undefined` ends the history. */
 export type Script = (state: unknown, at: number) => Action | undefined
 
@@ -37,7 +43,10 @@ export function drawScript(subject: AnySubject, sourceAt: (at: number) => Source
     const source = sourceAt(at)
     if (source === undefined) return undefined
     const draw = new Draw(source)
-    draw.below(Number.MAX_SAFE_INTEGER)
+    if (draw.below(Number.MAX_SAFE_INTEGER) === bulkChoice) {
+      const bulk = new Draw(seeded(draw.below(2 ** 32) + at), true)
+      return { kind: 'call', call: subject.next(state, bulk, at + 1), choices: draw.choices }
+    }
     const kind = draw.weighted(actionWeights)
     const call = kind === 'call' ? subject.next(state, draw, at + 1) : undefined
     return { kind, call, choices: draw.choices }

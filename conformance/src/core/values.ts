@@ -5,7 +5,10 @@ const sizes = { small: 16, page: 5_000, large: 150_000, empty: 0 } as const
 
 /** Draws a value name. `v12.0:16` is value 0 of step 12, 16 bytes long. The empty value has an empty name. */
 export function valueName(draw: Draw, step: number, at = 0): string {
-  const size = sizes[draw.weighted({ small: 16, page: 12, large: 1, empty: 2 })]
+  const weights = draw.isBulk
+    ? { small: 30, page: 1, large: 0, empty: 0 }
+    : { small: 16, page: 12, large: 1, empty: 2 }
+  const size = sizes[draw.weighted(weights)]
   return size === 0 ? '' : `v${step}.${at}:${size}`
 }
 

@@ -56,7 +56,7 @@ async function recover(
     saveDisk(disk, root)
     const request = { directory: join(root, storeName), from, start, steps, readsRarely: true }
     const hits = await process.run(request, (event, thrown) => {
-      const isFirst = oracle.events === before.events
+      const isFirst = oracle.eventCount === before.eventCount
       if (oracle.violation !== undefined || (!isFirst && !isDeepStrictEqual(recovered, start))) return
       oracle.record(event)
       error = oracle.violation && (thrown ?? error)

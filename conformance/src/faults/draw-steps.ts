@@ -7,7 +7,7 @@ import {
   withExtreme,
   withoutFault,
 } from '../core/draw.ts'
-import { choicesForAction, drawScript } from '../core/run.ts'
+import { choicesForAction, choicesForBulkCall, drawScript } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 
 interface DrawStepsOptions {
@@ -67,6 +67,11 @@ export function drawHistory(
 ): { steps: StepChoices[]; share: number } {
   const shape = shapes[at % shapes.length] ?? shapes[0]
   return { steps: drawSteps(subject, { ...shape, seed: draw(2 ** 32) }), share: shape.share }
+}
+
+/** Draws a history that is long enough to reach a store's compaction, with over 2,000 keys or entries. */
+export function drawLongHistory(draw: Source, length = 4000): StepChoices[] {
+  return [...Array(length).fill(choicesForBulkCall(draw(2 ** 32))), choicesForAction('reopen')]
 }
 
 /**

@@ -18,7 +18,7 @@ import {
 import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { loadDisk } from '../trace/disk-image.ts'
-import { drawHistory, drawSteps } from './draw-steps.ts'
+import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import type { FaultMode, Trial, Verdict } from './fault-mode.ts'
 import { runInChild } from './storage-process.ts'
 
@@ -103,6 +103,7 @@ export const inProcessMode: FaultMode = {
       else yield toTrial(await runRandomHistory(subject, seed + at, 30))
       yield await replay(target, [...drawHistory(subject, draw, at).steps, choicesForAction('reopen')], [1])
     }
+    for (let at = 0; at < Math.round(effort); at++) yield await replay(target, drawLongHistory(draw), [1])
   },
 }
 

@@ -24,7 +24,7 @@ import {
   variantOf,
 } from './crash-states.ts'
 import { diagnose, type IoError } from './diagnose.ts'
-import { drawHistory, drawSteps } from './draw-steps.ts'
+import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
@@ -165,7 +165,7 @@ async function* checkRecording(
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
   const identify = (sample: Sample<StorePoint>): string => {
     const disk = diskAfter(sample, scenario.target.fileSystem ?? 'posix')
-    return `${disk.hash()} ${sample.point.promises.oracle.events.length}`
+    return `${disk.hash()} ${sample.point.promises.oracle.eventCount}`
   }
   const { samples, possible } = chooseCrashes(points, { budget, identify, sampler, draw })
   yield { ...recordedTrial(recording), counts, possibleStates: possible }
@@ -184,10 +184,12 @@ export const powerLossMode: FaultMode = {
     const [crashes, restarts, seeds] = [new CoverageSampler(), new CoverageSampler(), seeded(seed)]
     const histories = Math.max(2, Math.ceil(work.histories * effort))
     const paths = new Set<string>()
-    for (let at = 0; at < histories; at++) {
+    for (let at = 0; at < histories + Math.round(effort); at++) {
       // Each history has its own source, because the timing of a store's threads affects the sampling.
       const draw = seeded(seeds(2 ** 32))
-      const { steps, share } = drawHistory(subject, draw, at)
+      // Long histories come last, when the samplers favour the sites that no short one has reached.
+      const { steps, share } =
+        at < histories ? drawHistory(subject, draw, at) : { steps: drawLongHistory(draw), share: 0.4 }
       const scale = (share * work.histories * effort) / histories
       const recording = await Recording.of(await newScenario(target, steps))
       for (const { path, middle } of recording.syscalls) if (middle !== undefined) paths.add(path)

@@ -41,6 +41,8 @@ export function formatProblems(result: TestResult): string {
 
 /** The number of final steps shown first. Earlier steps move to the end of the report. */
 const maxLines = 14
+/** A long history has thousands of earlier steps. The JSON report lists them all. */
+const maxEarlierLines = 100
 const maxLineLength = 400
 
 /** Names the file system models that allow a finding. */
@@ -63,10 +65,12 @@ export function formatEvidence(finding: Finding): string[] {
   const trace = finding.trace.map((line) =>
     line.length > maxLineLength ? `${line.slice(0, 200)} ... ${line.slice(-190)}` : line,
   )
-  const { abbreviate, sizes } = abbreviateValues([...trace, violation.text])
   // Detail lines give the outcome of each unsynced system call.
   const isDetail = (line: string): boolean => /^(lost|persisted|torn): /.test(line)
-  const steps = trace.filter((line) => !isDetail(line)).map((line, at) => `${at + 1}. ${abbreviate(line)}`)
+  const numbered = trace.filter((line) => !isDetail(line)).map((line, at) => `${at + 1}. ${line}`)
+  const listed = numbered.length > maxLines + maxEarlierLines ? numbered.slice(-maxLines) : numbered
+  const { abbreviate, sizes } = abbreviateValues([...listed, violation.text])
+  const steps = listed.map(abbreviate)
   const earlier = Math.max(0, steps.length - maxLines)
   const unsynced = trace.filter(isDetail)
   const shown = unsynced

@@ -27,6 +27,8 @@ interface SearchOptions {
 }
 
 const maxRounds = 8
+/** The replay of a longer history counts as several attempts. */
+const stepsPerAttempt = 100
 
 /** @throws {AdapterError} If a violation shows that the adapter, not the store, is at fault. */
 function rejectInvalidReply(text = ''): void {
@@ -85,14 +87,18 @@ export async function shrinkTrial(
 ): Promise<Trial> {
   let shortest = failing
   let remaining = isHang(failing.violation?.text) ? 0 : attempts
-  await shrinkHistory(remaining < 1 ? [] : failing.steps, async (steps) => {
-    if (remaining-- < 1) return false
-    const trial = await mode.replay(target, steps, shortest.faultParams).catch((error) => {
-      if (!(error instanceof IncompleteError)) throw error
-    })
-    if (!trial || bugOf(trial) !== bugOf(failing) || severityOf(trial) < severityOf(failing)) return false
-    shortest = trial
-    return true
-  })
+  await shrinkHistory(
+    failing.steps,
+    () => remaining >= 1,
+    async (steps) => {
+      remaining -= Math.max(1, steps.length / stepsPerAttempt)
+      const trial = await mode.replay(target, steps, shortest.faultParams).catch((error) => {
+        if (!(error instanceof IncompleteError)) throw error
+      })
+      if (!trial || bugOf(trial) !== bugOf(failing) || severityOf(trial) < severityOf(failing)) return false
+      shortest = trial
+      return true
+    },
+  )
   return { ...shortest, ...(await shortest.shrinkLosses?.()) }
 }

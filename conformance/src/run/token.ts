@@ -32,13 +32,22 @@ export function parseToken(token: string): Replay | undefined {
   }
 }
 
-/** Encodes choices in base 36, with dots between choices and commas between steps. */
+/** Encodes choices in base 36, with dots between choices and commas between steps. `step-N` repeats a step. */
 function formatSteps(steps: readonly StepChoices[]): string {
-  return steps.map((step) => step.map((number) => number.toString(36)).join('.')).join(',')
+  const runs: { readonly text: string; count: number }[] = []
+  for (const step of steps) {
+    const text = step.map((number) => number.toString(36)).join('.')
+    const last = runs.at(-1)
+    if (last?.text === text) last.count += 1
+    else runs.push({ text, count: 1 })
+  }
+  return runs.map(({ text, count }) => (count === 1 ? text : `${text}-${count}`)).join(',')
 }
 
 function parseSteps(text: string): StepChoices[] {
-  return text
-    .split(',')
-    .map((step) => (step === '' ? [] : step.split('.').map((digits) => Number.parseInt(digits, 36))))
+  return text.split(',').flatMap((run) => {
+    const [step = '', count = 1] = run.split('-')
+    const choices = step === '' ? [] : step.split('.').map((digits) => Number.parseInt(digits, 36))
+    return Array.from({ length: Number(count) }, () => choices)
+  })
 }

@@ -77,7 +77,18 @@ function drawInvalidBatch({ index, term }: ModelView, draw: Draw): ModelEntry[] 
   ])
 }
 
+/** Puts and deletes thousands of keys, and leaves checkpoints to the store. */
+function nextBulkCall({ index, term }: ModelView, draw: Draw, stepId: number): MachineCall {
+  const kind = draw.weighted({ add: 12, overwrite: 4, delete: 3, flush: 1 })
+  if (kind === 'flush') return { kind }
+  const key = `k${kind === 'add' ? stepId : draw.between(1, stepId)}`
+  const command: ModelCommand =
+    kind === 'delete' ? { kind, key } : { kind: 'put', key, value: valueName(draw, stepId) }
+  return { kind: 'apply', entries: [{ index: index + 1, term: Math.max(1, term), command }] }
+}
+
 export function nextCall({ log, view }: MachineState, draw: Draw, stepId: number): MachineCall {
+  if (draw.isBulk) return nextBulkCall(view, draw, stepId)
   if (view.index === 0 && draw.below(80) === 79) return { kind: 'fill', count: 1_100 }
   const kind = draw.weighted({
     apply: 20,

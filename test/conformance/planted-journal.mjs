@@ -1,0 +1,78 @@
+/**
+ * A key-value store with a checksummed journal, which it compacts when it opens and after every 700 changes.
+ * A query such as `?bug=compact-in-place` plants a bug, and may be repeated.
+ */
+import fs from 'node:fs'
+import { crc32, deflateSync, inflateSync } from 'node:zlib'
+import { defineAdapter } from '../../conformance/dist/index.js'
+
+const has = (bug) => new URL(import.meta.url).searchParams.getAll('bug').includes(bug)
+const frame = (text) => `${crc32(text)} ${text}\n`
+const encode = (changes) => frame(deflateSync(JSON.stringify(changes), { level: 1 }).toString('base64'))
+const bufferBytes = 32_768
+
+function sync(path) {
+  const descriptor = fs.openSync(path, 'r')
+  fs.fsyncSync(descriptor)
+  fs.closeSync(descriptor)
+}
+
+class Journal {
+  values = new Map()
+  count = 0
+
+  constructor(directory) {
+    this.directory = directory
+    this.path = `${directory}/journal`
+    for (const line of fs.readFileSync(this.path, { encoding: 'utf8', flag: 'a+' }).split('\n')) {
+      const text = line.slice(line.indexOf(' ') + 1)
+      if (`${line}\n` !== frame(text)) break
+      for (const change of JSON.parse(inflateSync(Buffer.from(text, 'base64')))) this.#apply(change)
+    }
+    this.#compact(() => false)
+  }
+
+  #apply([key, value]) {
+    if (value === undefined) this.values.delete(key)
+    else this.values.set(key, value)
+  }
+
+  #compact(hasBug) {
+    const path = hasBug('compact-in-place') ? this.path : `${this.path}.new`
+    try {
+      fs.writeFileSync(path, encode([...this.values].slice(hasBug('compact-drops-keys') ? -1024 : 0)))
+    } catch (error) {
+      if (!hasBug('compact-ignores-error')) throw error
+    }
+    if (!hasBug('compact-without-sync')) sync(path)
+    fs.renameSync(path, this.path)
+    if (!hasBug('compact-without-directory-sync')) sync(this.directory)
+    if (this.file !== undefined) fs.closeSync(this.file)
+    this.file = fs.openSync(this.path, 'a')
+  }
+
+  write(call, change) {
+    if (this.isPoisoned) throw new Error('reopen the store')
+    const record = encode([change])
+    for (let at = 0; at < record.length; at += bufferBytes) {
+      // Planted bug, as in fjall-rs/fjall#308: only a failure of the final flush poisons the store.
+      this.isPoisoned = !has('continue-after-spill') || at + bufferBytes >= record.length
+      fs.writeFileSync(this.file, record.slice(at, at + bufferBytes))
+    }
+    if (!has(`lazy-${call}`)) fs.fsyncSync(this.file)
+    this.#apply(change)
+    if (++this.count % 700 === 0) this.#compact(has)
+    this.isPoisoned = false
+  }
+}
+
+export default defineAdapter({
+  name: 'journal',
+  kind: 'key-value',
+  maxValueBytes: 200_000,
+  open: (directory) => new Journal(directory),
+  close: ({ file }) => fs.closeSync(file),
+  set: (journal, { key, value }) => journal.write('set', [key, value]),
+  delete: (journal, { key }) => journal.write('delete', [key]),
+  read: ({ values }) => ({ values: Object.fromEntries(values) }),
+})

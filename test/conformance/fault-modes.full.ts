@@ -22,6 +22,8 @@ test.each([
   ['planted-journal', 'compact-drops-keys', 'power-loss'],
   ['planted-journal', 'compact-without-sync', 'power-loss'],
   ['planted-journal', 'compact-without-directory-sync', 'power-loss'],
+  ['planted-journal', 'compact-ignores-error', 'io-errors'],
+  ['planted-journal', 'continue-after-spill', 'io-errors'],
   ['planted-log', 'hole', 'io-errors'],
   ['planted-log', 'trust-cache', 'io-errors'],
 ] as const)('detects the %s bug %s in mode %s', async (storage, bug, mode) => {

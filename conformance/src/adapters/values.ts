@@ -17,6 +17,8 @@ export interface ValueOptions {
 
 /** Exceeds common limits on a record, such as the 10 MiB above which etcd 3.5.0 cannot read its log. */
 const defaultMaxValueBytes = 10 * 2 ** 20 + 17
+/** Overflows a typical write buffer twice, so that its record takes several system calls. */
+const largeValueBytes = 150_000
 
 type Shape = Readonly<Record<string, keyof Fields>>
 type Json = Readonly<Record<string, unknown>>
@@ -35,21 +37,23 @@ export function drawValue(draw: Draw, label: string, options: ValueOptions, bulk
   const drawn = draw.isBulk
     ? bulkBytes
     : sizes[draw.weighted({ small: 30, sector: 20, page: 14, any: 14, large: 1, empty: 4 })]()
-  const size = draw.reaches('huge value')
-    ? maxValueBytes
-    : Math.min(Math.max(drawn, minValueBytes), maxValueBytes)
+  const wanted = Math.max(draw.reaches('large value') ? largeValueBytes : drawn, minValueBytes)
+  const size = draw.reaches('huge value') ? maxValueBytes : Math.min(wanted, maxValueBytes)
   return size === 0 ? '' : `${label}:${Math.max(16, size)}`
 }
 
-/** A binary value is its name followed by noise, or by bytes that resemble unwritten space. */
+/**
+ * Most values are their name followed by noise, which a store cannot compress. The others repeat their name or,
+ * if they are binary, resemble unwritten space.
+ */
 function toBytes(name: string, { binaryValues }: ValueOptions): Buffer {
   const bytes = Buffer.alloc(valueSize(name), `${name};`)
-  if (!binaryValues || bytes.length <= name.length) return bytes
-  const noise = () =>
-    createHash('shake128', { outputLength: Math.min(bytes.length, 4099) })
-      .update(name)
-      .digest()
-  return bytes.fill([0, 0xff][bytes.length % 7] ?? noise(), name.length + 1)
+  if (bytes.length <= name.length) return bytes
+  const filler = [0, 0xff][bytes.length % 7]
+  if (!binaryValues && (filler !== undefined || bytes.length <= 16)) return bytes
+  if (filler !== undefined) return bytes.fill(filler, name.length + 1)
+  const noise = createHash('shake128', { outputLength: bytes.length }).update(name).digest()
+  return bytes.fill(binaryValues ? noise : noise.toString('base64url'), name.length + 1)
 }
 
 function identify(text: string, options: ValueOptions): string {

@@ -26,7 +26,7 @@ import {
   variantOf,
 } from './crash-states.ts'
 import { blameError, type IoError } from './diagnose.ts'
-import { drawSteps } from './draw-steps.ts'
+import { drawLongHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { checkCrash, locateFault, recordedTrial, replayScenario, sampleRestarts } from './power-loss.ts'
 import {
@@ -49,7 +49,16 @@ interface Injection {
   readonly baseline: Recording
 }
 
-const faultsPerTest = 80
+/**
+ * The faults of a test at an effort of 1. Opening a store has most of the sites but puts the least data at
+ * stake, so it must not use up the budget of the calls. A fault in the long history repeats hundreds of calls.
+ */
+const budgets = {
+  calls: { min: 60, max: 200 },
+  open: { min: 15, max: 30 },
+  'the long history': { min: 0, max: 16 },
+}
+const longHistorySteps = 1200
 const stepsAfterFault = 4
 const attemptsPerSite = 3
 /** The faults that can run at once. It is fixed, so that the number of cores does not change the choices. */
@@ -78,12 +87,19 @@ function faultsFor({ name, middle }: StoreSyscall): Fault[] {
   return error === undefined ? [] : middle === undefined ? [error] : [error, 'short write']
 }
 
-const listInjections = (baseline: Recording): Injection[] =>
-  baseline.syscalls
-    .flatMap((call) =>
-      faultsFor(call).map((fault) => ({ site: `${fault} ${call.site}`, fault, call, baseline })),
-    )
-    .filter(({ fault, call }) => fault !== 'short write' || call.at >= baseline.scenario.from)
+function listInjections(baseline: Recording): Injection[] {
+  const { syscalls, scenario } = baseline
+  return syscalls.flatMap((call, at) => {
+    // A buffer that overflows is written by other code than its final flush, and leaves half a record.
+    const next = syscalls[at + 1]
+    const isSpill = call.middle !== undefined && next?.site === call.site && next.at === call.at
+    return faultsFor(call)
+      .filter((fault) => fault !== 'short write' || call.at >= scenario.from)
+      .map((fault) => ({ site: `${fault} ${call.site}${isSpill ? ',spill' : ''}`, fault, call, baseline }))
+  })
+}
+
+const isOpening = ({ phase }: StoreSyscall): boolean => /creation|reopen|recovery/.test(phase)
 
 const isFiltered = ({ fault, call }: Injection): boolean =>
   fault !== 'short write' && (isCommonSyscall(call.name) || call.isShadowed)
@@ -214,7 +230,7 @@ async function recheckWithoutError(
 
 /** Also returns the site that the fault has tested, if any. */
 async function inject(sample: Sample<Injection>): Promise<Trial & { site?: string }> {
-  const { baseline, call, fault } = sample.point
+  const { baseline, call, fault, site } = sample.point
   const run = await Recording.of(baseline.scenario, tamperingFor(sample))
   const [hit] = run.faults
   if (hit === undefined || run.hasMisfired) return emptyTrial
@@ -230,7 +246,7 @@ async function inject(sample: Sample<Injection>): Promise<Trial & { site?: strin
   }
   const counts = {
     faults: 1,
-    'faults after open': Number(hit.at >= baseline.scenario.from),
+    'faults in calls': Number(!isOpening(hit)),
     recoveries: states,
     'acknowledged writes': run.oracle.acknowledged,
     [`at ${hit.name}`]: 1,
@@ -239,7 +255,7 @@ async function inject(sample: Sample<Injection>): Promise<Trial & { site?: strin
     ...last,
     ...locateFault(baseline.scenario, call.at + stepsAfterFault, encodeSample(siblings, sample)),
     counts,
-    ...(isConclusive(run, sample.point) && { site: `${fault} ${hit.site}` }),
+    ...(isConclusive(run, sample.point) && { site: hit.site === call.site ? site : `${fault} ${hit.site}` }),
   }
 }
 
@@ -250,7 +266,13 @@ async function* recordBaselines(target: Target, effort: number, seeds: Source): 
   for (let at = 0; at < 3 * effort; at++) {
     const draw = seeded(seeds(2 ** 32))
     // A crash would start a new process, for which strace counts from one again.
-    const calls = drawSteps(subject, { seed: draw(2 ** 32), length: 30, without: ['crash'] })
+    const calls = drawSteps(subject, {
+      seed: draw(2 ** 32),
+      length: 30,
+      extreme: 'large value',
+      stepsBeforeExtreme: 3,
+      without: ['crash'],
+    })
     const recording = await Recording.of(
       await newScenario(target, [...calls, choicesForAction('reopen')]),
       noFault,
@@ -259,13 +281,34 @@ async function* recordBaselines(target: Target, effort: number, seeds: Source): 
     for await (const scenario of sampleRestarts(recording, Math.min(2, 4 * effort), sampler, draw))
       yield await Recording.of(scenario, noFault)
   }
+  if (effort >= 1)
+    yield await Recording.of(
+      await newScenario(target, drawLongHistory(seeds, longHistorySteps).slice(0, -1)),
+      noFault,
+    )
+}
+
+/** Assigns the injections to budgets. The long history adds only the first occurrence of each new site. */
+function divide(injections: readonly Injection[]): Map<string, Injection[]> {
+  const seen = new Set<string>()
+  const isLong = ({ baseline }: Injection) => baseline.scenario.steps.length >= longHistorySteps
+  const useful = injections.filter((injection) => {
+    const isNew = !seen.has(injection.site)
+    seen.add(injection.site)
+    return isNew || !isLong(injection)
+  })
+  return groupBy(useful, (injection): keyof typeof budgets => {
+    if (isOpening(injection.call)) return 'open'
+    return isLong(injection) ? 'the long history' : 'calls'
+  })
 }
 
 /** Orders sites by the damage that a mishandled fault can do. Lower ranks come first. */
 function rank({ call, fault }: Injection): number {
-  if (call.isPassive) return syscallEffects.get(call.name) === 'read' ? 2 : 4
-  const isData = /write|sync/.test(call.name) && fault !== 'short write'
-  return (isData ? 0 : 1) + (call.phase === 'creation' ? 2 : /reopen|recovery/.test(call.phase) ? 1 : 0)
+  const effect = syscallEffects.get(call.name)
+  const isData = effect === 'write' || effect === 'sync' || effect === 'read'
+  const base = isData ? Number(fault === 'short write') : call.isPassive ? 2 : 1
+  return base + (call.phase === 'creation' ? 1.5 : 0)
 }
 
 /** Picks an occurrence that strace can select, preferably early but with data at stake. */
@@ -276,6 +319,7 @@ function pickOccurrence(members: readonly Injection[], draw: Source): Injection 
 
 /** Injects `min` faults. Then tries the sites that have not been hit, until it has made `max` runs in all. */
 async function* injectAtSites(
+  scope: string,
   injections: readonly Injection[],
   { min, max }: { readonly min: number; readonly max: number },
   draw: Source,
@@ -283,7 +327,7 @@ async function* injectAtSites(
   const sites = shuffle([...groupBy(injections, ({ site }) => site)], draw)
     .sort(([, a], [, b]) => a.length - b.length)
     .map(([name, members]) => ({ name, members, cost: rank(members[0] as Injection), hits: 0, misses: 0 }))
-  if (sites.length === 0) throw new IncompleteError('the store made no system calls in its directory')
+  if (sites.length === 0) return
   // A fault misses if the store's threads divide their calls differently from the baseline.
   for (let [runs, injected] = [0, 0]; injected < min || runs < max; ) {
     const batch = sites
@@ -308,13 +352,13 @@ async function* injectAtSites(
   }
   const missed = sites.filter(({ hits }) => hits === 0).map(({ name }) => name.replace(/ \S+$/, ''))
   const counts = { 'sites found': sites.length, 'sites hit': sites.length - missed.length }
-  const warning = `no fault reached ${missed.length} of ${sites.length} sites, such as "${missed[0]}"`
+  const warning = `no fault reached ${missed.length} of ${sites.length} sites in ${scope}, such as "${missed[0]}"`
   yield { ...emptyTrial, counts, ...(max > 0 && missed.length > 0 && { warning }) }
 }
 
 export const ioErrorsMode: FaultMode = {
   name: 'io-errors',
-  requiredCounts: ['faults after open', 'acknowledged writes'],
+  requiredCounts: ['faults in calls', 'acknowledged writes'],
   shrinkAttempts: 6,
   needsStrace: true,
   cutsPower: true,
@@ -329,11 +373,13 @@ export const ioErrorsMode: FaultMode = {
     }
     // Every history has failed without a fault.
     if (injections.length === 0) return
-    yield* injectAtSites(
-      injections.flat(),
-      { min: Math.ceil(faultsPerTest * effort), max: effort < 1 ? 0 : 5 * faultsPerTest * effort },
-      draw,
-    )
+    const scopes = divide(injections.flat())
+    if (!scopes.has('calls'))
+      throw new IncompleteError("the store's calls made no system calls in its directory")
+    for (const [scope, { min, max }] of Object.entries(budgets)) {
+      const budget = { min: Math.ceil(min * effort), max: effort < 1 ? 0 : Math.ceil(max * effort) }
+      yield* injectAtSites(scope, scopes.get(scope) ?? [], budget, draw)
+    }
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)

@@ -14,7 +14,7 @@ test('mutes only the known finding, and keeps and replays the new one', () => {
   const known = join(directory, 'known.json')
   const { findings } = powerLoss('no-directory-sync')
   expect(findings).toMatchObject([
-    { fileSystems: ['posix'], cause: 'no directory sync after the creation of store/#.log' },
+    { fileSystems: ['posix'], cause: 'no directory sync after the creation of store/#.log during append' },
   ])
   writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'reported' }))
   expect(powerLoss('no-directory-sync', '--known', known, '--seed', '2').results).toMatchObject([

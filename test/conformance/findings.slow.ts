@@ -54,7 +54,10 @@ test('reports two bugs as two findings, although a missing sync has many effects
       related: expect.arrayContaining([expect.stringContaining('interrupted')]),
     },
     // Without the sync of the file, nothing commits ext4's journal.
-    { cause: 'no directory sync after the creation of store/#.log', fileSystems: ['posix', 'ext4'] },
+    {
+      cause: 'no directory sync after the creation of store/#.log during append',
+      fileSystems: ['posix', 'ext4'],
+    },
   ])
 })
 
@@ -103,12 +106,40 @@ test('a known bug in the creation does not hide lost data with the same error', 
   expect(files('create-in-place set-in-place', '--known', known).status).toBe(1)
 })
 
+test('a known lazy delete does not hide a lazy set', () => {
+  const known = join(temporaryDirectory(), 'known.json')
+  const journal = (query: string, ...args: string[]) =>
+    crashTest([
+      new URL(`planted-journal.mjs?${query}`, import.meta.url).href,
+      '--fault=power-loss',
+      '--effort=0.1',
+      ...args,
+    ])
+  const { findings } = journal('bug=lazy-delete')
+  expect(findings).toHaveLength(1)
+  writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'by design' }))
+  expect(journal('bug=lazy-delete&bug=lazy-set', '--known', known).status).toBe(1)
+})
+
+test('a replay that reaches no fault does not pass', () => {
+  const { findings } = workload(': >log', 'echo 1 >>log; echo 1', hasEveryLine)
+  const token = `${findings[0]?.replay.split(' ').at(-1)}`
+  const { status, output } = workload(
+    ': >log',
+    'echo 1 >>log; sync log; echo 1',
+    hasEveryLine,
+    '--replay',
+    token,
+  )
+  expect([status, output]).toEqual([3, expect.stringContaining('reached no fault')])
+})
+
 test('tells apart two files that a kill can leave empty, and reports each once', () => {
   const rewrite = (name: string) => `: >${name}; echo x >>other; echo $n >${name}`
   const { findings } = workload(
     'echo 0 >a; echo 0 >b; : >other',
     `for n in 1 2; do ${rewrite('a')}; ${rewrite('b')}; sync a b other; echo $n; done`,
-    '[ -s a ] && [ -s b ]',
+    '[ -s a ] && [ -s b ] && { ! read -r n || [ -s other ]; }',
     '--effort',
     '0.05',
   )

@@ -211,7 +211,7 @@ test.each([
   ['acknowledges before it writes', { workload: 'echo 1; echo 1 > log; sync log' }, 1, 'checker rejected'],
   ['prints at its end', { workload: `(${correct.workload}) | sort` }, 3, 'in blocks or at the end'],
   ['has a checker that accepts anything', { check: 'true' }, 3, 'accepts the loss of all data'],
-  ['has a checker that ignores its output', { check: 'test -e log' }, 0, 'durability is not tested'],
+  ['has a checker that ignores its output', { check: 'test -e log' }, 3, 'accepts the loss of all data'],
 ])('judges a workload that %s', (_, changes, status, message) => expectRun(changes, status, message))
 
 test('counts an acknowledgement at the end of its line, if it has one', async () => {

@@ -10,6 +10,7 @@ import { formatEvents } from '../core/format-events.ts'
 import { Oracle } from '../core/oracle.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { isHang } from '../core/watchdog.ts'
+import { maskNumbers } from '../trace/file-roles.ts'
 import { checkRecovery } from './check-recovery.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
@@ -84,13 +85,14 @@ async function checkCorruption(
   const { violation, trace, error } = await checkRecovery(target, corrupted, before, draw.below(1_000))
   const isDetected = error !== undefined && !programmingError.test(error.name) && !isHang(error.name)
   if (violation === undefined || isDetected) return trial
+  const file = maskNumbers(/\bstore\/\S+/.exec(text)?.[0] ?? '')
   return {
     ...trial,
     violation,
     disk: corrupted,
-    bug: `${describeEffect(violation)} after corruption`,
+    bug: `${describeEffect(violation)} after corruption of ${file}`,
     needsIoError: true,
-    cause: `${describeSymptom(violation)} after corruption (${text.split(' ')[0]})`,
+    cause: `${describeSymptom(violation)} after corruption of ${file} (${text.split(' ')[0]})`,
     trace: [...formatEvents(oracle.events), 'close', text, 'restart', ...trace],
   }
 }

@@ -169,29 +169,41 @@ async function findCause(
   const symptom = describeSymptom(violation)
   if (first === undefined && crash.findTrigger !== undefined)
     return { cause: `${symptom} after a kill that follows ${await crash.findTrigger()}` }
-  if (first === undefined) return { cause: `${symptom} after a kill during ${point.phase}`, bug: symptom }
+  if (first === undefined) {
+    const cause = `${symptom} after a kill during ${point.phase}`
+    // An error message identifies a bug, but "missing data" does not.
+    return { cause, bug: symptom.startsWith('"') ? symptom : cause }
+  }
   const change = describeChange(crash, first)
-  const phase = acknowledgedPhase(first)
-  const cause =
-    phase === undefined
-      ? `${describeEffect(violation)} after an interrupted ${change} during ${point.phase}`
-      : `${phase} leaves its ${change} unsynced`
-  if (first.kind === 'name') return { cause: `no directory sync after the ${change}`, bug: change }
-  const bug = `${phase === undefined ? 'interrupted' : 'unsynced'} ${change}`
-  // A store that never syncs a file also fails in every way in which a change to it can be interrupted.
-  const explainedBy = [`unsynced ${point.roles.ofChange(first)}`, `unsynced ${change}`]
+  // Each call may sync in its own way, so tolerating a lazy `delete` must not hide a lazy `set`.
+  const phase = markOf(point.marks(), first)?.phase ?? point.phase
+  const place = placeOf(phase)
+  if (first.kind === 'name')
+    return { cause: `no directory sync after the ${change} during ${phase}`, bug: `${change} ${place}` }
+  // A call that never syncs a file also fails in every way in which a change to it can be interrupted.
+  const explainedBy = [`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`]
+  if (acknowledgedPhase(first) !== undefined)
+    return {
+      cause: `${phase} leaves its ${change} unsynced`,
+      bug: `unsynced ${change} ${place}`,
+      explainedBy,
+    }
   // So does one that cannot even be killed while it changes the file.
-  if (phase === undefined && symptom.startsWith('"')) explainedBy.push(symptom)
-  return { cause, bug, explainedBy }
+  if (symptom.startsWith('"')) explainedBy.push(symptom)
+  const cause = `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
+  return { cause, bug: `interrupted ${change} ${place}`, explainedBy }
 }
+
+/** Names the code of a phase. Creation, reopening and recovery all run the store's `open`. */
+const placeOf = (phase: string): string => `in ${phase.replace(/^(creation|reopen|recovery)$/, 'open')}`
 
 /** Attributes a violation to the store's handling of an I/O error. */
 export function blameError(violation: Violation, { operation, file, phase }: IoError): Diagnosis {
   const effect = isHang(violation.text) ? 'a hang' : describeEffect(violation)
   return {
     cause: `${effect} after a ${operation} of ${file} during ${phase}`,
-    bug: `${operation} of ${file}`,
-    explainedBy: operation === 'short write' ? [`failed write of ${file}`] : [],
+    bug: `${operation} of ${file} ${placeOf(phase)}`,
+    explainedBy: operation === 'short write' ? [`failed write of ${file} ${placeOf(phase)}`] : [],
     needsIoError: true,
   }
 }

@@ -206,10 +206,14 @@ export const powerLossMode: FaultMode = {
   },
   async replay(target, steps, faultParams) {
     const recording = await Recording.of(await replayScenario(target, steps, faultParams))
-    for (const sample of decodeSamples(recording.points, faultParams.slice(-sampleLength))) {
+    const samples = decodeSamples(recording.points, faultParams.slice(-sampleLength))
+    for (const sample of samples) {
       const trial = await runCrash(recording, sample)
       if (trial.violation !== undefined) return trial
     }
-    return recordedTrial(recording)
+    return {
+      ...recordedTrial(recording),
+      counts: samples.length > 0 ? { 'crash states': samples.length } : {},
+    }
   },
 }

@@ -27,5 +27,11 @@ export async function replay(token: string, jobs: readonly Job[], options: JobOp
     trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
   const shrunk = await shrinkTrial(job.mode, job, trial, 0)
   const result = toTestResult(job, toFindings(job, shrunk, token, options))
+  if (trial.violation === undefined && Object.keys(trial.counts).length === 0)
+    return {
+      ...result,
+      outcome: 'incomplete',
+      reason: 'the replay reached no fault. Run the tests without --replay',
+    }
   return { ...result, reason: trial.violation ? 'reproduced' : 'the finding did not reproduce' }
 }

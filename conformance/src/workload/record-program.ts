@@ -1,5 +1,5 @@
 /** Records an unmodified program, and makes sure that its checker can tell whether data was lost. */
-import { type DiskState, rootInode } from 'holdfast/internal'
+import type { DiskState } from 'holdfast/internal'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import { printRemedy } from './acknowledgements.ts'
@@ -37,11 +37,12 @@ export interface RecordedProgram {
 export async function recordProgram(program: Program): Promise<RecordedProgram> {
   const workload = await recordWorkload(program, nameDataDirectories(program.dataDirectories ?? []))
   const checker = await Checker.prepare(program.check, workload)
+  await judgeChecker(checker, workload)
   const scheduler = new CheckScheduler()
   return {
     points: workload.points,
     output: workload.output,
-    warnings: [...workload.warnings, ...(await judgeChecker(checker, workload))],
+    warnings: workload.warnings,
     isIsolated: checker.isIsolated,
     hasInterference: () => scheduler.hasInterference,
     check: (disk, printed) => scheduler.run(() => checker.check(disk, printed)),
@@ -49,34 +50,15 @@ export async function recordProgram(program: Program): Promise<RecordedProgram> 
   }
 }
 
-/** Shows the checker all acknowledgements without the writes. Returns warnings. */
-async function judgeChecker(checker: Checker, workload: RecordedWorkload): Promise<string[]> {
+/** Shows the checker all acknowledgements without the writes. It must reject that. */
+async function judgeChecker(checker: Checker, workload: RecordedWorkload): Promise<void> {
   const { afterSetup, output, points } = workload
-  const accepts = async (disk: DiskState) => (await checker.check(disk, output)) === undefined
-  if (!(await accepts(afterSetup))) return []
+  if ((await checker.check(afterSetup, output)) !== undefined) return
   // The checker has just shown that this output was a greeting, and not a premature acknowledgement.
   if (points.find(({ isAcknowledgement }) => !isAcknowledgement)?.promises === output.length)
     throw new IncompleteError(
       `the workload printed no acknowledgement after changing its data. ${printRemedy}`,
     )
   const remedy = 'Make it fail unless the data has every write that is acknowledged on its standard input'
-  if (await accepts(withoutData(afterSetup)))
-    throw new IncompleteError(`the checker accepts the loss of all data. ${remedy}`)
-  return [
-    `the checker accepts the loss of all that the workload wrote, so durability is not tested. ${remedy}`,
-  ]
-}
-
-/** Empties the working directory and the data directories. */
-function withoutData(disk: DiskState): DiskState {
-  const directories = new Set(
-    disk
-      .namesIn(rootInode)
-      .entries()
-      .map(([, node]) => node),
-  )
-  let emptied = disk
-  for (const { directory, name } of disk.paths())
-    if (directories.has(directory)) emptied = emptied.setName(directory, name, undefined, '')
-  return emptied
+  throw new IncompleteError(`the checker accepts the loss of all data that the workload wrote. ${remedy}`)
 }

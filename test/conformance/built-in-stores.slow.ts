@@ -35,7 +35,7 @@ test('replays a finding on the store that had it', async () => {
       ['log/lmdb-log/lmdb-backend.ts', 'this.#putCursor(cursor)', ''],
     ])
   const output = await run('--kind=log', '--fault=in-process', '--seed=1')
-  const [, replay = ''] = /Replay: npx holdfast-conformance (.*)/.exec(output) ?? []
+  const [, replay = ''] = /Replay: .*npx holdfast-conformance (.*)/.exec(output) ?? []
   expect(replay, output).toContain('lmdb-log.js')
   expect(await run(...replay.split(' '))).toContain('FAILED: 1 finding')
 })

@@ -154,7 +154,7 @@ describe('data outside the working directory', () => {
     const outside = temporaryDirectory()
     const setup = `: > log; : > ${outside}/old${command.includes('link') ? `; ln -s ${outside} link` : ''}`
     const workload = `${command.replaceAll('OUT', outside)}; ${correct.workload}`
-    expectRun({ setup, workload }, 3, `--data ${outside}`)
+    expectRun({ setup, workload }, 3, `changed ${outside}/`)
   })
 
   test.each([
@@ -169,14 +169,14 @@ describe('data outside the working directory', () => {
     expectRun(
       { workload, check: `${lookup.replace('OUT', outside)} && ${correct.check}` },
       3,
-      `--data ${outside}`,
+      `changed ${outside}/`,
     )
   })
 
   test('is volatile by the path of an existing directory, but not by its name', () => {
     const outside = temporaryDirectory()
     const workload = `echo > ${outside}/file; ${correct.workload}`
-    expectRun({ workload, volatile: basename(outside) }, 3, `--data ${outside}`)
+    expectRun({ workload, volatile: basename(outside) }, 3, `changed ${outside}/`)
     expectRun({ workload, volatile: outside }, 0)
   })
 

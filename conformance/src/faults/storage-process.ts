@@ -9,6 +9,7 @@ import type { DiskState } from 'holdfast/internal'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { runEnvironment } from '../core/cleanup.ts'
 import type { StepChoices } from '../core/draw.ts'
+import { loaderFlags } from '../core/loader-flags.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
 import { describeExit, killGroup, readLines, waitForGroup } from '../core/processes.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
@@ -55,7 +56,7 @@ export class StorageProcess {
    */
   static acquire({ kind, adapterUrl }: Target, wrapper: readonly string[] = []): StorageProcess {
     const program = fileURLToPath(new URL('./child.js', import.meta.url))
-    const command = [...wrapper, process.execPath, program, kind, adapterUrl]
+    const command = [...wrapper, process.execPath, ...loaderFlags, program, kind, adapterUrl]
     const idle = idleProcesses.get(command.join(' '))?.pop()
     if (idle === undefined) return new StorageProcess(command, wrapper.length > 0)
     idle.#setReferenced(true)
@@ -114,6 +115,15 @@ export class StorageProcess {
       error = message.kind === 'threw' ? message : undefined
     }
     return undefined
+  }
+
+  /** Returns how a new process ended, if it could not load the adapter. */
+  async findLoadFailure(): Promise<string | undefined> {
+    // Without a request, a child exits as soon as it has loaded the adapter.
+    this.#child.stdin?.end()
+    await this.readLine()
+    const { description } = await this.exited
+    return this.#child.exitCode === 0 ? undefined : description
   }
 
   /** Returns the process to the pool. */

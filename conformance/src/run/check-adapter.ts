@@ -1,11 +1,11 @@
 /** Tells an invalid adapter from a store that is broken even without a fault. */
 import { AdapterError } from '../adapters/index.ts'
-import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
+import { type Adapter, type Kind, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import { drawSteps } from '../faults/draw-steps.ts'
 import type { FaultMode, Target, Trial } from '../faults/index.ts'
-import { runInChild } from '../faults/storage-process.ts'
+import { runInChild, StorageProcess } from '../faults/storage-process.ts'
 
 /** @throws {AdapterError} If the module does not load, or its default export is not an adapter. */
 export async function checkAdapter(adapterUrl: string): Promise<void> {
@@ -14,6 +14,13 @@ export async function checkAdapter(adapterUrl: string): Promise<void> {
   })
   if (!isAdapter(adapter))
     throw new AdapterError(`${adapterUrl} exports no adapter: write "export default defineAdapter({ ... })"`)
+  const kind = Object.keys(adapter.subjects)[0] as Kind
+  const failure = await StorageProcess.acquire({ kind, adapterUrl }).findLoadFailure()
+  if (failure !== undefined)
+    throw new AdapterError(
+      `Cannot load the adapter in a child process, which ${failure}\n` +
+        "Compile it to JavaScript, or install a loader and name it, as in NODE_OPTIONS='--import tsx'",
+    )
 }
 
 const isAdapter = (value: unknown): value is Adapter =>

@@ -1,6 +1,6 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
 import type { FileSystemModel } from 'holdfast/internal'
-import { CommandLineError, parseFileSystem, parsePositive } from './options.ts'
+import { CommandLineError, formatReplayCommand, parseFileSystem, parsePositive } from './options.ts'
 
 export interface CrashTest {
   /** The fault mode and storage kind, such as `power-loss log`. */
@@ -48,9 +48,8 @@ export async function crashTests(
   await checkAdapter(String(adapterUrl))
   const targets = await loadTargets([String(adapterUrl)], fileSystem)
   const jobs = await planJobs(targets, { fault: names })
-  const flags = fileSystem === undefined ? '' : ` --filesystem ${fileSystem}`
   const replayCommand = (token: string): string =>
-    `npx holdfast-conformance ${adapterUrl}${flags} --replay ${token}`
+    formatReplayCommand({ adapter: String(adapterUrl), filesystem: fileSystem }, token)
   const jobOptions = { seed, effort, known, replayCommand }
   const baselines = await Promise.all(
     targets.map((target) => runJob({ ...target, mode: noFaultsMode }, jobOptions)),

@@ -1,6 +1,8 @@
 /** Command-line parsing and help text. */
 import { parseArgs } from 'node:util'
 import type { FileSystemModel } from 'holdfast/internal'
+import { loaderFlags } from '../core/loader-flags.ts'
+import { quoteWord } from '../core/processes.ts'
 
 /** Invalid command-line usage. Results in exit code 2. */
 export class CommandLineError extends Error {}
@@ -127,13 +129,13 @@ export function parseFileSystem(name: string, text: string | undefined): FileSys
   throw new CommandLineError(`Invalid ${name} "${text}": expected posix or ext4`)
 }
 
-export function formatReplayCommand(options: Options, token: string): string {
+export function formatReplayCommand(options: Partial<Options>, token: string): string {
   const flags = (['command', 'workload', ...programOptions, 'filesystem', 'timeout'] as const).flatMap(
     (name) => [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
   )
-  const quote = (word: string) => (/^[\w./:,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)
-  return ['npx', 'holdfast-conformance', options.adapter ?? [], flags, '--replay', token]
-    .flat()
-    .map(quote)
-    .join(' ')
+  const words = ['npx', 'holdfast-conformance', options.adapter ?? [], flags, '--replay', token].flat()
+  const loaders = loaderFlags.map((flag) => (/[\s"]/.test(flag) ? JSON.stringify(flag) : flag))
+  const nodeOptions = [process.env['NODE_OPTIONS'], ...loaders].join(' ').trim()
+  const prefix = options.adapter && nodeOptions ? `NODE_OPTIONS=${quoteWord(nodeOptions)} ` : ''
+  return prefix + words.map(quoteWord).join(' ')
 }

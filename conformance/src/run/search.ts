@@ -62,7 +62,8 @@ export async function searchForViolations(
     throw error
   }
   const missing = findMissing()
-  return { ...search, incomplete: missing && `the test covered no ${missing}. Raise --effort` }
+  const remedy = search.failures.size > 0 ? 'Fix its findings first' : 'Raise --effort'
+  return { ...search, incomplete: missing && `the test covered no ${missing}. ${remedy}` }
 }
 
 function addTrial(search: Search, trial: Trial): void {

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { DiskState } from 'holdfast/internal'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
+import { quoteWord } from '../core/processes.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
 import { applyPermissions } from '../trace/permissions.ts'
@@ -91,14 +92,14 @@ export class Checker {
       'set -e',
       'cd "$(dirname "$0")"',
       ...copies.flatMap(([name, path]) => [
-        `mkdir -p ${quote(path)}`,
-        `[ -z "$(ls -A ${quote(path)})" ] || { echo ${quote(`${path} must be empty`)} >&2; exit 2; }`,
-        `cp -a ${name}/. ${quote(path)}`,
+        `mkdir -p ${quoteWord(path)}`,
+        `[ -z "$(ls -A ${quoteWord(path)})" ] || { echo ${quoteWord(`${path} must be empty`)} >&2; exit 2; }`,
+        `cp -a ${name}/. ${quoteWord(path)}`,
       ]),
-      ...(fixedRoot === undefined ? [] : [`cd ${quote(fixedRoot)}`]),
+      ...(fixedRoot === undefined ? [] : [`cd ${quoteWord(fixedRoot)}`]),
       `export HOLDFAST_OUTPUT="$PWD/${outputName}"`,
       `cd ${storeName}`,
-      `exec /bin/sh -c ${quote(this.#command)} <"$HOLDFAST_OUTPUT"`,
+      `exec /bin/sh -c ${quoteWord(this.#command)} <"$HOLDFAST_OUTPUT"`,
     ]
     writeFileSync(join(root, 'check.sh'), `${script.join('\n')}\n`, { mode: 0o755 })
   }
@@ -151,5 +152,3 @@ function requireAcceptance({ failure }: Observation): void {
       `Even without a crash, the checker ${failure}\nCommands run in a new directory, so use absolute paths`,
     )
 }
-
-const quote = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`

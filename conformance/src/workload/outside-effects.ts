@@ -3,6 +3,7 @@ import { lstatSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { tmpfsPath } from '../core/cleanup.ts'
+import { quoteWord } from '../core/processes.ts'
 import { isWithin, type Layout } from '../trace/layout.ts'
 import { ProcessTable } from '../trace/process-table.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
@@ -153,5 +154,5 @@ const isCache = (path: string): boolean =>
 /** Explains why a change outside the data directories makes a test incomplete. */
 export const describeOutsideData = (path: string): string =>
   `the workload changed ${path}, outside its data directories. Move it into the working directory, or ` +
-  `follow it with --data ${dirname(path)}. If it need not survive a power failure, ` +
-  `add --volatile ${basename(path)}`
+  'into a new, empty directory that you name with --data. If it need not survive a power failure, ' +
+  `add --volatile ${quoteWord(basename(path))}`

@@ -1,0 +1,49 @@
+/** Checks adapters that Node.js cannot load by itself. */
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { projectPath } from './command.ts'
+
+const main = projectPath('conformance/dist/run/main.js')
+const node = (...args: string[]) =>
+  spawnSync(process.execPath, [...args, '--fault=power-loss', '--effort=0.02', '--seed=1'], {
+    encoding: 'utf8',
+  })
+
+function project() {
+  const directory = temporaryDirectory()
+  const write = (name: string, text: string): string => {
+    writeFileSync(join(directory, name), text)
+    return join(directory, name)
+  }
+  write(
+    'hooks.mjs',
+    "export const load = (url, all, next) => next(url, url.endsWith('.tsx') ? { format: 'module' } : all)",
+  )
+  const store = new URL('planted-journal.mjs?bug=lazy-set', import.meta.url)
+  return {
+    loader: write('my loader.mjs', "(await import('node:module')).register('./hooks.mjs', import.meta.url)"),
+    adapter: write('my store.tsx', `export { default } from '${store}'`),
+    runner: write('runner.mjs', `await import('./my loader.mjs'); await import('${main}')`),
+  }
+}
+
+test('child processes and the replay command use the loader', () => {
+  const { loader, adapter } = project()
+  const { stdout } = node('--import', loader, main, adapter)
+  const cause = 'set leaves its write to store/journal unsynced'
+  expect(stdout).toContain(cause)
+  const [, replay = ''] = /Replay: (.*)/.exec(stdout) ?? []
+  const command = replay.replace('npx holdfast-conformance', `node '${main}'`)
+  expect(spawnSync(command, { shell: true, encoding: 'utf8' }).stdout).toContain(cause)
+})
+
+test('a loader that children cannot inherit is not blamed on the store', () => {
+  const { runner, adapter } = project()
+  expect(node(runner, adapter)).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('in a child process'),
+  })
+})

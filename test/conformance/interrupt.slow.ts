@@ -87,3 +87,23 @@ test('crashTests leaves signals to the test runner', async () => {
   writeFileSync(join(directory, 'runner.mjs'), runner)
   expect(await interrupt([join(directory, 'runner.mjs')], note, 'SIGINT')).toEqual([41, null])
 })
+
+test('prints a finding at once, and writes it to the report when interrupted', async () => {
+  const report = join(temporaryDirectory(), 'report.json')
+  const adapter = new URL('planted-journal.mjs?bug=lazy-set', import.meta.url).href
+  const child = spawn(process.execPath, [main, adapter, '--effort=1000', '--seed=1', '--json', report])
+  onTestFinished(() => void child.kill('SIGKILL'))
+  let progress = ''
+  child.stdout.resume()
+  child.stderr.on('data', (data) => {
+    progress += data
+  })
+  const cause = 'set leaves its write to store/journal unsynced'
+  await expect.poll(() => progress, patience).toContain(cause)
+  child.kill('SIGTERM')
+  expect(await once(child, 'exit')).toEqual([null, 'SIGTERM'])
+  expect(JSON.parse(readFileSync(report, 'utf8')).results).toMatchObject([
+    { outcome: 'failed', findings: [{ cause }] },
+    { outcome: 'cancelled', reason: 'SIGTERM interrupted the run' },
+  ])
+})

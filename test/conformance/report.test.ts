@@ -88,8 +88,8 @@ Fault mode  Checked       log on mine           raft on mine
 power-loss  crash states  passed (44 of 1,203)  passed (44 of many)
 kill        kills         passed (1,200)        INCOMPLETE
 
-warning     power-loss: no rotation
-INCOMPLETE  kill: no strace
+warning     power-loss (log on mine), power-loss (raft on mine): no rotation
+INCOMPLETE  kill (raft on mine): no strace
 note        "of many": the number of distinct crash states is too large to count
 note        To accept a run without the incomplete tests, add --skip kill
 
@@ -165,6 +165,29 @@ test('marks torn writes in the timeline', () => {
   expect(writers.html(reportOf(failed))).toMatch(/class="mark torn".*<title>torn: write &lt;log&gt;/)
 })
 
+test('the timeline leads with the lost write, however long ago it was', () => {
+  const mark = { kind: 'write', path: 'log', phase: 'append', firstChange: 0 } as const
+  const others = (text: string) => Array.from({ length: 50 }, () => ({ ...mark, text }))
+  const timeline = [
+    ...others('before'),
+    { ...mark, text: 'culprit', fate: 'lost' } as const,
+    ...others('after'),
+  ]
+  for (const length of [52, 101]) {
+    const html = writers.html(
+      reportOf({ ...failed, findings: [{ ...lost, timeline: timeline.slice(0, length) }] }),
+    )
+    expect(html).toContain('<figure><p class="lost">Lost: culprit')
+    expect(/class="mark (\w+)/.exec(html)?.[1]).toBe('lost')
+  }
+})
+
+test('the HTML report says what the modes that passed have shown', () => {
+  const html = writers.html(reportOf(powerLoss, failed))
+  expect(html).toContain('<b>power-loss</b>: acknowledged writes survived')
+  expect(html).not.toContain('<b>kill</b>')
+})
+
 describe('progress', () => {
   function show(terminal: { isTTY?: boolean; columns?: number }): string[] {
     vi.useFakeTimers()
@@ -172,7 +195,7 @@ describe('progress', () => {
     const written: string[] = []
     const progress = new Progress({ ...terminal, write: (text) => written.push(text) }, 3)
     progress.finish({}, powerLoss)
-    progress.update({ id: 'io-errors log' }, { faults: 6, 'crash states': 9 }, 1)
+    progress.update({ id: 'io-errors log' }, { faults: 6, 'crash states': 9 })
     vi.advanceTimersByTime(20_000)
     progress.stop()
     vi.advanceTimersByTime(20_000)
@@ -180,9 +203,7 @@ describe('progress', () => {
   }
 
   test('adds occasional lines to a log', () => {
-    expect(show({})).toEqual([
-      '[15 s] 1 of 3 tests done, 50 checks, violations found. Running io-errors log\n',
-    ])
+    expect(show({})).toEqual(['[15 s] 1 of 3 tests done, 50 checks. Running io-errors log\n'])
   })
 
   test('redraws one line that fits a terminal, and erases it at the end', () => {

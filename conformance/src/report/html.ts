@@ -8,6 +8,7 @@ import {
   labelOf,
   labels,
   listNotes,
+  modeOf,
   type RunReport,
   type Table,
   toTable,
@@ -68,8 +69,9 @@ export function formatHtml(report: RunReport): string {
 <h1>Crash tests</h1>
 <p class="verdict ${verdictOf(results)}">${verdict}</p>
 ${formatFindings(findings)}
-<h2>Tests</h2>
+<h2>What was checked</h2>
 ${formatTable(toTable(results))}
+${formatChecks(results)}
 ${notes.join('\n')}
 <details><summary>All counters and times</summary><div class="scroll"><table>
 <tr><th>Outcome</th><th>Store</th><th>Test</th><th>Work</th><th>Time</th></tr>
@@ -78,6 +80,27 @@ ${results.map(formatResult).join('\n')}
 <p><small>${escapeMarkup(environment.join(', '))}</small></p>
 </html>
 `
+}
+
+/** What a pass shows, for a reader who does not know the fault modes. */
+const claims: Readonly<Record<string, string>> = {
+  'power-loss': 'acknowledged writes survived each checked state that a kill or a power failure can leave',
+  'io-errors':
+    'acknowledged writes survived a failed system call or a short write, and a later power failure',
+  corruption: 'with damaged files, the store returned the right data or reported an error',
+  'simulated-disk': 'acknowledged writes survived power failures and I/O errors on a simulated disk',
+  failpoints: 'acknowledged writes survived crashes and errors at failpoints',
+  kill: 'acknowledged writes survived SIGKILL, which does not show that they were synced',
+  'in-process': 'results matched the model, also after the store was reopened',
+}
+
+function formatChecks(results: readonly TestResult[]): string {
+  const items = Object.entries(claims).flatMap(([mode, claim]) => {
+    const tests = results.filter((result) => modeOf(result) === mode)
+    const hasPassed = tests.length > 0 && tests.every(({ outcome }) => outcome === 'passed')
+    return hasPassed ? `<li><b>${mode}</b>: ${claim}.</li>` : []
+  })
+  return `<ul>${items.join('\n')}</ul>`
 }
 
 function formatFindings(findings: readonly Reported[]): string {

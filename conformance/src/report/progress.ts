@@ -1,6 +1,6 @@
 /** Shows that a run is advancing: in one line that a terminal redraws, or in occasional lines for a log. */
 import { countChecks, formatCount } from './run-report.ts'
-import type { TestResult } from './test-result.ts'
+import type { Finding, TestResult } from './test-result.ts'
 
 interface Output {
   readonly isTTY?: boolean
@@ -19,7 +19,7 @@ export class Progress {
   readonly #startedAt = performance.now()
   readonly #finished: TestResult[] = []
   /** The latest state of each running test. */
-  readonly #running = new Map<object, { id: string; checks: number; findings: number }>()
+  readonly #running = new Map<object, { id: string; checks: number }>()
 
   /** @param total The number of tests. */
   constructor(output: Output, total: number) {
@@ -29,8 +29,14 @@ export class Progress {
   }
 
   /** Records the state of a running test, which `test` identifies. */
-  update(test: { readonly id: string }, counts: TestResult['counts'] = {}, findings = 0): void {
-    this.#running.set(test, { id: test.id, checks: countChecks(counts), findings })
+  update(test: { readonly id: string }, counts: TestResult['counts'] = {}): void {
+    this.#running.set(test, { id: test.id, checks: countChecks(counts) })
+  }
+
+  /** Prints a finding at once, so that even a run that is killed has shown it. */
+  announce({ storage, id }: TestResult, { cause }: Finding): void {
+    const prefix = this.#output.isTTY ? clearLine : ''
+    this.#output.write(`${prefix}Found in ${storage} (${id}): ${cause}\n`)
   }
 
   finish(test: object, result: TestResult): void {
@@ -49,14 +55,9 @@ export class Progress {
     const checks =
       running.reduce((sum, test) => sum + test.checks, 0) +
       this.#finished.reduce((sum, { counts }) => sum + countChecks(counts), 0)
-    // The violations of a running test are not merged into findings yet, so they cannot be counted.
-    const hasViolations =
-      running.some(({ findings }) => findings > 0) ||
-      this.#finished.some(({ findings }) => findings.length > 0)
     const parts = [
       `${this.#finished.length} of ${formatCount(this.#total, 'test')} done`,
       formatCount(checks, 'check'),
-      ...(hasViolations ? ['violations found'] : []),
     ]
     const seconds = Math.round((performance.now() - this.#startedAt) / 1000)
     const line = `[${seconds} s] ${parts.join(', ')}. Running ${running.map(({ id }) => id).join(', ')}`

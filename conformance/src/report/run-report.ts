@@ -75,14 +75,16 @@ export interface Table {
   }[]
 }
 
-const modeOf = ({ id, kind }: TestResult): string => id.slice(0, -kind.length - 1)
+export const modeOf = ({ id, kind }: TestResult): string => id.slice(0, -kind.length - 1)
+
+const nameStore = ({ storage, kind }: TestResult, results: readonly TestResult[]): string =>
+  storage !== kind && results.some((other) => other.storage === storage && other.kind !== kind)
+    ? `${kind} on ${storage}`
+    : storage
 
 /** Arranges the results in one row per fault mode and one column per store and kind. */
 export function toTable(results: readonly TestResult[]): Table {
-  const storeOf = ({ storage, kind }: TestResult): string =>
-    storage !== kind && results.some((other) => other.storage === storage && other.kind !== kind)
-      ? `${kind} on ${storage}`
-      : storage
+  const storeOf = (result: TestResult): string => nameStore(result, results)
   const stores = [...new Set(results.map(storeOf))]
   const rows = [...new Set(results.map(modeOf))].map((mode) => {
     const row = results.filter((result) => modeOf(result) === mode)
@@ -114,9 +116,10 @@ interface Note {
 /** Lists what the table cannot show: reasons, warnings and remedies. Tests that share a text share a note. */
 export function listNotes({ results, warnings }: RunReport): Note[] {
   const shared = new Map<string, Note & { readonly modes: Set<string> }>()
+  const hasSeveralStores = toTable(results).stores.length > 1
   const add = (kind: Note['kind'], text: string, result: TestResult): void => {
     const note = shared.get(`${kind} ${text}`) ?? { kind, text, modes: new Set() }
-    note.modes.add(modeOf(result))
+    note.modes.add(hasSeveralStores ? `${modeOf(result)} (${nameStore(result, results)})` : modeOf(result))
     shared.set(`${kind} ${text}`, note)
   }
   for (const result of results) {

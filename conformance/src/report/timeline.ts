@@ -22,10 +22,22 @@ const legend = Object.entries(symbols).map(
   ([name, symbol]) => `<span class="${name}">${symbol}</span>&nbsp;${name}`,
 )
 
+function describeLoss([first, ...others]: readonly TimelineMark[]): string {
+  if (first === undefined) return ''
+  const text = `${first.text}, made during ${first.phase}${others.length > 0 ? `, and ${others.length} more` : ''}`
+  return `<p class="lost">${first.fate === 'torn' ? 'Torn' : 'Lost'}: ${escapeMarkup(text)}</p>`
+}
+
 export function drawTimeline(all: readonly TimelineMark[]): string {
+  const lost = all.filter(({ fate }) => fate !== undefined)
+  const [first] = lost
+  // Start at the call that made the first lost write, because nothing before it explains the finding.
+  const call = first && all.slice(0, all.indexOf(first)).findLast(({ kind }) => kind === 'call')
+  const start = first === undefined ? 0 : all.indexOf(call ?? first)
   const earlier = all.slice(0, -32).filter(({ fate, kind }) => fate !== undefined || kind === 'fault')
-  const marks = [...earlier.slice(-6), ...all.slice(-32)]
-  const lanes = [...new Set([undefined, ...marks.map(({ path }) => path)])]
+  const shown = new Set([call, first, ...earlier.slice(-6), ...all.slice(-32)])
+  const marks = all.filter((mark, at) => shown.has(mark) && (at >= start || mark.kind === 'fault'))
+  const lanes = [...new Set([undefined, first?.path, ...marks.map(({ path }) => path)])]
   const longest = Math.max(...lanes.map((path = 'calls') => path.length))
   const labelWidth = Math.ceil(characterWidth * Math.min(longest, maxLabelLength))
   const [end, height] = [labelWidth + (marks.length + 1) * columnWidth, top + lanes.length * laneHeight]
@@ -40,7 +52,7 @@ export function drawTimeline(all: readonly TimelineMark[]): string {
     const title = `<title>${escapeMarkup(fate ? `${fate}: ${text}` : text)}</title>`
     return `${kind === 'call' ? label : ''}<text class="mark ${fate ?? kind}" x="${x}" y="${y}">${symbols[fate ?? kind]}${title}</text>`
   })
-  return `<figure><div class="scroll"><svg width="${end + 50}" height="${height}" role="img" aria-label="Timeline up to the crash">
+  return `<figure>${describeLoss(lost)}<div class="scroll"><svg width="${end + 50}" height="${height}" role="img" aria-label="Timeline up to the crash">
 ${[...rows, ...points].join('\n')}
 <path class="crash" d="M${end} ${top - 14}V${height - 10}"/><text class="lost" x="${end + 6}" y="${top}">crash</text>
 </svg></div><figcaption>${legend.join(' &ensp;')}<br>${marks.length} of ${all.length} events, in order. Hover over one for details.</figcaption></figure>`

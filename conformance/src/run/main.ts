@@ -25,7 +25,7 @@ import { CommandLineError, formatReplayCommand, help, type Options, parseOptions
 import { type Job, loadTargets, planFallbacks, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
 import type { JobOptions } from './run.ts'
-import { cancelled, runTests } from './schedule.ts'
+import { Schedule } from './schedule.ts'
 
 const exitCodes = { passed: 0, failed: 1, incomplete: 3 }
 
@@ -48,13 +48,7 @@ async function main(args: readonly string[]): Promise<number> {
     return formatReplayCommand({ ...options, adapter }, token)
   }
   const results = await run(options, { ...options, known, replayCommand })
-  const warnings = findAbsent(known, results).map(
-    (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
-  )
-  if (options.isBuiltIn && options.effort < 1) warnings.push(sampleWarning)
-  if (options.isBuiltIn && straceProblem())
-    warnings.push(`only the simulated disk lost power, because ${straceProblem()}`)
-  writeReports({ results, warnings, host: describeHost(options) }, options)
+  writeReports(results, options, known)
   return exitCodes[verdictOf(results)]
 }
 
@@ -71,14 +65,30 @@ async function run(options: Options, jobOptions: JobOptions): Promise<TestResult
   const { jobs, baselines } = await listJobs(options)
   if (options.replay !== undefined) return [await replay(options.replay, [...jobs, ...baselines], jobOptions)]
   print(`Running ${formatCount(jobs.length, 'test')} with seed ${options.seed}`)
-  const failed = (await runTests(baselines, jobOptions)).filter(({ outcome }) => outcome === 'failed')
-  const reason = 'the store fails without any fault. Fix that first, or list the finding in --known'
-  if (failed.length > 0) return [...failed, ...jobs.map((job) => cancelled(job, reason))]
-  const results = await runTests(jobs, jobOptions)
+  const schedule = new Schedule(jobOptions)
+  const resultOf = (job: Job): TestResult => schedule.resultOf(job)
+  const listResults = (): TestResult[] => [
+    ...baselines.map(resultOf).filter(({ findings }) => findings.length > 0),
+    ...jobs.map(resultOf),
+  ]
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+    process.once(signal, () => {
+      schedule.cancel(`${signal} interrupted the run`)
+      writeReports(listResults(), options, jobOptions.known)
+      // Die of the signal, so that a calling shell stops too. The adapter may have its own listeners.
+      process.removeAllListeners(signal)
+      process.stdout.write('', () => process.kill(process.pid, signal))
+    })
+  await schedule.run(baselines)
+  if (baselines.some((job) => resultOf(job).outcome === 'failed'))
+    schedule.cancel('the store fails without any fault. Fix that first, or list the finding in --known')
+  await schedule.run(jobs)
   const fallbacks = jobs
-    .filter((_, at) => results[at]?.outcome === 'incomplete')
+    .filter((job) => resultOf(job).outcome === 'incomplete')
     .flatMap((job) => planFallbacks(job, jobs, options))
-  return [...results, ...(await runTests(fallbacks, jobOptions))]
+  jobs.push(...fallbacks)
+  await schedule.run(fallbacks)
+  return listResults()
 }
 
 /** Runs before the tests, so that a mistyped path does not waste their results. */
@@ -131,7 +141,7 @@ const toModuleUrl = (adapter: string): string =>
 
 /** Lists the known findings that did not occur. A run that was cut short cannot tell. */
 function findAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
-  if (results.some(({ outcome }) => outcome === 'cancelled')) return []
+  if (results.some(({ reason }) => reason !== undefined)) return []
   const seen = results.flatMap(({ findings }) => findings.map(({ id }) => id))
   return Object.keys(known).filter((id) => !seen.includes(id))
 }
@@ -146,7 +156,14 @@ const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunRepor
   system: `${process.platform} ${release()} ${process.arch}`,
 })
 
-function writeReports(report: RunReport, options: Options): void {
+function writeReports(results: readonly TestResult[], options: Options, known: KnownFindings): void {
+  const warnings = findAbsent(known, results).map(
+    (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
+  )
+  if (options.isBuiltIn && options.effort < 1) warnings.push(sampleWarning)
+  if (options.isBuiltIn && straceProblem())
+    warnings.push(`only the simulated disk lost power, because ${straceProblem()}`)
+  const report = { results, warnings, host: describeHost(options) }
   print(`\n${formatText(report)}`)
   for (const [name, write] of Object.entries(writers)) {
     const file = options[name as keyof typeof writers]

@@ -23,11 +23,14 @@ export interface JobOptions {
   readonly signal?: AbortSignal | undefined
   /** Builds the shell command that replays a token. */
   readonly replayCommand: (token: string, target: Target) => string
-  readonly onProgress?: ((search: Search) => void) | undefined
+  /** Receives a function that returns the result so far, with findings that are not shrunk yet. */
+  readonly onProgress?: ((search: Search, resultSoFar: () => TestResult) => void) | undefined
+  /** Receives each new finding as soon as it occurs. The result may merge it into another. */
+  readonly onFinding?: ((finding: Finding) => void) | undefined
 }
 
 export async function runJob(job: Job, options: JobOptions): Promise<TestResult> {
-  const { mode, kind } = job
+  const { mode } = job
   const startedAt = performance.now()
   const reason = job.obstacle ?? (mode.needsStrace ? straceProblem() : undefined)
   if (reason !== undefined) return { ...toTestResult(job, []), outcome: 'incomplete', reason }
@@ -37,20 +40,37 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
     effort: options.effort,
-    onProgress: options.onProgress,
+    onProgress(search, trial) {
+      options.onProgress?.(search, () =>
+        summarize(job, { ...search, failures: mergeFailures(search.failures) }, options, startedAt),
+      )
+      if (!isNew(trial) || search.failures.get(bugOf(trial) as string)?.occurrences !== 1) return
+      for (const finding of toFindings(job, trial, tokenOf(job, trial), { ...options, keep: undefined }))
+        options.onFinding?.(finding)
+    },
     stopsAfter: (trial) => options.signal?.aborted === true || (options.bail === true && isNew(trial)),
   })
-  const { counts, warnings, possibleStates, incomplete } = search
   const failures = mergeFailures(search.failures)
-  const findings: Finding[] = []
-  for (const [bug, { trial, occurrences, causes }] of failures) {
+  for (const [bug, failure] of failures) {
     const attempts = isKnown(bug) ? 0 : (mode.shrinkAttempts * options.effort) / failures.size
-    const shortest = await shrinkTrial(mode, job, trial, attempts)
-    const token = formatToken({ ...shortest, mode: mode.name, kind })
-    const related = [...causes].filter((cause) => cause !== causeOf(shortest)).sort()
-    for (const finding of toFindings(job, shortest, token, options))
-      findings.push({ ...finding, occurrences, related })
+    failures.set(bug, { ...failure, trial: await shrinkTrial(mode, job, failure.trial, attempts) })
   }
+  return summarize(job, { ...search, failures }, options, startedAt)
+}
+
+const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
+  formatToken({ ...trial, mode: mode.name, kind })
+
+function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
+  const { counts, warnings, possibleStates, incomplete, failures } = search
+  const findings = [...failures.values()].flatMap(({ trial, occurrences, causes }) => {
+    const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
+    return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({
+      ...finding,
+      occurrences,
+      related,
+    }))
+  })
   const result = {
     ...toTestResult(job, findings.sort(compareFindings), startedAt),
     counts,

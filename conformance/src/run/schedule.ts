@@ -7,40 +7,66 @@ import { type JobOptions, runJob, toTestResult } from './run.ts'
 /** One more than the cores, because some tests share the main thread or wait for other processes. */
 const concurrency = availableParallelism() + 1
 
-/** Returns the result of a test that did not run, or not to its end. */
-export const cancelled = (job: Job, reason: string): TestResult => ({
-  ...toTestResult(job, []),
-  outcome: 'cancelled',
-  reason,
-})
+export class Schedule {
+  readonly #options: JobOptions
+  /** For each job that has started, a function that returns its result as it stands. */
+  readonly #results = new Map<Job, () => TestResult>()
+  #progress: Progress | undefined
+  /** Why tests did not run, or not to their end. */
+  #reason: string | undefined
+  readonly #controller = new AbortController()
 
-/** Returns the results in the order of `jobs`. With `bail`, the first failure cancels all other tests. */
-export async function runTests(jobs: readonly Job[], options: JobOptions): Promise<TestResult[]> {
-  const results = jobs.map((job) => cancelled(job, '--bail stopped the run at its first finding'))
-  const progress = new Progress(process.stderr, jobs.length)
-  const controller = new AbortController()
-  const { signal } = controller
-  const queue = jobs.entries()
-  const work = async (): Promise<void> => {
-    for (const [at, job] of queue) {
-      if (signal.aborted) return
-      const test = results[at] as TestResult
-      progress.update(test)
-      const result = await runJob(job, {
-        ...options,
-        signal,
-        onProgress: ({ counts, failures }) => progress.update(test, counts, failures.size),
-      })
-      progress.finish(test, result)
-      // A test that was interrupted has not passed, whatever it has checked so far.
-      if (!signal.aborted || result.outcome === 'failed') results[at] = result
-      if (options.bail && result.outcome === 'failed') controller.abort()
+  constructor(options: JobOptions) {
+    this.#options = options
+  }
+
+  /** May be called at any time. A test that was cut short has not passed, whatever it has checked so far. */
+  resultOf(job: Job): TestResult {
+    return this.#results.get(job)?.() ?? this.#cutShort(toTestResult(job, []))
+  }
+
+  /** Cancels the tests that have not finished. */
+  cancel(reason: string): void {
+    this.#reason = reason
+    this.#controller.abort()
+    this.#progress?.stop()
+  }
+
+  async run(jobs: readonly Job[]): Promise<void> {
+    const progress = new Progress(process.stderr, jobs.length)
+    this.#progress = progress
+    const queue = jobs.values()
+    const work = async (): Promise<void> => {
+      for (const job of queue) if (!this.#controller.signal.aborted) await this.#runJob(job, progress)
+    }
+    try {
+      await Promise.all(Array.from({ length: concurrency }, work))
+    } finally {
+      progress.stop()
     }
   }
-  try {
-    await Promise.all(Array.from({ length: concurrency }, work))
-  } finally {
-    progress.stop()
+
+  async #runJob(job: Job, progress: Progress): Promise<void> {
+    const { signal } = this.#controller
+    const test = toTestResult(job, [])
+    progress.update(test)
+    const finished = await runJob(job, {
+      ...this.#options,
+      signal,
+      onFinding: (finding) => progress.announce(test, finding),
+      onProgress: ({ counts }, resultSoFar) => {
+        progress.update(test, counts)
+        this.#results.set(job, () => this.#cutShort(resultSoFar()))
+      },
+    })
+    const result = signal.aborted ? this.#cutShort(finished) : finished
+    this.#results.set(job, () => result)
+    progress.finish(test, result)
+    if (this.#options.bail && result.outcome === 'failed')
+      this.cancel('--bail stopped the run at its first finding')
   }
-  return results
+
+  #cutShort(result: TestResult): TestResult {
+    return { ...result, outcome: result.outcome === 'failed' ? 'failed' : 'cancelled', reason: this.#reason }
+  }
 }

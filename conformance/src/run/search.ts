@@ -21,7 +21,7 @@ export interface Search {
 interface SearchOptions {
   readonly seed: number
   readonly effort: number
-  readonly onProgress?: ((search: Search) => void) | undefined
+  readonly onProgress?: ((search: Search, trial: Trial) => void) | undefined
   /** Returns whether to stop after a trial, without doing the rest of the work. */
   readonly stopsAfter?: ((trial: Trial) => boolean) | undefined
 }
@@ -51,7 +51,7 @@ export async function searchForViolations(
   try {
     for await (const trial of trials()) {
       addTrial(search, trial)
-      options.onProgress?.(search)
+      options.onProgress?.(search, trial)
       if (isHang(trial.violation?.text)) throw new IncompleteError('the test stopped because the store hung')
       if (options.stopsAfter?.(trial)) throw new IncompleteError('--bail stopped the test')
       // Yield to the event loop, because in-process histories could otherwise starve other tests.

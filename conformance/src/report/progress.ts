@@ -18,6 +18,7 @@ export class Progress {
   readonly #timer: NodeJS.Timeout
   readonly #startedAt = performance.now()
   readonly #finished: TestResult[] = []
+  readonly #announced = new Set<string>()
   /** The latest state of each running test. */
   readonly #running = new Map<object, { id: string; checks: number }>()
 
@@ -35,8 +36,9 @@ export class Progress {
 
   /** Prints a finding at once, so that even a run that is killed has shown it. */
   announce({ storage, id }: TestResult, { cause }: Finding): void {
-    const prefix = this.#output.isTTY ? clearLine : ''
-    this.#output.write(`${prefix}Found in ${storage} (${id}): ${cause}\n`)
+    const line = `Found in ${storage} (${id}): ${cause}\n`
+    if (!this.#announced.has(line)) this.#output.write(this.#output.isTTY ? clearLine + line : line)
+    this.#announced.add(line)
   }
 
   finish(test: object, result: TestResult): void {

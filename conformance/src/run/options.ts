@@ -129,7 +129,10 @@ export function parseFileSystem(name: string, text: string | undefined): FileSys
   throw new CommandLineError(`Invalid ${name} "${text}": expected posix or ext4`)
 }
 
-export function formatReplayCommand(options: Partial<Options>, token: string): string {
+export function formatReplayCommand(
+  options: { readonly [K in keyof Options]?: Options[K] | undefined },
+  token: string,
+): string {
   const flags = (['command', 'workload', ...programOptions, 'filesystem', 'timeout'] as const).flatMap(
     (name) => [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
   )

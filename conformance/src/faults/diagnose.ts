@@ -178,20 +178,19 @@ async function findCause(
   // Each call may sync in its own way, so tolerating a lazy `delete` must not hide a lazy `set`.
   const phase = markOf(point.marks(), first)?.phase ?? point.phase
   const place = placeOf(phase)
-  if (first.kind === 'name')
-    return { cause: `no directory sync after the ${change} during ${phase}`, bug: `${change} ${place}` }
-  // A call that never syncs a file also fails in every way in which a change to it can be interrupted.
-  const explainedBy = [`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`]
-  if (acknowledgedPhase(first) !== undefined)
-    return {
-      cause: `${phase} leaves its ${change} unsynced`,
-      bug: `unsynced ${change} ${place}`,
-      explainedBy,
-    }
-  // So does one that cannot even be killed while it changes the file.
-  if (symptom.startsWith('"')) explainedBy.push(symptom)
-  const cause = `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
-  return { cause, bug: `interrupted ${change} ${place}`, explainedBy }
+  const isAcknowledged = acknowledgedPhase(first) !== undefined
+  // A store that cannot even be killed during a change also fails when a power failure interrupts it.
+  const explainedBy = !isAcknowledged && symptom.startsWith('"') ? [symptom] : []
+  if (first.kind === 'name') {
+    const cause = `no directory sync after the ${change} during ${phase}`
+    return { cause, bug: `${change} ${place}`, explainedBy }
+  }
+  // So does a call that never syncs the file.
+  explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
+  const cause = isAcknowledged
+    ? `${phase} leaves its ${change} unsynced`
+    : `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
+  return { cause, bug: `${isAcknowledged ? 'unsynced' : 'interrupted'} ${change} ${place}`, explainedBy }
 }
 
 /** Names the code of a phase. Creation, reopening and recovery all run the store's `open`. */

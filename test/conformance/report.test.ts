@@ -218,12 +218,13 @@ test('round-trips steps and fault parameters through a replay token', () => {
   const replay = {
     mode: 'power-loss',
     kind: 'log',
-    steps: [[0, 40], [], [1], [1]],
+    steps: [[0, 40], [0], [1], [1]],
     faultParams: [7, 0],
   } as const
   const token = formatToken(replay)
-  expect(token).toMatch(/^power-loss:log:0\.14,,1-2:7\.0:\w+$/)
+  expect(token).toMatch(/^power-loss:log:0\.14,0,1-2:7\.0:\w+$/)
   expect(parseToken(token)).toEqual(replay)
+  expect(parseToken(formatToken({ ...replay, steps: [[]] }))?.steps).toHaveLength(1)
   for (let length = 0; length < token.length; length++)
     expect(parseToken(token.slice(0, length))).toBeUndefined()
   expect(parseToken('power-loss:log')).toBeUndefined()

@@ -15,8 +15,11 @@ interface Replay {
 
 const checksumOf = (text: string): string => (crc32(text) % 36 ** 4).toString(36)
 
+/** A lone step without choices would look like no step. Missing choices replay as 0. */
+const keepVisible = (step: StepChoices): StepChoices => (step.length === 0 ? [0] : step)
+
 export function formatToken({ mode, kind, steps, faultParams }: Replay): string {
-  const body = [mode, kind, formatSteps(steps), formatSteps([faultParams])].join(':')
+  const body = [mode, kind, formatSteps(steps.map(keepVisible)), formatSteps([faultParams])].join(':')
   return `${body}:${checksumOf(body)}`
 }
 

@@ -71,8 +71,9 @@ async function run(options: Options, jobOptions: JobOptions): Promise<TestResult
     ...baselines.map(resultOf).filter(({ findings }) => findings.length > 0),
     ...jobs.map(resultOf),
   ]
+  // Keep listening while the reports are written, because under npx a Ctrl-C arrives twice.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
-    process.once(signal, () => {
+    process.on(signal, () => {
       schedule.cancel(`${signal} interrupted the run`)
       writeReports(listResults(), options, jobOptions.known)
       // Die of the signal, so that a calling shell stops too. The adapter may have its own listeners.

@@ -311,9 +311,19 @@ function rank({ call, fault }: Injection): number {
   return base + (call.phase === 'creation' ? 1.5 : 0)
 }
 
+/** Only the end of a filtered trace is checked, by when an overlapping call may have masked an ignored error. */
+const isRepeatedInStep = ({ call, baseline }: Injection): boolean =>
+  call !==
+  baseline.syscalls.findLast(
+    ({ at, name, path }) => at === call.at && name === call.name && path === call.path,
+  )
+
 /** Picks an occurrence that strace can select, preferably early but with data at stake. */
 function pickOccurrence(members: readonly Injection[], draw: Source): Injection {
-  const cost = ({ call }: Injection) => (call.isShadowed ? 4 : 0) + (call.at < 3 ? 2 : call.at > 20 ? 1 : 0)
+  const cost = (injection: Injection): number => {
+    const { isShadowed, at } = injection.call
+    return (isShadowed ? (isRepeatedInStep(injection) ? 8 : 4) : 0) + (at < 3 ? 2 : at > 20 ? 1 : 0)
+  }
   return shuffle(members, draw).sort((a, b) => cost(a) - cost(b))[0] as Injection
 }
 
@@ -334,7 +344,12 @@ async function* injectAtSites(
       .filter(({ hits, misses }) => injected < min || (hits === 0 && misses < attemptsPerSite))
       .sort((a, b) => a.cost - b.cost)
       .slice(0, Math.min(sitesPerBatch, injected < min ? min - injected : max - runs))
-      .map((site) => ({ site, point: pickOccurrence(site.members, draw), seed: draw(2 ** 16) }))
+      // Only every fourth hit of a site runs on after the fault, so a single hit does not. See `crashAt`.
+      .map((site) => ({
+        site,
+        point: pickOccurrence(site.members, draw),
+        seed: 4 * draw(2 ** 14) + site.hits + 1,
+      }))
     if (batch.length === 0) break
     if (injected < min && runs >= 3 * min + 10)
       throw new IncompleteError(

@@ -223,7 +223,7 @@ export class SimulatedFile implements OpenFile {
     yield* this.#begin('ftruncate')
     if (size - this.#content('ftruncate').size > kernel.freeBytes())
       throw systemError('ENOSPC', 'ftruncate', this.#path)
-    kernel.state = kernel.state.resize(this.inode, size, 'ftruncate')
+    kernel.state = kernel.state.truncate(this.inode, size, 'ftruncate')
     kernel.sharedBlocks.truncate(this.inode, size)
   }
 }

@@ -55,7 +55,12 @@ function currentRunId(): string {
 }
 
 /** Returns the environment for a process that must not outlive the run. */
-export const runEnvironment = (): NodeJS.ProcessEnv => ({ ...process.env, [variable]: currentRunId() })
+export const runEnvironment = (): NodeJS.ProcessEnv => ({
+  // lmdb-js trusts unsynced commits until the kernel's boot ID changes, which a simulated power failure cannot do.
+  LMDB_RESTORE: 'safe',
+  ...process.env,
+  [variable]: currentRunId(),
+})
 
 /** Makes every later child of this process part of the run, including those that an adapter starts. */
 export function adoptChildren(): void {

@@ -4,6 +4,7 @@
  */
 export { createRandom } from '../../failpoints/index.ts'
 export {
+  blockBytes,
   Content,
   Directory,
   type DiskChange,
@@ -17,5 +18,6 @@ export {
   rootInode,
   type Survival,
   type Survivors,
+  sectorBytes,
 } from '../disk/index.ts'
 export type { Awaitable } from '../replica/index.ts'

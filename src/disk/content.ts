@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { SortedMap } from './sorted-map.ts'
 
+/** The size of a file system block, and of a page of its cache. */
 export const blockBytes = 4096
 const zeros = Buffer.alloc(blockBytes)
 

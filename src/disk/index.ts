@@ -1,8 +1,8 @@
 /** A simulated disk for crash tests, and the model of durability behind it. See `docs/reference/disk.md`. */
 
-export { Content } from './content.ts'
+export { blockBytes, Content } from './content.ts'
 export { Directory } from './directory.ts'
-export type { DiskChange, Inode, Survival, Survivors } from './disk-change.ts'
+export { type DiskChange, type Inode, type Survival, type Survivors, sectorBytes } from './disk-change.ts'
 export { DiskState, type FileSync, type FileSystemModel, type Link, rootInode } from './disk-state.ts'
 export { SimulatedDisk, type SimulatedDiskOptions } from './simulated-disk.ts'
 export type { DiskCall, DiskFault } from './simulated-file.ts'

@@ -93,7 +93,7 @@ export class ProcessFamily {
 }
 
 /** Returns an empty string if the process has exited or belongs to another user. */
-function readProcessFile(pid: number, name: string): string {
+export function readProcessFile(pid: number, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8')
   } catch {
@@ -101,7 +101,7 @@ function readProcessFile(pid: number, name: string): string {
   }
 }
 
-function sendSignal(pid: number, signal: NodeJS.Signals): void {
+export function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)
   } catch {

@@ -11,6 +11,7 @@ import { groupBy } from '../core/group-by.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { maskNumbers } from '../trace/file-roles.ts'
+import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
@@ -169,6 +170,9 @@ async function* checkRecording(
   }
   const { samples, possible } = chooseCrashes(points, { budget, identify, sampler, draw })
   yield { ...recordedTrial(recording), counts, possibleStates: possible }
+  const { replayer, roles } = recording.recorder
+  if (replayer.mappedPath !== undefined && scenario.origin === undefined)
+    yield { ...emptyTrial, warning: describeMappingLimits(roles.ofPath(replayer.mappedPath)) }
   yield* inParallel(samples, (sample) => runCrash(recording, sample))
 }
 

@@ -10,6 +10,8 @@ import { type Event, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { isHang } from '../core/watchdog.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
+import { Layout } from '../trace/layout.ts'
+import { MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
 import { delaySyncs, fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
@@ -90,6 +92,8 @@ export async function newScenario(target: Target, steps: readonly StepChoices[])
 const maxAttempts = 3
 /** Enough for the child to report an acknowledgement, and small enough for every sync of a long history. */
 const syncDelayMs = 2
+/** The URLs of the adapters whose store has mapped a file for writing. */
+const mappingAdapters = new Set<string>()
 
 export class Recording {
   readonly scenario: Scenario
@@ -108,6 +112,8 @@ export class Recording {
   hasPathlessSync = false
   readonly #adapter: Adapter
   readonly #tampering: Tampering | undefined
+  readonly #order = new ReplyOrder((call) => this.#onSyscall(call))
+  readonly #watcher: MappedFileWatcher | undefined
   readonly #ordinals = new Map<string, number>()
   readonly #previousChanges = new Map<number, string>()
   #at: number
@@ -119,6 +125,10 @@ export class Recording {
     // Try again, because strace reports no result for a call that a kill interrupts on a background thread.
     for (let attempt = 1; ; attempt++) {
       const recording = await Recording.#attempt(scenario, tampering)
+      if (recording.#hasMissedMapping && !tampering?.request) {
+        mappingAdapters.add(scenario.target.adapterUrl)
+        return await Recording.of(scenario, tampering)
+      }
       if (await recording.#needsRing())
         throw new IncompleteError('the store uses io_uring, which the trace cannot follow')
       if (!recording.blindSpot || tampering?.request || recording.oracle.violation) return recording
@@ -129,11 +139,13 @@ export class Recording {
   static async #attempt(scenario: Scenario, tampering: Tampering | undefined): Promise<Recording> {
     const adapter = await loadAdapter(scenario.target.adapterUrl)
     return await withScratchDirectory(async (root) => {
-      const recording = new Recording(scenario, adapter, root, tampering)
       saveDisk(scenario.disk, root)
-      await recording.#run(root)
+      const recording = new Recording(scenario, adapter, root, tampering)
+      await recording.#run(root).finally(() => recording.#watcher?.close())
       recording.files = loadDisk(root, adapter.volatileFiles)
-      recording.blindSpot = recording.recorder.findBlindSpot(recording.files)
+      recording.blindSpot = recording.#hasMissedMapping
+        ? 'the store writes through mmap'
+        : (recording.#watcher?.blindSpot ?? recording.recorder.findBlindSpot(recording.files))
       return recording
     })
   }
@@ -152,6 +164,17 @@ export class Recording {
       origin?.point,
     )
     this.recorder.roles.baseline = tampering?.baseline?.recorder.roles
+    // strace cannot both stop at every call and fail one of them.
+    if (mappingAdapters.has(scenario.target.adapterUrl) && !tampering?.request)
+      this.#watcher = new MappedFileWatcher({
+        layout: new Layout(root),
+        volatileFiles: adapter.volatileFiles ?? [],
+        isAcknowledgement: (call) => isMessage(call) || this.#order.isReply(call),
+      })
+  }
+
+  get #hasMissedMapping(): boolean {
+    return this.recorder.replayer.mappedPath !== undefined && this.#watcher === undefined
   }
 
   /** The crash points up to the first violation. */
@@ -162,12 +185,13 @@ export class Recording {
   async #run(root: string): Promise<void> {
     const { target, steps, start, from } = this.scenario
     const faults = this.#tampering?.request
-    const extra = [...refuseRings, ...(this.#tampering?.strace(root) ?? delaySyncs(syncDelayMs))]
+    const pauses = this.#watcher ? stopForSnapshots : this.#tampering ? [] : delaySyncs(syncDelayMs)
+    const extra = [...refuseRings, ...pauses, ...(this.#tampering?.strace(root) ?? [])]
     // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
     const process = StorageProcess.acquire(target, straceCommand(fileCalls, '|exec cat >&4', extra))
     const awaitsWrites = this.#tampering !== undefined
-    const reader = new CallReader()
-    const order = new ReplyOrder((call) => this.#onSyscall(call))
+    const reader = this.#watcher ?? new CallReader()
+    const order = this.#order
     process.send({
       steps,
       start,
@@ -185,6 +209,8 @@ export class Recording {
       if (message === undefined) continue
       order.addMessage(message, () => this.#onMessage(message))
       if (message.kind !== 'finished') continue
+      // Nothing would continue the process while it is idle.
+      if (this.#watcher !== undefined) return process.kill()
       // strace counts calls from the start of a process, so one that injects faults cannot be reused.
       if (faults === undefined) return process.release()
       process.kill()
@@ -218,6 +244,7 @@ export class Recording {
   #onSyscall(call: TracedCall): void {
     const { name, result } = call
     if (isMessage(call)) {
+      if (call.snapshot !== undefined) this.recorder.applySnapshot(call.snapshot)
       if (result !== undefined) this.#count(call)
       return
     }

@@ -48,6 +48,10 @@ export class ReplyOrder {
     }
   }
 
+  isReply({ name, args }: TracedCall): boolean {
+    return name.startsWith('write') && this.#channels.includes(parseDescriptorPath(args[0]) ?? '')
+  }
+
   /** Passes on all calls that are held. */
   flush(): void {
     this.#release(Number.POSITIVE_INFINITY)
@@ -64,8 +68,8 @@ export class ReplyOrder {
     }
   }
 
-  #countReplies({ name, args }: TracedCall): number {
-    if (!name.startsWith('write') || !this.#channels.includes(parseDescriptorPath(args[0]) ?? '')) return 0
-    return parseTracedBytes(args[1]).toString('latin1').split('\n').length - 1
+  #countReplies(call: TracedCall): number {
+    if (!this.isReply(call)) return 0
+    return parseTracedBytes(call.args[1]).toString('latin1').split('\n').length - 1
   }
 }

@@ -72,7 +72,7 @@ function addTrial(search: Search, trial: Trial): void {
   if (added !== undefined)
     search.possibleStates = total === 'too many' || added === 'too many' ? 'too many' : total + added
   for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
-  if (trial.warning !== undefined) warnings.push(trial.warning)
+  if (trial.warning !== undefined && !warnings.includes(trial.warning)) warnings.push(trial.warning)
   if (trial.violation === undefined) return
   // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
   if (trial.cause === undefined) rejectInvalidReply(trial.violation?.text)

@@ -1,7 +1,7 @@
 /** Transfers a disk state to and from a real directory, preserving holes and links. */
 import fs from 'node:fs'
 import { join, resolve } from 'node:path'
-import { Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/internal'
+import { blockBytes, Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/internal'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { Layout } from './layout.ts'
 
@@ -10,6 +10,7 @@ export const storeName = 'store'
 
 const chunk = Buffer.alloc(2 ** 18)
 const zeros = Buffer.alloc(chunk.length)
+const tmpfsMagic = 0x01021994
 
 export class SymbolicLink extends Content {
   /** A null character stands for the root, so that absolute links stay valid in a copy of the disk. */
@@ -99,16 +100,32 @@ export function saveDisk(disk: DiskState, root: string, mounts?: Layout['mounts'
   }
 }
 
-function loadFile(path: string, { size, blocks }: fs.Stats): Content {
+function loadFile(path: string, { size }: fs.Stats): Content {
   const descriptor = fs.openSync(path, 'r')
   let content = new Content(size)
-  // Node has no SEEK_DATA, so skip only files without blocks. Read their start, which may be inline data.
-  for (let offset = 0; offset < size && (offset === 0 || blocks > 0); offset += chunk.length) {
-    const bytes = chunk.subarray(0, fs.readSync(descriptor, chunk, 0, chunk.length, offset))
-    if (!bytes.equals(zeros)) content = content.write(offset, bytes)
-  }
+  for (const [offset, bytes] of readBlocks(descriptor)) content = content.write(offset, bytes)
   fs.closeSync(descriptor)
   return content
+}
+
+/** Yields the blocks of a file that are not all zeros. Each is valid until the next, and the last is padded. */
+export function* readBlocks(descriptor: number): Generator<readonly [offset: number, block: Buffer]> {
+  const { size, blocks } = fs.fstatSync(descriptor)
+  // Mapped files often end in a hole of gigabytes. Node has no SEEK_DATA, but tmpfs counts its blocks exactly.
+  const isCountExact =
+    process.platform === 'linux' && fs.statfsSync(`/proc/self/fd/${descriptor}`).type === tmpfsMagic
+  let unseenBytes = blocks === 0 || isCountExact ? blocks * 512 : size
+  // Always read the start, which may be inline data.
+  for (let offset = 0; offset < size && (offset === 0 || unseenBytes > 0); offset += chunk.length) {
+    const length = fs.readSync(descriptor, chunk, 0, chunk.length, offset)
+    if (chunk.fill(0, length).equals(zeros)) continue
+    for (let at = 0; at < length; at += blockBytes) {
+      const block = chunk.subarray(at, at + blockBytes)
+      if (block.compare(zeros, 0, blockBytes) === 0) continue
+      unseenBytes -= blockBytes
+      yield [offset + at, block]
+    }
+  }
 }
 
 function saveFile(content: Content, path: string): void {

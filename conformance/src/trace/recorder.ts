@@ -1,6 +1,7 @@
 /** Turns a trace into crash points and a timeline. */
-import type { DiskState } from 'holdfast/internal'
+import type { Content, DiskState } from 'holdfast/internal'
 import { FileRoles } from './file-roles.ts'
+import { isStoppingCall } from './mapped-files.ts'
 import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'
 import type { TracedCall } from './traced-call.ts'
 
@@ -37,6 +38,8 @@ export class Recorder<T> {
   /** The activity of the store, such as `append` or `recovery`. */
   phase = 'creation'
   readonly #marks: TimelineMark[]
+  /** Whether the disk has changed since the last crash point. */
+  #isPointDue = false
   readonly #promises: () => T
 
   /** @param origin The crash from which the store restarts, if any. */
@@ -53,6 +56,7 @@ export class Recorder<T> {
   /** Applies a system call. Returns its path if it concerns the store. */
   apply(call: TracedCall): string | undefined {
     const { replayer, phase } = this
+    if (call.snapshot !== undefined) this.applySnapshot(call.snapshot)
     const path = replayer.pathOf(call)
     const firstChange = replayer.disk.changeCount
     for (const disk of replayer.apply(call)) {
@@ -66,9 +70,23 @@ export class Recorder<T> {
       const text = kind === 'sync' ? `${call.name} ${path ?? ''}` : `${change?.text}`
       this.#marks.push({ kind, path: path ?? '.', text, phase, firstChange })
       if (change !== undefined && kind === 'directory') this.roles.observe(change, call.args)
-      this.addPoint(call.name, false, disk, path)
+      // Without the latest mapped writes, this is not the state that a kill would leave.
+      if (replayer.mappedPath !== undefined && !isStoppingCall(call)) this.#isPointDue = true
+      else this.addPoint(call.name, false, disk, path)
     }
     return path
+  }
+
+  /** Applies the writes through mappings. They share one crash point, because their order is unknown. */
+  applySnapshot(snapshot: ReadonlyMap<string, Content>): void {
+    const { replayer, phase } = this
+    let firstChange = replayer.disk.changeCount
+    for (const path of replayer.applySnapshot(snapshot)) {
+      this.#marks.push({ kind: 'write', path, text: `mapped writes to ${path}`, phase, firstChange })
+      firstChange = replayer.disk.changeCount
+      this.#isPointDue = true
+    }
+    if (this.#isPointDue && !replayer.isBehind(snapshot)) this.addPoint('mmap', false)
   }
 
   mark(kind: TimelineMark['kind'], text: string, path?: string): void {
@@ -106,6 +124,7 @@ export class Recorder<T> {
       marks: () => this.#marks.slice(0, markCount),
     }
     this.points.push(point)
+    this.#isPointDue = false
     return point
   }
 
@@ -115,20 +134,13 @@ export class Recorder<T> {
    * @param uncertain Paths that may differ, because the trace ends during a call that changes them.
    */
   findBlindSpot(real: DiskState, uncertain: readonly string[] = []): string | undefined {
-    const { disk, unsupported, mappedFiles, syncedFiles } = this.replayer
+    const { disk, unsupported } = this.replayer
     if (unsupported !== undefined) return `the store ${unsupported}, which the trace cannot follow`
     const [expected, actual] = [hashFiles(disk), hashFiles(real)]
     const differing = [...expected.keys(), ...actual.keys()].find(
       (path) => expected.get(path) !== actual.get(path) && !uncertain.includes(path),
     )
-    const paths = new Map(Array.from(disk.paths(), ({ node, path }) => [node, path]))
-    // A deleted file cannot be compared. If it was never synced, losing its mapped writes is a valid outcome.
-    const mapped = [...mappedFiles].find(([node]) =>
-      paths.has(node) ? paths.get(node) === differing : syncedFiles.has(node),
-    )
     const advice = 'If it need not survive a power failure, declare it as volatile'
-    if (mapped !== undefined)
-      return `the store writes ${mapped[1]} through mmap, which strace cannot see. ${advice}`
     return (
       differing &&
       `${differing} changed without a traced system call, or after the store was closed. ${advice}`

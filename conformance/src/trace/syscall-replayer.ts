@@ -4,6 +4,7 @@ import type { FileSync, Link } from 'holdfast/internal'
 import { Content, Directory, type DiskChange, type DiskState, type Inode, rootInode } from 'holdfast/internal'
 import { SymbolicLink } from './disk-image.ts'
 import { isWithin, Layout } from './layout.ts'
+import { findMappedWrites } from './mapped-writes.ts'
 import { type PermissionHistory, parsePermissionChange, permissionCalls } from './permissions.ts'
 import { ProcessTable } from './process-table.ts'
 import { parseDescriptorPath, parseTracedBytes, parseTracedNumber, type TracedCall } from './traced-call.ts'
@@ -35,6 +36,9 @@ export const syscallEffects: ReadonlyMap<string, keyof typeof calls> = new Map(
     names.map((name) => [name as string, effect as keyof typeof calls]),
   ),
 )
+
+export const isWritableMapping = ({ name, args }: TracedCall): boolean =>
+  name === 'mmap' && /PROT_WRITE/.test(`${args[2]}`) && /MAP_SHARED/.test(`${args[3]}`)
 
 export interface SyscallReplayerOptions {
   /** The directory to model, as an absolute path without symlinks. Paths outside it are ignored. */
@@ -92,7 +96,10 @@ interface Sync {
 
 /** A shared memory mapping of a file. */
 interface Mapping {
-  readonly node: Inode
+  /** `undefined` for a file that is not modelled. It may have the address of an earlier mapping. */
+  readonly node: Inode | undefined
+  /** The descriptor table of the process that made it. */
+  readonly owner: object
   readonly address: number
   readonly length: number
   readonly offset: number
@@ -112,12 +119,14 @@ const formatWrite = ({ name, path, bytes }: Write, offset: number): string =>
 export class SyscallReplayer {
   /** The first operation that the model cannot follow, as a phrase that completes "the store ...". */
   unsupported: string | undefined
-  /** The paths of files that were mapped for writing. Such writes do not appear in the trace. */
-  readonly mappedFiles: Map<Inode, string> = new Map()
+  /** The first file that was mapped for writing. Only a trace with snapshots shows such writes. */
+  mappedPath: string | undefined
   readonly syncedFiles: Set<Inode> = new Set()
   /** The file offset at which the last write ended. */
   lastWriteEnd = 0
   readonly #mappings: Mapping[] = []
+  /** The files that snapshots hold, by their key there, with the path under which each was mapped. */
+  readonly #watched = new Map<string, Pick<Location, 'path'> & { readonly node: Inode }>()
   readonly #layout: Layout
   readonly #permissions: PermissionHistory | undefined
   readonly #finalDisk: DiskState | undefined
@@ -168,17 +177,43 @@ export class SyscallReplayer {
     if (this.#disk !== before) yield this.#withInFlightWrites()
   }
 
+  /**
+   * Applies the differences between a snapshot and the model as unsynced writes. Yields the path of each file
+   * that has changed.
+   */
+  *applySnapshot(snapshot: ReadonlyMap<string, Content>): Generator<string> {
+    for (const [key, { node, path: mappedAs }] of this.#watched) {
+      const writes = findMappedWrites(this.#disk.contentOf(node) as Content, snapshot.get(key) as Content)
+      if (writes.length === 0) continue
+      const path = this.#pathOfNode(node) ?? mappedAs
+      for (const { offset, bytes, run } of writes)
+        this.#disk = this.#disk.write(
+          node,
+          offset,
+          bytes,
+          `mmap ${path}, ${run.length} bytes at ${run.offset}`,
+        )
+      yield path
+    }
+  }
+
+  /** Checks whether a snapshot shows a change of size whose call has not been applied yet. */
+  isBehind(snapshot: ReadonlyMap<string, Content>): boolean {
+    return [...this.#watched].some(([key, { node }]) => snapshot.get(key)?.size !== this.#fileSize(node))
+  }
+
   /** Returns the path that a call operates on, relative to the root, or `undefined` if it is outside. */
   pathOf(call: TracedCall): string | undefined {
-    if (call.name === 'msync') {
-      const mapped = this.#mappingAt(call.args[0])?.node
-      return [...this.#disk.paths()].find(({ node }) => node === mapped)?.path
-    }
+    if (call.name === 'msync') return this.#pathOfNode(this.#mappingAt(call)?.node)
     const path = this.#processes.pathArguments(call)[0] ?? parseDescriptorPath(call.args[0]) ?? ''
     const inner = this.#layout.toInner(path) || undefined
     if (inner?.split('/').some((name) => this.#volatileFiles.includes(name))) return undefined
     // A trace that is filtered by path may not show the creation of the parent directory.
     return this.#locate(path)?.path ?? inner
+  }
+
+  #pathOfNode(node: Inode | undefined): string | undefined {
+    return [...this.#disk.paths()].find((entry) => entry.node === node)?.path
   }
 
   #withInFlightWrites(): DiskState {
@@ -196,10 +231,11 @@ export class SyscallReplayer {
     return [...this.#inFlight.values()].filter((item): item is Write => 'file' in item && !item.isApplied)
   }
 
-  #begin({ name, args }: TracedCall): Write | Sync | undefined {
+  #begin(call: TracedCall): Write | Sync | undefined {
+    const { name, args } = call
     const file = this.#fileAt(args[0])
     const effect = syscallEffects.get(name)
-    if (name === 'msync') return this.#beginMappedSync(args)
+    if (name === 'msync') return this.#beginMappedSync(call)
     if (effect === 'sync') {
       if (file !== undefined) this.syncedFiles.add(file.node)
       const { changeCount } = this.#disk
@@ -234,9 +270,10 @@ export class SyscallReplayer {
     return { covers: ({ node, number }) => number < changeCount && !elsewhere.has(node), scope: undefined }
   }
 
-  #beginMappedSync([address, length, flags]: readonly string[]): Sync | undefined {
-    const mapping = this.#mappingAt(address)
-    if (mapping === undefined || !flags?.includes('MS_SYNC')) return undefined
+  #beginMappedSync(call: TracedCall): Sync | undefined {
+    const [address, length, flags] = call.args
+    const mapping = this.#mappingAt(call)
+    if (mapping?.node === undefined || !flags?.includes('MS_SYNC')) return undefined
     this.syncedFiles.add(mapping.node)
     const { changeCount } = this.#disk
     const from = mapping.offset + Number(address) - mapping.address
@@ -249,18 +286,26 @@ export class SyscallReplayer {
     }
   }
 
-  #mappingAt(argument: string | undefined): Mapping | undefined {
-    const at = Number(argument)
-    return this.#mappings.findLast(({ address, length }) => at >= address && at < address + length)
+  /** Forked processes tend to use the same addresses. A mapping of another process may have been inherited. */
+  #mappingAt({ thread, args }: TracedCall): Mapping | undefined {
+    const at = Number(args[0])
+    const { files } = this.#processes.taskOf(thread)
+    const matches = this.#mappings.filter(({ address, length }) => at >= address && at < address + length)
+    return matches.findLast(({ owner }) => owner === files) ?? matches.at(-1)
   }
 
-  #map({ name, args }: TracedCall, address: number): void {
-    const moved = name === 'mremap' ? this.#mappingAt(args[0]) : undefined
-    if (moved !== undefined) this.#mappings.push({ ...moved, address, length: Number(args[2]) })
+  #map(call: TracedCall, address: number): void {
+    const { name, args, mappedFile } = call
+    const owner = this.#files
+    const moved = name === 'mremap' ? this.#mappingAt(call) : undefined
+    if (moved !== undefined) this.#mappings.push({ ...moved, owner, address, length: Number(args[2]) })
+    if (!args[3]?.includes('MAP_SHARED')) return
     const node = this.#fileAt(args[4])?.node
-    if (node === undefined || !args[3]?.includes('MAP_SHARED')) return
-    this.#mappings.push({ node, address, length: Number(args[1]), offset: Number(args[5]) })
-    if (args[2]?.includes('PROT_WRITE')) this.mappedFiles.set(node, this.#formatPath(args[4]))
+    this.#mappings.push({ node, owner, address, length: Number(args[1]), offset: Number(args[5]) })
+    if (node === undefined || !isWritableMapping(call)) return
+    const path = this.#formatPath(args[4])
+    this.mappedPath ??= path
+    if (mappedFile !== undefined) this.#watched.set(mappedFile, { node, path })
   }
 
   #endSync({ covers, scope }: Sync, result: string): void {

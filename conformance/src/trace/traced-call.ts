@@ -1,4 +1,5 @@
 /** Parses the output of `strace -f -y -xx`, which has one call per line and hex-escapes every string. */
+import type { Content } from 'holdfast/internal'
 
 export interface TracedCall {
   readonly thread: number
@@ -8,6 +9,10 @@ export interface TracedCall {
   readonly result: string | undefined
   /** Whether the call was reported before, as unfinished. */
   readonly isResumed?: boolean
+  /** The contents of the files that have been mapped for writing, as of this call. See `mapped-files.ts`. */
+  readonly snapshot?: ReadonlyMap<string, Content>
+  /** For `mmap`, the key under which later snapshots have the file. */
+  readonly mappedFile?: string | undefined
 }
 
 const linePattern = /^(\d+) +/

@@ -1,11 +1,12 @@
 /** Runs the setup and the workload, and turns the workload's trace into crash points. */
 import { chmodSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import type { DiskState } from 'holdfast/internal'
+import type { Content, DiskState } from 'holdfast/internal'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { loadDisk, SymbolicLink, storeName } from '../trace/disk-image.ts'
 import type { Layout } from '../trace/layout.ts'
+import { describeMappingLimits, MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
 import { PermissionHistory, permissionCalls } from '../trace/permissions.ts'
 import { processCalls } from '../trace/process-table.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
@@ -15,8 +16,8 @@ import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace
 import { judgeAcknowledgements, type Print } from './acknowledgements.ts'
 import { describeOutsideData, OutsideEffects } from './outside-effects.ts'
 import type { Program } from './program.ts'
-import { idleTracer, runShell } from './shell.ts'
-import { readTrace, withTraceFile } from './trace-file.ts'
+import { idleTracer, runShell, type ShellResult } from './shell.ts'
+import { readLiveTrace, readTrace, withTraceFile } from './trace-file.ts'
 import { messagesName, outputName, resolveLinks, withWorkspace, writeOutput } from './workspace.ts'
 
 export interface RecordedWorkload {
@@ -34,6 +35,17 @@ export interface RecordedWorkload {
   readonly warnings: readonly string[]
 }
 
+interface TraceOptions {
+  readonly allowsRings: boolean
+  readonly watchesMappings: boolean
+}
+
+interface TracedRun extends ShellResult {
+  forEachCall(onCall: (call: TracedCall) => void): Promise<void>
+  /** The mapped files at the end, if they were watched. */
+  readonly snapshot?: ReadonlyMap<string, Content>
+}
+
 const tracedCalls = [...fileCalls, ...processCalls, ...permissionCalls, 'io_uring_enter']
 /** The reply of a server may pass through several processes before the client prints it. */
 const slowSyncs = delaySyncs(20, 25)
@@ -44,19 +56,23 @@ const pathAdvice = 'Commands run in a new directory, so use absolute paths'
  * @throws {IncompleteError} If the trace does not show all writes and acknowledgements.
  */
 export async function recordWorkload(program: Program, mounts: Layout['mounts']): Promise<RecordedWorkload> {
-  const attempt = (extra: readonly string[]) =>
-    withWorkspace(mounts, (layout) => withTraceFile((path) => record(program, layout, path, extra)))
-  // A program that insists on setting up a ring can still be followed if it does not use it.
-  return (await attempt(refuseRings)) ?? ((await attempt([])) as RecordedWorkload)
+  let options: TraceOptions = { allowsRings: false, watchesMappings: false }
+  for (;;) {
+    const result = await withWorkspace(mounts, (layout) =>
+      withTraceFile((path) => record(program, layout, path, options)),
+    )
+    if ('points' in result) return result
+    options = result
+  }
 }
 
-/** Returns `undefined` if the workload failed after it was refused an io_uring. */
+/** Returns other options if the workload has to run again with those. */
 async function record(
   program: Program,
   layout: Layout,
   tracePath: string,
-  straceArguments: readonly string[],
-): Promise<RecordedWorkload | undefined> {
+  traceOptions: TraceOptions,
+): Promise<RecordedWorkload | TraceOptions> {
   const { root, mounts } = layout
   const volatileFiles = [outputName, messagesName, ...(program.volatileFiles ?? [])]
   const warnings = await runSetup(program, root)
@@ -65,10 +81,11 @@ async function record(
   for (const { path, node } of afterSetup.paths())
     permissions.set(afterSetup, node, lstatSync(layout.toReal(path)))
 
-  const tracer = straceCommand(tracedCalls, tracePath, [...slowSyncs, ...straceArguments])
-  const { failure, leftovers } = await runShell(program.workload, { role: 'workload', root, tracer })
+  const run = await traceWorkload({ ...program, volatileFiles }, layout, tracePath, traceOptions)
+  const { failure, leftovers } = run
   if (failure !== undefined) {
-    if (await wasRefusedRing(tracePath)) return undefined
+    // A program that insists on setting up a ring can still be followed if it does not use it.
+    if (await wasRefusedRing(run)) return { ...traceOptions, allowsRings: true }
     throw new AdapterError([`The workload ${failure}`, ...warnings, pathAdvice].join('\n'))
   }
   if (leftovers.length > 0) warnings.push(describeLeftovers('workload', leftovers))
@@ -76,8 +93,14 @@ async function record(
   const finalDisk = loadData(layout, volatileFiles)
   const options = { root, mounts, disk: afterSetup, finalDisk, volatileFiles, permissions }
   const follower = new TraceFollower(layout, { ...options, umask: process.umask() })
-  await readTrace(tracePath, (call) => follower.apply(call))
+  await run.forEachCall((call) => follower.apply(call))
   const { recorder, prints } = follower
+  const { mappedPath } = recorder.replayer
+  if (mappedPath !== undefined) {
+    if (run.snapshot === undefined) return { ...traceOptions, watchesMappings: true }
+    recorder.applySnapshot(run.snapshot)
+    warnings.push(describeMappingLimits(recorder.roles.ofPath(mappedPath)))
+  }
   const atEnd = recorder.replayer.disk
   const outsidePath = follower.outside.findData(listLinkTargets(afterSetup, layout), volatileFiles)
   if (outsidePath !== undefined) throw new IncompleteError(describeOutsideData(outsidePath))
@@ -99,6 +122,31 @@ async function record(
     outsideMarkers,
     mentionsRoot,
     warnings,
+  }
+}
+
+async function traceWorkload(
+  { workload, volatileFiles = [] }: Program,
+  layout: Layout,
+  tracePath: string,
+  { allowsRings, watchesMappings }: TraceOptions,
+): Promise<TracedRun> {
+  const { root } = layout
+  const extra = [...(watchesMappings ? stopForSnapshots : slowSyncs), ...(allowsRings ? [] : refuseRings)]
+  const tracer = straceCommand(tracedCalls, tracePath, extra)
+  const run = () => runShell(workload, { role: 'workload', root, tracer })
+  if (!watchesMappings) return { ...(await run()), forEachCall: (onCall) => readTrace(tracePath, onCall) }
+
+  const isAcknowledgement = ({ args }: TracedCall) => parseDescriptorPath(args[0]) === join(root, outputName)
+  const watcher = new MappedFileWatcher({ layout, volatileFiles, isAcknowledgement })
+  try {
+    const calls: TracedCall[] = []
+    const result = await readLiveTrace(tracePath, (call) => calls.push(call), watcher, run)
+    const snapshot = watcher.takeSnapshot()
+    if (watcher.blindSpot !== undefined) throw new IncompleteError(watcher.blindSpot)
+    return { ...result, snapshot, forEachCall: async (onCall) => calls.forEach(onCall) }
+  } finally {
+    watcher.close()
   }
 }
 
@@ -127,9 +175,9 @@ function loadData(layout: Layout, volatileFiles: readonly string[]): DiskState {
   }
 }
 
-async function wasRefusedRing(tracePath: string): Promise<boolean> {
+async function wasRefusedRing(run: TracedRun): Promise<boolean> {
   let wasRefused = false
-  await readTrace(tracePath, (call) => {
+  await run.forEachCall((call) => {
     wasRefused ||= isRefusedRing(call)
   })
   return wasRefused
@@ -172,18 +220,10 @@ class TraceFollower {
     if (path !== undefined && result?.startsWith('?')) this.interruptedPaths.push(path)
     if (path !== undefined && syscallEffects.get(name) === 'write')
       this.hasWrittenRoot ||= parseTracedBytes(args[1]).includes(this.#root)
-    if (name === 'msync' && path !== undefined) this.#syncMapping(path)
     const isPolledRing = name === 'io_uring_setup' && /SETUP_SQPOLL/.test(`${args}`) && !isRefusedRing(call)
     if (name === 'io_uring_enter' || isPolledRing) this.recorder.replayer.unsupported ??= 'uses io_uring'
     const target = /write|sendfile/.test(name) ? 0 : /splice|copy/.test(name) ? 2 : -1
     if (Number(result) > 0 && parseDescriptorPath(args[target]) === this.#outputPath) this.#print(call)
-  }
-
-  /** A comparison with the final files misses bytes that were set through a mapping and then cleared. */
-  #syncMapping(path: string): void {
-    const { replayer } = this.recorder
-    if ([...replayer.disk.paths()].some((file) => file.path === path && replayer.mappedFiles.has(file.node)))
-      replayer.unsupported ??= `writes ${path} through mmap`
   }
 
   #print({ thread, name, args, result }: TracedCall): void {

@@ -1,5 +1,6 @@
 /** Traces a command into a file, so that its replay can consult the files that it left. */
-import { createReadStream } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { closeSync, createReadStream, openSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readLines } from '../core/processes.ts'
@@ -12,14 +13,37 @@ export const withTraceFile = <T>(body: (path: string) => Promise<T>): Promise<T>
   withScratchDirectory((directory) => body(join(directory, 'trace')), tmpdir())
 
 /** Passes each call to `onCall`. The creation of a thread comes before the thread's own calls. */
-export async function readTrace(path: string, onCall: (call: TracedCall) => void): Promise<void> {
-  const reader = new CallReader()
+export async function readTrace(
+  path: string,
+  onCall: (call: TracedCall) => void,
+  reader: CallReader = new CallReader(),
+): Promise<void> {
   const order = new ForkOrder(onCall)
   for await (const line of readLines(createReadStream(path, { highWaterMark: 2 ** 20 }))) {
     const call = reader.parse(line)
     if (call !== undefined) order.add(call)
   }
   order.end()
+}
+
+/**
+ * Like {@link readTrace}, but lets `reader` see each line while `run` is still tracing into `path`. Returns the
+ * result of `run`.
+ */
+export async function readLiveTrace<T>(
+  path: string,
+  onCall: (call: TracedCall) => void,
+  reader: CallReader,
+  run: () => Promise<T>,
+): Promise<T> {
+  execFileSync('mkfifo', [path])
+  // Our own writer ends the stream even if strace never opens the pipe.
+  const writer = openSync(path, 'r+')
+  const [, result] = await Promise.all([
+    readTrace(path, onCall, reader),
+    run().finally(() => closeSync(writer)),
+  ])
+  return result
 }
 
 /**

@@ -1,0 +1,42 @@
+/** Infers the writes through a memory mapping from two versions of its file. */
+import { blockBytes, type Content, sectorBytes } from 'holdfast/internal'
+
+/** A write within one page, which is the unit that `msync` selects. */
+interface MappedWrite {
+  readonly offset: number
+  /** Whole sectors, so that every sector of a crash state is one that the file has had. */
+  readonly bytes: Buffer
+  /** The range that it covers together with adjacent writes, for reports. */
+  readonly run: { readonly offset: number; length: number }
+}
+
+const zeros = Buffer.alloc(blockBytes)
+
+/** Compares up to the smaller size, because only a system call can change the size. */
+export function findMappedWrites(before: Content, after: Content): MappedWrite[] {
+  const size = Math.min(before.size, after.size)
+  const [oldPages, newPages] = [new Map(before.blocks()), new Map(after.blocks())]
+  const writes: MappedWrite[] = []
+  for (const start of [...new Set([...oldPages.keys(), ...newPages.keys()])].sort((a, b) => a - b)) {
+    const [oldPage, newPage] = [oldPages.get(start) ?? zeros, newPages.get(start) ?? zeros]
+    if (oldPage.equals(newPage)) continue
+    const [from, to] = findChangedSectors(oldPage, newPage, Math.min(blockBytes, size - start))
+    if (from >= to) continue
+    const offset = start + from
+    const last = writes.at(-1)?.run
+    const run = last !== undefined && last.offset + last.length === offset ? last : { offset, length: 0 }
+    run.length += to - from
+    writes.push({ offset, bytes: newPage.subarray(from, to), run })
+  }
+  return writes
+}
+
+/** Returns the range from the first to the last sector that differs within `length` bytes. It may be empty. */
+function findChangedSectors(one: Buffer, other: Buffer, length: number): [from: number, to: number] {
+  let [from, to] = [blockBytes, 0]
+  for (let at = 0; at < length; at += sectorBytes) {
+    const end = Math.min(length, at + sectorBytes)
+    if (one.compare(other, at, end, at, end) !== 0) [from, to] = [Math.min(from, at), end]
+  }
+  return [from, to]
+}

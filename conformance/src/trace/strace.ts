@@ -27,8 +27,8 @@ export const delaySyncs = (delayMs: number, count?: number): string[] => [
 /** Returns a command prefix that writes a trace of `calls` to `output`, which is a path or `|command`. */
 export function straceCommand(calls: readonly string[], output: string, extra: readonly string[]): string[] {
   const command = ['strace', '-f', '-y', '-xx', '-qq', '-s', String(96 * 2 ** 20), '-e', 'signal=none']
-  // The seccomp filter makes tracing much faster.
-  command.push('--seccomp-bpf')
+  // The seccomp filter makes tracing much faster, but strace cannot inject signals with it.
+  if (!extra.some((argument) => argument.includes(':signal='))) command.push('--seccomp-bpf')
   return [...command, '-e', `trace=${calls.map((name) => `?${name}`)}`, '-o', output, ...extra]
 }
 

@@ -31,6 +31,14 @@ test('unflushed sectors and sizes survive independently, also after a kill', () 
   expect(outcomes(disk)).toEqual(['.xx'])
 })
 
+test('an unflushed truncation can zero the rest of its block and keep the old size', () => {
+  const { disk, file } = setUp()
+  file.truncateSync(512)
+  expect(outcomes(disk)).toEqual(['.', '.\0', '..'])
+  file.flushSync()
+  expect(outcomes(disk)).toEqual(['.'])
+})
+
 test('directory changes survive independently, and a rename is atomic', () => {
   const { disk } = setUp()
   disk.renameSync('/f', '/g')

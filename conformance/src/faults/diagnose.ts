@@ -7,6 +7,7 @@ import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
+import { callOf, describeFate } from './fate.ts'
 import type { Diagnosis, Verdict } from './fault-mode.ts'
 import { describeEffect, describeSymptom } from './symptoms.ts'
 
@@ -141,17 +142,21 @@ async function shrinkLosses(state: FailingState): Promise<Verdict> {
   return describeState(state)
 }
 
-/** Adds the fate of each unsynced change to the trace and the timeline. */
+/** Adds the fate of each unsynced call to the trace and the timeline. */
 function describeState({ crash, pending, lost, survivors, verdict }: FailingState): Verdict {
   const marks = crash.point.marks()
-  const fateOf = ({ number }: DiskChange) => (survivors.has(number) ? 'torn' : 'lost')
-  const fates = new Map(lost.toReversed().map((change) => [markOf(marks, change), fateOf(change)] as const))
-  const details = pending.map(
-    (change) => `${survivors.get(change.number) === 'whole' ? 'persisted' : fateOf(change)}: ${change.text}`,
-  )
+  const calls = groupBy(pending, (change) => `${markOf(marks, change)?.firstChange} ${callOf(change)}`)
+  const fates = new Map<TimelineMark | undefined, TimelineMark['fate']>()
+  const details: string[] = []
+  for (const changes of calls.values()) {
+    const [first] = changes as [DiskChange]
+    const { fate, remark } = describeFate(changes, survivors)
+    if (fate !== 'persisted') fates.set(markOf(marks, first), fate)
+    details.push(`${fate}: ${callOf(first)}${remark ? ` (${remark})` : ''}`)
+  }
   return {
     ...verdict,
-    trace: [...verdict.trace, ...new Set(lost.length > 0 ? details : [])],
+    trace: [...verdict.trace, ...(lost.length > 0 ? details : [])],
     timeline: marks.map((mark) => ({ ...mark, fate: fates.get(mark) })),
   }
 }

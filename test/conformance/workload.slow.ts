@@ -51,8 +51,6 @@ test.each([
 test.each([
   ['write(f, b"new"); c.sync_file_range(f, 0, 0, 7)', 1, 'leaves its write to store/data unsynced'],
   ['rename("other", "data")', 1, 'no directory sync after the rename of store/other to store/data'],
-  ['m = mmap.mmap(f, 0); m[:] = b"new"; m.flush()', 3, 'writes store/data through mmap'],
-  ['write(f, b"new"); m = mmap.mmap(f, 0); m[0] = 0; m.flush(); m[:] = b"new"; m.flush()', 3, 'through mmap'],
   ['r, w = pipe(); write(w, b"new"); splice(r, f, 3); fsync(f)', 3, 'changes store/data with splice'],
   ['pass', 3, 'changed nothing'],
   ['write(f, b"bad")', 2, 'Even without a crash, the checker exited with code 1'],

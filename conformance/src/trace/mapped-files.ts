@@ -65,10 +65,12 @@ export class MappedFileWatcher extends CallReader {
   readonly #held = new Set<number>()
   /** The threads that the trace has shown as stopped. */
   readonly #stopped = new Set<number>()
-  /** The trace does not show when the last running thread of a process exits. */
+  /** The threads of each thread's process, as last listed. This saves a listing for all but the last to stop. */
+  readonly #siblings = new Map<number, readonly number[]>()
+  /** The trace does not show that a thread has exited instead of stopping. */
   readonly #timer = setInterval(() => {
     for (const thread of this.#stopped) this.#continueProcessOf(thread)
-  }, 20)
+  }, 10)
 
   constructor(options: MappedFileWatcherOptions) {
     super()
@@ -79,7 +81,8 @@ export class MappedFileWatcher extends CallReader {
     if (line.endsWith('--- stopped by SIGSTOP ---')) {
       const thread = Number.parseInt(line, 10)
       this.#stopped.add(thread)
-      this.#continueProcessOf(thread)
+      const siblings = this.#siblings.get(thread) ?? []
+      if (siblings.every((other) => this.#stopped.has(other))) this.#continueProcessOf(thread)
     }
     const call = super.parse(line)
     if (call === undefined || !isStoppingCall(call)) return call
@@ -106,6 +109,7 @@ export class MappedFileWatcher extends CallReader {
   /** SIGCONT also cancels the stops of other threads, so wait until the trace has shown the calls of all. */
   #continueProcessOf(thread: number): void {
     const threads = listThreads(thread)
+    for (const other of threads) this.#siblings.set(other, threads)
     if (threads.some((other) => !this.#stopped.has(other) && isAlive(other))) return
     for (const other of threads) {
       this.#stopped.delete(other)

@@ -288,6 +288,21 @@ async function* recordBaselines(target: Target, effort: number, seeds: Source): 
     )
 }
 
+const mappingWarning =
+  'the store writes through mmap, so those writes were never lost after an I/O error, and an ignored sync error may be missed'
+
+/** Runs with a fault cannot lose mapped writes, so the run without one has to show that they are synced. */
+async function checkBaseline(baseline: Recording): Promise<Trial> {
+  const trial = recordedTrial(baseline)
+  if (trial.violation !== undefined || baseline.recorder.replayer.mappedPath === undefined) return trial
+  const point = baseline.points.findLast(
+    ({ isAcknowledgement, phase }) => isAcknowledgement && phase !== 'reopen',
+  )
+  if (point === undefined) return trial
+  const sample = { point, seed: seedFor('all lost', seeded(0)) }
+  return { ...trial, ...(await checkCrash(onExt4(baseline.scenario.target), sample)) }
+}
+
 /** Assigns the injections to budgets. The long history adds only the first occurrence of each new site. */
 function divide(injections: readonly Injection[]): Map<string, Injection[]> {
   const seen = new Set<string>()
@@ -382,7 +397,9 @@ export const ioErrorsMode: FaultMode = {
     const injections: Injection[][] = []
     const draw = seeded(seed)
     for await (const baseline of recordBaselines(target, effort, draw)) {
-      const trial = recordedTrial(baseline)
+      const trial = await checkBaseline(baseline)
+      if (baseline.recorder.replayer.mappedPath !== undefined)
+        yield { ...emptyTrial, warning: mappingWarning }
       if (trial.violation === undefined) injections.push(listInjections(baseline))
       else yield trial
     }
@@ -399,6 +416,6 @@ export const ioErrorsMode: FaultMode = {
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)
     const [sample] = decodeSamples(listInjections(baseline), faultParams.slice(-sampleLength))
-    return sample === undefined ? recordedTrial(baseline) : await inject(sample)
+    return sample === undefined ? await checkBaseline(baseline) : await inject(sample)
   },
 }

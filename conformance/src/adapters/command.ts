@@ -5,9 +5,11 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readlinkSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
 import { runEnvironment } from '../core/cleanup.ts'
 import { describeExit, runningCommands } from '../core/processes.ts'
+import { ReplyFile, replyFileVariable } from '../core/reply-file.ts'
 import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
 import { type Definition, defineAdapter, storageKinds } from './define-adapter.ts'
@@ -31,29 +33,32 @@ const maxWriteBytes = 65_536
 
 class StorageCommand {
   readonly #child: ChildProcess
+  readonly #output: Readable
   readonly #replies: AsyncIterator<string>
   readonly #exited: Promise<string>
   #isInsideLine = false
   #sent: Promise<void> = Promise.resolve()
 
   constructor(command: string) {
+    const file = process.env[replyFileVariable] ? new ReplyFile() : undefined
     // `exec` replaces the shell, so that signals reach the store's process. Ignoring SIGXFSZ turns a
     // file size limit into an ordinary write error. `read` waits until we have seen the standard output,
     // because a program may move it to another descriptor.
     this.#child = spawn('/bin/sh', ['-c', `trap '' XFSZ; read -r _; exec /usr/bin/env ${command}`], {
-      stdio: 'pipe',
+      stdio: ['pipe', file?.descriptor ?? 'pipe', 'pipe'],
       env: runEnvironment(),
     })
-    this.#exited = describeExit(this.#child)
+    this.#exited = describeExit(this.#child).finally(() => file?.close())
     runningCommands.set(this.#child, outputPathOf(this.#child))
     this.#child.once('exit', () => runningCommands.delete(this.#child))
     // Ignore write errors from a dead child. `request` reports the missing reply.
     this.#child.stdin?.on('error', () => undefined).write('\n')
-    if (this.#child.stdout === null) throw new AdapterError(`${command} has no standard output`)
-    this.#child.stdout.on('data', (chunk: Buffer) => {
+    const output = file?.stream ?? this.#child.stdout
+    if (output === null) throw new AdapterError(`${command} has no standard output`)
+    this.#output = output.on('data', (chunk: Buffer) => {
       this.#isInsideLine = chunk.at(-1) !== 0x0a
     })
-    this.#replies = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
+    this.#replies = createInterface({ input: output })[Symbol.asyncIterator]()
   }
 
   async request(call: string, args: Reply = {}): Promise<Reply> {
@@ -61,7 +66,7 @@ class StorageCommand {
     this.#sent = this.#sent.then(() => this.#send(line))
     const { value } = await this.#replies.next()
     // Half of a reply shows that the store crashed, not that it misunderstands the protocol.
-    if (value === undefined || (this.#isInsideLine && this.#child.stdout?.readableEnded))
+    if (value === undefined || (this.#isInsideLine && this.#output.readableEnded))
       throw new Error(`Before replying to ${call}, the command ${await this.#exited}`)
     const { error, ...reply } = parse(value, call)
     if (error) throw new Error(typeof error === 'string' ? error : JSON.stringify(error))

@@ -12,6 +12,7 @@
 import fs from 'node:fs'
 import { blockBytes, Content } from 'holdfast/internal'
 import { readProcessFile, sendSignal } from '../core/process-family.ts'
+import { replyFileVariable } from '../core/reply-file.ts'
 import { callTimeoutSeconds } from '../core/watchdog.ts'
 import { readBlocks } from './disk-image.ts'
 import type { Layout } from './layout.ts'
@@ -32,6 +33,8 @@ export const isStoppingCall = ({ name }: TracedCall): boolean => stoppedCalls.in
  * injections into these calls, so use them only for a store that is known to map a file.
  */
 export const stopForSnapshots: readonly string[] = [
+  '-E',
+  `${replyFileVariable}=1`,
   '--signal=SIGSTOP',
   `--inject=${stoppedCalls.map((name) => `?${name}`)}:signal=SIGSTOP`,
 ]

@@ -86,6 +86,11 @@ async function record(
   if (failure !== undefined) {
     // A program that insists on setting up a ring can still be followed if it does not use it.
     if (await wasRefusedRing(run)) return { ...traceOptions, allowsRings: true }
+    if (traceOptions.watchesMappings)
+      throw new IncompleteError(
+        `the workload ${failure}, but only in a second run that stopped it with signals to read its mapped files. ` +
+          'It must be repeatable, and must retry calls that a signal interrupts',
+      )
     throw new AdapterError([`The workload ${failure}`, ...warnings, pathAdvice].join('\n'))
   }
   if (leftovers.length > 0) warnings.push(describeLeftovers('workload', leftovers))

@@ -105,6 +105,14 @@ interface Mapping {
   readonly offset: number
 }
 
+interface MappedFile {
+  readonly node: Inode
+  /** The path under which it was mapped. */
+  readonly path: string
+  /** The versions that were last found to agree. Most snapshots repeat the one before. */
+  compared?: { readonly model: Content | undefined; readonly real: Content }
+}
+
 const offsetOf = (write: Write, disk: DiskState, position = write.file.position): number =>
   write.isAppending ? (disk.contentOf(write.file.node)?.size ?? 0) : (write.explicitOffset ?? position)
 
@@ -125,8 +133,8 @@ export class SyscallReplayer {
   /** The file offset at which the last write ended. */
   lastWriteEnd = 0
   readonly #mappings: Mapping[] = []
-  /** The files that snapshots hold, by their key there, with the path under which each was mapped. */
-  readonly #watched = new Map<string, Pick<Location, 'path'> & { readonly node: Inode }>()
+  /** The files that snapshots hold, by their key there. */
+  readonly #watched = new Map<string, MappedFile>()
   readonly #layout: Layout
   readonly #permissions: PermissionHistory | undefined
   readonly #finalDisk: DiskState | undefined
@@ -182,10 +190,12 @@ export class SyscallReplayer {
    * that has changed.
    */
   *applySnapshot(snapshot: ReadonlyMap<string, Content>): Generator<string> {
-    for (const [key, { node, path: mappedAs }] of this.#watched) {
-      const writes = findMappedWrites(this.#disk.contentOf(node) as Content, snapshot.get(key) as Content)
-      if (writes.length === 0) continue
-      const path = this.#pathOfNode(node) ?? mappedAs
+    for (const [key, file] of this.#watched) {
+      const { node, compared } = file
+      const [model, real] = [this.#disk.contentOf(node) as Content, snapshot.get(key) as Content]
+      if (compared?.model === model && compared.real === real) continue
+      const writes = findMappedWrites(model, real)
+      const path = this.#pathOfNode(node) ?? file.path
       for (const { offset, bytes, run } of writes)
         this.#disk = this.#disk.write(
           node,
@@ -193,7 +203,8 @@ export class SyscallReplayer {
           bytes,
           `mmap ${path}, ${run.length} bytes at ${run.offset}`,
         )
-      yield path
+      file.compared = { model: this.#disk.contentOf(node), real }
+      if (writes.length > 0) yield path
     }
   }
 

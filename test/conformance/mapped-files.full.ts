@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { crashTest, projectPath } from './command.ts'
 import { testMappedWorkload } from './mapped-workload.ts'
+import { python } from './python.ts'
 
 test.each([
   ['fsync after munmap', 'm[4096] = 1; m.close(); os.fsync(f); ack()'],
@@ -70,8 +71,32 @@ for n in range(0 if child else 200): m[4096] = n; m.flush(); ack(n)`)
   })
 })
 
-const testLmdb = (query: string, fault = 'power-loss') =>
-  crashTest([`${projectPath('scripts/third-party/lmdb.mjs')}?${query}`, '--fault', fault, '--effort', '0.1'])
+const testLog = (bug: string, ...args: string[]) =>
+  crashTest(['--command', `${python} -u '${projectPath('test/conformance/mapped-log.py')}' ${bug}`, ...args])
+
+test('passes a mapped log whose long replies are single unbuffered writes', () => {
+  const { status, output } = testLog('', '--effort', '0.1')
+  expect(status, output).toBe(0)
+  expect(output).toContain('an ignored sync error may be missed')
+})
+
+test.each([
+  ['power-loss', 'one-sync', 'after an interrupted write to store/log during append'],
+  ['power-loss', 'no-sync', 'append leaves its write to store/log unsynced'],
+  ['io-errors', 'no-sync', 'append leaves its write to store/log unsynced'],
+])('%s finds the bug %s in a mapped log', (fault, bug, cause) => {
+  const { findings } = testLog(bug, '--fault', fault, '--effort', '0.1')
+  expect(findings.map((finding) => finding.cause)).toEqual([expect.stringContaining(cause)])
+})
+
+const testLmdb = (query: string) =>
+  crashTest([
+    `${projectPath('scripts/third-party/lmdb.mjs')}?${query}`,
+    '--fault',
+    'power-loss',
+    '--effort',
+    '0.1',
+  ])
 
 test('passes LMDB with useWritemap', () => {
   const { status, output } = testLmdb('useWritemap=true&overlappingSync=false')

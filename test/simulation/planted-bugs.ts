@@ -188,11 +188,6 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /without handing over/,
     search: { members: 3, faults: [] },
   },
-  'a Paxos successor ignores a leader with which it is not synchronized yet': {
-    edits: [['cluster/paxos/step-loop.ts', '(leader ?? from)', 'leader']],
-    violation: /without handing over/,
-    search: { protocol: 'paxos', machine: 'kv', seed: 501_188 },
-  },
   'a corrupt snapshot is sent forever': {
     edits: [['replica/compactor.ts', '!this.#settings.snapshots.isKnownCorrupt(id)', 'true']],
     violation: /same corrupt snapshot/,

@@ -50,6 +50,21 @@ test('a candidate that crashed before announcing its ballot rejoins', async () =
   expect(await cluster.write(follower.id)).toBe(2)
 })
 
+test('a successor campaigns even if it is not synchronized with its leader yet', async () => {
+  const { cluster, leader, follower, other } = await startThree()
+  const { term } = leader.member.status
+  const campaign = encodeControl({ kind: 'campaign', term })
+  const { n } = storageOf(follower).getPromise() ?? assert.fail('it has promised')
+  leader.intercept(({ kind, body }) => (kind === 'engine' ? undefined : body))
+  await follower.restart()
+  await cluster.ticks(2)
+  expect(follower.member.status.leader).toBeUndefined()
+  other.powerOff()
+  leader.intercept(({ kind, body }) => (kind === 'engine' ? undefined : kind === 'control' ? campaign : body))
+  await cluster.ticks(2)
+  expect(storageOf(follower).getPromise()?.n).toBeGreaterThan(n)
+})
+
 test('concurrent proposals and reads share one flush', async () => {
   const { cluster, leader } = await startThree()
   let flushes = 0

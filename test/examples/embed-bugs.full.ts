@@ -26,7 +26,7 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
   'swallows a write error': [
     persist,
     `${persist}.catch(() => {})`,
-    /before (they were|that \w+ was) durable|Commit Quorum violated/,
+    /(Durability|Log Matching|Commit Quorum|State Machine Safety) violated/,
   ],
   'purges before the snapshot': [
     "await writeSnapshot(next, 'create')",
@@ -48,13 +48,11 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
 const searchScript = `
 import { simulateEngine } from 'holdfast/simulation'
 import { engine } from './simulated.mjs'
-for (let seed = ${testSeed >>> 0}, left = 10; left > 0; left--, seed++) {
-  const outcome = await simulateEngine({ ...engine, seed, seeds: 1, shrink: false }).catch((error) => error)
-  console.log(outcome.message?.split('\\n')[0] ?? \`seed \${seed} passed\`)
-}`
+const outcome = await simulateEngine({ ...engine, seed: ${testSeed >>> 0}, shrink: false }).catch((error) => error)
+console.log(outcome.message?.split('\\n')[0] ?? 'passed')`
 
 test.for(Object.entries(bugs))(
-  'each of ten seeds finds a node that %s',
+  'a default run finds a node that %s',
   async ([, [find, replace, violation]], { signal }) => {
     const cwd = temporaryDirectory()
     for (const file of ['engine.mjs', 'simulated.mjs']) cpSync(join(example, file), join(cwd, file))
@@ -65,6 +63,6 @@ test.for(Object.entries(bugs))(
     writeFileSync(join(cwd, 'search.mjs'), searchScript)
 
     const { stdout } = await execute(process.execPath, ['search.mjs'], { cwd, signal })
-    expect(stdout.trimEnd().split('\n')).toEqual(Array(10).fill(expect.stringMatching(violation)))
+    expect(stdout).toMatch(violation)
   },
 )

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { ClosedError, InvalidArgumentError, reportFailure } from '../src/base/index.ts'
-import { isUnavailable } from '../src/simulation/clients.ts'
+import { isUnavailable } from '../src/cluster/simulation/clients.ts'
 
 test.each([
   ['store', false],

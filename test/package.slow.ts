@@ -13,8 +13,8 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeAll, expect } from 'vitest'
+import { bothEnginesTest as test } from './cluster/engines/engine-test.ts'
 import { read, root } from './document-examples.ts'
-import { bothEnginesTest as test } from './engines/engine-test.ts'
 
 const packages = ['holdfast', 'holdfast-conformance']
 const { version, exports } = JSON.parse(read('package.json'))

@@ -1,9 +1,9 @@
 /** Detects outdated mutations without running the slow tests that plant them. */
 import { expect, test } from 'vitest'
+import { clusterBugs } from './cluster/simulation/planted-bugs.ts'
 import { plantedBugs as conformanceBugs } from './conformance/planted-bugs.ts'
 import { plantedBugs as modelBugs } from './model/planted-bugs.ts'
 import { applyEdits, type SourceEdit } from './mutation.ts'
-import { clusterBugs } from './simulation/planted-bugs.ts'
 
 const mutations: { name: string; edits: readonly SourceEdit[] }[] = [
   ...Object.entries(modelBugs).map(([name, [, ...edit]]) => ({ name, edits: [edit] })),

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import type { Reporter } from 'vitest/node'
+import { isOpensslMissing } from './cluster/tcp/openssl.ts'
 import { isStraceMissing } from './disk/strace.ts'
-import { isOpensslMissing } from './transport/openssl.ts'
 
 /** Lists the missing tools after a run that skipped tests, because the default reporter gives no reasons. */
 export const skipReporter: Reporter = {

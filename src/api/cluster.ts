@@ -11,7 +11,6 @@ export {
   openMember,
   type Protocol,
 } from '../cluster/index.ts'
-export type { LeaderTask } from '../replica/index.ts'
 export {
   type PeerAddress,
   type TcpTransport,
@@ -21,4 +20,5 @@ export {
   type TransportMember,
   type TransportReceiver,
   tcpTransport,
-} from '../transport/index.ts'
+} from '../cluster/tcp/index.ts'
+export type { LeaderTask } from '../replica/index.ts'

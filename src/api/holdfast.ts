@@ -42,7 +42,7 @@ export {
   QuorumLossError,
   StaleStoreError,
   StateDivergedError,
-} from '../cluster/errors.ts'
+} from '../cluster/context/errors.ts'
 export { bytesCodec, type Codec, createCborCodec } from '../codec/index.ts'
 export { type FileSystem, nodeFileSystem, type OpenFile } from '../files/index.ts'
 export {

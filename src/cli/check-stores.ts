@@ -1,7 +1,7 @@
 import type { DiscardedTail } from '../base/index.ts'
 import { bestEffort, DirectReads, findOwner, manifestName, type Path, readLockFile } from '../files/index.ts'
+import { verifyBackupManifest } from './backup/manifest.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { verifyBackupManifest } from './manifest.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'

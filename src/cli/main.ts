@@ -57,35 +57,37 @@ command('dump <dir>', 'print the contents, one item per line', log, decode, json
 command('backup <dir> <to>', 'create a verified backup of a running or stopped node', externalState)
   .option('--allow-stale', 'accept a cluster member whose position no quorum has confirmed')
   .option('--timeout <seconds>', 'how long to wait for that quorum (default: 10)')
-  .action(async (from, to, flags) => finish((await import('./backup.ts')).backup(from, to, flags)))
+  .action(async (from, to, flags) => finish((await import('./backup/backup.ts')).backup(from, to, flags)))
 
 command('restore <backup> <to>', 'create the first node of a new cluster from a backup or salvaged data')
   .option('--new-cluster', 'confirm that the old cluster is permanently stopped', false)
   .action(async (from, to, flags) =>
-    finish((await import('./backup.ts')).restore(from, to, flags.newCluster)),
+    finish((await import('./backup/backup.ts')).restore(from, to, flags.newCluster)),
   )
 
 command('salvage <dir> <to>', 'copy the readable data of a corrupt store, and list the losses')
   .addOption(externalState)
   .action(async (from, to, flags) =>
-    finish((await import('./backup.ts')).salvage(from, to, flags.externalState)),
+    finish((await import('./backup/backup.ts')).salvage(from, to, flags.externalState)),
   )
 
 command('reinstate <dir>', 'show why a stopped member is marked as stale, suspended or removed')
   .option('--store-is-current', 'remove the marks; this can lose data if they are right', false)
   .action(async (directory, flags) =>
-    finish((await import('./reinstate.ts')).reinstate(directory, flags.storeIsCurrent)),
+    finish((await import('./cluster/reinstate.ts')).reinstate(directory, flags.storeIsCurrent)),
   )
 
 command('status <dir>', "show a running member's state; exits with 0 only if it is ready", json)
   .option('--timeout <seconds>', 'how long to wait (default: 5)')
-  .action(async (directory, flags) => finish((await import('./members.ts')).showStatus(directory, flags)))
+  .action(async (directory, flags) =>
+    finish((await import('./cluster/members.ts')).showStatus(directory, flags)),
+  )
 
 command('members <dir>', 'list or change the members of a running cluster', json)
   .argument('[action...]', 'list (default) | add ID HOST:PORT | update ID HOST:PORT | remove ID')
   .option('--timeout <seconds>', 'how long to wait (default: 60)')
   .action(async (directory, words, flags) =>
-    finish((await import('./members.ts')).manageMembers(directory, words, flags)),
+    finish((await import('./cluster/members.ts')).manageMembers(directory, words, flags)),
   )
 
 function command(usage: string, description: string, ...options: readonly Option[]): Command {

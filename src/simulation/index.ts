@@ -3,17 +3,17 @@
  * `docs/reference/simulation.md` and `docs/embed.md`.
  */
 
-export { assertDurable, type PaxosClaim, type RaftClaim } from './claims.ts'
-export type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
-export { type LinkFault, MemoryNetwork, type MemoryNetworkOptions } from './memory-network.ts'
-export type { SimulatedFault } from './scenarios.ts'
-export { type SeedOptions, SimulationError } from './seeds.ts'
-export { type SimulateOptions, simulate } from './simulate.ts'
+export { type SimulateOptions, simulate } from '../cluster/simulation/simulate.ts'
+export type { MachineContext } from '../cluster/simulation/tested-machine.ts'
+export type { SimulationReport } from '../cluster/simulation/world.ts'
+export { type LinkFault, MemoryNetwork, type MemoryNetworkOptions } from '../network/memory-network.ts'
+export type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine/engine.ts'
 export {
   type EngineFault,
   type PaxosEngineOptions,
   type RaftEngineOptions,
   simulateEngine,
-} from './simulate-engine.ts'
-export type { MachineContext } from './tested-machine.ts'
-export type { SimulationReport } from './world.ts'
+} from './engine/simulate-engine.ts'
+export { assertDurable, type PaxosClaim, type RaftClaim } from './hosts/claims.ts'
+export type { SimulatedFault } from './schedule/scenarios.ts'
+export { type SeedOptions, SimulationError } from './schedule/seeds.ts'

@@ -3,11 +3,11 @@ import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { openMember, type Protocol } from '../../src/cluster/index.ts'
+import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { Puts } from '../cluster/puts.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { recordedWarnings } from '../cluster/tcp/transports.ts'
 import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { recordedWarnings } from '../transport/transports.ts'
 import { run } from './command.ts'
 
 async function open(protocol: Protocol, members: Record<number, string>) {

@@ -5,10 +5,10 @@ import { expect, onTestFinished, vi } from 'vitest'
 import { openLog } from '../../src/api/holdfast.ts'
 import { openMember, StaleStoreError } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
+import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { Puts } from '../cluster/puts.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { recordedWarnings } from '../cluster/tcp/transports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
-import { recordedWarnings } from '../transport/transports.ts'
 import { run } from './command.ts'
 
 /** Copies a store, and makes the copy lack an old segment, which its member would fetch from a peer. */

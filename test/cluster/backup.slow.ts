@@ -2,12 +2,12 @@
 import { cpSync, existsSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
-import { createBackup, restoreBackup } from '../../src/cli/copy-stores.ts'
+import { createBackup, restoreBackup } from '../../src/cli/backup/copy-stores.ts'
 import { type KeyValue, openKeyValue, openMember, type Protocol } from '../../src/cluster/index.ts'
 import { Path } from '../../src/files/index.ts'
 import { MemoryNetwork } from '../../src/simulation/index.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
 
 const hourMs = 3_600_000
 const timeoutMs = 100_000

@@ -4,7 +4,7 @@ import { IdentityMismatchError } from '../../src/base/index.ts'
 import { StaleStoreError } from '../../src/cluster/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { NotCommittedError } from '../../src/replica/index.ts'
-import { bothEnginesTest, forEachProtocol } from '../engines/engine-test.ts'
+import { bothEnginesTest, forEachProtocol } from './engines/engine-test.ts'
 import { addressesOf, caught, TestCluster } from './test-cluster.ts'
 
 forEachProtocol((protocol, test) => {

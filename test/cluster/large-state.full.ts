@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect } from 'vitest'
-import { engineTest } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { engineTest } from './engines/engine-test.ts'
 
 const program = fileURLToPath(new URL('./children/large-state.mjs', import.meta.url))
 

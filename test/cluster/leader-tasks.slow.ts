@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { expect } from 'vitest'
 import type { Protocol } from '../../src/cluster/index.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
 

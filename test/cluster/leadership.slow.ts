@@ -2,8 +2,8 @@
 import { expect, vi } from 'vitest'
 import { InvalidArgumentError, MemberTimeoutError } from '../../src/base/index.ts'
 import { NoQuorumError, OverloadedError } from '../../src/replica/index.ts'
-import { stepsPerTick } from '../../src/simulation/timeline.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { stepsPerTick } from '../../src/simulation/hosts/timeline.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 
 const put = { key: 'a', value: 'a' }

@@ -3,13 +3,13 @@ import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
-import { forEachProtocol } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
-import { Authority } from '../transport/certificates.ts'
-import { eventually } from '../transport/transports.ts'
 import { Deployment } from './deployment.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
 import type { Operation } from './linearizability.ts'
 import type { MemberProcess } from './member-process.ts'
+import { Authority } from './tcp/certificates.ts'
+import { eventually } from './tcp/transports.ts'
 
 /** Clients behind a load balancer. They never retry, so every failed request is visible. */
 class Load {

@@ -5,10 +5,10 @@ import {
   IdentityMismatchError,
   InvalidArgumentError,
 } from '../../src/base/index.ts'
-import { identityCodec, identityKey } from '../../src/cluster/identity.ts'
+import { identityCodec, identityKey } from '../../src/cluster/context/identity.ts'
+import { startEtcdRaft } from '../../src/cluster/engines/index.ts'
 import type { RaftStore } from '../../src/cluster/raft/store.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
-import { startEtcdRaft } from '../../src/engines/index.ts'
 import { decodeEnvelope, encodeEnvelope } from '../../src/replica/envelope.ts'
 import {
   MachineFailedError,
@@ -17,8 +17,8 @@ import {
   OutcomeUnknownError,
   ResultLostError,
 } from '../../src/replica/index.ts'
-import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
 import { ListMachine } from '../replica/test-replica.ts'
+import { engineTest, forEachProtocol } from './engines/engine-test.ts'
 import type { Put } from './puts.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 

@@ -3,7 +3,7 @@ import { EventEmitter, once } from 'node:events'
 import { expect, vi } from 'vitest'
 import { InvalidArgumentError, MemberRemovedError, MemberTimeoutError } from '../../src/base/index.ts'
 import { QuorumLossError } from '../../src/cluster/index.ts'
-import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
+import { engineTest, forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 
 forEachProtocol((protocol, test) => {

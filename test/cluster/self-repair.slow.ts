@@ -6,7 +6,7 @@ import { MemberDamagedError, type Protocol } from '../../src/cluster/index.ts'
 import type { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path, removeTree } from '../../src/files/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 import type { NodeSettings, TestNode } from './test-node.ts'
 

@@ -3,7 +3,7 @@ import { expect } from 'vitest'
 import { ClosedError, CorruptionError, MemberFailedError, MemberTimeoutError } from '../../src/base/index.ts'
 import { type Protocol, StaleStoreError } from '../../src/cluster/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
 import { TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
 

@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { engineTest } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { engineTest } from './engines/engine-test.ts'
 
 engineTest('the example in docs/cluster.md runs in three processes', async () => {
   let [, code = ''] = /^```js member\.mjs\n(.*?)^```$/ms.exec(readFileSync('docs/cluster.md', 'utf8')) ?? []

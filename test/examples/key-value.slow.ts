@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { get } from 'node:http'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
-import { engineTest } from '../engines/engine-test.ts'
+import { engineTest } from '../cluster/engines/engine-test.ts'
 import { freePorts } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
-import { engineTest } from '../engines/engine-test.ts'
+import { engineTest } from '../cluster/engines/engine-test.ts'
 import { freePorts } from '../free-ports.ts'
 
 const execute = promisify(execFile)

@@ -2,8 +2,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
+import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
 
 const site = 'log.journal.write'
 const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const

@@ -4,9 +4,9 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect } from 'vitest'
+import { engineTest } from '../cluster/engines/engine-test.ts'
 import { isStraceMissing, strace } from '../disk/strace.ts'
 import { userProject } from '../document-examples.ts'
-import { engineTest } from '../engines/engine-test.ts'
 import { freeAddress } from '../free-ports.ts'
 
 /** Creates the store, or else writes until the member has reopened it, and then checks the acknowledged keys. */

@@ -4,9 +4,9 @@ import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RaftStorage } from '../../src/raft/index.ts'
+import { eventually } from '../cluster/tcp/transports.ts'
 import { namedSnippet, userProject } from '../document-examples.ts'
 import { freeAddress } from '../free-ports.ts'
-import { eventually } from '../transport/transports.ts'
 
 /** Appends three entries per run, and then waits. */
 const engine = `export async function runEngine(storage) {

@@ -1,6 +1,6 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { describe, expect } from 'vitest'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { canMount, fillUp, mountTmpfs } from '../tmpfs.ts'
 import { panels, queriesOf } from './dashboard.ts'
 import {

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { expect } from 'vitest'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { limitFileSize, MonitoredCluster, oneFailed, soon, survivesFullDisk } from './monitored-cluster.ts'
 
 forEachProtocol((protocol, test) => {

@@ -246,8 +246,13 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'verify counts a corrupt snapshot': [opens, 'cli/stores/snapshots-store.ts', 'corruptIds.add(id)', ';'],
   'verify passes a node without its state': [opens, 'cli/check-stores.ts', "check.missing = 'state'", ''],
   'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "|| entry.name === 'lost+found'", ''],
-  'mount point replaced': [backup, 'cli/staging.ts', 'if (existing) moveContent', 'if (false) moveContent'],
-  'backup checksums ignored': [manifest, 'cli/manifest.ts', '!== sha256', "=== ''"],
+  'mount point replaced': [
+    backup,
+    'cli/backup/staging.ts',
+    'if (existing) moveContent',
+    'if (false) moveContent',
+  ],
+  'backup checksums ignored': [manifest, 'cli/backup/manifest.ts', '!== sha256', "=== ''"],
   'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
   'salvage needs a header': [repair, 'journal/salvage.ts', 'if (recorded !== undefined) return recorded', ''],
   'repair needs a term record': [repair, 'cli/stores/engines.ts', '[metadata.boundary, ...', '[...'],
@@ -459,7 +464,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'term, time, revision })',
     'term, time })',
   ],
-  'backup not flushed': [interrupted, 'cli/staging.ts', 'flushDirectorySync(staging.parent)', ''],
+  'backup not flushed': [interrupted, 'cli/backup/staging.ts', 'flushDirectorySync(staging.parent)', ''],
 }
 
 export function plantBug(name: string | undefined): Plugin {

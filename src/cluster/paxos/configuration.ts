@@ -3,9 +3,9 @@
  * the log.
  */
 import assert from 'node:assert/strict'
-import type { OmniPaxos, StartOmniPaxos } from '../../engines/index.ts'
-import type { MemberContext } from '../member-context.ts'
-import { changeMembership, type MemberChange, votersOf } from '../membership.ts'
+import type { MemberContext } from '../context/member-context.ts'
+import { changeMembership, type MemberChange, votersOf } from '../context/membership.ts'
+import type { OmniPaxos, StartOmniPaxos } from '../engines/index.ts'
 import type { DecidedLog } from './decided-log.ts'
 import { SessionLink } from './link.ts'
 import type { Packet, PacketInit } from './packet.ts'

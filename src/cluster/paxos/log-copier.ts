@@ -7,8 +7,8 @@
  */
 import type { LogId } from '../../base/index.ts'
 import type { IncomingSnapshot } from '../../snapshots/index.ts'
-import type { MemberParts } from '../driver-setup.ts'
-import type { MemberContext } from '../member-context.ts'
+import type { MemberContext } from '../context/member-context.ts'
+import type { MemberParts } from '../replication/driver-setup.ts'
 import { type Control, decodeControl, encodeControl, type LogPosition } from './control.ts'
 import type { DecidedLog, Piece, SnapshotOrigin } from './decided-log.ts'
 

@@ -1,6 +1,6 @@
 /** Takes the engine's place in a configuration of one, which OmniPaxos does not support. */
 import assert from 'node:assert/strict'
-import type { OmniPaxos, OmniPaxosOptions } from '../../engines/index.ts'
+import type { OmniPaxos, OmniPaxosOptions } from '../engines/index.ts'
 
 /** A sole voter is its own quorum, so whatever it has accepted is decided once it is durable. */
 export function startSoleVoter({ id, configurationId, storage }: OmniPaxosOptions): OmniPaxos {

@@ -6,14 +6,14 @@
  */
 import assert from 'node:assert/strict'
 import type { LogId } from '../../base/index.ts'
-import type { ConsensusEngine, EngineMessage, Ready } from '../../engines/index.ts'
 import type { IncomingSnapshot, OutgoingSnapshot } from '../../snapshots/index.ts'
-import type { Backlog, Driver } from '../driver.ts'
-import type { MemberParts } from '../driver-setup.ts'
-import { Forwarding } from '../forwarding.ts'
-import type { MemberContext } from '../member-context.ts'
-import { type ClusterMembership, hasSoleVoter, isVoter } from '../membership.ts'
-import type { ReceivedMessage } from '../message.ts'
+import type { Backlog, Driver } from '../context/driver.ts'
+import type { MemberContext } from '../context/member-context.ts'
+import { type ClusterMembership, hasSoleVoter, isVoter } from '../context/membership.ts'
+import type { ReceivedMessage } from '../context/message.ts'
+import type { ConsensusEngine, EngineMessage, Ready } from '../engines/index.ts'
+import type { MemberParts } from '../replication/driver-setup.ts'
+import { Forwarding } from '../replication/forwarding.ts'
 import type { LogWriter } from './log-writer.ts'
 
 /** The leader bounds the bytes in flight, but every heartbeat queues another response behind a hung write. */

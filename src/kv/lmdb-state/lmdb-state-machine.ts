@@ -1,7 +1,7 @@
 import { checkStoreOptions, resolveFailpoints } from '../../base/index.ts'
 import { KeyValueStore } from '../key-value-store.ts'
 import { type StateMachineOptions, stateMachineOptionNames } from '../store/options.ts'
-import { BufferedBackend } from '../write-back/buffered-backend.ts'
+import { BufferedBackend } from './buffered-backend.ts'
 import { LmdbStateDisk } from './lmdb-state-disk.ts'
 
 /**

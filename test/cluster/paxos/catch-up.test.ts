@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { expect, vi } from 'vitest'
 import type { Piece } from '../../../src/cluster/paxos/decided-log.ts'
-import { stepsPerTick } from '../../../src/simulation/timeline.ts'
-import { paxosTest as test } from '../../engines/engine-test.ts'
+import { stepsPerTick } from '../../../src/simulation/hosts/timeline.ts'
+import { paxosTest as test } from '../engines/engine-test.ts'
 import { fill, filterControl, startThree, storageOf } from './three-members.ts'
 
 const pieceBytes = 2048

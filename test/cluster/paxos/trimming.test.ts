@@ -1,6 +1,6 @@
 /** Every member trims its own log, without the engine. */
 import { expect } from 'vitest'
-import { paxosTest as test } from '../../engines/engine-test.ts'
+import { paxosTest as test } from '../engines/engine-test.ts'
 import { TestCluster } from '../test-cluster.ts'
 import { fill, filterControl, startThree } from './three-members.ts'
 

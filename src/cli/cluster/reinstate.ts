@@ -1,0 +1,39 @@
+/** `holdfast reinstate`: removes the marks with which a member has taken its own store out of service. */
+import { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from '../../cluster/index.ts'
+import { openLog } from '../../log/index.ts'
+import { CliUsageError } from '../errors.ts'
+import { type ExitCode, exitCodes } from '../exit-codes.ts'
+import { writeLines } from '../write-lines.ts'
+
+const warning =
+  'Reinstate it only if this is the volume on which the member last ran, and the peers that reported this ran ' +
+  'on wrong volumes or belong to another cluster. If the store really is empty or old, its vote can lose ' +
+  'acknowledged writes or start a second cluster. To proceed, repeat the command with --store-is-current'
+
+/** The member must be stopped, which the lock of its store enforces. */
+export async function reinstate(directory: string, isConfirmed: boolean): Promise<ExitCode> {
+  // The member repairs a missing segment once it runs again.
+  const log = openLog(directory, { allowMissingSegments: true })
+  try {
+    const identity = readIdentity(log)
+    if (identity === undefined)
+      throw new CliUsageError(`${directory} is not the store of a cluster member: nothing was changed`)
+    const marks = listMarks(identity).map((mark) => `  ${mark}`)
+    if (marks.length === 0) {
+      await writeLines([`The store of member ${identity.id} has no mark: nothing was changed.`])
+      return exitCodes.success
+    }
+    if (!isConfirmed)
+      throw new CliUsageError([`The store of member ${identity.id} is marked:`, ...marks, warning].join('\n'))
+    const value = identityCodec.encode(withoutMarks(identity))
+    log.writeSync([{ kind: 'setMeta', key: identityKey, value }])
+    await writeLines([
+      `Removed these marks from the store of member ${identity.id}:`,
+      ...marks,
+      'Stop every member that runs on a wrong volume before you start this one, or it is marked again.',
+    ])
+    return exitCodes.success
+  } finally {
+    log.close()
+  }
+}

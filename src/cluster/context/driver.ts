@@ -1,0 +1,87 @@
+/**
+ * The boundary between a member and its consensus protocol. The member owns identity, peers, membership calls,
+ * status, limits and shutdown. A protocol supplies a store, and a loop that drives its engine.
+ */
+
+import type { LogId } from '../../base/index.ts'
+import type { StoreOptions } from '../../journal/index.ts'
+import type { LogStore } from '../../log/index.ts'
+import type { ReplicaLog } from '../../replica/index.ts'
+import type { IncomingSnapshot, SnapshotStore } from '../../snapshots/index.ts'
+import type { MemberTuning, Protocol } from './member-tuning.ts'
+import type { ClusterMembership } from './membership.ts'
+import type { ReceivedMessage } from './message.ts'
+import type { RestoreFloors } from './restore-floors.ts'
+
+export interface StoreSettings extends StoreOptions, Pick<MemberTuning, 'observer' | 'failpoints'> {
+  readonly name: string
+}
+
+/** A member's open store. Indexes are those of the replica, which start at 1. */
+export interface ProtocolStore {
+  readonly protocol: Protocol
+  readonly logStore: LogStore
+  readonly snapshots: SnapshotStore
+  readonly replicaLog: ReplicaLog
+  /** The stored term, or the promised ballot as a term. It never decreases. */
+  readonly term: number
+  /** Durably commits the empty first entry of a new cluster. The log must be empty. */
+  found(): void
+  /**
+   * Prepares a restored backup to begin a new cluster with everything that it holds. Durably advances the term
+   * and appends `firstEntry`. May be repeated after a crash.
+   */
+  adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void>
+  /** Returns what a peer needs, apart from this member's snapshot at `index`, in order to {@link install} it. */
+  originOf(index: number): Uint8Array
+  /**
+   * Makes the log start after a peer's snapshot, which must be stored and not precede the log. Keeps the vote, and
+   * every later entry that may be committed. No engine may be running. Durable after the next flush.
+   */
+  install(snapshot: LogId, origin: Uint8Array): void
+  close(): void
+  simulateCrash(): void
+}
+
+/** The work that a driver is waiting for, from which the member detects a stall. */
+export interface Backlog {
+  readonly isWriting: boolean
+  readonly completedWrites: number
+  readonly isApplying: boolean
+}
+
+/**
+ * Runs an engine. It reports the leader through `MemberContext.setView`, and committed entries to the replica.
+ * An error from any method ends the member's run.
+ */
+export interface Driver {
+  /** Whether this member takes part in the current term, and has applied the entries of all earlier ones. */
+  readonly isCurrent: boolean
+  readonly backlog: Backlog
+  /** The index through which the engine allows a purge. */
+  readonly releasedIndex: number
+  /** Returns the index that each member is known to have reached. Complete at least on the leader. */
+  progress(): ReadonlyMap<number, number>
+  /** Returns a term and an index that each peer is known to have stored, in order to detect a rollback. */
+  acknowledged(): ReadonlyMap<number, LogId>
+  /** Advances the engine's clock. Not called until the member has a cluster id. */
+  tick(isDiskStalled: boolean): void
+  /** Does the work that the input since the last call has caused. */
+  process(): void
+  /** Elects a sole voter without waiting for the election timeout. */
+  startAlone(): void
+  /** Handles a message from an admitted peer. Kinds that mean nothing to the protocol are ignored. */
+  receive(from: number, message: ReceivedMessage): void
+  /** Wraps the transfer of a snapshot, in order to install it. `data` is from the sender's driver. */
+  receiveSnapshot(from: number, incoming: IncomingSnapshot & LogId, data: Uint8Array): IncomingSnapshot
+  /** Reports that the transport has lost its link to a peer. */
+  disconnected(id: number): void
+  /** Asks for the index at which a read is linearizable. The answer, if any, goes to `Reads.confirm`. */
+  requestRead(request: number): void
+  /** Reports that `MemberContext.membership` has changed. */
+  membershipChanged(previous: ClusterMembership): void
+  /** Starts to hand leadership to voter `to`. It may have no effect. */
+  transferLeader(to: number): void
+  /** Resolves when the writes in progress have ended. Never rejects. */
+  idle(): Promise<void>
+}

@@ -1,0 +1,37 @@
+/** What the calls that outlast an outage, `watch` and `withLock`, need in order to try again. */
+import { CorruptionError, MemberFailedError, PoisonedError } from '../../base/index.ts'
+import {
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  OverloadedError,
+  ResultLostError,
+} from '../../replica/index.ts'
+import { abortable } from '../context/waits.ts'
+
+export const retryMs = 100
+
+/** The member reopens or repairs its store after the last three. If it cannot, the next call says so. */
+const transientErrors = [
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  OverloadedError,
+  ResultLostError,
+  MemberFailedError,
+  CorruptionError,
+  PoisonedError,
+]
+
+export function isTransient(error: unknown): boolean {
+  return transientErrors.some((type) => error instanceof type)
+}
+
+/** Resolves after `ms`, or rejects with the signal's reason. */
+export async function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  let timer: NodeJS.Timeout | undefined
+  const elapsed = new Promise((resolve) => {
+    timer = setTimeout(resolve, ms)
+  })
+  await abortable(elapsed, signal).finally(() => clearTimeout(timer))
+}

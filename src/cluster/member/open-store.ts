@@ -1,0 +1,31 @@
+/** Opens a member's store for its protocol. */
+import { IdentityMismatchError, InvalidArgumentError, LogNotFoundError } from '../../base/index.ts'
+import type { StoreSettings } from '../context/driver.ts'
+import type { Protocol } from '../context/member-tuning.ts'
+import { PaxosStore } from '../paxos/store.ts'
+import { RaftStore } from '../raft/store.ts'
+import type { MemberStore } from '../replication/driver-setup.ts'
+
+/**
+ * @throws {LogNotFoundError} If `directory` has no store, and none may be created.
+ * @throws {IdentityMismatchError} If the other protocol has written the store.
+ */
+export function openStore(protocol: Protocol, directory: string, settings: StoreSettings): MemberStore {
+  try {
+    // A member repairs a missing segment when it needs the entries, as it does a corrupt one.
+    const options = { ...settings, allowMissingSegments: true }
+    return protocol === 'raft' ? new RaftStore(directory, options) : new PaxosStore(directory, options)
+  } catch (error) {
+    if (error instanceof InvalidArgumentError && error.argument === 'log') {
+      const other = protocol === 'raft' ? 'paxos' : 'raft'
+      throw new IdentityMismatchError(
+        directory,
+        `it belongs to a ${other} member, expected a ${protocol} member. Check the directory and protocol options`,
+      )
+    }
+    if (!(error instanceof LogNotFoundError)) throw error
+    // The store's message recommends `create: true`, which is not a valid option for a member.
+    const message = error.message.replace('create: true', "create: 'if-cluster-is-new'")
+    throw new LogNotFoundError(settings.name, message)
+  }
+}

@@ -1,0 +1,284 @@
+/**
+ * TCP transport with optional mutual TLS.
+ *
+ * A member receives messages only on connections that it opened itself, to the addresses that it has chosen. A
+ * process that is misconfigured with another member's id therefore cannot disturb a working connection.
+ * Snapshots use separate connections.
+ *
+ * All input is validated and limited in size. An inbound connection is closed unless it sends a valid
+ * handshake of at most 4 KiB within five seconds.
+ */
+import { randomUUID } from 'node:crypto'
+import type { Socket } from 'node:net'
+import { checkOptions, InvalidArgumentError, messageOf } from '../../base/index.ts'
+import type { PeerAddress, Transport, TransportMember, TransportReceiver } from '../../network/transport.ts'
+import { checkAdvertisedAddress, parseAddress } from './address.ts'
+import { checkGreeting, checkProcess, checkRecipient } from './admission.ts'
+import { dial, subscribeToPeer } from './dial.ts'
+import { maxMessageBytes, readFrames, toFrame, toSharedFrame } from './frames.ts'
+import { encodeHandshake, type Hello, maxHandshakeBytes, parseReply, readHello } from './handshake.ts'
+import { Listener } from './listener.ts'
+import { Peer } from './peer.ts'
+import { type IncomingConnection, receiveData, sendData } from './snapshot-transfer.ts'
+import { checkTlsIdentity, type TlsIdentity } from './tls-identity.ts'
+
+const warningPeriodMs = 10 * 60 * 1000
+const maxWarnings = 50
+
+/** Rate-limited process warnings. Emits at most 50 distinct messages per ten minutes, each only once. */
+class Warnings {
+  readonly #emitted = new Set<string>()
+  #periodStart = 0
+
+  warn(message: string): void {
+    if (performance.now() - this.#periodStart > warningPeriodMs) {
+      this.#periodStart = performance.now()
+      this.#emitted.clear()
+    }
+    if (this.#emitted.has(message) || this.#emitted.size === maxWarnings) return
+    this.#emitted.add(message)
+    process.emitWarning(message, 'HoldfastTransportWarning')
+  }
+}
+
+/** Options of {@link tcpTransport}. */
+export interface TcpTransportOptions {
+  /** Credentials for mutual TLS. Without them, anyone with access to the port can impersonate a member. */
+  readonly tls?: TlsIdentity
+}
+
+/** A transport over TCP, with optional mutual TLS. */
+export interface TcpTransport extends Transport {
+  /**
+   * Replaces the credentials for new connections. Established connections stay open.
+   *
+   * @throws {InvalidArgumentError} If they are invalid, or the transport has no TLS. Nothing is changed.
+   */
+  setTls(tls: TlsIdentity): void
+}
+
+/** Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`. */
+export function tcpTransport(options: TcpTransportOptions = {}): TcpTransport {
+  checkOptions(options, ['tls'])
+  if (options.tls !== undefined) checkTlsIdentity(options.tls)
+  return new SocketTransport(options.tls)
+}
+
+class SocketTransport implements TcpTransport {
+  #tls: TlsIdentity | undefined
+  readonly #processId = randomUUID()
+  readonly #peers = new Map<number, Peer>()
+  readonly #warnings = new Warnings()
+  #addresses: ReadonlyMap<number, PeerAddress> = new Map()
+  /** Set from {@link start} until {@link close}. */
+  #listener: Listener | undefined
+  /** Both fields are assigned by {@link start}, which must be called first. */
+  #self!: TransportMember
+  #receiver!: TransportReceiver
+
+  constructor(tls: TlsIdentity | undefined) {
+    this.#tls = tls
+  }
+
+  async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
+    this.#self = self
+    this.#receiver = receiver
+    this.#listener = new Listener(
+      this.#tls,
+      (socket) => void this.#serve(socket),
+      ({ message }) =>
+        this.#warnings.warn(
+          `TLS handshake failed: ${message}. Check that the peer trusts this member's certificate`,
+        ),
+    )
+    const { listen = self.address } = self
+    if (listen === undefined) return
+    const address = parseAddress(listen)
+    const describe = (error: unknown): string => `Cannot listen on ${listen}: ${messageOf(error)}`
+    try {
+      await this.#listener.listen(address, (error) => this.#warnings.warn(`${describe(error)}. Retrying`))
+    } catch (cause) {
+      const advice = `Assign member ${self.id} a local address that is not in use, or set \`listen\``
+      throw new InvalidArgumentError('address', `${describe(cause)}. ${advice}`, { cause })
+    }
+  }
+
+  checkAddress(address: string): void {
+    checkAdvertisedAddress(address)
+  }
+
+  setTls(tls: TlsIdentity): void {
+    if (this.#tls === undefined)
+      throw new InvalidArgumentError(
+        'tls',
+        'Cannot enable TLS on a running transport. Pass `tls` to tcpTransport()',
+      )
+    checkTlsIdentity(tls)
+    this.#listener?.setTls(tls)
+    this.#tls = tls
+  }
+
+  setPeers(peers: ReadonlyMap<number, PeerAddress>): void {
+    if (this.#listener === undefined) return
+    this.#addresses = peers
+    for (const [id, peer] of this.#peers) if (peers.get(id)?.address !== peer.address) this.#remove(id, peer)
+    for (const [id, { address }] of peers) if (!this.#peers.has(id)) this.#add(id, address)
+  }
+
+  send(to: readonly number[], chunks: readonly Uint8Array[]): void {
+    const frame = toSharedFrame(chunks)
+    for (const id of to) {
+      if (frame.payloadBytes <= maxMessageBytes) this.#peers.get(id)?.outbox.send(frame)
+      else this.#warnings.warn(`Dropped a message to member ${id}: it exceeds ${maxMessageBytes} bytes`)
+    }
+  }
+
+  async sendSnapshot(
+    to: number,
+    message: Uint8Array,
+    bytes: number,
+    read: (from: number) => AsyncIterable<Uint8Array>,
+  ): Promise<void> {
+    const peer = this.#peers.get(to)
+    if (peer === undefined) throw new Error(`Cannot send a snapshot to unknown member ${to}`)
+    const hello = this.#hello(to, bytes)
+    const initialFrames = [hello, toFrame(message)]
+    const connection = await dial({
+      address: peer.address,
+      tls: this.#tls,
+      signal: peer.signal,
+      initialFrames,
+    })
+    try {
+      await sendData(connection, bytes, read)
+    } finally {
+      connection.socket.destroy()
+    }
+  }
+
+  async close(): Promise<void> {
+    const listener = this.#listener
+    this.#listener = undefined
+    for (const [id, peer] of this.#peers) this.#remove(id, peer)
+    await listener?.close()
+  }
+
+  #add(id: number, address: string): void {
+    const peer = new Peer({
+      address,
+      listen: (signal, onReply) => this.#subscribe(id, address, signal, onReply),
+      report: (error, isPersistent) => {
+        this.#receiver.disconnected?.(id, error)
+        if (isPersistent && this.#addresses.get(id)?.isMember)
+          this.#warnings.warn(`No connection to member ${id} at ${address}: ${messageOf(error)}. Retrying`)
+      },
+    })
+    this.#peers.set(id, peer)
+  }
+
+  #remove(id: number, peer: Peer): void {
+    peer.close()
+    this.#peers.delete(id)
+  }
+
+  #subscribe(
+    id: number,
+    address: string,
+    signal: AbortSignal,
+    onReply: (processId: string) => void,
+  ): Promise<void> {
+    let isHandshakeDone = false
+    return subscribeToPeer(
+      { address, tls: this.#tls, signal, initialFrames: [this.#hello(id, undefined)] },
+      (frame) => {
+        if (isHandshakeDone) {
+          this.#receiver.message(id, frame)
+          return
+        }
+        onReply(parseReply(frame).processId)
+        isHandshakeDone = true
+        this.#receiver.connected?.(id)
+      },
+    )
+  }
+
+  #hello(to: number, snapshotBytes: number | undefined): Uint8Array {
+    const { cluster, id: from, address } = this.#self
+    return encodeHandshake({ cluster, from, to, address, processId: this.#processId, snapshotBytes })
+  }
+
+  #reply(received: number, rejection?: string): Uint8Array {
+    return encodeHandshake({
+      processId: this.#processId,
+      received,
+      rejection,
+    })
+  }
+
+  async #serve(socket: Socket): Promise<void> {
+    const { remoteAddress } = socket
+    const limit = { maxPayloadBytes: maxHandshakeBytes }
+    const frames = readFrames(socket, limit)
+    try {
+      const hello = await readHello(frames)
+      const peer = this.#admit(hello, socket)
+      limit.maxPayloadBytes = maxMessageBytes
+      if (hello.snapshotBytes === undefined) this.#attachOutbox(hello.from, peer, socket)
+      else await this.#receiveSnapshot(peer, hello, { socket, frames })
+    } catch (error) {
+      this.#warnClosed(remoteAddress, error)
+      socket.end(this.#reply(0, messageOf(error)))
+    }
+    // Drain until the peer closes. Closing with unread data resets the connection, which can lose the reply.
+    await readToEnd(frames)
+  }
+
+  #warnClosed(address: string | undefined, error: unknown): void {
+    this.#warnings.warn(`Closed a connection from ${address}: ${messageOf(error)}`)
+  }
+
+  #admit(hello: Hello, socket: Socket): Peer {
+    const address = checkGreeting(hello, socket, this.#self)
+    const listener = this.#listener
+    if (listener === undefined) throw new Error('the member is shutting down')
+    // Even a peer that meant another member tells where it is. Members that have traded addresses need that.
+    this.#receiver.greeted(hello.from, address)
+    checkRecipient(hello, this.#self)
+    const peer = this.#peers.get(hello.from)
+    if (peer === undefined)
+      throw new Error('the member is shutting down, or has too many peers outside its membership')
+    checkProcess(hello, socket, peer)
+    listener.admit(socket)
+    return peer
+  }
+
+  #attachOutbox(id: number, peer: Peer, socket: Socket): void {
+    socket.write(this.#reply(0))
+    peer.outbox.connect(socket)
+    peer.wake()
+    this.#receiver.connected?.(id)
+  }
+
+  #receiveSnapshot(
+    peer: Peer,
+    { from, snapshotBytes = 0 }: Hello,
+    incoming: IncomingConnection,
+  ): Promise<void> {
+    return peer.receiveSnapshot(incoming.socket, () =>
+      receiveData(
+        incoming,
+        snapshotBytes,
+        (message) => this.#receiver.snapshot(from, message, snapshotBytes),
+        (received) => incoming.socket.write(this.#reply(received)),
+      ),
+    )
+  }
+}
+
+async function readToEnd(frames: AsyncIterator<Uint8Array>): Promise<void> {
+  try {
+    while ((await frames.next()).done !== true);
+  } catch {
+    // The connection is no longer needed, so errors are harmless.
+  }
+}

@@ -1,0 +1,154 @@
+/** The phases of one run of a user's engine. Safety is checked throughout, and liveness after each phase. */
+
+import { SeededRandom } from '../../../failpoints/index.ts'
+import { MemoryNetwork } from '../../network/memory-network.ts'
+import { compareTerms, nameCommand } from '../hosts/claims.ts'
+import {
+  type InstantEvent,
+  type OwnEvent,
+  patienceSteps,
+  SimulatedCluster,
+} from '../hosts/simulated-cluster.ts'
+import { stepMs, Timeline } from '../hosts/timeline.ts'
+import type { FaultSchedule } from '../schedule/fault-schedule.ts'
+import type { SimulatedFault } from '../schedule/scenarios.ts'
+import type { ScheduleViolation } from '../schedule/seeds.ts'
+import { type EngineReport, emptyEngineReport } from './engine.ts'
+import { EngineHistory, type NodeEvent } from './engine-history.ts'
+import { type Engine, EngineHost, type EngineWorld } from './engine-process.ts'
+import { SafetyMonitor } from './safety-monitor.ts'
+
+export interface EngineRun {
+  readonly violation: ScheduleViolation | undefined
+  readonly report: EngineReport
+  readonly events: readonly NodeEvent[]
+}
+
+export const phases = 5
+/** The steps of the schedule that are set aside for each phase. It ends after its last event. */
+export const phaseSteps = 400
+/** Number of commands that a follower misses. An engine that compacts more often must then send a snapshot. */
+const missedCommands = 50
+const retrySteps = 10
+
+const noLeaderAdvice =
+  'Check that `status` reports `isLeader`, that `receive` and `send` are connected, and that the engine runs on ' +
+  '`tick`, `clock` or the global timers. A timer function that was saved before the simulation stays real'
+const noClaimAdvice =
+  'no message claimed anything, so durability was not checked. Make `claims` return a claim for each message ' +
+  'that grants a vote or a promise, or acknowledges entries or a snapshot'
+
+export async function runEngine(
+  schedule: FaultSchedule,
+  engine: Engine,
+  faults: readonly SimulatedFault[],
+): Promise<EngineRun> {
+  const timeline = new Timeline()
+  const [history, report] = [new EngineHistory(timeline), emptyEngineReport()]
+  const network = new MemoryNetwork({ manual: true })
+  const hosts = new Map<number, EngineHost>()
+  const monitor = new SafetyMonitor(hosts, history)
+  const cluster = new EngineCluster({ engine, schedule, timeline, network, history, monitor, report, hosts })
+  const random = new SeededRandom(schedule.seed, 'phases')
+  const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
+  await cluster.run(async () => {
+    // Most runs let the cluster form first, however long its elections take.
+    if (random.chance(0.7)) await cluster.commit('the new cluster', [...hosts.values()])
+    for (let phase = 0; phase < phases; phase++) {
+      const isLast = phase === phases - 1
+      if (isLast && canLose('partition')) await cluster.leaveBehind(random.integer(1, hosts.size))
+      const last = schedule.events.findLast(({ at }) => at < (phase + 1) * phaseSteps)
+      await cluster.injectFaults(phase * phaseSteps, (last?.at ?? 0) + retrySteps)
+      if (phase % 2 === 1 && canLose(schedule.lastingFault === 'down' ? 'crash' : 'partition'))
+        await cluster.commit('a healthy quorum', cluster.breakMinority())
+      await cluster.converge()
+    }
+    // Commands that were acknowledged during the last phase need a later one to show that they survived.
+    await cluster.converge()
+    if (report.claims === 0) history.fail(noClaimAdvice)
+  })
+  report.commands = history.applied.length
+  report.acknowledged = history.acknowledged.size
+  report.elections = history.leaders.size
+  const { failure: message, rule, cause, events } = history
+  const violation = message === undefined ? undefined : { message, rule, cause, trace: cluster.formatTrace() }
+  return { violation, report, events }
+}
+
+class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
+  #probes = 0
+
+  constructor(world: EngineWorld) {
+    super(world, 'node')
+    for (let id = 1; id <= world.schedule.members; id++) world.hosts.set(id, new EngineHost(world, id))
+  }
+
+  override get leader(): EngineHost | undefined {
+    return this.#leaders.sort((a, b) => compareTerms(b.status?.term ?? 0, a.status?.term ?? 0))[0]
+  }
+
+  /** The nodes that believe that they lead. */
+  get #leaders(): EngineHost[] {
+    return [...this.world.hosts.values()].filter(({ status }) => status?.isLeader)
+  }
+
+  /** Makes a node need a snapshot, which it then receives amid the next faults. */
+  async leaveBehind(id: number): Promise<void> {
+    const { hosts, network } = this.world
+    this.note(`node ${id} is isolated while the others commit ${missedCommands} commands`)
+    network.isolate(id)
+    await this.commit(
+      'a healthy quorum',
+      [...hosts.values()].filter((host) => host.id !== id),
+      missedCommands,
+    )
+    network.heal()
+  }
+
+  /** Ends all faults, and waits until every node has applied a new command. */
+  async converge(): Promise<void> {
+    this.note('all faults end')
+    this.heal()
+    await this.commit('the healed cluster', [...this.world.hosts.values()])
+  }
+
+  /** Proposes until each of `hosts` has applied `count` new commands. Earlier acknowledgements must precede them. */
+  async commit(subject: string, hosts: readonly EngineHost[], count = 1): Promise<void> {
+    const { history, timeline } = this.world
+    const acknowledged = [...history.acknowledged]
+    const proposed = new Set<string>()
+    const start = timeline.step
+    const hasApplied = ({ status }: EngineHost): boolean =>
+      status !== undefined && status.applied.filter((command) => proposed.has(command)).length >= count
+    const limit = `within ${(patienceSteps * stepMs) / 1000} simulated seconds`
+    const violation = (): string =>
+      history.leaders.size === 0
+        ? `no node became the leader ${limit}. ${noLeaderAdvice}. At the end`
+        : `Liveness violated: ${subject} did not apply new commands on each node ${limit}`
+    await this.advanceUntil(violation, () => {
+      const steps = timeline.step - start
+      // Back off once the commands are committed, because more of them could cure a follower that is stuck.
+      const isDue =
+        steps % retrySteps === 0 && (!hosts.some(hasApplied) || Math.log2(steps / retrySteps) % 1 === 0)
+      for (let left = proposed.size < count || isDue ? Math.min(count, 5) : 0; left > 0; left--)
+        for (const { process } of this.#leaders) {
+          const command = nameCommand('probe', ++this.#probes)
+          proposed.add(command)
+          process?.propose(command)
+        }
+      return hosts.every(hasApplied)
+    })
+    history.checkSurvival(acknowledged)
+  }
+
+  /** Clients also reach a deposed leader that does not know it yet. */
+  override perform(event: InstantEvent): void {
+    const leaders = this.#leaders
+    const leader = leaders[Number(event.member) % leaders.length]
+    super.perform(event.kind === 'propose' ? { ...event, member: leader?.id ?? 'leader' } : event)
+  }
+
+  protected override performOwn(host: EngineHost, event: OwnEvent): void {
+    if (event.kind === 'propose') host.process?.propose(event.command as string)
+  }
+}

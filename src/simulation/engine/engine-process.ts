@@ -1,0 +1,431 @@
+/** One run of a node of a user's engine, on the real store and the host's simulated disk. */
+import { deserialize, serialize } from 'node:v8'
+import { SeededRandom } from '../../../failpoints/index.ts'
+import {
+  checkBoolean,
+  checkFunction,
+  checkIndex,
+  checkObject,
+  type FailureEvent,
+  findStorageFailure,
+  invalidArgument,
+  isThenable,
+  messageOf,
+  reasonOf,
+} from '../../base/index.ts'
+import type { Transport } from '../../cluster/tcp/index.ts'
+import { checkBallot, PaxosStorage } from '../../paxos/index.ts'
+import { RaftStorage } from '../../raft/index.ts'
+import {
+  type Claim,
+  checkClaim,
+  commandsIn,
+  DurableStore,
+  type StoredState,
+  stateOf,
+} from '../hosts/claims.ts'
+import { type Environment, Host, type HostProcess, restartSteps } from '../hosts/host.ts'
+import { type ProcessGlobals, runWithGlobals, toDelayMs } from '../hosts/process-globals.ts'
+import { tickMs } from '../hosts/timeline.ts'
+import { storeDirectory } from '../hosts/volume.ts'
+import { storageCrashSites } from '../schedule/fault-schedule.ts'
+import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
+import { type EngineHistory, formatTerm, type NodeEvent } from './engine-history.ts'
+import type { SafetyMonitor } from './safety-monitor.ts'
+
+type Storage = RaftStorage<unknown> | PaxosStorage<unknown>
+
+/** The user's code. */
+export interface Engine {
+  readonly protocol: 'raft' | 'paxos'
+  readonly codecs: object
+  start(context: EngineContext<Storage, unknown>): EngineNode<unknown> | Promise<EngineNode<unknown>>
+  claims(message: unknown, route: { readonly from: number; readonly to: number }): unknown
+}
+
+export interface EngineWorld extends Environment<EngineHost> {
+  readonly engine: Engine
+  readonly history: EngineHistory
+  readonly monitor: SafetyMonitor
+  readonly report: EngineReport
+}
+
+/** Twice the longest election timeout that is supported. */
+const maxTimeoutTicks = 200
+
+export class EngineHost extends Host<EngineWorld, EngineProcess> {
+  /** Why the last proposal was refused, unless a later one was not. */
+  refusal: string | undefined
+  #durable: DurableStore | undefined
+
+  get durable(): DurableStore {
+    const { disk } = this.volume
+    if (this.#durable?.disk !== disk)
+      this.#durable = new DurableStore(disk, storeDirectory, this.world.engine.protocol)
+    return this.#durable
+  }
+
+  get open(): StoredState | undefined {
+    return this.process?.storage && stateOf(this.process.storage)
+  }
+
+  /** The node's status in the last step, or `undefined` unless it is running. */
+  get status(): EngineStatus | undefined {
+    return this.process?.status
+  }
+
+  override describe(): string {
+    const { status, process, refusal } = this
+    if (status === undefined) return process ? 'waiting for `start` or `close` to finish' : 'down'
+    const role = status.isLeader ? `the leader in ${formatTerm(status.term ?? 0)}` : 'not the leader'
+    const remarks = [
+      `${role}, and has applied ${status.applied.length} commands`,
+      refusal && `It refused its last proposal: ${refusal}`,
+      process?.diskErrorStep && 'A write has failed. Let that error escape, so that the node is restarted',
+    ]
+    return remarks.filter(Boolean).join('. ')
+  }
+
+  override campaign(): void {
+    this.process?.campaign()
+  }
+
+  protected override createProcess(): EngineProcess {
+    return new EngineProcess(this)
+  }
+}
+
+export class EngineProcess implements HostProcess {
+  status: EngineStatus | undefined
+  storage: Storage | undefined
+  /** The step of the last disk error, which excuses an exit until the node has resumed writing. */
+  diskErrorStep: number | undefined
+  readonly #host: EngineHost
+  readonly #transport: Transport
+  readonly #globals: ProcessGlobals
+  /** The node, from the end of its start until its shutdown. */
+  #node: EngineNode<unknown> | undefined
+  #appliedCount = 0
+  /** How far the clock may still run ahead. It stops when the node acts, so that just one election starts. */
+  #urgentTicks = 0
+  #hasUncheckedWrite = false
+
+  constructor(host: EngineHost) {
+    const { disk } = host.volume
+    this.#host = host
+    this.#transport = host.world.network.transport()
+    this.#globals = {
+      // Each process has a new disk, so its timers end with it.
+      clock: {
+        now: () => disk.clock.now(),
+        setTimer: (delayMs, callback) => disk.clock.setTimer(toDelayMs(delayMs), () => this.#call(callback)),
+      },
+      wallTime: () => host.wallTime,
+      random: new SeededRandom(host.random.integer(0, 2 ** 32 - 1), 'engine').fraction,
+      call: (work) => this.#call(work),
+      exit: (error) => this.#exit(error),
+    }
+    disk.onCall = (call) => {
+      const fault = host.faultFor(this, call)
+      if (fault?.kind === 'error') this.#onDiskError(`${fault.code} from ${call.syscall}`)
+      return fault
+    }
+  }
+
+  get #isAlive(): boolean {
+    return this.#host.process === this
+  }
+
+  async start(): Promise<void> {
+    const { id, world, volume } = this.#host
+    const { clock, random } = this.#globals
+    const [ids, fileSystem] = [[...world.hosts.keys()], volume.disk]
+    world.history.record(id, 'starts')
+    try {
+      const storage = this.#openStorage()
+      this.storage = storage
+      const send = (to: number, message: unknown): void => this.#send(to, message)
+      const node = await runWithGlobals(this.#globals, () =>
+        world.engine.start({ id, ids, storage, fileSystem, clock, random, send }),
+      )
+      if (!this.#isAlive) return
+      checkObject('result of start', node, '{ receive, propose, status }')
+      for (const name of ['receive', 'propose', 'status'] as const) checkFunction(`node.${name}`, node[name])
+      this.#node = node
+      await this.#connect(ids)
+    } catch (error) {
+      this.#exit(error)
+    }
+  }
+
+  step(): void {
+    const host = this.#host
+    if (host.has('pause')) return
+    for (const peer of host.world.hosts.values()) {
+      // It may have been under way for long, so no partition stops it.
+      const old = host.pickOldMessage(peer.id, peer.status?.isLeader ? 1 : 0.25)
+      if (old && peer.process && !peer.has('pause')) peer.process.#receive(old)
+    }
+    this.#runToTimeout()
+    host.stepDisk()
+    if (host.isTickDue) this.#call(() => this.#node?.tick?.())
+    this.#call(() => this.#observe())
+    this.#checkWrite()
+  }
+
+  rush(ticks: number): void {
+    const { disk } = this.#host.volume
+    for (let tick = 0; tick < ticks; tick++) {
+      disk.advanceTime(tickMs)
+      this.#call(() => this.#node?.tick?.())
+    }
+  }
+
+  campaign(): void {
+    this.#urgentTicks = maxTimeoutTicks
+    this.#runToTimeout()
+  }
+
+  /** Does nothing unless the node leads. */
+  propose(command: string): void {
+    const host = this.#host
+    const { history } = host.world
+    if (host.has('pause')) return
+    this.#call(async () => {
+      this.#observe()
+      if (!this.status?.isLeader) return
+      history.recordProposal(host.id, command)
+      host.refusal = undefined
+      try {
+        const result = this.#node?.propose(command)
+        if (!isThenable(result)) return
+        await result
+        if (!this.#isAlive) return
+        history.acknowledged.set(command, host.id)
+        if (!history.isApplied(command)) host.world.monitor.checkCommit(host, 'acknowledged', command)
+      } catch (error) {
+        if (isStoreError(error) || isMistake(error)) throw error
+        host.refusal = messageOf(error)
+      }
+    })
+  }
+
+  async shutDown(durationSteps: number): Promise<void> {
+    const node = this.#node
+    const { storage } = this
+    if (node === undefined) return
+    this.#node = undefined
+    this.status = undefined
+    this.#call(async () => {
+      await node.close?.()
+      if (!this.#isAlive) return
+      storage?.close()
+      if (!this.#isAlive) return
+      this.#host.inject('down', durationSteps)
+      this.#host.halt(this.#host.random.chance(0.5))
+    })
+  }
+
+  abandon(): void {
+    void this.#transport.close()
+  }
+
+  /** Proceeds in portions and between writes, because an engine may act on a timeout only later. */
+  #runToTimeout(): void {
+    if (this.#urgentTicks === 0 || this.#host.open?.log.hasPendingWrites) return
+    for (let tick = 0; tick < 20 && this.#urgentTicks > 0; tick++) {
+      this.#urgentTicks -= 1
+      this.rush(1)
+    }
+  }
+
+  #openStorage(): Storage {
+    const { world, volume } = this.#host
+    const options = {
+      ...world.engine.codecs,
+      fileSystem: volume.disk,
+      create: true,
+      segmentBytes: world.schedule.segmentBytes,
+      failpoints: this.#host.createFailpoints(this, Object.values(storageCrashSites), (site) => {
+        if (site === 'log.commit.before' || site === 'log.defer') this.#beforeWrite()
+      }),
+      observer: {
+        onFailure: ({ reason, operation }: FailureEvent) => {
+          if (reason === 'no_space') this.#onDiskError(`ENOSPC from ${operation}`)
+        },
+      },
+    }
+    return world.engine.protocol === 'raft'
+      ? RaftStorage.open(storeDirectory, options)
+      : PaxosStorage.open(storeDirectory, options)
+  }
+
+  #beforeWrite(): void {
+    this.#checkWrite()
+    this.#hasUncheckedWrite = true
+    this.#urgentTicks = 0
+    const isLater = this.#host.world.timeline.step > (this.diskErrorStep ?? 0) + restartSteps
+    if (isLater && !this.storage?.logStore.hasPendingWrites) this.diskErrorStep = undefined
+  }
+
+  /** Called before the next write at the latest, because a crash can separate any two, even in one batch. */
+  #checkWrite(): void {
+    if (!this.#hasUncheckedWrite || !this.#isAlive) return
+    this.#hasUncheckedWrite = false
+    this.#host.world.monitor.checkWrite(this.#host)
+  }
+
+  async #connect(ids: readonly number[]): Promise<void> {
+    const { id } = this.#host
+    const addressOf = (node: number): string => `node-${node}`
+    const started = this.#transport.start(
+      { cluster: 'simulated', id, address: addressOf(id) },
+      {
+        greeted: () => undefined,
+        connected: (peer) => this.#onConnected(peer),
+        message: (_, packet) => this.#receive(packet),
+        snapshot: () => Promise.reject(new Error('An engine sends its snapshots as messages')),
+      },
+    )
+    const peers = ids.filter((peer) => peer !== id)
+    this.#transport.setPeers(
+      new Map(peers.map((peer) => [peer, { address: addressOf(peer), isMember: true }])),
+    )
+    await started
+  }
+
+  /** Waits until both directions are connected, so that the node's first message is not dropped. */
+  #onConnected(peer: number): void {
+    this.#host.world.timeline.after(1, () => this.#call(() => this.#node?.connected?.(peer)))
+  }
+
+  /** Runs code of the engine, as the event loop of its process would. */
+  #call(work: () => unknown): void {
+    if (!this.#isAlive) return
+    try {
+      const result = runWithGlobals(this.#globals, work)
+      if (isThenable(result)) result.then(undefined, (error) => this.#exit(error))
+    } catch (error) {
+      this.#exit(error)
+    }
+  }
+
+  /** @param packet The position of the message's `sends` event in the history. */
+  #receive(packet: Uint8Array): void {
+    const { id, world } = this.#host
+    if (!this.#isAlive || this.#node === undefined) return
+    const { id: from, detail, kind, terms = [] } = world.history.events[Number(`${packet}`)] as NodeEvent
+    world.history.record(id, `receives from node ${from}`, {
+      detail,
+      kind,
+      terms: [this.#host.open?.term, ...terms],
+    })
+    this.#call(() => this.#node?.receive(deserialize(Buffer.from(detail as Uint8Array)), from))
+  }
+
+  #send(to: number, message: unknown): void {
+    const { id, world } = this.#host
+    if (!this.#isAlive || world.history.failure !== undefined) return
+    this.#urgentTicks = 0
+    try {
+      if (!world.hosts.has(to)) throw invalidArgument('to', `a number from 1 to ${world.hosts.size}`, to)
+      const bytes = serialize(message)
+      const claim = world.engine.claims(message, { from: id, to }) ?? undefined
+      if (claim !== undefined) checkClaim(claim, world.engine.protocol)
+      const [packet, kind] = [Buffer.from(`${world.history.events.length}`), kindOf(message, bytes, claim)]
+      world.history.record(id, `sends to node ${to}`, {
+        detail: bytes,
+        claim,
+        kind,
+        terms: [this.#host.open?.term],
+      })
+      if (claim !== undefined) {
+        countClaim(world.report, claim)
+        world.monitor.checkSend(this.#host, claim, to, bytes)
+      }
+      if (to === id) world.timeline.after(1, () => this.#receive(packet))
+      else {
+        this.#host.recordSend(to, kind, packet)
+        this.#transport.send([to], [packet])
+      }
+    } catch (error) {
+      // The engine might swallow the error.
+      world.history.blame('Node Interface', id, `could not send a message: ${messageOf(error)}`, error)
+    }
+  }
+
+  #observe(): void {
+    const { id, world } = this.#host
+    const status = this.#node?.status()
+    if (this.#node === undefined || !this.#isAlive) return
+    checkObject('status', status, '{ isLeader, term, applied }')
+    const { isLeader, term, applied } = status
+    checkBoolean('status.isLeader', isLeader)
+    if (!Array.isArray(applied)) throw invalidArgument('status.applied', 'an array of commands', applied)
+    if (isLeader) {
+      if (typeof term === 'object') checkBallot('status.term', term)
+      else checkIndex('status.term', term)
+      if (world.history.recordLeader(id, term) && world.engine.protocol === 'raft')
+        world.monitor.checkElection(this.#host, term)
+    }
+    if (applied.length < this.#appliedCount)
+      world.history.blame(
+        'State Machine Safety',
+        id,
+        `went back from ${this.#appliedCount} to ${applied.length} applied commands`,
+      )
+    this.#appliedCount = applied.length
+    const newest = world.history.recordApplied(id, applied)
+    if (newest !== undefined && !world.history.acknowledged.has(newest))
+      world.monitor.checkCommit(this.#host, 'applied', newest)
+    this.status = { isLeader, term, applied }
+  }
+
+  #onDiskError(text: string): void {
+    const { id, world } = this.#host
+    this.diskErrorStep = world.timeline.step
+    world.report.diskErrors += 1
+    world.history.record(id, `gets ${text}`)
+  }
+
+  #exit(error: unknown): void {
+    const host = this.#host
+    const { history } = host.world
+    if (!this.#isAlive) return
+    // The store does not report the failures of the node's other files.
+    const isExcused = this.diskErrorStep || host.has('full disk') || findStorageFailure(error)
+    const verb = this.status ? 'stopped' : 'cannot start or close'
+    const context = isExcused ? 'while it handled a disk error' : 'on a healthy disk'
+    if (!isExcused || isMistake(error))
+      history.blame('Liveness', host.id, `${verb} ${context}: ${messageOf(error)}`, error)
+    history.record(host.id, 'stops', { detail: messageOf(error) })
+    host.inject('down', restartSteps)
+    host.halt(false)
+  }
+}
+
+/** Guesses the kind of a message, whose format only the engine knows. */
+function kindOf(message: unknown, bytes: Uint8Array, claim: Claim | undefined): string {
+  const { kind, type, ...fields } =
+    ArrayBuffer.isView(message) || typeof message === 'string' ? {} : Object(message)
+  return `${[kind, type, Object.keys(fields), Object.keys(claim ?? {}), commandsIn(bytes).length > 0]}`
+}
+
+function countClaim(report: EngineReport, claim: Claim): void {
+  const [vote, round] = 'term' in claim ? [claim.vote] : [claim.promise, claim.acceptedRound]
+  report.claims += 1
+  if (vote !== undefined) report.voteClaims += 1
+  if ((claim.entries ?? round) !== undefined) report.entryClaims += 1
+  if (claim.snapshot !== undefined) report.snapshotClaims += 1
+}
+
+/** Such an error is never a refusal, or a reaction to a failed write. */
+function isMistake(error: unknown): boolean {
+  return error instanceof TypeError || error instanceof ReferenceError
+}
+
+function isStoreError(error: unknown): boolean {
+  return (
+    findStorageFailure(error) !== undefined || ['invalid', 'poisoned', 'corrupt'].includes(reasonOf(error))
+  )
+}

@@ -1,0 +1,219 @@
+/**
+ * Checks the stores of a user's engine against the invariants on which the proofs of Raft and Paxos rest. A bug
+ * breaks one of them long before a rare sequence of faults turns it into a lost command.
+ *
+ * Each check examines a state that a power failure of all nodes could leave: either the durable one, or the one
+ * in which every write so far has survived.
+ */
+import { LogNotFoundError } from '../../base/index.ts'
+import {
+  type Claim,
+  compareTerms,
+  type DurableStore,
+  formatBreach,
+  isSameEntry,
+  type StoredState,
+  type Term,
+} from '../hosts/claims.ts'
+import { type EngineHistory, formatMessage, formatTerm } from './engine-history.ts'
+
+interface Node {
+  readonly id: number
+  readonly durable: DurableStore
+  /** The state with all writes, unless the store is closed or poisoned. */
+  readonly open: StoredState | undefined
+}
+
+/** An entry, and the term in which it was acknowledged or by which it was committed. */
+interface Position {
+  readonly index: number
+  readonly entry: string | undefined
+  readonly term: Term
+}
+
+type States = readonly (readonly [id: number, state: StoredState])[]
+
+const maxMessageLength = 600
+const maxComparedEntries = 16
+const atomicityAdvice = 'Even if the next write restores it, a crash can come first'
+
+export class SafetyMonitor {
+  readonly #nodes: ReadonlyMap<number, Node>
+  readonly #history: EngineHistory
+  readonly #checkedClaims = new Set<string>()
+  /** The last entry that each node has acknowledged in its latest term. */
+  readonly #acknowledged = new Map<number, Position>()
+  readonly #commits: Position[] = []
+  #highestRound: Term | undefined
+  /** Whether a leader starts from the best log of a majority. A Paxos that merges logs by entry does not. */
+  #areLogsRanked = false
+
+  constructor(nodes: ReadonlyMap<number, Node>, history: EngineHistory) {
+    this.#nodes = nodes
+    this.#history = history
+  }
+
+  get #quorum(): number {
+    return (this.#nodes.size >> 1) + 1
+  }
+
+  checkSend(node: Node, claim: Claim, to: number, message: Uint8Array): void {
+    const key = JSON.stringify([node.id, to, claim], (_, value) =>
+      value?.index ? [value.index, value.term] : value,
+    )
+    if (this.#checkedClaims.has(key)) return
+    this.#checkedClaims.add(key)
+    const breach = node.durable.findBreach(claim, node.open)
+    if (breach) {
+      const text = `to node ${to}: ${formatMessage(message, maxMessageLength)}`
+      this.#history.blame('Durability', node.id, formatBreach(claim, breach, text))
+    } else if ('term' in claim) {
+      this.#areLogsRanked = true
+      const last = claim.entries ?? claim.snapshot
+      if (last && this.#history.leaders.get(formatTerm(claim.term)) === to)
+        this.#checkAcknowledgement(node, to, claim.term, typeof last === 'number' ? last : last.index)
+    } else if (claim.acceptedRound) {
+      const { acceptedRound, promise = acceptedRound, entries } = claim
+      this.#areLogsRanked ||= compareTerms(promise, acceptedRound) > 0
+      this.#checkRound(node, acceptedRound)
+      if (entries) this.#checkAcknowledgement(node, to, acceptedRound, entries - 1)
+    }
+  }
+
+  /** Only the leader of a later term can release a node from an acknowledgement, and nobody from a commit. */
+  checkWrite({ id, open }: Node): void {
+    const [claimed, committed] = [this.#acknowledged.get(id), this.#commits.at(-1)]
+    if (open && claimed && !holds(open, claimed)) {
+      this.#acknowledged.delete(id)
+      const offense = `removed ${formatEntry(claimed)}, which it had acknowledged in ${formatTerm(claimed.term)}`
+      if (compareTerms(this.#majorityTerm(), claimed.term) <= 0)
+        this.#history.blame('Durability', id, `${offense}. ${atomicityAdvice}`)
+    }
+    if (open && committed && !holds(open, committed))
+      this.#checkCommitted(
+        id,
+        `made a write after ${formatEntry(committed)} was committed`,
+        committed,
+        this.#states('written'),
+      )
+  }
+
+  /** The counterpart for Paxos is `#checkRound`, because a node may call itself the leader before it has promises. */
+  checkElection({ id, open }: Node, term: Term): void {
+    if (open === undefined || typeof term !== 'number') return
+    const claim = { term, vote: open.term === term ? open.vote : undefined }
+    const voters = this.#states('durable').filter(([, state]) => state.findOffense(claim) === undefined)
+    const action = `became the leader in term ${term}`
+    if (voters.length < this.#quorum)
+      this.#history.blame(
+        'Election Safety',
+        id,
+        `${action} with the durable votes of ${this.#formatMinority(voters)}`,
+      )
+    const committed = this.#commits.findLast((commit) => compareTerms(commit.term, term) < 0)
+    if (committed && open.term === term && !holds(open, committed))
+      this.#history.blame(
+        'Leader Completeness',
+        id,
+        `${action} without ${formatEntry(committed)}, which is committed`,
+      )
+  }
+
+  checkCommit({ id, open }: Node, verb: 'applied' | 'acknowledged', command: string): void {
+    const from = (this.#commits.at(-1)?.index ?? -1) + 1
+    for (const state of [...(open ? [open] : []), ...this.#states('written').map(([, other]) => other)])
+      for (let index = Math.max(from, state.log.firstIndex); index < state.log.nextIndex; index++) {
+        const entry = state.entry(index)
+        if (!entry?.includes(command)) continue
+        const committed = { index, entry, term: this.#majorityTerm() }
+        this.#commits.push(committed)
+        this.#checkCommitted(id, `${verb} ${formatEntry(committed)}`, committed, this.#states('durable'))
+        return
+      }
+  }
+
+  /** The lowest round needs no promises, because nothing can have been accepted before it. */
+  #checkRound({ id }: Node, round: Term): void {
+    if (compareTerms(round, this.#highestRound ?? 0) <= 0) return
+    const voters = this.#states('durable').filter(([, { term }]) => compareTerms(term, round) >= 0)
+    if (this.#highestRound !== undefined && voters.length < this.#quorum)
+      this.#history.blame(
+        'Election Safety',
+        id,
+        `accepted ${formatTerm(round)}, whose leader has the durable promises of ${this.#formatMinority(voters)}`,
+      )
+    this.#highestRound = round
+  }
+
+  /** An index alone would be satisfied by conflicting entries. The leader's log tells which ones it stands for. */
+  #checkAcknowledgement({ id, durable: { state }, open }: Node, to: number, term: Term, last: number): void {
+    const earlier = this.#acknowledged.get(id)
+    const from = earlier && compareTerms(earlier.term, term) === 0 ? earlier.index + 1 : 0
+    if (last < from || compareTerms(state.term, term) !== 0) return
+    this.#acknowledged.set(id, { index: last, entry: state.entry(last), term })
+    const leader = this.#nodes.get(to)?.open
+    if (!this.#areLogsRanked || !leader || compareTerms(leader.term, term) !== 0) return
+    // A Paxos leader may send its log before it has stored that log itself.
+    if (typeof term !== 'number' && compareTerms(leader.rank[0], term) !== 0) return
+    for (let index = Math.max(from, last - maxComparedEntries); index <= last; index++) {
+      const expected = { index, entry: leader.entry(index), term }
+      if (expected.entry === undefined || holds(state, expected) || leader.isCompacted(index)) continue
+      const rule = open && holds(open, expected) ? 'Durability' : 'Log Matching'
+      this.#history.blame(
+        rule,
+        id,
+        `acknowledged ${formatEntry(expected)} to node ${to}, but its disk has ${state.entry(index)} there`,
+      )
+    }
+  }
+
+  /** A majority is not enough: see figure 8 in Ongaro and Ousterhout 2014. */
+  #checkCommitted(id: number, action: string, committed: Position, states: States): void {
+    const holders = states.filter(([, state]) => holds(state, committed))
+    const blame = (rule: 'Commit Quorum' | 'Leader Completeness', problem: string): void => {
+      const lines = states.map(([other, state]) => `\n  Node ${other}: ${state.describe()}`)
+      this.#history.blame(rule, id, `${action}, and a crash now could leave ${problem}${lines.join('')}`)
+    }
+    if (holders.length < this.#quorum) blame('Commit Quorum', `it on ${this.#formatMinority(holders)}`)
+    if (!this.#areLogsRanked || holders.length === states.length) return
+    const ranks = new Map(states.map(([other, { rank }]) => [other, rank]))
+    for (const [rival, [term, length]] of ranks) {
+      const votes = [...ranks.values()].filter(
+        (rank) => (compareTerms(term, rank[0]) || length - rank[1]) >= 0,
+      )
+      if (votes.length >= this.#quorum && !holders.some(([holder]) => holder === rival))
+        blame('Leader Completeness', `node ${rival} with a log that lacks it but can win an election`)
+    }
+  }
+
+  /** Returns the highest term that can have had a leader. */
+  #majorityTerm(): Term {
+    const terms = this.#states('written').map(([, { term }]) => term)
+    return terms.sort(compareTerms).at(-this.#quorum) ?? 0
+  }
+
+  #states(kind: 'durable' | 'written'): States {
+    return [...this.#nodes].flatMap(([id, node]): States => {
+      try {
+        return [[id, (kind === 'written' && node.open) || node.durable.state]]
+      } catch (error) {
+        // The node has not completed its first start.
+        if (error instanceof LogNotFoundError) return []
+        throw error
+      }
+    })
+  }
+
+  #formatMinority(states: States): string {
+    const nodes = states.length === 0 ? 'no node' : `only node ${states.map(([id]) => id).join(' and node ')}`
+    return `${nodes}, but a majority is ${this.#quorum} of ${this.#nodes.size}`
+  }
+}
+
+function holds(state: StoredState, { index, entry }: Position): boolean {
+  return isSameEntry(state.entry(index), entry) || state.isCompacted(index)
+}
+
+function formatEntry({ index, entry }: Position): string {
+  return `${entry} at index ${index}`
+}

@@ -1,0 +1,211 @@
+/** Tests a user's consensus engine on Holdfast's storage. See `docs/embed.md`. */
+import { randomInt } from 'node:crypto'
+import { SeededRandom } from '../../../failpoints/index.ts'
+import { checkFunction, checkOptions, invalidArgument } from '../../base/index.ts'
+import { resolveProtocol } from '../../cluster/index.ts'
+import type { Codec } from '../../codec/index.ts'
+import { checkCodec } from '../../log/index.ts'
+import type { PaxosStorage } from '../../paxos/index.ts'
+import type { RaftStorage } from '../../raft/index.ts'
+import { nameCommand, type PaxosClaim, type RaftClaim } from '../hosts/claims.ts'
+import { withReplacedGlobals } from '../hosts/process-globals.ts'
+import { type FaultEvent, type FaultSchedule, storageCrashSites } from '../schedule/fault-schedule.ts'
+import { generateEvents, generateSchedule } from '../schedule/generate-schedule.ts'
+import {
+  addReport,
+  checkSeedOptions,
+  minimize,
+  type ScheduleViolation,
+  type SeedOptions,
+  SimulationError,
+  seedOptionNames,
+} from '../schedule/seeds.ts'
+import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
+import { type EngineRun, phaseSteps, phases, runEngine } from './engine-cluster.ts'
+import { formatEvent, type NodeEvent } from './engine-history.ts'
+import type { Engine } from './engine-process.ts'
+
+/** The faults that apply to any engine. */
+const engineFaults = [
+  'crash',
+  'crash in write',
+  'crash in install',
+  'blackout',
+  'restart',
+  'pause',
+  'clock',
+  'full disk',
+  'failing disk',
+  'slow disk',
+  'hung disk',
+  'bad link',
+  'slow links',
+  'partition',
+  'churn',
+  'old messages',
+  'overload',
+] as const
+
+/** The faults of `simulate` that need no state machine, membership change or operator. */
+export type EngineFault = (typeof engineFaults)[number]
+
+/** The options of {@link simulateEngine} that both protocols have. */
+export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<EngineFault> {
+  /**
+   * Starts a node from its store, at first and after every crash. It must not wait for its peers, which can
+   * reach it only afterward.
+   */
+  readonly start: (
+    context: EngineContext<Storage, Message>,
+  ) => EngineNode<Message> | Promise<EngineNode<Message>>
+  /** Returns what a message says is durable on its sender, or `undefined` if it says nothing about that. */
+  readonly claims: (
+    message: Message,
+    route: { readonly from: number; readonly to: number },
+  ) => Claim | undefined
+  /** Number of nodes, at least 2. Default: from 3 to 5, depending on the seed. */
+  readonly nodes?: number | undefined
+}
+
+/** Options of {@link simulateEngine} for an engine on `RaftStorage`. */
+export interface RaftEngineOptions<Message, T> extends EngineOptions<RaftStorage<T>, Message, RaftClaim> {
+  /** Default: `'raft'`. */
+  readonly protocol?: 'raft' | undefined
+  /** As in `RaftStorage.open`. */
+  readonly codec?: Codec<T> | undefined
+}
+
+/** Options of {@link simulateEngine} for an engine on `PaxosStorage`. */
+export interface PaxosEngineOptions<Message, T, S>
+  extends EngineOptions<PaxosStorage<T, S>, Message, PaxosClaim> {
+  readonly protocol: 'paxos'
+  /** As in `PaxosStorage.open`. */
+  readonly entryCodec?: Codec<T> | undefined
+  /** As in `PaxosStorage.open`. */
+  readonly snapshotCodec?: Codec<S> | undefined
+}
+
+const codecNames = { raft: ['codec'], paxos: ['entryCodec', 'snapshotCodec'] } as const
+
+const determinismAdvice =
+  'Take randomness from `random` or `Math.random` instead of `node:crypto`, keep no state between runs, import ' +
+  'modules before the simulation, and perform I/O only through `storage`, `fileSystem` and `send`'
+
+/**
+ * Runs clusters of your consensus engine on the real storage, with simulated disks, networks and clocks, while
+ * it injects faults. Each message's claim is checked as it is sent, against the disk as the worst power failure
+ * would leave it.
+ *
+ * Within the nodes, the global timers, clocks and `Math.random` are simulated. Other code is unaffected.
+ *
+ * @throws {SimulationError} If the engine breaks a rule of consensus, which the message names. Also if a run checks
+ *   no claim, elects no leader or is not deterministic.
+ * @throws {InvalidArgumentError} If an option is unknown or invalid.
+ */
+export async function simulateEngine<Message, T = Uint8Array>(
+  options: RaftEngineOptions<Message, T>,
+): Promise<EngineReport>
+export async function simulateEngine<Message, T = unknown, S = unknown>(
+  options: PaxosEngineOptions<Message, T, S>,
+): Promise<EngineReport>
+export async function simulateEngine(options: AnyOptions): Promise<EngineReport> {
+  const engine = toEngine(options)
+  const { seeds = 10, seed: first = randomInt(2 ** 32), shrink = true, faults = engineFaults } = options
+  const run = (schedule: FaultSchedule) => runEngine(schedule, engine, faults)
+  const total = emptyEngineReport()
+  await withReplacedGlobals(async () => {
+    for (let seed = first; seed < first + seeds; seed++) {
+      const schedule = generateEngineSchedule(seed, options)
+      const result = await run(schedule)
+      const { violation, report } = result
+      const divergence = seed === first || violation ? findDivergence(result, await run(schedule)) : undefined
+      if (divergence) throw new SimulationError(seed, divergence)
+      if (violation)
+        throw new SimulationError(seed, shrink ? await minimize(schedule, violation, run) : violation)
+      addReport(total, report)
+    }
+  })
+  return total
+}
+
+type AnyOptions = RaftEngineOptions<unknown, unknown> | PaxosEngineOptions<unknown, unknown, unknown>
+
+function toEngine(options: AnyOptions): Engine {
+  const protocol = resolveProtocol(options?.protocol)
+  checkOptions(options, ['protocol', 'start', 'claims', 'nodes', ...codecNames[protocol], ...seedOptionNames])
+  const { start, claims, nodes = 3 } = options
+  checkFunction('start', start)
+  checkFunction('claims', claims)
+  if (!Number.isSafeInteger(nodes) || nodes < 2)
+    throw invalidArgument('nodes', 'an integer of at least 2', nodes)
+  checkSeedOptions(options, engineFaults)
+  const codecs = Object.fromEntries(codecNames[protocol].map((name) => [name, Reflect.get(options, name)]))
+  for (const [name, codec] of Object.entries(codecs)) if (codec !== undefined) checkCodec(name, codec)
+  return { protocol, codecs, start: start as Engine['start'], claims }
+}
+
+/** Each phase of a run has its own subset of the faults. In all but one, rounds of churn inject them. */
+function generateEngineSchedule(seed: number, { nodes, faults = engineFaults }: AnyOptions): FaultSchedule {
+  const random = new SeededRandom(seed, 'engine')
+  const members = nodes ?? ([3, 5, 3, 4, 5][seed % 5] as number)
+  let number = 0
+  const request = () => ({
+    number: ++number,
+    command: nameCommand('command', number),
+    hasKey: false,
+    abortSteps: undefined,
+  })
+  const calmPhase = random.integer(0, phases - 1)
+  const events = Array.from({ length: phases }, (_, phase) => {
+    const only = faults.includes('churn') && phase !== calmPhase ? 'churn' : undefined
+    const swarm = faults.filter((fault) => fault !== 'churn' && random.chance(0.5))
+    if (phase > 0 && faults.length === 0) return []
+    const from = phase * phaseSteps
+    return generateEvents(
+      random,
+      { members, victim: 1, faults: swarm, only, request },
+      from,
+      from + (only ? 90 : 230),
+    )
+  })
+  // An engine serves no reads, and has only the failpoints of its store.
+  const adapt = (event: FaultEvent): FaultEvent[] => {
+    if (event.kind === 'crash') return [{ ...event, site: event.site && storageCrashSites[event.site] }]
+    return event.kind === 'read' || event.kind === 'snapshot' ? [] : [event]
+  }
+  const lasting = (['down', 'isolated'] as const).filter((fault) =>
+    faults.includes(fault === 'down' ? 'crash' : 'partition'),
+  )
+  return {
+    ...generateSchedule(seed, { commands: () => undefined, members, faults: [] }),
+    events: events.flat().flatMap(adapt),
+    // With one turn, every write outlasts the step that began it.
+    turnsPerStep: random.pick([1, 2, 4]),
+    // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
+    lastingFault: random.pick(lasting) ?? 'down',
+    // Each check of a claim may read the last segment.
+    segmentBytes: 4096,
+  }
+}
+
+/** Compares two runs of one schedule. A violation in either is still reported, because it did happen. */
+function findDivergence(first: EngineRun, second: EngineRun): ScheduleViolation | undefined {
+  const isSame = (a: NodeEvent | undefined, b: NodeEvent | undefined): boolean =>
+    a?.step === b?.step && a?.id === b?.id && a?.text === b?.text
+  const longer = first.events.length > second.events.length ? first.events : second.events
+  const position = longer.findIndex((_, at) => !isSame(first.events[at], second.events[at]))
+  if (position < 0) return undefined
+  const difference = [first, second].map(({ events }) => {
+    const event = events[position]
+    return event ? formatEvent(event) : '        nothing more'
+  })
+  const message = [
+    'the engine is not deterministic, so a seed cannot reproduce its failures. Two runs first differed here:',
+    ...difference,
+    determinismAdvice,
+  ].join('\n')
+  const violation = first.violation ?? second.violation
+  return violation
+    ? { ...violation, message: `${violation.message}\nAlso, ${message}` }
+    : { message, trace: '' }
+}

@@ -1,0 +1,209 @@
+/** A cluster on simulated hosts, which advances one step at a time and executes the events of a schedule. */
+import { setImmediate } from 'node:timers/promises'
+import { SeededRandom } from '../../../failpoints/index.ts'
+import { TimeSlice } from '../../base/index.ts'
+import { type ElectionEvent, type FaultEvent, formatEvent } from '../schedule/fault-schedule.ts'
+import type { Environment, Host } from './host.ts'
+import { formatStep } from './timeline.ts'
+
+export type InstantEvent = Exclude<FaultEvent, { kind: 'election' }>
+
+/** An event whose effect depends on the program that the hosts run. */
+export type OwnEvent = Exclude<
+  FaultEvent,
+  { kind: 'crash' | 'restart' | 'host fault' | 'clock' | 'isolate' | 'link' | 'election' }
+>
+
+/** Thrown to end a run once its history has a violation. */
+class RunAborted extends Error {}
+
+export const forever: number = Number.POSITIVE_INFINITY
+
+/** One minute of simulated time, which allows for many split elections. */
+export const patienceSteps = 2400
+
+/** Time that a candidate gets before the next one campaigns. */
+const campaignSteps = 8
+
+export abstract class SimulatedCluster<H extends Host, W extends Environment<H>> {
+  readonly world: W
+  readonly #noun: 'member' | 'node'
+  readonly #trace: (readonly [step: number, event: FaultEvent | string])[] = []
+
+  constructor(world: W, noun: 'member' | 'node') {
+    this.world = world
+    this.#noun = noun
+  }
+
+  /** The running leader with the highest term. */
+  abstract get leader(): H | undefined
+
+  protected abstract performOwn(host: H, event: OwnEvent): void
+
+  /** Executes `phases` until the first violation. Retires all hosts afterward. */
+  async run(phases: () => Promise<void>): Promise<void> {
+    // Start from a known phase of the event loop.
+    await setImmediate()
+    const resumeSlicing = TimeSlice.suspend()
+    try {
+      this.note(`a cluster of ${this.world.schedule.members} starts`)
+      await phases()
+    } catch (error) {
+      if (!(error instanceof RunAborted)) throw error
+    } finally {
+      for (const host of this.world.hosts.values()) host.retire()
+      resumeSlicing()
+    }
+  }
+
+  /** Adds a line to the trace. */
+  note(event: FaultEvent | string): void {
+    this.#trace.push([this.world.timeline.step, event])
+  }
+
+  formatTrace(): string {
+    return this.#trace
+      .map(([step, event]) =>
+        formatStep(step, typeof event === 'string' ? event : formatEvent(event, this.#noun)),
+      )
+      .join('\n')
+  }
+
+  async step(): Promise<void> {
+    const { timeline, network, report, schedule, history } = this.world
+    await timeline.advance()
+    this.stepHosts()
+    report.messages += network.step()
+    for (let turn = 0; turn < schedule.turnsPerStep; turn++) await setImmediate()
+
+    if (history.failure !== undefined) throw new RunAborted()
+  }
+
+  /** Advances until `isDone`. Reports `violation` if that takes longer than `maxSteps`. */
+  async advanceUntil(
+    violation: string | (() => string),
+    isDone: () => boolean,
+    maxSteps: number = patienceSteps,
+  ): Promise<void> {
+    const { history, hosts } = this.world
+    const formatHost = (host: H): string => `  ${this.#noun} ${host.id} is ${host.describe()}`
+    for (let steps = 0; !isDone(); steps++) {
+      if (steps === maxSteps) {
+        const text = typeof violation === 'string' ? violation : violation()
+        history.fail(`${text}:\n${[...hosts.values()].map(formatHost).join('\n')}`)
+      }
+      await this.step()
+    }
+  }
+
+  /** Executes the events in the steps `[from, to)` of the schedule, starting now. */
+  async injectFaults(from = 0, to: number = this.world.schedule.durationSteps): Promise<void> {
+    let now = from
+    for (const event of this.world.schedule.events.filter(({ at }) => from <= at && at < to)) {
+      for (; now < event.at; now++) await this.step()
+      if (event.kind === 'election') await this.#elect(event)
+      else this.perform(event)
+    }
+    for (; now < to; now++) await this.step()
+  }
+
+  perform(event: InstantEvent): void {
+    const host = event.member === 'leader' ? this.leader : this.world.hosts.get(event.member)
+    if (host === undefined) return
+    const { timeline, network } = this.world
+    const { id, process } = host
+    this.note({ ...event, member: id })
+    switch (event.kind) {
+      case 'crash':
+        if (event.site === undefined && event.diskCalls === 0) host.crash(event)
+        else host.pendingCrash = event
+        break
+      case 'restart':
+        void process?.shutDown(event.durationSteps)
+        break
+      case 'host fault': {
+        const { fault, durationSteps } = event
+        if (fault === 'pause')
+          timeline.after(durationSteps, network.inject({ kind: 'delay', to: id, delaySteps: durationSteps }))
+        host.inject(fault, durationSteps)
+        break
+      }
+      case 'clock':
+        host.skewMs += event.wallMs
+        process?.rush(event.ticks)
+        break
+      case 'isolate':
+        timeline.after(event.durationSteps, network.isolate(id))
+        break
+      case 'link':
+        timeline.after(event.durationSteps, network.inject(event.fault))
+        break
+      default:
+        this.performOwn(host, event)
+    }
+  }
+
+  heal(): void {
+    this.world.network.heal()
+    for (const host of this.world.hosts.values()) host.heal()
+  }
+
+  /**
+   * Heals only a quorum, and returns it. Healing everything would hide the bugs that a restart or a returning
+   * member cures.
+   */
+  breakMinority(): H[] {
+    const { schedule, hosts, network } = this.world
+    const { seed, lastingFault, lastingDelaySteps } = schedule
+    const random = new SeededRandom(seed, 'minority')
+    const quorum = new Set(hosts.values())
+    this.note('the faults end')
+    this.heal()
+    while (quorum.size - 1 > hosts.size / 2) {
+      const host = random.pick([this.leader, undefined]) ?? random.pick([...quorum])
+      if (!quorum.delete(host)) continue
+      this.note(`${this.#noun} ${host.id} stays ${lastingFault}`)
+      this.#breakForGood(host)
+    }
+    if (lastingDelaySteps > 0) {
+      this.note(`every link keeps a delay of ${lastingDelaySteps} steps`)
+      network.inject({ kind: 'delay', delaySteps: lastingDelaySteps })
+    }
+    return [...quorum]
+  }
+
+  protected stepHosts(): void {
+    for (const host of this.world.hosts.values()) host.step()
+  }
+
+  /** The voters campaign in turn, because one with a stale log or term loses. Returns as soon as one leads. */
+  async #elect(event: FaultEvent & ElectionEvent): Promise<void> {
+    const { hosts, network, timeline } = this.world
+    const { leader } = this
+    const others = event.order.toSorted((a, b) => Number(a === leader?.id) - Number(b === leader?.id))
+    const voters = others.splice(0, (others.length >> 1) + 1)
+    this.note({ ...event, order: voters })
+    const heal = network.partition(voters, event.isSplit ? others : [])
+    const isElected = (): boolean => this.leader !== leader && voters.includes(this.leader?.id ?? 0)
+    // Let the links of the last round come up again.
+    await this.step()
+    if (event.rival !== voters[0]) hosts.get(event.rival ?? 0)?.campaign()
+    for (const id of [...voters, ...voters]) {
+      if (!isElected()) hosts.get(id)?.campaign()
+      for (let step = 0; step < campaignSteps && !isElected(); step++) await this.step()
+    }
+    timeline.after(event.durationSteps, heal)
+  }
+
+  #breakForGood(host: H): void {
+    const { network, schedule } = this.world
+    const faults = {
+      down: () => host.crash({ isPowerLost: true, durationSteps: forever }),
+      isolated: () => network.isolate(host.id),
+      'unable to send': () => network.inject({ kind: 'drop', from: host.id }),
+      'unable to receive': () => network.inject({ kind: 'drop', to: host.id }),
+      'stuck on a hung disk': () => host.inject('hung disk', forever),
+    }
+    faults[schedule.lastingFault]()
+  }
+}

@@ -1,0 +1,116 @@
+/** A member's disk, together with the simulator's knowledge of its contents. */
+import { isDeepStrictEqual } from 'node:util'
+import type { SeededRandom } from '../../../failpoints/index.ts'
+import { HoldfastError } from '../../base/index.ts'
+import { SimulatedDisk } from '../../disk/index.ts'
+import { Path, readFileSync } from '../../files/index.ts'
+import { findJournal } from '../../journal/index.ts'
+
+export const storeDirectory = '/store'
+
+/** A flipped bit, and the bytes that end with it, by which to tell whether it has been overwritten. */
+interface Flip {
+  readonly path: string
+  readonly offset: number
+  readonly bit: number
+  readonly context: Buffer
+}
+
+const contextBytes = 64
+
+export class Volume {
+  disk: SimulatedDisk
+  /** The last index that an on-disk machine declared durable. */
+  syncedIndex = 0
+  /** Whether the volume was mounted by mistake, in place of the member's current one. */
+  isWrong = false
+  /** Whether a bit has ever flipped, which explains a repair. */
+  hasRotted = false
+  /** Whether the machine's checksum is wrong until its state is replaced. */
+  hasDiverged = false
+  #flips: readonly Flip[] = []
+
+  private constructor(disk: SimulatedDisk) {
+    this.disk = disk
+  }
+
+  static empty(random: SeededRandom): Volume {
+    return new Volume(
+      new SimulatedDisk({ seed: random.integer(0, 2 ** 32 - 1), delayTicks: random.pick([0, 0, 1]) }),
+    )
+  }
+
+  copy(): Volume {
+    const copy = new Volume(this.disk.kill())
+    copy.#flips = this.#flips
+    copy.hasRotted = this.hasRotted
+    return copy
+  }
+
+  /** Lists the files below `directory`, in an order that depends only on the seed. */
+  filesIn(directory: string): string[] {
+    const root = new Path(directory, this.disk.kill())
+    const list = (path: Path): string[] =>
+      path
+        .entries()
+        .flatMap(({ name, kind }) =>
+          kind === 'directory' ? list(path.join(name)) : path.join(name).absolute,
+        )
+    return root.exists() ? list(root).sort() : []
+  }
+
+  /** Flips a bit in the used part of a file. Returns false if there is nothing to corrupt. */
+  corrupt(path: string, random: SeededRandom): boolean {
+    const file = new Path(path, this.disk.kill())
+    const bytes = file.exists() ? readFileSync(file) : Buffer.alloc(0)
+    // Round up, because the last bytes may be a checksum of random ids, and happen to be zero.
+    const blocks = Math.ceil((bytes.findLastIndex((byte) => byte !== 0) + 1) / contextBytes)
+    const usedBytes = Math.min(blocks * contextBytes, bytes.length)
+    if (usedBytes === 0 || this.#flips.some((flip) => flip.path === path)) return false
+    const [offset, bit] = [random.integer(0, usedBytes - 1), random.integer(0, 7)]
+    this.disk.flipBit(path, offset, bit)
+    this.#flips = [...this.#flips, { path, offset, bit, context: this.#readContext(path, offset) }]
+    this.hasRotted = true
+    return true
+  }
+
+  /** Undoes all corruption, as copying the files from a backup would. Returns whether there was any. */
+  repair(): boolean {
+    const flips = this.#remainingFlips()
+    for (const { path, offset, bit } of flips) this.disk.flipBit(path, offset, bit)
+    this.#flips = []
+    return flips.length > 0
+  }
+
+  /**
+   * Undoes the corruption if it is in the log's last write. Until a later write proves that one durable, recovery
+   * must take it for torn. That is a limit of every log, and not a bug to find.
+   */
+  spareLastWrite(): void {
+    if (this.#flips.length === 0) return
+    const intact = this.copy()
+    intact.repair()
+    const end = findLogEnd(this.disk.kill())
+    if (end !== undefined && !isDeepStrictEqual(end, findLogEnd(intact.disk))) this.repair()
+  }
+
+  #remainingFlips(): Flip[] {
+    return this.#flips.filter(({ path, offset, context }) => this.#readContext(path, offset).equals(context))
+  }
+
+  #readContext(path: string, offset: number): Buffer {
+    const file = new Path(path, this.disk.kill())
+    if (!file.exists()) return Buffer.alloc(0)
+    return readFileSync(file).subarray(Math.max(0, offset + 1 - contextBytes), offset + 1)
+  }
+}
+
+function findLogEnd(disk: SimulatedDisk): readonly number[] | undefined {
+  try {
+    const { sequence, end } = findJournal(new Path(storeDirectory, disk), { log: 'log', kind: 'log' })
+    return [sequence, end]
+  } catch (error) {
+    if (error instanceof HoldfastError) return undefined
+    throw error
+  }
+}

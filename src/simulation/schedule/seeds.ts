@@ -1,0 +1,89 @@
+/** What `simulate` and `simulateEngine` share: the choice of seeds, and the report of a failure. */
+import {
+  checkBoolean,
+  checkIndex,
+  checkPositive,
+  HoldfastError,
+  InvalidArgumentError,
+} from '../../base/index.ts'
+import type { FaultSchedule } from './fault-schedule.ts'
+
+/** Options that select the runs of a simulation. */
+export interface SeedOptions<Fault> {
+  /** The faults that every run may include. Default: a different subset of all faults for each seed. */
+  readonly faults?: readonly Fault[] | undefined
+  /** Number of runs, each with its own seed. Default: 100 for `simulate`, and 10 for `simulateEngine`. */
+  readonly seeds?: number | undefined
+  /** Seed of the first run, a non-negative integer. Later runs use consecutive seeds. Default: random. */
+  readonly seed?: number | undefined
+  /** Whether to minimize the trace of a failure, which repeats the run many times. Default: true. */
+  readonly shrink?: boolean | undefined
+}
+
+export const seedOptionNames: readonly string[] = ['faults', 'seeds', 'seed', 'shrink']
+
+/** A failed check, and the events that led to it. */
+export interface ScheduleViolation {
+  readonly message: string
+  readonly trace: string
+  /** Shrinking preserves this, so that it does not drift to a later symptom. */
+  readonly rule?: string | undefined
+  /** The error that the code under test threw, if any. */
+  readonly cause?: unknown
+}
+
+/** A simulation found a violation. The message includes a trace, and {@link seed} reproduces it. */
+export class SimulationError extends HoldfastError {
+  readonly code = 'HOLDFAST_SIMULATION'
+  readonly reason = 'other'
+  readonly seed: number
+
+  constructor(seed: number, { message, trace, cause }: ScheduleViolation) {
+    super(
+      `Simulation failed with seed ${seed}: ${message}\n${trace && `Trace:\n${trace}\n`}` +
+        `To reproduce, pass \`seed: ${seed}\``,
+      cause === undefined ? undefined : { cause },
+    )
+    this.seed = seed
+  }
+}
+
+export function checkSeedOptions(options: SeedOptions<string>, knownFaults: readonly string[]): void {
+  const { seeds = 1, seed = 0, faults = [], shrink = true } = options
+  checkPositive('seeds', seeds)
+  checkIndex('seeds', seeds)
+  checkIndex('seed', seed)
+  checkBoolean('shrink', shrink)
+  if (!Array.isArray(faults) || !faults.every((fault) => knownFaults.includes(fault)))
+    throw new InvalidArgumentError(
+      'faults',
+      `Invalid faults: expected an array with any of ${knownFaults.join(', ')}`,
+    )
+}
+
+export function addReport<K extends string>(total: Record<K, number>, report: Record<K, number>): void {
+  for (const name of Object.keys(total) as K[]) total[name] += report[name]
+}
+
+const maxShrinkRuns = 100
+
+/**
+ * Returns the violation of the shortest failing schedule that it finds. It removes progressively smaller chunks
+ * of events, keeping each removal after which the run still fails (delta debugging, Zeller 1999).
+ */
+export async function minimize(
+  schedule: FaultSchedule,
+  original: ScheduleViolation,
+  run: (schedule: FaultSchedule) => Promise<{ readonly violation: ScheduleViolation | undefined }>,
+): Promise<ScheduleViolation> {
+  let [events, smallest, runs] = [schedule.events, original, 0]
+  for (let size = events.length; size > 0; size >>= 1) {
+    // Start at the end, where the events follow the violation.
+    for (let end = events.length; end > 0 && runs++ < maxShrinkRuns; end -= size) {
+      const fewer = events.filter((_, position) => position < end - size || position >= end)
+      const { violation } = await run({ ...schedule, events: fewer })
+      if (violation && violation.rule === original.rule) [events, smallest] = [fewer, violation]
+    }
+  }
+  return smallest
+}

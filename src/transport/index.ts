@@ -1,5 +1,0 @@
-/** Message and snapshot delivery between cluster members. */
-
-export { type TcpTransport, type TcpTransportOptions, tcpTransport } from './tcp-transport.ts'
-export type { TlsIdentity } from './tls-identity.ts'
-export type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'

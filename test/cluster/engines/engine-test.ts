@@ -1,0 +1,21 @@
+import { existsSync } from 'node:fs'
+import { describe, test } from 'vitest'
+import type { Protocol } from '../../../src/cluster/index.ts'
+
+const hasRaft = existsSync('dist/engines/etcd-raft.wasm')
+const hasPaxos = existsSync('dist/engines/omnipaxos.wasm')
+
+/** Declares a test that is skipped if the WebAssembly engine is missing. Building the engine requires Go. */
+export const engineTest = test.skipIf(!hasRaft)
+
+/** Like {@link engineTest}, for OmniPaxos. Building it requires Rust. */
+export const paxosTest = test.skipIf(!hasPaxos)
+
+/** Like {@link engineTest}, for a test that runs both engines. */
+export const bothEnginesTest = test.skipIf(!hasRaft || !hasPaxos)
+
+/** Declares the same tests once for each protocol. They are skipped if that protocol's engine is missing. */
+export function forEachProtocol(declare: (protocol: Protocol, test: typeof engineTest) => void): void {
+  describe('raft', () => declare('raft', engineTest))
+  describe('paxos', () => declare('paxos', paxosTest))
+}

@@ -1,0 +1,252 @@
+import dns from 'node:dns/promises'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { parseAddress } from '../../../src/cluster/tcp/address.ts'
+import { readFrames } from '../../../src/cluster/tcp/frames.ts'
+import {
+  encodeHandshake,
+  maxHandshakeBytes,
+  parseReply,
+  readReply,
+} from '../../../src/cluster/tcp/handshake.ts'
+import { type TlsIdentity, tcpTransport } from '../../../src/cluster/tcp/index.ts'
+import { freeAddress } from '../../free-ports.ts'
+import { Authority } from './certificates.ts'
+import { isOpensslMissing } from './openssl.ts'
+import {
+  eventually,
+  expectToReach,
+  peersOf,
+  recordedWarnings,
+  startMember,
+  type TestMemberOptions,
+} from './transports.ts'
+
+async function addresses(count: number): Promise<Map<number, string>> {
+  const members = new Map<number, string>()
+  for (let id = 1; id <= count; id++) members.set(id, await freeAddress())
+  return members
+}
+
+const tlsTest = test.skipIf(isOpensslMissing)
+
+test.for(['plain TCP', 'TLS'])(
+  'delivers messages in order and connects both ways over %s',
+  async (protocol, { skip }) => {
+    skip(protocol === 'TLS' && isOpensslMissing)
+    const tls = protocol === 'TLS' ? { tls: new Authority().identity('127.0.0.1') } : {}
+    const members = await addresses(2)
+    const member1 = await startMember({ id: 1, members, ...tls })
+    const member2 = await startMember({ id: 2, members, ...tls })
+    await expectToReach(member1, member2, 2)
+    await expectToReach(member2, member1, 1)
+    member2.received.length = 0
+    const texts = Array.from({ length: 1000 }, (_, at) => `${at}`)
+    for (const text of texts) member1.transport.send([2], [Buffer.from(text)])
+    await eventually(() => expect(member2.received).toContain('1: 999'))
+    expect(member2.received.filter((text) => text !== '1: hello')).toEqual(texts.map((text) => `1: ${text}`))
+  },
+)
+
+test('reconnects to a restarted member', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members })
+  const before = await startMember({ id: 2, members })
+  await expectToReach(member1, before, 2)
+  await before.transport.close()
+  const after = await startMember({ id: 2, members })
+  await expectToReach(member1, after, 2)
+  await expectToReach(after, member1, 1)
+  expect(member1.links.join()).toMatch(/2 up.*2 down.*2 up$/)
+})
+
+interface Fixture {
+  readonly members: ReadonlyMap<number, string>
+  readonly authority: Authority
+  /** Valid credentials, shared by all members in the test. */
+  readonly tls: TlsIdentity
+}
+
+/** Peers that member 1 must reject, with the warning expected on each side. */
+const rejections: Record<
+  string,
+  {
+    readonly options: (fixture: Fixture) => Partial<TestMemberOptions>
+    readonly serverWarning: string
+    readonly clientWarning?: string
+  }
+> = {
+  'a member of another cluster': {
+    options: () => ({ cluster: 'other' }),
+    serverWarning: 'cluster name mismatch: expected "test", got "other"',
+  },
+  'a connection intended for another member': {
+    options: ({ members }) => ({ members: new Map([[3, members.get(1) ?? '']]) }),
+    serverWarning: 'a connection for member 3 reached member 1',
+  },
+  'a certificate for another host': {
+    options: ({ authority }) => ({ tls: authority.identity('127.0.0.9') }),
+    serverWarning: 'invalid certificate for member 2 at 127.0.0.1',
+  },
+  'a certificate from another CA': {
+    options: ({ tls }) => ({ tls: { ...new Authority().identity('127.0.0.1'), ca: tls.ca } }),
+    serverWarning: "not trusted by the cluster's CA",
+  },
+  'a member that trusts another CA': {
+    options: ({ tls }) => ({ tls: { ...tls, ca: new Authority().identity('127.0.0.1').ca } }),
+    serverWarning: 'TLS handshake failed',
+    clientWarning: 'self-signed certificate in certificate chain',
+  },
+}
+
+tlsTest.each(Object.entries(rejections))('rejects %s and warns on both sides', async (_, rejection) => {
+  const { options, serverWarning, clientWarning = serverWarning } = rejection
+  const warnings = recordedWarnings()
+  const members = await addresses(3)
+  const address = members.get(2) ?? ''
+  const authority = new Authority()
+  const tls = authority.identity('127.0.0.1')
+  await startMember({ id: 1, members, tls })
+  const other = await startMember({ id: 2, members, address, tls, ...options({ members, authority, tls }) })
+  await eventually(() => {
+    expect(
+      warnings.find((text) => !text.startsWith('No connection to') && text.includes(serverWarning)),
+    ).toBeDefined()
+    expect(
+      warnings.find((text) => text.startsWith('No connection to') && text.includes(clientWarning)),
+    ).toBeDefined()
+  })
+  expect(other.received).toEqual([])
+})
+
+test('rejects a second process with the same member id and stays connected to the first', async () => {
+  const warnings = recordedWarnings()
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members })
+  const member2 = await startMember({ id: 2, members })
+  await expectToReach(member1, member2, 2)
+  await expectToReach(member2, member1, 1)
+  const second = await startMember({ id: 2, members, address: await freeAddress() })
+  await eventually(() => expect(warnings.join()).toContain('Check for a duplicate member id'))
+  await expectToReach(member1, member2, 2)
+  second.transport.send([1], [Buffer.from('my vote')])
+  await expectToReach(member2, member1, 1)
+  expect(member1.received).not.toContain('2: my vote')
+  expect(second.received).toEqual([])
+})
+
+test('reports where a peer claims to be, and dials it there only when told to', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const address = await freeAddress()
+  const member1 = await startMember({ id: 1, members })
+  const moved = await startMember({ id: 2, members, address })
+  await expectToReach(member1, moved, 2)
+  expect(member1.greetings[0]).toBe(`2 at ${address}`)
+  moved.transport.send([1], [Buffer.from('too early')])
+  member1.transport.setPeers(peersOf(1, new Map([[2, address]])))
+  await expectToReach(moved, member1, 1)
+  expect(member1.received).not.toContain('2: too early')
+})
+
+/** Sends a hello from member 2 over TLS. Returns the reply, and a ticket with which to resume the session. */
+async function greet(to: string, address: string, options: ConnectionOptions) {
+  const socket = connectTls({ ...parseAddress(to), ...options })
+  onTestFinished(() => void socket.destroy())
+  const ticket = new Promise<Buffer>((resolve) => socket.once('session', resolve))
+  const hello = { cluster: 'test', from: 2, to: 1, address, processId: 'p', snapshotBytes: undefined }
+  await once(socket, 'secureConnect')
+  const isResumed = socket.isSessionReused()
+  socket.write(encodeHandshake(hello))
+  const frames = readFrames(socket, { maxPayloadBytes: maxHandshakeBytes })
+  return { reply: await readReply(frames).then(() => 'accepted', String), isResumed, ticket }
+}
+
+tlsTest('a resumed session without a certificate fails the CA check', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const [address1 = '', address2 = ''] = members.values()
+  const tls = new Authority().identity('127.0.0.1')
+  const member1 = await startMember({ id: 1, members, tls })
+  const first = await greet(address1, address2, { ca: tls.ca })
+  const second = await greet(address1, address2, { ca: tls.ca, session: await first.ticket })
+  expect(second.isResumed).toBe(true)
+  for (const { reply } of [first, second]) expect(reply).toContain("not trusted by the cluster's CA")
+  expect(member1.greetings).toEqual([])
+})
+
+tlsTest('a certificate for the claimed host does not pass for the host that is dialed', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const authority = new Authority()
+  await startMember({ id: 1, members, tls: authority.identity('127.0.0.1') })
+  const { reply } = await greet(members.get(1) ?? '', '127.0.0.9:1', authority.identity('127.0.0.9'))
+  expect(reply).toContain(`invalid certificate for member 2 at ${members.get(2)}`)
+})
+
+test('binds the listen address once its name resolves', async () => {
+  const warnings = recordedWarnings()
+  const lookup = vi.spyOn(dns, 'lookup')
+  onTestFinished(() => lookup.mockRestore())
+  lookup.mockRejectedValueOnce(Object.assign(new Error('ENOTFOUND'), { syscall: 'getaddrinfo' }))
+  lookup.mockResolvedValue({ address: '127.0.0.1', family: 4 })
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members, listen: `pod-0:${members.get(1)?.split(':')[1]}` })
+  await expectToReach(member1, await startMember({ id: 2, members }), 2)
+  expect(warnings.join()).toMatch(/Cannot listen on pod-0.*Retrying/)
+})
+
+tlsTest(
+  'uses reloaded credentials in both directions, and keeps them if the next ones are invalid',
+  async () => {
+    recordedWarnings()
+    const members = await addresses(2)
+    const [old, tls] = [new Authority().identity('127.0.0.1'), new Authority().identity('127.0.0.1')]
+    const member1 = await startMember({ id: 1, members, tls: old })
+    member1.transport.setTls(tls)
+    for (const wrong of [{ key: old.key }, { key: '' }, { ca: '' }])
+      expect(() => member1.transport.setTls({ ...tls, ...wrong })).toThrow('Invalid TLS credentials')
+    const member2 = await startMember({ id: 2, members, tls })
+    await expectToReach(member1, member2, 2)
+    await expectToReach(member2, member1, 1)
+  },
+)
+
+test('accepts a newer peer only if the protocol ranges overlap', () => {
+  const reply = (minProtocol: number) =>
+    parseReply(
+      Buffer.from(JSON.stringify({ minProtocol, protocol: 9, processId: 'a', received: 0, extra: 1 })),
+    )
+  expect(reply(4).processId).toBe('a')
+  expect(() => reply(5)).toThrow('no common protocol version: expected 4 to 4, got 5 to 9')
+})
+
+test.each(['10.0.0.1', '10.0.1:7001', '10.0.0.256:1', '0.0.0.0:1', '[::]:1', 'a:0', 'a:65536', 'a,b:1'])(
+  'rejects the address %s',
+  (address) => expect(() => tcpTransport().checkAddress?.(address)).toThrow('Invalid member address'),
+)
+
+test('accepts members during a flood of idle connections', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const member1 = await startMember({ id: 1, members })
+  const port = Number(members.get(1)?.split(':')[1])
+  const silent = Array.from({ length: 300 }, () => connect(port, '127.0.0.1').on('error', () => {}))
+  onTestFinished(() => silent.forEach((socket) => void socket.destroy()))
+  const member2 = await startMember({ id: 2, members })
+  await expectToReach(member1, member2, 2)
+  await eventually(() =>
+    expect(silent.filter((socket) => socket.destroyed).length).toBeGreaterThanOrEqual(200),
+  )
+})
+
+test('rejects a listen address that is in use and suggests a fix', async () => {
+  const members = await addresses(1)
+  await startMember({ id: 1, members })
+  await expect(startMember({ id: 1, members })).rejects.toThrow(
+    /Cannot listen on .*EADDRINUSE.*Assign member 1/,
+  )
+})

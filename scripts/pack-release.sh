@@ -25,7 +25,7 @@ echo '{ "private": true }' >package.json
 npm install --silent --ignore-scripts --no-audit --no-fund "$directory"/holdfast-*.tgz
 node_modules/.bin/holdfast-conformance --version
 node --input-type=module -e "
-  import { openKeyValue } from 'holdfast/kv'
+  import { openKeyValue } from 'holdfast/cluster'
   import { MemoryNetwork } from 'holdfast/simulation'
   for (const protocol of ['raft', 'paxos']) {
     const transport = new MemoryNetwork().transport()

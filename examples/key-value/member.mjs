@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { InvalidArgumentError, NotCommittedError, OutcomeUnknownError, ResultLostError } from 'holdfast'
-import { openKeyValue } from 'holdfast/kv'
+import { openKeyValue } from 'holdfast/cluster'
 import { refuseForeignRequest } from './same-origin.mjs'
 
 const id = Number(process.argv[2])

@@ -3,8 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { LockLostError } from 'holdfast'
-import { openKeyValue } from 'holdfast/kv'
+import { LockLostError, openKeyValue } from 'holdfast/cluster'
 
 const port = Number(process.env.PORT ?? 8080)
 const members = Object.fromEntries([1, 2, 3].map((id) => [id, `127.0.0.1:${port + id}`]))

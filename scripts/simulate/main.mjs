@@ -9,7 +9,8 @@
  */
 import console from 'node:console'
 import { isDeepStrictEqual, parseArgs } from 'node:util'
-import { SimulationError, simulate } from 'holdfast/simulation'
+import { simulate } from 'holdfast/cluster'
+import { SimulationError } from 'holdfast/simulation'
 import { machines } from './machines.mjs'
 
 const { values } = parseArgs({

@@ -1,24 +1,52 @@
 /**
- * State machine replication with Raft or Paxos. Start with {@link openMember}.
+ * State machine replication with Raft or Paxos. Start with {@link openMember} or {@link openKeyValue}, and
+ * test your machine with {@link simulate}.
+ *
+ * This entry point is outside the promise of a stable API: any minor release may change it.
  * @module holdfast/cluster
  */
+
+export type { Protocol } from '../base/index.ts'
 export {
   type CallOptions,
+  type ConditionOptions,
+  EngineFailedError,
+  type KeyValue,
+  type KeyValueData,
+  type KeyValueOptions,
+  type KeyValuePage,
+  type KeyValueScanOptions,
+  LockLostError,
+  type LockOptions,
+  type LockTask,
+  type MachineContext,
   type Member,
+  MemberDamagedError,
   type MemberEvent,
+  MemberFailedError,
   type MemberOptions,
+  MemberRemovedError,
   type MemberStatus,
+  MemberTimeoutError,
+  openKeyValue,
   openMember,
-  type Protocol,
-} from '../cluster/index.ts'
-export {
-  type PeerAddress,
+  type PutOptions,
+  QuorumLossError,
+  type SimulateOptions,
+  type SimulationReport,
+  StaleStoreError,
+  StateDivergedError,
+  simulate,
   type TcpTransport,
   type TcpTransportOptions,
   type TlsIdentity,
-  type Transport,
-  type TransportMember,
-  type TransportReceiver,
   tcpTransport,
-} from '../cluster/tcp/index.ts'
+} from '../cluster/index.ts'
+export type {
+  PeerAddress,
+  Transport,
+  TransportMember,
+  TransportReceiver,
+} from '../network/index.ts'
 export type { LeaderTask } from '../replica/index.ts'
+export type { SimulatedFault } from '../simulation/index.ts'

@@ -8,7 +8,6 @@ export {
   CompactedError,
   CorruptionError,
   type DiscardedTail,
-  EngineFailedError,
   type FailureEvent,
   type FailureReason,
   FeatureDisabledError,
@@ -20,9 +19,6 @@ export {
   LogGapError,
   LogLockedError,
   LogNotFoundError,
-  MemberFailedError,
-  MemberRemovedError,
-  MemberTimeoutError,
   type OpenEvent,
   type OperationEvent,
   PoisonedError,
@@ -34,17 +30,10 @@ export {
   UnavailableError,
   WriteFailedError,
 } from '../base/index.ts'
-// The errors of higher layers come from their own files, so that a program that needs only a log loads no
-// more.
-export {
-  LockLostError,
-  MemberDamagedError,
-  QuorumLossError,
-  StaleStoreError,
-  StateDivergedError,
-} from '../cluster/context/errors.ts'
 export { bytesCodec, type Codec, createCborCodec } from '../codec/index.ts'
 export { type FileSystem, nodeFileSystem, type OpenFile } from '../files/index.ts'
+// The errors of higher layers come from their own files, so that a program that needs only a log loads no
+// more.
 export {
   NotServingError,
   QuotaExceededError,

@@ -1,19 +1,7 @@
 /**
- * A replicated key-value store, and the state machines behind it. Start with {@link openKeyValue}.
+ * Key-value state machines: {@link FileStateMachine} and {@link LmdbStateMachine}.
  * @module holdfast/kv
  */
-export {
-  type ConditionOptions,
-  type KeyValue,
-  type KeyValueData,
-  type KeyValueOptions,
-  type KeyValuePage,
-  type KeyValueScanOptions,
-  type LockOptions,
-  type LockTask,
-  openKeyValue,
-  type PutOptions,
-} from '../cluster/index.ts'
 export {
   type ApplyResult,
   type BatchCommand,

@@ -1,5 +1,7 @@
 /**
  * The interface of a state machine, {@link Machine}, and the {@link Replica} that runs one on your own engine.
+ *
+ * This entry point is outside the promise of a stable API: any minor release may change it.
  * @module holdfast/replica
  */
 export {

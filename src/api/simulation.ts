@@ -1,8 +1,9 @@
 /**
- * Deterministic simulation of your state machine, with {@link simulate}, or your engine, with
- * {@link simulateEngine}.
+ * Deterministic simulation of your consensus engine. Start with {@link simulateEngine}.
  * @module holdfast/simulation
  */
+
+export { type LinkFault, MemoryNetwork, type MemoryNetworkOptions } from '../network/index.ts'
 export {
   assertDurable,
   type EngineContext,
@@ -10,18 +11,10 @@ export {
   type EngineNode,
   type EngineReport,
   type EngineStatus,
-  type LinkFault,
-  type MachineContext,
-  MemoryNetwork,
-  type MemoryNetworkOptions,
   type PaxosClaim,
   type PaxosEngineOptions,
   type RaftClaim,
   type RaftEngineOptions,
-  type SimulatedFault,
-  type SimulateOptions,
   SimulationError,
-  type SimulationReport,
-  simulate,
   simulateEngine,
 } from '../simulation/index.ts'

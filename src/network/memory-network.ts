@@ -1,7 +1,7 @@
 /** An in-process network that can partition members and drop, delay and duplicate their messages. */
 import { checkIndex, checkOptions, checkPositive, formatValue, InvalidArgumentError } from '../base/index.ts'
-import type { Transport } from '../cluster/tcp/index.ts'
 import { MemoryTransport, type Wires } from './memory-transport.ts'
+import type { Transport } from './transport.ts'
 
 /** Options of {@link MemoryNetwork}. */
 export interface MemoryNetworkOptions {

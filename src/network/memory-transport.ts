@@ -4,7 +4,7 @@
  * It connects by the same rules as the TCP transport, so that configuration mistakes have the same effects: a
  * member receives messages only from the peers that it has dialed, and sends only to those that dial it.
  */
-import type { PeerAddress, Transport, TransportMember, TransportReceiver } from '../cluster/tcp/index.ts'
+import type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'
 
 /** The network operations that a transport uses. */
 export interface Wires {

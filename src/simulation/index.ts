@@ -3,10 +3,6 @@
  * `docs/reference/simulation.md` and `docs/embed.md`.
  */
 
-export { type SimulateOptions, simulate } from '../cluster/simulation/simulate.ts'
-export type { MachineContext } from '../cluster/simulation/tested-machine.ts'
-export type { SimulationReport } from '../cluster/simulation/world.ts'
-export { type LinkFault, MemoryNetwork, type MemoryNetworkOptions } from '../network/memory-network.ts'
 export type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine/engine.ts'
 export {
   type EngineFault,
@@ -14,6 +10,35 @@ export {
   type RaftEngineOptions,
   simulateEngine,
 } from './engine/simulate-engine.ts'
-export { assertDurable, type PaxosClaim, type RaftClaim } from './hosts/claims.ts'
+export {
+  assertDurable,
+  DurableStore,
+  formatBreach,
+  type PaxosClaim,
+  type RaftClaim,
+  stateOf,
+} from './hosts/claims.ts'
+export { type Environment, Host, type HostProcess, restartSteps } from './hosts/host.ts'
+export { createDate } from './hosts/process-globals.ts'
+export { forever, type OwnEvent, SimulatedCluster } from './hosts/simulated-cluster.ts'
+export { epochMs, stepMs, Timeline, tickMs, wrongClockMs } from './hosts/timeline.ts'
+export { storeDirectory, Volume } from './hosts/volume.ts'
+export {
+  type ClientRequest,
+  crashSites,
+  type FaultSchedule,
+  formatRequest,
+  type OperatorAction,
+} from './schedule/fault-schedule.ts'
+export { generateSchedule } from './schedule/generate-schedule.ts'
 export type { SimulatedFault } from './schedule/scenarios.ts'
-export { type SeedOptions, SimulationError } from './schedule/seeds.ts'
+export { faultScenarios } from './schedule/scenarios.ts'
+export {
+  addReport,
+  checkSeedOptions,
+  minimize,
+  type ScheduleViolation,
+  type SeedOptions,
+  SimulationError,
+  seedOptionNames,
+} from './schedule/seeds.ts'

@@ -2,10 +2,11 @@
 import { cpSync, existsSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
+import type { Protocol } from '../../src/base/index.ts'
 import { createBackup, restoreBackup } from '../../src/cli/backup/copy-stores.ts'
-import { type KeyValue, openKeyValue, openMember, type Protocol } from '../../src/cluster/index.ts'
+import { type KeyValue, openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { MemoryNetwork } from '../../src/simulation/index.ts'
+import { MemoryNetwork } from '../../src/network/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 

@@ -1,6 +1,7 @@
 /** Handovers, stalls, and the limits that hold during them. */
 import { expect, vi } from 'vitest'
-import { InvalidArgumentError, MemberTimeoutError } from '../../src/base/index.ts'
+import { InvalidArgumentError } from '../../src/base/index.ts'
+import { MemberTimeoutError } from '../../src/cluster/index.ts'
 import { NoQuorumError, OverloadedError } from '../../src/replica/index.ts'
 import { stepsPerTick } from '../../src/simulation/hosts/timeline.ts'
 import { forEachProtocol } from './engines/engine-test.ts'

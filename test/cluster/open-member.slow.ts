@@ -11,22 +11,22 @@ import {
   InvalidArgumentError,
   LogLockedError,
   LogNotFoundError,
-  MemberFailedError,
+  type Protocol,
 } from '../../src/base/index.ts'
 import {
   askMember,
+  MemberFailedError,
   type MemberOptions,
   openKeyValue,
   openMember,
-  type Protocol,
 } from '../../src/cluster/index.ts'
 import { bytesCodec } from '../../src/codec/index.ts'
 import { openLog } from '../../src/log/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
+import { MemoryNetwork } from '../../src/network/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { NoQuorumError } from '../../src/replica/index.ts'
-import { MemoryNetwork } from '../../src/simulation/index.ts'
 import { freeAddress } from '../free-ports.ts'
 import { failuresIn, valueIn } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'

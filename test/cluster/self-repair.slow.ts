@@ -1,8 +1,8 @@
 /** Damage stays on one member, which repairs it from a peer if its vote and the end of its log are intact. */
 import { Registry } from 'prom-client'
 import { expect } from 'vitest'
-import { MemberFailedError } from '../../src/base/index.ts'
-import { MemberDamagedError, type Protocol } from '../../src/cluster/index.ts'
+import type { Protocol } from '../../src/base/index.ts'
+import { MemberDamagedError, MemberFailedError } from '../../src/cluster/index.ts'
 import type { SimulatedDisk } from '../../src/disk/index.ts'
 import { Path, removeTree } from '../../src/files/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'

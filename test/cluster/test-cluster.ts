@@ -1,9 +1,9 @@
 /** The simulator's cluster, which follows the script of a test instead of a random schedule. */
 import assert from 'node:assert/strict'
+import type { Protocol } from '../../src/base/index.ts'
 import type { MemberChange } from '../../src/cluster/context/membership.ts'
-import type { Protocol } from '../../src/cluster/index.ts'
 import type { RunningMember } from '../../src/cluster/member/running-member.ts'
-import { MemoryNetwork } from '../../src/network/memory-network.ts'
+import { MemoryNetwork } from '../../src/network/index.ts'
 import type { Environment } from '../../src/simulation/hosts/host.ts'
 import { type OwnEvent, SimulatedCluster } from '../../src/simulation/hosts/simulated-cluster.ts'
 import { stepsPerTick, Timeline } from '../../src/simulation/hosts/timeline.ts'

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { openLog } from '../../dist/src/api/holdfast.js'
+import { MemoryNetwork } from '../../dist/src/api/simulation.js'
 import { encodeMessage } from '../../dist/src/cluster/context/message.js'
 import { encodePeerReport, reportVersions } from '../../dist/src/cluster/context/peer-report.js'
 import { encodeRaftMessage, raftMessageTypes } from '../../dist/src/cluster/engines/raft-message.js'
@@ -17,7 +18,6 @@ import { encodePacket } from '../../dist/src/cluster/paxos/packet.js'
 import { encodeHandshake } from '../../dist/src/cluster/tcp/handshake.js'
 import { openLmdbLog } from '../../dist/src/log/lmdb-log/index.js'
 import { encodeEnvelope, stampEnvelope } from '../../dist/src/replica/envelope.js'
-import { MemoryNetwork } from '../../dist/src/simulation/index.js'
 
 function recordLog(log) {
   for (let index = 0; index < 100; index++) {

@@ -13,7 +13,7 @@ import { freeAddress } from '../free-ports.ts'
 const program = `
   import assert from 'node:assert/strict'
   import { setTimeout } from 'node:timers/promises'
-  import { openKeyValue } from 'holdfast/kv'
+  import { openKeyValue } from 'holdfast/cluster'
   const [address, step] = process.argv.slice(1)
   const events = []
   const kv = await openKeyValue({

@@ -5,7 +5,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { expect, vi } from 'vitest'
-import type { Protocol } from '../../src/cluster/index.ts'
+import type { Protocol } from '../../src/base/index.ts'
 import { Deployment } from '../cluster/deployment.ts'
 import { Authority } from '../cluster/tcp/certificates.ts'
 import { freeAddress } from '../free-ports.ts'

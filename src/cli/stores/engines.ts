@@ -2,7 +2,6 @@
 
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import { identityCodec, identityKey } from '../../cluster/index.ts'
 import { createCborCodec } from '../../codec/index.ts'
 import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
 import { readCodecName } from '../../log/index.ts'
@@ -24,6 +23,7 @@ import {
 } from '../../raft/index.ts'
 import type { ReplicaEntry } from '../../replica/index.ts'
 import { describeTermlessLog, type LogTermView } from '../../snapshots/index.ts'
+import { readOwner, type StoreOwner } from '../cluster/store-owner.ts'
 import {
   decodeReplicaEntry,
   type ReplicaRecords,
@@ -62,8 +62,8 @@ export interface EngineAdapter {
   readonly replica?: ReplicaRecords | undefined
   /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
   readonly hasOwnSnapshot?: boolean
-  /** Whether `openMember` wrote the log, so that its membership changes are understood. */
-  readonly isClusterMember?: boolean
+  /** The cluster member that wrote the log, if one did. */
+  readonly owner?: StoreOwner | undefined
   readonly raft?: RaftState
   /** @throws {CorruptionError} If the entry contradicts the metadata. */
   validate(entry: LogEntry): void
@@ -75,7 +75,7 @@ export interface EngineAdapter {
 
 export function detectEngine(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   // A member that is waiting for its first snapshot has an identity, but no metadata of its engine yet.
-  const owner = readMeta(view, identityKey, identityCodec.decode)
+  const owner = readOwner(view)
   const uses = (protocol: string): boolean =>
     owner?.protocol === protocol || view.metaKeys().some((key) => key.startsWith(`${protocol}.`))
   return uses('raft') ? raft(view, salvaged) : uses('paxos') ? paxos(view, salvaged) : plain(view)
@@ -98,7 +98,7 @@ function plain(view: LogView): EngineAdapter {
 }
 
 function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
-  const owner = readMeta(view, identityKey, identityCodec.decode)
+  const owner = readOwner(view)
   const metadata = readMeta(view, raftMetaKeys.logMetadata, decodeRaftLogMetadata) ?? {
     boundary: noLogId,
     terms: termsOfEntries(view),
@@ -127,7 +127,7 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     prefix: 'raft.',
     isDense: true,
     replica,
-    isClusterMember: owner !== undefined,
+    owner,
     raft: state,
     positions: {
       name: view.name,
@@ -172,7 +172,7 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       let currentTerm = Math.max(vote.currentTerm, (terms.at(-1) ?? base).term)
       if (newClusterAfterTerm !== undefined) {
         currentTerm = Math.max(currentTerm, newClusterAfterTerm) + 1
-        if (owner) meta.set(identityKey, identityCodec.encode({ ...owner, isRestored: true }))
+        if (owner) meta.set(...owner.restoredIdentity)
       }
       if (currentTerm > vote.currentTerm)
         meta.set(raftMetaKeys.vote, encodeVote({ currentTerm, votedFor: undefined }))
@@ -202,7 +202,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     snapshotCodec: named(paxosKeys.snapshotCodec),
   })
   const common = plain(view)
-  const owner = readMeta(view, identityKey, identityCodec.decode)
+  const owner = readOwner(view)
   const replica = readReplicaRecords(view)
   const decidedIndex = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, view.nextIndex)
   return {
@@ -214,7 +214,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     kind: 'Paxos storage',
     prefix: 'paxos.',
     isDense: owner !== undefined,
-    isClusterMember: owner !== undefined,
+    owner,
     hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
     positions: {
       ...describeTermlessLog(view, decidedIndex),
@@ -238,7 +238,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       // A stop sign follows the last entry, so remove it if that entry is removed.
       if (end < view.nextIndex) meta.set(paxosKeys.stopsign, undefined)
       if (newClusterAfterTerm !== undefined && owner) {
-        meta.set(identityKey, identityCodec.encode({ ...owner, isRestored: true }))
+        meta.set(...owner.restoredIdentity)
         // An accepted entry may have been acknowledged, although this store has not recorded its decision.
         meta.set(paxosKeys.decidedIdx, encodeNumber(end))
         meta.set(paxosKeys.stopsign, undefined)

@@ -1,5 +1,4 @@
 /** Plans how to truncate a corrupt log so that its node can start again. */
-import { reduceMembership } from '../../cluster/index.ts'
 import { type ControlRecord, ControlState, decodeControlRecord } from '../../replica/index.ts'
 import type { CutRequest, LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
@@ -51,7 +50,7 @@ function rebuildControlRecord(
 ): { controlRecord: Uint8Array; isExact: boolean } {
   let isExact = true
   const reduce = (current: Uint8Array | undefined, change: Uint8Array, index: number) => {
-    if (engine.isClusterMember) return current && reduceMembership(current, change, index)
+    if (engine.owner) return current && engine.owner.reduceMembership(current, change, index)
     // Another engine's reducer is unknown here, so assume the default one.
     isExact = false
     return change

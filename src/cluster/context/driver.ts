@@ -3,12 +3,12 @@
  * status, limits and shutdown. A protocol supplies a store, and a loop that drives its engine.
  */
 
-import type { LogId } from '../../base/index.ts'
+import type { LogId, Protocol } from '../../base/index.ts'
 import type { StoreOptions } from '../../journal/index.ts'
 import type { LogStore } from '../../log/index.ts'
 import type { ReplicaLog } from '../../replica/index.ts'
 import type { IncomingSnapshot, SnapshotStore } from '../../snapshots/index.ts'
-import type { MemberTuning, Protocol } from './member-tuning.ts'
+import type { MemberTuning } from './member-tuning.ts'
 import type { ClusterMembership } from './membership.ts'
 import type { ReceivedMessage } from './message.ts'
 import type { RestoreFloors } from './restore-floors.ts'

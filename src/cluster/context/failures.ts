@@ -4,11 +4,10 @@ import {
   CorruptionError,
   causesOf,
   findStorageFailure,
-  MemberFailedError,
   ReplicaMismatchError,
   SnapshotError,
 } from '../../base/index.ts'
-import { MemberDamagedError, StateDivergedError } from './errors.ts'
+import { MemberDamagedError, MemberFailedError, StateDivergedError } from './errors.ts'
 
 /** Returns the cause of `error` if it is data that was lost or corrupted, and that a peer may supply. */
 export function findDamage(error: unknown): Error | undefined {

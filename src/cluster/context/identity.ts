@@ -1,17 +1,13 @@
 /** Binds a store to one member of one cluster. The identity is written to the log metadata on first open. */
 
-import {
-  FormatVersionError,
-  IdentityMismatchError,
-  InvalidArgumentError,
-  MemberRemovedError,
-} from '../../base/index.ts'
+import type { Protocol } from '../../base/index.ts'
+import { FormatVersionError, IdentityMismatchError, InvalidArgumentError } from '../../base/index.ts'
 import { type Codec, createCborCodec } from '../../codec/index.ts'
 import type { LogStore } from '../../log/index.ts'
 import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../../replica/index.ts'
 import type { ProtocolStore } from './driver.ts'
-import { StaleStoreError } from './errors.ts'
-import type { Clock, Protocol } from './member-tuning.ts'
+import { MemberRemovedError, StaleStoreError } from './errors.ts'
+import type { Clock } from './member-tuning.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
 import type { MemberRun, PeerRecord } from './peer-report.ts'
 import { restoreFloors } from './restore-floors.ts'

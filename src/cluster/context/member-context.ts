@@ -1,8 +1,8 @@
 /** The resources and state that the parts of a running member share. */
 import type { LogId } from '../../base/index.ts'
+import type { Transport } from '../../network/index.ts'
 import type { Replica, ReplicaRuntime } from '../../replica/index.ts'
 import type { Role } from '../engines/index.ts'
-import type { Transport } from '../tcp/index.ts'
 import type { Driver, ProtocolStore } from './driver.ts'
 import type { MemberEvent } from './events.ts'
 import type { StoredIdentity } from './identity.ts'

@@ -1,8 +1,15 @@
 /** The options that apply to both real and simulated members. */
 
-import { checkIndex, formatValue, InvalidArgumentError, invalidArgument } from '../../base/index.ts'
+import {
+  checkIndex,
+  formatValue,
+  InvalidArgumentError,
+  invalidArgument,
+  type Protocol,
+  resolveProtocol,
+} from '../../base/index.ts'
+import type { Transport } from '../../network/index.ts'
 import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../../replica/index.ts'
-import type { Transport } from '../tcp/index.ts'
 import type { MemberEvent } from './events.ts'
 
 /** Interval of ticks, and of the leader's heartbeats. */
@@ -10,9 +17,6 @@ export const tickMs = 100
 const minElectionTimeoutMs = 3 * tickMs
 /** A term of Paxos has two decimal digits for the leader's position among the voters. */
 const maxPaxosMembers = 99
-
-/** A consensus protocol: Raft as in etcd's raft library, or Paxos as in OmniPaxos. */
-export type Protocol = 'raft' | 'paxos'
 
 export type Clock = NonNullable<ReplicaTuning['clock']>
 
@@ -95,11 +99,6 @@ export function resolveMemberLimits(tuning: MemberTuning): MemberLimits {
     electionTicks,
     maxRetainedLogBytes,
   }
-}
-
-export function resolveProtocol(protocol: unknown = 'raft'): Protocol {
-  if (protocol === 'raft' || protocol === 'paxos') return protocol
-  throw invalidArgument('protocol', '"raft" or "paxos"', protocol)
 }
 
 export function checkMemberCount(protocol: Protocol, count: number): void {

@@ -3,8 +3,10 @@
  *
  * It is JSON, and unknown fields are ignored, so that a later release can extend it.
  */
+
+import type { Protocol } from '../../base/index.ts'
 import type { StateChecksum } from '../../replica/index.ts'
-import type { Clock, Protocol } from './member-tuning.ts'
+import type { Clock } from './member-tuning.ts'
 
 /** The newest and oldest versions of the member protocol that this release supports. */
 export const reportVersions = { version: 3, minVersion: 3 } as const

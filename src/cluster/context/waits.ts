@@ -1,11 +1,6 @@
 /** Timeouts and condition waits without timers, so that a simulation controls them. */
-import {
-  checkOptions,
-  checkPositive,
-  formatValue,
-  InvalidArgumentError,
-  MemberTimeoutError,
-} from '../../base/index.ts'
+import { checkOptions, checkPositive, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { MemberTimeoutError } from './errors.ts'
 
 /** Limits of one call on a member. */
 export interface CallOptions {

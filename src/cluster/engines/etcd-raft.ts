@@ -7,7 +7,7 @@
 
 import assert from 'node:assert/strict'
 import { randomFillSync } from 'node:crypto'
-import { CompactedError, EngineFailedError, type LogId, UnavailableError } from '../../base/index.ts'
+import { CompactedError, type LogId, UnavailableError } from '../../base/index.ts'
 import { encodeFields, FieldReader } from '../../codec/index.ts'
 import type { EtcdRaftStorage, RaftEntry } from '../../raft/index.ts'
 import type { EngineEntry } from './engine.ts'
@@ -19,6 +19,7 @@ import {
   type Ready,
   roles,
 } from './engine.ts'
+import { EngineFailedError } from './errors.ts'
 import { loadEngine } from './load-engine.ts'
 import {
   decodeRaftMessage,

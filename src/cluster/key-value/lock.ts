@@ -12,9 +12,9 @@
  * @see Kleppmann 2016, "How to do distributed locking"
  */
 import { randomUUID } from 'node:crypto'
-import { checkFunction, checkOptions, invalidArgument, MemberTimeoutError } from '../../base/index.ts'
+import { checkFunction, checkOptions, invalidArgument } from '../../base/index.ts'
 import { type ApplyResult, keyToString, type WatchEvent } from '../../kv/index.ts'
-import { LockLostError } from '../context/errors.ts'
+import { LockLostError, MemberTimeoutError } from '../context/errors.ts'
 import { abortable, checkCallOptions } from '../context/waits.ts'
 import { isTransient, retryMs, sleep } from './retry.ts'
 

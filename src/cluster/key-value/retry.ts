@@ -1,5 +1,5 @@
 /** What the calls that outlast an outage, `watch` and `withLock`, need in order to try again. */
-import { CorruptionError, MemberFailedError, PoisonedError } from '../../base/index.ts'
+import { CorruptionError, PoisonedError } from '../../base/index.ts'
 import {
   NoQuorumError,
   NotCommittedError,
@@ -7,6 +7,7 @@ import {
   OverloadedError,
   ResultLostError,
 } from '../../replica/index.ts'
+import { MemberFailedError } from '../context/errors.ts'
 import { abortable } from '../context/waits.ts'
 
 export const retryMs = 100

@@ -1,8 +1,7 @@
 /** Describes a member for its application and its observer. */
-import type { FailureReason, MemberStats } from '../../base/index.ts'
+import type { FailureReason, MemberStats, Protocol } from '../../base/index.ts'
 import type { MemberEvent } from '../context/events.ts'
 import type { MemberContext, PeerContext } from '../context/member-context.ts'
-import type { Protocol } from '../context/member-tuning.ts'
 import { hasQuorum, isVoter } from '../context/membership.ts'
 import type { Role } from '../engines/index.ts'
 import type { DivergenceDetector } from '../peers/divergence.ts'

@@ -8,6 +8,7 @@ import {
   invalidArgument,
   messageOf,
 } from '../../base/index.ts'
+import type { Transport } from '../../network/index.ts'
 import type { LeaderTask } from '../../replica/index.ts'
 import { type Machine, type ProposeOptions, systemRuntime, toStateMachine } from '../../replica/index.ts'
 import { warnOfProblem } from '../context/events.ts'
@@ -22,7 +23,7 @@ import {
 } from '../context/member-tuning.ts'
 import type { MemberChange } from '../context/membership.ts'
 import type { CallOptions } from '../context/waits.ts'
-import { type Transport, tcpTransport } from '../tcp/index.ts'
+import { tcpTransport } from '../tcp/index.ts'
 import { serveAdminSocket } from './admin-socket.ts'
 import type { MemberStatus } from './member-status.ts'
 import { openStore } from './open-store.ts'

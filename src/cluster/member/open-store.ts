@@ -1,7 +1,8 @@
 /** Opens a member's store for its protocol. */
+
+import type { Protocol } from '../../base/index.ts'
 import { IdentityMismatchError, InvalidArgumentError, LogNotFoundError } from '../../base/index.ts'
 import type { StoreSettings } from '../context/driver.ts'
-import type { Protocol } from '../context/member-tuning.ts'
 import { PaxosStore } from '../paxos/store.ts'
 import { RaftStore } from '../raft/store.ts'
 import type { MemberStore } from '../replication/driver-setup.ts'

@@ -6,18 +6,14 @@
  * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
 import assert from 'node:assert/strict'
-import {
-  ClosedError,
-  type MemberFailedError,
-  MemberRemovedError,
-  notify,
-  reportFailure,
-} from '../../base/index.ts'
+import { ClosedError, notify, reportFailure } from '../../base/index.ts'
 import { FieldReader } from '../../codec/index.ts'
+import type { Transport, TransportReceiver } from '../../network/index.ts'
 import type { ProposeOptions, ReplicaRuntime, StateMachine } from '../../replica/index.ts'
 import { type LeaderTask, LeaderTasks } from '../../replica/index.ts'
 import type { IncomingSnapshot } from '../../snapshots/index.ts'
 import type { Driver, ProtocolStore } from '../context/driver.ts'
+import { type MemberFailedError, MemberRemovedError } from '../context/errors.ts'
 import type { MemberEvent } from '../context/events.ts'
 import { toStopError } from '../context/failures.ts'
 import type { LeaderView, MemberContext, MemberLocation } from '../context/member-context.ts'
@@ -40,7 +36,6 @@ import type { CreateDriver } from '../replication/driver-setup.ts'
 import { Handover } from '../replication/handover.ts'
 import { Reads } from '../replication/reads.ts'
 import { Reconfiguration } from '../replication/reconfiguration.ts'
-import type { Transport, TransportReceiver } from '../tcp/index.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'
 
 /** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */

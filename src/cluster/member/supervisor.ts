@@ -20,13 +20,11 @@ import {
   HoldfastError,
   InvalidArgumentError,
   LogLockedError,
-  MemberFailedError,
-  MemberRemovedError,
-  MemberTimeoutError,
   messageOf,
   notify,
 } from '../../base/index.ts'
 import type { LeaderTask } from '../../replica/index.ts'
+import { MemberFailedError, MemberRemovedError, MemberTimeoutError } from '../context/errors.ts'
 import type { LifecycleEvent } from '../context/events.ts'
 import { findDamage } from '../context/failures.ts'
 import { type CallOptions, Waits } from '../context/waits.ts'

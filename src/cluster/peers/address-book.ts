@@ -7,8 +7,8 @@
  * id can neither displace the real member nor keep it out.
  */
 
+import type { PeerAddress } from '../../network/index.ts'
 import type { PeerContext } from '../context/member-context.ts'
-import type { PeerAddress } from '../tcp/index.ts'
 
 const maxGuests = 16
 const maxHints = 4

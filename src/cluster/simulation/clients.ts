@@ -1,5 +1,5 @@
 /** The clients of a simulated cluster. They record every response in the history. */
-import { ClosedError, MemberFailedError, messageOf } from '../../base/index.ts'
+import { ClosedError, messageOf } from '../../base/index.ts'
 import {
   NoQuorumError,
   NotCommittedError,
@@ -7,7 +7,8 @@ import {
   OverloadedError,
   ResultLostError,
 } from '../../replica/index.ts'
-import type { ClientRequest } from '../../simulation/schedule/fault-schedule.ts'
+import type { ClientRequest } from '../../simulation/index.ts'
+import { MemberFailedError } from '../context/errors.ts'
 import type { MemberHost } from './member-host.ts'
 import { findLeader, type MemberWorld } from './member-host.ts'
 

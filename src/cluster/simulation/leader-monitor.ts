@@ -2,7 +2,7 @@
 import { SnapshotError } from '../../base/index.ts'
 import type { ReplicaLog } from '../../replica/index.ts'
 import { decodeEnvelope } from '../../replica/index.ts'
-import type { MemberEvent } from '../index.ts'
+import type { MemberEvent } from '../context/events.ts'
 import type { World } from './world.ts'
 
 export class LeaderMonitor {

@@ -1,5 +1,6 @@
 /** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
 import assert from 'node:assert/strict'
+import type { Protocol } from '../../base/index.ts'
 import type { Ballot } from '../../paxos/index.ts'
 import {
   DurableStore,
@@ -7,10 +8,13 @@ import {
   type PaxosClaim,
   type RaftClaim,
   stateOf,
-} from '../../simulation/hosts/claims.ts'
-import { storeDirectory } from '../../simulation/hosts/volume.ts'
+  storeDirectory,
+} from '../../simulation/index.ts'
+import type { ProtocolStore } from '../context/driver.ts'
+import { decodeMessage } from '../context/message.ts'
 import { decodeRaftMessage, raftMessageTypes } from '../engines/index.ts'
-import { decodeMessage, decodePacket, PaxosStore, type Protocol, type ProtocolStore } from '../index.ts'
+import { decodePacket } from '../paxos/packet.ts'
+import { PaxosStore } from '../paxos/store.ts'
 import type { MonitoredHost } from './world.ts'
 
 /** The length that precedes the engine's own encoding of a message. */

@@ -1,8 +1,6 @@
 /** A simulated cluster of members, with their clients and their operator. */
 import { resolve } from 'node:path'
-import { type OwnEvent, SimulatedCluster } from '../../simulation/hosts/simulated-cluster.ts'
-import { wrongClockMs } from '../../simulation/hosts/timeline.ts'
-import { storeDirectory } from '../../simulation/hosts/volume.ts'
+import { type OwnEvent, SimulatedCluster, storeDirectory, wrongClockMs } from '../../simulation/index.ts'
 import { Clients } from './clients.ts'
 import type { MemberHost } from './member-host.ts'
 import { findLeader, type MemberWorld } from './member-host.ts'

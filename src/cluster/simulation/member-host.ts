@@ -3,33 +3,35 @@
  * process: the real member, journal and snapshot store on the host's simulated disk.
  */
 
+import { FormatVersionError, findStorageFailure, messageOf } from '../../base/index.ts'
+import type { DiskCall, DiskFault } from '../../disk/index.ts'
+import type { Transport } from '../../network/index.ts'
 import {
-  FormatVersionError,
-  findStorageFailure,
+  crashSites,
+  Host,
+  type HostProcess,
+  restartSteps,
+  stepMs,
+  storeDirectory,
+  tickMs,
+  type Volume,
+} from '../../simulation/index.ts'
+import {
+  MemberDamagedError,
   MemberRemovedError,
   MemberTimeoutError,
-  messageOf,
-} from '../../base/index.ts'
-import type { DiskCall, DiskFault } from '../../disk/index.ts'
-import { Host, type HostProcess, restartSteps } from '../../simulation/hosts/host.ts'
-import { stepMs, tickMs } from '../../simulation/hosts/timeline.ts'
-import { storeDirectory, type Volume } from '../../simulation/hosts/volume.ts'
-import { crashSites } from '../../simulation/schedule/fault-schedule.ts'
-import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
-import {
-  findDamage,
-  MemberDamagedError,
-  type MemberEvent,
-  type MemberStatus,
-  type MemberStore,
-  openStore,
-  type RunningMember,
   StaleStoreError,
   StateDivergedError,
-  type Supervisor,
-  startMember,
-} from '../index.ts'
-import type { Transport } from '../tcp/index.ts'
+} from '../context/errors.ts'
+import type { MemberEvent } from '../context/events.ts'
+import { findDamage } from '../context/failures.ts'
+import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
+import type { MemberStatus } from '../member/member-status.ts'
+import { openStore } from '../member/open-store.ts'
+import type { RunningMember } from '../member/running-member.ts'
+import { startMember } from '../member/start-member.ts'
+import type { Supervisor } from '../member/supervisor.ts'
+import type { MemberStore } from '../replication/driver-setup.ts'
 import type { NumberedCommand } from './history.ts'
 import { LeaderMonitor } from './leader-monitor.ts'
 import { LogMonitor } from './log-monitor.ts'

@@ -8,7 +8,7 @@ import type {
   Position,
   StateMachine,
 } from '../../replica/index.ts'
-import { epochMs, wrongClockMs } from '../../simulation/hosts/timeline.ts'
+import { epochMs, wrongClockMs } from '../../simulation/index.ts'
 import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
 import { splitChunks } from './split-chunks.ts'

@@ -1,21 +1,21 @@
 /** Tests an application's state machine in simulated clusters. See `docs/reference/simulation.md`. */
 import { randomInt } from 'node:crypto'
 import { createRandom } from '../../../failpoints/index.ts'
-import { checkFunction, checkIndex, checkOptions, checkPositive } from '../../base/index.ts'
+import type { Protocol } from '../../base/index.ts'
+import { checkFunction, checkIndex, checkOptions, checkPositive, resolveProtocol } from '../../base/index.ts'
 import type { Machine } from '../../replica/index.ts'
-import type { FaultSchedule } from '../../simulation/schedule/fault-schedule.ts'
-import { generateSchedule } from '../../simulation/schedule/generate-schedule.ts'
-import { faultScenarios, type SimulatedFault } from '../../simulation/schedule/scenarios.ts'
+import type { FaultSchedule } from '../../simulation/index.ts'
 import {
   addReport,
   checkSeedOptions,
+  faultScenarios,
+  generateSchedule,
   minimize,
   type SeedOptions,
+  type SimulatedFault,
   SimulationError,
   seedOptionNames,
-} from '../../simulation/schedule/seeds.ts'
-import type { Protocol } from '../index.ts'
-import { resolveProtocol } from '../index.ts'
+} from '../../simulation/index.ts'
 import { isStateFrozen } from './reference.ts'
 import { runSchedule } from './simulator.ts'
 import type { Application, MachineContext } from './tested-machine.ts'

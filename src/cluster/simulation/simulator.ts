@@ -6,15 +6,15 @@
 
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { messageOf } from '../../base/index.ts'
-import { MemoryNetwork } from '../../network/memory-network.ts'
-import { forever } from '../../simulation/hosts/simulated-cluster.ts'
-import { Timeline } from '../../simulation/hosts/timeline.ts'
+import { MemoryNetwork } from '../../network/index.ts'
+import type { ScheduleViolation } from '../../simulation/index.ts'
 import {
   type ClientRequest,
   type FaultSchedule,
+  forever,
   formatRequest,
-} from '../../simulation/schedule/fault-schedule.ts'
-import type { ScheduleViolation } from '../../simulation/schedule/seeds.ts'
+  Timeline,
+} from '../../simulation/index.ts'
 import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
 import { History } from './history.ts'
 import { MemberCluster } from './member-cluster.ts'

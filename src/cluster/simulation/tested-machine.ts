@@ -10,7 +10,7 @@ import {
   type StateMachine,
   toStateMachine,
 } from '../../replica/index.ts'
-import { createDate } from '../../simulation/hosts/process-globals.ts'
+import { createDate } from '../../simulation/index.ts'
 import { type Leaves, toLeaves } from './difference.ts'
 import type { NumberedCommand } from './history.ts'
 

@@ -1,8 +1,8 @@
 /** The state that all parts of one run of members share. */
 
-import type { Environment, Host, HostProcess } from '../../simulation/hosts/host.ts'
+import type { Environment, Host, HostProcess } from '../../simulation/index.ts'
 import type { EtcdRaftFactory } from '../engines/index.ts'
-import type { MemberStatus } from '../index.ts'
+import type { MemberStatus } from '../member/member-status.ts'
 import type { History } from './history.ts'
 import type { Application } from './tested-machine.ts'
 

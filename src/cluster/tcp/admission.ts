@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { formatValue } from '../../base/index.ts'
-import type { TransportMember } from '../../network/transport.ts'
+import type { TransportMember } from '../../network/index.ts'
 import { checkAdvertisedAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
 import type { Peer } from './peer.ts'

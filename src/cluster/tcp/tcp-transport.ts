@@ -11,7 +11,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkOptions, InvalidArgumentError, messageOf } from '../../base/index.ts'
-import type { PeerAddress, Transport, TransportMember, TransportReceiver } from '../../network/transport.ts'
+import type { PeerAddress, Transport, TransportMember, TransportReceiver } from '../../network/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
 import { checkGreeting, checkProcess, checkRecipient } from './admission.ts'
 import { dial, subscribeToPeer } from './dial.ts'

@@ -1,7 +1,7 @@
 /** The phases of one run of a user's engine. Safety is checked throughout, and liveness after each phase. */
 
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { MemoryNetwork } from '../../network/memory-network.ts'
+import { MemoryNetwork } from '../../network/index.ts'
 import { compareTerms, nameCommand } from '../hosts/claims.ts'
 import {
   type InstantEvent,

@@ -13,7 +13,7 @@ import {
   messageOf,
   reasonOf,
 } from '../../base/index.ts'
-import type { Transport } from '../../cluster/tcp/index.ts'
+import type { Transport } from '../../network/index.ts'
 import { checkBallot, PaxosStorage } from '../../paxos/index.ts'
 import { RaftStorage } from '../../raft/index.ts'
 import {

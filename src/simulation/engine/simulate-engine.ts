@@ -1,8 +1,7 @@
 /** Tests a user's consensus engine on Holdfast's storage. See `docs/embed.md`. */
 import { randomInt } from 'node:crypto'
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { checkFunction, checkOptions, invalidArgument } from '../../base/index.ts'
-import { resolveProtocol } from '../../cluster/index.ts'
+import { checkFunction, checkOptions, invalidArgument, resolveProtocol } from '../../base/index.ts'
 import type { Codec } from '../../codec/index.ts'
 import { checkCodec } from '../../log/index.ts'
 import type { PaxosStorage } from '../../paxos/index.ts'

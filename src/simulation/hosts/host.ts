@@ -2,7 +2,7 @@
 import { resolve } from 'node:path'
 import { FailpointRegistry, SeededRandom } from '../../../failpoints/index.ts'
 import type { DiskCall, DiskFault } from '../../disk/index.ts'
-import type { MemoryNetwork } from '../../network/memory-network.ts'
+import type { MemoryNetwork } from '../../network/index.ts'
 import type { CrashEvent, FaultSchedule, HostFault } from '../schedule/fault-schedule.ts'
 import { epochMs, stepMs, stepsPerTick, type Timeline } from './timeline.ts'
 import { storeDirectory, Volume } from './volume.ts'

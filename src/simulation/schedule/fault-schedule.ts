@@ -3,8 +3,8 @@
  * generated before the run starts, so that it can be printed and shrunk.
  */
 import { inspect } from 'node:util'
-import type { Protocol } from '../../cluster/index.ts'
-import type { LinkFault } from '../../network/memory-network.ts'
+import type { Protocol } from '../../base/index.ts'
+import type { LinkFault } from '../../network/index.ts'
 
 /** Failpoints that start the countdown to a crash, because a random moment rarely falls into these phases. */
 export const crashSites = [

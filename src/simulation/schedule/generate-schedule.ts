@@ -1,5 +1,5 @@
 import { SeededRandom } from '../../../failpoints/index.ts'
-import type { Protocol } from '../../cluster/index.ts'
+import type { Protocol } from '../../base/index.ts'
 import { type ClientRequest, type FaultEvent, type FaultSchedule, lastingFaults } from './fault-schedule.ts'
 import { faultScenarios, type SimulatedFault, type Stage, workload } from './scenarios.ts'
 

@@ -1,8 +1,7 @@
 /** A key-value member that its parent can query, isolate, and have killed at a failpoint. */
 import { writeSync } from 'node:fs'
-import { tcpTransport } from 'holdfast/cluster'
+import { openKeyValue, tcpTransport } from 'holdfast/cluster'
 import { failpoints } from 'holdfast/failpoints'
-import { openKeyValue } from 'holdfast/kv'
 
 let isIsolated = false
 let logStats

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { describe, test } from 'vitest'
-import type { Protocol } from '../../../src/cluster/index.ts'
+import type { Protocol } from '../../../src/base/index.ts'
 
 const hasRaft = existsSync('dist/engines/etcd-raft.wasm')
 const hasPaxos = existsSync('dist/engines/omnipaxos.wasm')

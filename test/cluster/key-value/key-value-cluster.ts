@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { type KeyValue, type KeyValueOptions, openKeyValue } from '../../../src/cluster/index.ts'
 import { openLog } from '../../../src/log/index.ts'
-import { MemoryNetwork } from '../../../src/simulation/index.ts'
+import { MemoryNetwork } from '../../../src/network/index.ts'
 import { skipIdleTime } from '../../kv/skip-idle-time.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
 

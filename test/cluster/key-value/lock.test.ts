@@ -2,8 +2,13 @@ import { once } from 'node:events'
 import { setImmediate, setTimeout } from 'node:timers/promises'
 import { expect, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import { ClosedError, InvalidArgumentError, MemberTimeoutError } from '../../../src/base/index.ts'
-import { type KeyValue, LockLostError, type LockOptions } from '../../../src/cluster/index.ts'
+import { ClosedError, InvalidArgumentError } from '../../../src/base/index.ts'
+import {
+  type KeyValue,
+  LockLostError,
+  type LockOptions,
+  MemberTimeoutError,
+} from '../../../src/cluster/index.ts'
 import { QuotaExceededError } from '../../../src/kv/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'

@@ -1,8 +1,8 @@
 /** The ends of configurations. */
 import assert from 'node:assert/strict'
 import { expect } from 'vitest'
-import { MemberRemovedError } from '../../../src/base/index.ts'
 import { reduceMembership } from '../../../src/cluster/context/membership.ts'
+import { MemberRemovedError } from '../../../src/cluster/index.ts'
 import { bytesCodec } from '../../../src/codec/index.ts'
 import { PaxosStorage } from '../../../src/paxos/index.ts'
 import { ControlState, decodeControlRecord } from '../../../src/replica/control-state.ts'

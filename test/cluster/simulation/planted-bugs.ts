@@ -1,5 +1,5 @@
 /** Bugs in Holdfast's own source that the simulation must find. */
-import type { Protocol } from '../../../src/cluster/index.ts'
+import type { Protocol } from '../../../src/base/index.ts'
 import type { SimulatedFault } from '../../../src/simulation/index.ts'
 import type { SourceEdit } from '../../mutation.ts'
 

@@ -1,12 +1,7 @@
 /** Test fixtures: TCP transports on the loopback interface that record the messages they receive. */
 import { onTestFinished, vi } from 'vitest'
-import {
-  type PeerAddress,
-  type TcpTransport,
-  type TcpTransportOptions,
-  type Transport,
-  tcpTransport,
-} from '../../../src/cluster/tcp/index.ts'
+import { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../../../src/cluster/tcp/index.ts'
+import type { PeerAddress, Transport } from '../../../src/network/index.ts'
 
 export interface TestMember {
   readonly transport: TcpTransport

@@ -1,7 +1,6 @@
 /** A member with ten clients that increment a counter under one lock. The parent holds the counter. */
 import { setTimeout } from 'node:timers/promises'
-import { LockLostError } from 'holdfast'
-import { openKeyValue } from 'holdfast/kv'
+import { LockLostError, openKeyValue } from 'holdfast/cluster'
 
 const { PROTOCOL, STATE_DIRECTORY, MEMBER_ID, FOUNDERS, RESOURCE } = process.env
 

@@ -1,7 +1,4 @@
-/**
- * Deterministic simulation testing for application state machines and consensus engines. See
- * `docs/reference/simulation.md` and `docs/embed.md`.
- */
+/** Deterministic simulation of consensus engines, and the parts on which the cluster builds its own. */
 
 export type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine/engine.ts'
 export {
@@ -25,9 +22,9 @@ export { epochMs, stepMs, Timeline, tickMs, wrongClockMs } from './hosts/timelin
 export { storeDirectory, Volume } from './hosts/volume.ts'
 export {
   type ClientRequest,
-  crashSites,
   type FaultSchedule,
   formatRequest,
+  memberCrashSites,
   type OperatorAction,
 } from './schedule/fault-schedule.ts'
 export { generateSchedule } from './schedule/generate-schedule.ts'

@@ -7,9 +7,9 @@ import { FormatVersionError, findStorageFailure, messageOf } from '../../base/in
 import type { DiskCall, DiskFault } from '../../disk/index.ts'
 import type { Transport } from '../../network/index.ts'
 import {
-  crashSites,
   Host,
   type HostProcess,
+  memberCrashSites,
   restartSteps,
   stepMs,
   storeDirectory,
@@ -294,7 +294,7 @@ class MemberProcess implements HostProcess {
   #open(): Promise<Supervisor<NumberedCommand, number>> {
     const host = this.#host
     const { id, world, random, volume } = host
-    const failpoints = host.createFailpoints(this, crashSites)
+    const failpoints = host.createFailpoints(this, memberCrashSites.all)
     this.machine = new RecordingMachine(host)
     volume.disk.onCall = (call) => this.#onDiskCall(call)
     const { disk } = volume

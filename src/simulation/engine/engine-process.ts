@@ -28,7 +28,7 @@ import { type Environment, Host, type HostProcess, restartSteps } from '../hosts
 import { type ProcessGlobals, runWithGlobals, toDelayMs } from '../hosts/process-globals.ts'
 import { tickMs } from '../hosts/timeline.ts'
 import { storeDirectory } from '../hosts/volume.ts'
-import { storageCrashSites } from '../schedule/fault-schedule.ts'
+import type { CrashSites } from '../schedule/fault-schedule.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
 import { type EngineHistory, formatTerm, type NodeEvent } from './engine-history.ts'
 import type { SafetyMonitor } from './safety-monitor.ts'
@@ -48,6 +48,23 @@ export interface EngineWorld extends Environment<EngineHost> {
   readonly history: EngineHistory
   readonly monitor: SafetyMonitor
   readonly report: EngineReport
+}
+
+/** Every write to the log starts at one of these. */
+const writeSites = ['log.commit.before', 'log.defer']
+const installSites = ['snapshot.finish.before_publish', 'snapshot.finish.after_publish'] as const
+
+/** An engine has only the failpoints of its store. */
+export const crashSites: CrashSites = {
+  all: [
+    'log.open',
+    ...writeSites,
+    'log.commit.after',
+    'log.segment.next',
+    'snapshot.create',
+    ...installSites,
+  ],
+  install: installSites,
 }
 
 /** Twice the longest election timeout that is supported. */
@@ -246,8 +263,8 @@ export class EngineProcess implements HostProcess {
       fileSystem: volume.disk,
       create: true,
       segmentBytes: world.schedule.segmentBytes,
-      failpoints: this.#host.createFailpoints(this, Object.values(storageCrashSites), (site) => {
-        if (site === 'log.commit.before' || site === 'log.defer') this.#beforeWrite()
+      failpoints: this.#host.createFailpoints(this, crashSites.all, (site) => {
+        if (writeSites.includes(site)) this.#beforeWrite()
       }),
       observer: {
         onFailure: ({ reason, operation }: FailureEvent) => {

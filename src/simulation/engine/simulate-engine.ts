@@ -8,7 +8,7 @@ import type { PaxosStorage } from '../../paxos/index.ts'
 import type { RaftStorage } from '../../raft/index.ts'
 import { nameCommand, type PaxosClaim, type RaftClaim } from '../hosts/claims.ts'
 import { withReplacedGlobals } from '../hosts/process-globals.ts'
-import { type FaultEvent, type FaultSchedule, storageCrashSites } from '../schedule/fault-schedule.ts'
+import type { FaultSchedule } from '../schedule/fault-schedule.ts'
 import { generateEvents, generateSchedule } from '../schedule/generate-schedule.ts'
 import {
   addReport,
@@ -22,7 +22,7 @@ import {
 import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
 import { type EngineRun, phaseSteps, phases, runEngine } from './engine-cluster.ts'
 import { formatEvent, type NodeEvent } from './engine-history.ts'
-import type { Engine } from './engine-process.ts'
+import { crashSites, type Engine } from './engine-process.ts'
 
 /** The faults that apply to any engine. */
 const engineFaults = [
@@ -162,22 +162,18 @@ function generateEngineSchedule(seed: number, { nodes, faults = engineFaults }: 
     const from = phase * phaseSteps
     return generateEvents(
       random,
-      { members, victim: 1, faults: swarm, only, request },
+      { members, victim: 1, faults: swarm, crashSites, only, request },
       from,
       from + (only ? 90 : 230),
     )
   })
-  // An engine serves no reads, and has only the failpoints of its store.
-  const adapt = (event: FaultEvent): FaultEvent[] => {
-    if (event.kind === 'crash') return [{ ...event, site: event.site && storageCrashSites[event.site] }]
-    return event.kind === 'read' || event.kind === 'snapshot' ? [] : [event]
-  }
   const lasting = (['down', 'isolated'] as const).filter((fault) =>
     faults.includes(fault === 'down' ? 'crash' : 'partition'),
   )
   return {
     ...generateSchedule(seed, { commands: () => undefined, members, faults: [] }),
-    events: events.flat().flatMap(adapt),
+    // An engine serves no reads, and decides itself when to take a snapshot.
+    events: events.flat().filter(({ kind }) => kind !== 'read' && kind !== 'snapshot'),
     // With one turn, every write outlasts the step that began it.
     turnsPerStep: random.pick([1, 2, 4]),
     // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.

@@ -7,28 +7,25 @@ import type { Protocol } from '../../base/index.ts'
 import type { LinkFault } from '../../network/index.ts'
 
 /** Failpoints that start the countdown to a crash, because a random moment rarely falls into these phases. */
-export const crashSites = [
-  'replica.open.checked',
-  'replica.apply.after',
-  'replica.control_record.captured',
-  'replica.control_record.written',
-  'replica.snapshot.before',
-  'replica.purge.before',
-  'replica.install.committed',
-  'replica.install.after',
-] as const
+export interface CrashSites {
+  readonly all: readonly string[]
+  /** The two of them that mark the middle and the end of a snapshot's installation. */
+  readonly install: readonly [middle: string, end: string]
+}
 
-/** The counterpart of each crash site for a user's engine, which has only the failpoints of its store. */
-export const storageCrashSites: Readonly<Record<string, string>> = {
-  'replica.open.checked': 'log.open',
-  'replica.apply.after': 'log.commit.after',
-  'replica.control_record.captured': 'log.commit.before',
-  'replica.control_record.written': 'log.segment.next',
-  'replica.snapshot.before': 'snapshot.create',
-  'replica.purge.before': 'log.defer',
-  'replica.install.committed': 'snapshot.finish.before_publish',
-  'replica.install.after': 'snapshot.finish.after_publish',
-} satisfies Record<(typeof crashSites)[number], string>
+export const memberCrashSites: CrashSites = {
+  all: [
+    'replica.open.checked',
+    'replica.apply.after',
+    'replica.control_record.captured',
+    'replica.control_record.written',
+    'replica.snapshot.before',
+    'replica.purge.before',
+    'replica.install.committed',
+    'replica.install.after',
+  ],
+  install: ['replica.install.committed', 'replica.install.after'],
+}
 
 /** A fault that affects a host for a number of steps. */
 export type HostFault =

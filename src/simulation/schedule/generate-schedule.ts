@@ -1,6 +1,12 @@
 import { SeededRandom } from '../../../failpoints/index.ts'
 import type { Protocol } from '../../base/index.ts'
-import { type ClientRequest, type FaultEvent, type FaultSchedule, lastingFaults } from './fault-schedule.ts'
+import {
+  type ClientRequest,
+  type FaultEvent,
+  type FaultSchedule,
+  lastingFaults,
+  memberCrashSites,
+} from './fault-schedule.ts'
 import { faultScenarios, type SimulatedFault, type Stage, workload } from './scenarios.ts'
 
 export interface ScheduleOptions {
@@ -40,7 +46,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     // Most runs let the cluster form first, because little else can happen until it has.
     events: generateEvents(
       random,
-      { victim, members, faults, request },
+      { victim, members, faults, crashSites: memberCrashSites, request },
       random.pick([0, 60, 60]),
       durationSteps,
     ),
@@ -80,7 +86,7 @@ function requestSource(seed: number, { commands }: ScheduleOptions): () => Clien
   })
 }
 
-interface EventOptions extends Pick<Stage, 'victim' | 'faults' | 'request'> {
+interface EventOptions extends Pick<Stage, 'victim' | 'faults' | 'crashSites' | 'request'> {
   readonly members: number
   /** The one scenario to repeat. Default: the workload, mixed with the scenarios of all `faults`. */
   readonly only?: SimulatedFault | undefined
@@ -89,7 +95,7 @@ interface EventOptions extends Pick<Stage, 'victim' | 'faults' | 'request'> {
 /** Composes the scenarios that start in the steps `[from, to)`. */
 export function generateEvents(
   random: SeededRandom,
-  { victim, members, faults, only, request }: EventOptions,
+  { victim, members, faults, crashSites, only, request }: EventOptions,
   from: number,
   to: number,
 ): FaultEvent[] {
@@ -105,6 +111,7 @@ export function generateEvents(
     random.pick(urn)({
       random,
       faults,
+      crashSites,
       ids,
       member,
       victim,

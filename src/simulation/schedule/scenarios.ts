@@ -1,12 +1,12 @@
 /** The scenarios from which schedules are composed. Each adds one event, or a few that belong together. */
 import type { SeededRandom } from '../../../failpoints/index.ts'
-import {
-  type ClientRequest,
-  type CrashEvent,
-  crashSites,
-  type FaultAction,
-  type FaultEvent,
-  type HostFault,
+import type {
+  ClientRequest,
+  CrashEvent,
+  CrashSites,
+  FaultAction,
+  FaultEvent,
+  HostFault,
 } from './fault-schedule.ts'
 
 /** A schedule under construction, at one step. */
@@ -14,6 +14,7 @@ export interface Stage {
   readonly random: SeededRandom
   /** The faults that are enabled. */
   readonly faults: readonly SimulatedFault[]
+  readonly crashSites: CrashSites
   /** The ids used so far. */
   readonly ids: number[]
   /** Two random members, which differ if possible. */
@@ -153,8 +154,8 @@ function failingDisk(stage: Stage): void {
     add(id, crash(random, { isPowerLost: true }), powerFailsAfter)
 }
 
-function crashInWrite({ add, target, random }: Stage): void {
-  const site = random.chance(0.7) ? random.pick(crashSites) : undefined
+function crashInWrite({ add, crashSites, target, random }: Stage): void {
+  const site = random.chance(0.7) ? random.pick(crashSites.all) : undefined
   add(target, crash(random, { site, diskCalls: random.integer(site ? 0 : 1, random.pick([4, 16])) }))
 }
 
@@ -218,7 +219,8 @@ function crashInInstall(stage: Stage): void {
   // Let the machine get ahead of the log, as it can if they are on different devices.
   const isLogLate = random.chance(0.5)
   if (isLogLate) add(member, { kind: 'host fault', fault: 'hung log', durationSteps: 50 }, durationSteps + 4)
-  const site = isLogLate ? 'replica.install.after' : random.pick(['replica.install.committed', undefined])
+  const [middle, end] = stage.crashSites.install
+  const site = isLogLate ? end : random.pick([middle, undefined])
   add(
     member,
     crash(random, { site, diskCalls: random.integer(0, site ? random.pick([0, 8]) : 20) }),

@@ -10,7 +10,10 @@ import type { FaultSchedule } from './fault-schedule.ts'
 
 /** Options that select the runs of a simulation. */
 export interface SeedOptions<Fault> {
-  /** The faults that every run may include. Default: a different subset of all faults for each seed. */
+  /**
+   * The faults that a run may include. By default, `simulate` draws a subset of all faults for each seed.
+   * `simulateEngine` always draws a subset, for each phase of a run.
+   */
   readonly faults?: readonly Fault[] | undefined
   /** Number of runs, each with its own seed. Default: 100 for `simulate`, and 10 for `simulateEngine`. */
   readonly seeds?: number | undefined

@@ -1,5 +1,5 @@
-// A client loses its lock when its member stops, and its late write is fenced off. The three members share a
-// process here only for brevity. Usage: node main.mjs
+// A client that outlasts its member loses its lock, and its late write is fenced off. The three members
+// share a process here only for brevity. Usage: node main.mjs
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -25,6 +25,7 @@ function writeReport(client, token) {
 async function adasWork({ fencingToken, signal }) {
   writeReport('Ada', fencingToken)
   const gracesTurn = grace.withLock('report', (lock) => writeReport('Grace', lock.fencingToken))
+  // The member waits for this work until its timeout, and then stops without releasing the lock.
   await ada.close()
   print(`Ada's member stops, and her signal is ${signal.aborted ? 'aborted' : 'not aborted'}`)
   // Ada ignores the signal, as a paused process would, until her lock has expired and Grace has used it.

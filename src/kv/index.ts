@@ -18,7 +18,6 @@ export {
   type KeyValueEntry,
   toKeyValueEntry,
   type WatchEvent,
-  type WatchedKeys,
   type WatchOptions,
 } from './store/watchers.ts'
 export type * from './types.ts'

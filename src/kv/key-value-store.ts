@@ -38,7 +38,7 @@ import { PinnedView } from './store/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
 import { StateWriter } from './store/state-writer.ts'
 import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
-import { type WatchEvent, type WatchedKeys, Watchers, type WatchOptions } from './store/watchers.ts'
+import { type WatchEvent, Watchers, type WatchOptions } from './store/watchers.ts'
 import type {
   DigestOptions,
   ExpiryView,
@@ -304,18 +304,13 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * more than 1,000 keys expire in one batch. A touch produces no event.
    */
   watch(prefix: Uint8Array, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {
-    return this.watchKeys({ prefix, isExact: false }, options)
-  }
-
-  /** @internal */
-  watchKeys(keys: WatchedKeys, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
     this.#lifecycle.assertServing('watch')
     const state = (): StateReader | undefined => {
       if (this.state === 'closed') return undefined
       this.#lifecycle.assertOpen('watch')
       return this.#backend
     }
-    return this.#watchers.watch(state, keys, options)
+    return this.#watchers.watch(state, prefix, options)
   }
 
   /** Flushes and captures the state. Batches can be applied while the image is read. */

@@ -1,5 +1,7 @@
 /**
- * One call of `kv.withLock`. The lock is a key with a TTL, whose value identifies its holder.
+ * One call of `kv.withLock`. Each call puts a key with a TTL under the lock's name. These keys form a queue in
+ * the order of their `createRevision`: the first holds the lock, and that revision is its fencing token. Every
+ * other call watches only the key before its own, so a release wakes one waiter.
  *
  * The cluster counts the TTL from the moment at which the leader receives a request. The holder counts from
  * the moment at which it sent it, and gives up a little early, so it is the first to consider the lock lost:
@@ -9,20 +11,27 @@
  *
  * A pause or a clock that jumps can defeat that, so only the fencing token makes a lock safe.
  *
+ * @see Hunt et al. 2010, ZooKeeper, section 2.4
  * @see Kleppmann 2016, "How to do distributed locking"
  */
 import { randomUUID } from 'node:crypto'
 import { checkFunction, checkOptions, invalidArgument } from '../../base/index.ts'
-import { type ApplyResult, keyToString, type WatchEvent } from '../../kv/index.ts'
+import {
+  type ApplyResult,
+  type KeyValueEntry,
+  maxKeyBytes,
+  type WatchEvent,
+  type WatchOptions,
+} from '../../kv/index.ts'
 import { LockLostError, MemberTimeoutError } from '../context/errors.ts'
 import { abortable, checkCallOptions } from '../context/waits.ts'
-import { isTransient, retryMs, sleep } from './retry.ts'
+import { isTransient, retryMs, sleep, within } from './retry.ts'
 
 /** Options of `KeyValue.withLock`. */
 export interface LockOptions {
   /**
-   * How long the lock outlives a holder that has crashed: 100 to 2^31 - 1 milliseconds. Keep it at several
-   * election timeouts, so that the lock survives an election. Default: 10,000.
+   * How long a holder or waiter that has crashed keeps its place: 100 to 2^31 - 1 milliseconds. Keep it at
+   * several election timeouts, so that the lock survives an election. Default: 10,000.
    */
   readonly ttlMs?: number | undefined
   /**
@@ -40,36 +49,26 @@ export type LockTask<T> = (lock: {
    * seen.
    */
   readonly fencingToken: number
-  /** Aborts when the lock is lost, with a `LockLostError`, or when the caller's signal aborts. */
+  /** Aborts with the caller's signal, with a `ClosedError` on `close`, and with a `LockLostError`. */
   readonly signal: AbortSignal
 }) => T | Promise<T>
 
-/** The operations on the lock's key. Each write is conditional. */
-export interface LockKey {
-  readonly key: Uint8Array
-  create(holder: string, ttlMs: number): Promise<ApplyResult>
-  touch(holder: string, ttlMs: number): Promise<ApplyResult>
-  delete(holder: string): Promise<ApplyResult>
-  watch(signal: AbortSignal): AsyncIterable<WatchEvent>
+/** The part of `KeyValue` that a lock uses. */
+interface LockStore {
+  put(key: Uint8Array, value: string, options: { ttlMs: number }): Promise<ApplyResult>
+  touch(key: Uint8Array, ttlMs: number): Promise<ApplyResult>
+  delete(key: Uint8Array): Promise<ApplyResult>
+  scan(options: {
+    prefix: Uint8Array
+    limit: number
+    maxBytes: number
+    signal: AbortSignal
+  }): Promise<{ readonly entries: readonly KeyValueEntry[] }>
+  watch(prefix: Uint8Array, options: WatchOptions): AsyncIterable<WatchEvent>
 }
 
-/** Lets one call per key contend at a time. Otherwise each release would cost one write for every waiter. */
-export class LockQueues {
-  /** For each key, a promise that resolves when all queued calls have had their turn. */
-  readonly #tails = new Map<string, Promise<unknown>>()
-
-  async take<T>(key: Uint8Array, signal: AbortSignal, turn: () => Promise<T>): Promise<T> {
-    const name = keyToString(key)
-    const previous = this.#tails.get(name) ?? Promise.resolve()
-    const result = abortable(previous, signal).then(turn)
-    const tail: Promise<unknown> = Promise.allSettled([previous, result]).then(() => {
-      if (this.#tails.get(name) === tail) this.#tails.delete(name)
-    })
-    this.#tails.set(name, tail)
-    return await result
-  }
-}
-
+/** A key consists of the name, a zero byte and a UUID. */
+const maxNameBytes = maxKeyBytes - 37
 const minTtlMs = 100
 /** The longest delay of a Node.js timer. */
 const maxDelayMs = 2 ** 31 - 1
@@ -80,22 +79,23 @@ const renewalsPerTtl = 3
 const maxSlowGrants = 3
 
 export class Lock {
-  readonly #key: LockKey
+  readonly #store: LockStore
+  readonly #name: Uint8Array
+  readonly #key: Buffer
   readonly #options: LockOptions
   readonly #ttlMs: number
   /** Its signal ends the wait, and is later passed to the work. */
   readonly #stop = new AbortController()
-  /**
-   * The value of the key. Each attempt has its own, because one that timed out may still be committed later.
-   */
-  #holder = ''
-  /** When the latest successful grant or renewal was sent. */
-  #confirmedAt = 0
-  #slowGrants = 0
+  /** When the latest successful put or renewal was sent. */
+  #confirmedAt = Number.NEGATIVE_INFINITY
+  #lastPut: Promise<unknown> | undefined
+  #releasing: Promise<ApplyResult | undefined> | undefined
   #isHeld = false
   #lost: LockLostError | undefined
 
-  constructor(key: LockKey, options: LockOptions) {
+  constructor(store: LockStore, name: Uint8Array, options: LockOptions) {
+    if (name.length === 0 || name.length > maxNameBytes)
+      throw invalidArgument('name', `1 to ${maxNameBytes} bytes`, name.length)
     checkOptions(options, ['ttlMs', 'timeoutMs', 'signal'])
     const { ttlMs = 10_000, timeoutMs, signal } = options
     if (!Number.isInteger(ttlMs) || ttlMs < minTtlMs || ttlMs > maxDelayMs)
@@ -103,27 +103,44 @@ export class Lock {
     checkCallOptions({ timeoutMs, signal })
     if (timeoutMs !== undefined && timeoutMs > maxDelayMs)
       throw invalidArgument('timeoutMs', `at most ${maxDelayMs}, or none to wait indefinitely`, timeoutMs)
-    this.#key = key
+    this.#store = store
+    this.#name = name
+    this.#key = Buffer.concat([name, Buffer.from(`\0${randomUUID()}`)])
     this.#options = { timeoutMs, signal }
     this.#ttlMs = ttlMs
   }
 
-  async run<T>(work: LockTask<T>, queues: LockQueues): Promise<T> {
+  async run<T>(work: LockTask<T>): Promise<T> {
     checkFunction('work', work)
     const { signal } = this.#options
     const abort = (): void => this.#stop.abort(signal?.reason)
     signal?.addEventListener('abort', abort)
     try {
-      return await this.#hold(await this.#acquire(queues), work)
+      return await this.#hold(await this.#acquire(), work)
     } finally {
       signal?.removeEventListener('abort', abort)
     }
   }
 
-  /** Ends the wait, or aborts the work. The key is left to expire, because the work may still be running. */
+  /** Ends the wait, or asks the work to return. The lock is kept until it does. */
+  interrupt(reason: Error): void {
+    this.#stop.abort(reason)
+  }
+
+  /** The key is left to expire, because the member has stopped. */
   abandon(closed: Error): void {
     if (this.#isHeld) this.#lose('its member has stopped', closed)
-    else this.#stop.abort(closed)
+    else this.interrupt(closed)
+  }
+
+  /** Deletes the key. Never rejects or waits beyond the TTL, because a key that cannot be deleted expires. */
+  release(): Promise<ApplyResult | undefined> {
+    this.#releasing ??= within(this.#ttlMs, this.#deleteKey())
+    return this.#releasing
+  }
+
+  get #renewalDueInMs(): number {
+    return this.#confirmedAt + this.#ttlMs / renewalsPerTtl - performance.now()
   }
 
   get #remainingMs(): number {
@@ -131,9 +148,8 @@ export class Lock {
   }
 
   /** Returns the fencing token. */
-  async #acquire(queues: LockQueues): Promise<number> {
+  async #acquire(): Promise<number> {
     const { timeoutMs } = this.#options
-    const { signal } = this.#stop
     const expire = (ms: number): void =>
       this.#stop.abort(
         new MemberTimeoutError(
@@ -143,48 +159,85 @@ export class Lock {
       )
     const timer = timeoutMs === undefined ? undefined : setTimeout(expire, timeoutMs, timeoutMs)
     try {
-      return await queues.take(this.#key.key, signal, async () => {
-        for (;;) {
-          await this.#waitUntilFree()
-          signal.throwIfAborted()
-          const token = await this.#tryToAcquire()
-          if (token !== undefined) return token
-          if (this.#slowGrants === maxSlowGrants)
-            this.#lose(`each grant took more than half of its TTL, so raise ttlMs above ${this.#ttlMs}`)
-          signal.throwIfAborted()
-        }
-      })
+      return await this.#waitForTurn()
     } finally {
       clearTimeout(timer)
     }
   }
 
-  async #waitUntilFree(): Promise<void> {
-    for await (const event of this.#key.watch(this.#stop.signal))
-      if (event.kind === 'reset' ? event.entries.length === 0 : event.kind !== 'put') return
+  async #waitForTurn(): Promise<number> {
+    const { signal } = this.#stop
+    let predecessor: KeyValueEntry | undefined
+    for (let slowGrants = 0; slowGrants < maxSlowGrants; ) {
+      try {
+        // A waiter renews with a put, so if its key has expired, it joins the end of the queue again.
+        if (predecessor === undefined || this.#renewalDueInMs <= 0) await this.#put()
+        if (predecessor && !(await this.#leavesBeforeRenewal(predecessor))) continue
+        const queue = await this.#readQueue()
+        const position = queue.findIndex(({ key }) => key.equals(this.#key))
+        predecessor = queue[position - 1]
+        // Do not start the work unless there is time for a renewal.
+        const isPrompt = performance.now() - this.#confirmedAt < this.#ttlMs / 2
+        if (position === 0 && isPrompt) return (queue[0] as KeyValueEntry).createRevision
+        slowGrants = predecessor ? 0 : slowGrants + 1
+      } catch (error) {
+        if (!isTransient(error)) throw error
+        await sleep(retryMs, signal)
+      }
+    }
+    throw new LockLostError(
+      this.#name,
+      `each grant took more than half of its TTL, so raise ttlMs above ${this.#ttlMs}`,
+      undefined,
+    )
   }
 
-  async #tryToAcquire(): Promise<number | undefined> {
+  async #put(): Promise<void> {
     const { signal } = this.#stop
-    const holder = randomUUID()
-    this.#holder = holder
-    this.#confirmedAt = performance.now()
-    const creating = this.#key.create(holder, this.#ttlMs)
-    // An attempt that is not used may have been granted. Without this, the others would wait for its TTL.
-    const withdraw = (): void => void creating.finally(() => this.#release(holder)).catch(() => undefined)
-    try {
-      const { ok, revision } = await abortable(creating, signal)
-      if (!ok) return undefined
-      // Do not start the work unless there is time for a renewal.
-      if (performance.now() - this.#confirmedAt < this.#ttlMs / 2) return revision
-      this.#slowGrants += 1
-      withdraw()
-    } catch (error) {
-      withdraw()
-      if (!isTransient(error)) throw error
-      await sleep(retryMs, signal)
+    signal.throwIfAborted()
+    const sentAt = performance.now()
+    this.#lastPut = this.#store.put(this.#key, '', { ttlMs: this.#ttlMs })
+    await abortable(this.#lastPut, signal)
+    this.#confirmedAt = sentAt
+  }
+
+  async #readQueue(): Promise<KeyValueEntry[]> {
+    const prefix = this.#key.subarray(0, this.#name.length + 1)
+    const all = Number.MAX_SAFE_INTEGER
+    const { entries } = await this.#store.scan({
+      prefix,
+      limit: all,
+      maxBytes: all,
+      signal: this.#stop.signal,
+    })
+    // A longer key belongs to a lock whose name has a zero byte.
+    return entries
+      .filter(({ key }) => key.length === this.#key.length)
+      .sort((a, b) => a.createRevision - b.createRevision)
+  }
+
+  /** Waits until the entry has left the queue, or a renewal is due. Looks at least once, however slow reads are. */
+  async #leavesBeforeRenewal({ key, createRevision }: KeyValueEntry): Promise<boolean> {
+    const ended = new AbortController()
+    let timer: NodeJS.Timeout | undefined
+    const watch = async (): Promise<void> => {
+      for await (const event of this.#store.watch(key, { signal: ended.signal })) {
+        const [entry] = event.kind === 'reset' ? event.entries : event.kind === 'put' ? [event] : []
+        // With another revision, it has expired and joined again behind this call.
+        if (entry?.createRevision !== createRevision) return
+        timer ??= setTimeout(() => ended.abort(), Math.max(0, this.#renewalDueInMs))
+      }
     }
-    return undefined
+    try {
+      await abortable(watch(), this.#stop.signal)
+      return true
+    } catch (error) {
+      if (!ended.signal.aborted) throw error
+      return false
+    } finally {
+      clearTimeout(timer)
+      ended.abort()
+    }
   }
 
   async #hold<T>(fencingToken: number, work: LockTask<T>): Promise<T> {
@@ -202,7 +255,8 @@ export class Lock {
     this.#isHeld = false
     // The timer has not fired yet if the work blocked the event loop.
     if (this.#remainingMs <= 0) this.#lose('it was not renewed within its TTL')
-    await this.#releaseAfterWork()
+    const released = this.#lost ? undefined : await this.release()
+    if (released?.changed === false && this.#remainingMs > 0) this.#lose('its key has expired or was deleted')
 
     if (outcome.status === 'rejected' && !(this.#lost && outcome.reason?.cause === this.#lost))
       throw outcome.reason
@@ -217,14 +271,13 @@ export class Lock {
     let timer = setTimeout(expire, this.#remainingMs)
     while (!finished.aborted && !this.#lost) {
       try {
-        const dueMs = this.#confirmedAt + this.#ttlMs / renewalsPerTtl - performance.now()
-        await sleep(Math.max(dueMs, failure === undefined ? 0 : retryMs), finished)
+        await sleep(Math.max(this.#renewalDueInMs, failure === undefined ? 0 : retryMs), finished)
         // After a pause, this can run before the timer.
         if (this.#remainingMs <= 0) expire()
         if (this.#lost) break
         const sentAt = performance.now()
-        const { ok } = await abortable(this.#key.touch(this.#holder, this.#ttlMs), finished)
-        if (!ok) this.#lose('its key has expired, or was changed or deleted')
+        const { ok } = await abortable(this.#store.touch(this.#key, this.#ttlMs), finished)
+        if (!ok) this.#lose('its key has expired or was deleted')
         failure = undefined
         this.#confirmedAt = sentAt
         clearTimeout(timer)
@@ -237,33 +290,26 @@ export class Lock {
     clearTimeout(timer)
   }
 
-  /** Waits for the release only for as long as the lock would last, because the member may be cut off. */
-  async #releaseAfterWork(): Promise<void> {
-    const releasing = this.#release(this.#holder, performance.now() + this.#remainingMs)
-    if (this.#lost) return
-    const expiry = new AbortController()
-    const timer = setTimeout(() => expiry.abort(), this.#remainingMs)
-    const released = await abortable(releasing, expiry.signal).catch(() => undefined)
-    clearTimeout(timer)
-    if (released?.changed === false && this.#remainingMs > 0) this.#lose('its key was changed or deleted')
-  }
-
-  /**
-   * Resolves after one attempt, and repeats a failed one in the background until the time `retryUntil`. Never
-   * rejects, because a key that cannot be deleted expires.
-   */
-  async #release(holder: string, retryUntil = 0): Promise<ApplyResult | undefined> {
-    try {
-      return await this.#key.delete(holder)
-    } catch (error) {
-      if (isTransient(error) && performance.now() < retryUntil)
-        setTimeout(() => this.#release(holder, retryUntil), retryMs).unref()
-      return undefined
+  /** Returns the result only if it shows whether the key still existed, which that of a retry does not. */
+  async #deleteKey(): Promise<ApplyResult | undefined> {
+    if (this.#lastPut === undefined) return undefined
+    // A put that is still under way would create the key again.
+    await Promise.allSettled([this.#lastPut])
+    const expiresAt = performance.now() + this.#ttlMs
+    for (let isRetry = false; performance.now() < expiresAt; isRetry = true) {
+      try {
+        const result = await this.#store.delete(this.#key)
+        return isRetry ? undefined : result
+      } catch (error) {
+        if (!isTransient(error)) break
+        await sleep(retryMs, undefined)
+      }
     }
+    return undefined
   }
 
   #lose(detail: string, cause?: unknown): void {
-    this.#lost ??= new LockLostError(this.#key.key, detail, cause)
+    this.#lost ??= new LockLostError(this.#name, detail, cause)
     this.#stop.abort(this.#lost)
   }
 }

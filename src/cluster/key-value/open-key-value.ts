@@ -24,26 +24,23 @@ import {
   maxTtlMs,
   QuotaExceededError,
   type StateDigest,
-  type StateMachineOptions,
   toKeyValueEntry,
   type WatchEvent,
-  type WatchedKeys,
   type WatchOptions,
 } from '../../kv/index.ts'
 import { maxCommandBytes, type ProposeOptions } from '../../replica/index.ts'
 import { warnOfProblem } from '../context/events.ts'
+import { resolveMemberLimits } from '../context/member-tuning.ts'
 import type { CallOptions } from '../context/waits.ts'
 import { type Member, type MemberOptions, openMember } from '../member/open-member.ts'
-import { Lock, type LockKey, type LockOptions, LockQueues, type LockTask } from './lock.ts'
-import { isTransient, retryMs, sleep } from './retry.ts'
+import { Lock, type LockOptions, type LockTask } from './lock.ts'
+import { isTransient, retryMs, sleep, within } from './retry.ts'
 
 /** A key or value. Strings are stored as UTF-8. */
 export type KeyValueData = string | Uint8Array
 
 /** Options of {@link openKeyValue}. */
-export interface KeyValueOptions
-  extends Omit<MemberOptions<Command, ApplyResult>, 'machine'>,
-    Pick<StateMachineOptions, 'isTtlEnabled'> {
+export interface KeyValueOptions extends Omit<MemberOptions<Command, ApplyResult>, 'machine'> {
   /** `file` keeps the state in memory, and `lmdb` on disk. Members may differ. Default: `file`. */
   readonly backend?: 'file' | 'lmdb' | undefined
 }
@@ -132,9 +129,11 @@ export interface KeyValue extends AsyncDisposable {
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
   /**
-   * Waits for the lock `key`, calls `work`, renews the lock until `work` has settled, and releases it. The
-   * lock is not reentrant. Do not use its key for anything else. A pause or a clock that jumps can give it to
-   * another holder unnoticed, so only the fencing token makes it safe.
+   * Waits for the lock `name`, calls `work`, renews the lock until `work` has settled, and releases it. Calls on
+   * all members get the lock in the order in which their requests were committed. It is not reentrant. A pause
+   * or a clock that jumps can give it to another holder unnoticed, so only the fencing token makes it safe.
+   *
+   * `name` has 1 to 987 bytes. The lock uses the keys that begin with `name` and a zero byte.
    *
    * @returns The result of `work`. If `work` throws, the call rejects with that error.
    * @throws {LockLostError} If the lock was found lost before `work` had settled, even if `work` succeeded, or
@@ -143,10 +142,13 @@ export interface KeyValue extends AsyncDisposable {
    * @throws {ClosedError} If the member stops during the wait.
    * @throws {QuotaExceededError} If the store has no room for the key.
    */
-  withLock<T>(key: KeyValueData, work: LockTask<T>, options?: LockOptions): Promise<T>
+  withLock<T>(name: KeyValueData, work: LockTask<T>, options?: LockOptions): Promise<T>
   /** Catches up and hashes the entire state. Members at the same index have equal digests. */
   digest(): Promise<StateDigest>
-  /** Aborts the signals of all locks, and closes the member and the store. Idempotent. */
+  /**
+   * Aborts the signals of all locks, waits up to `timeoutMs` for their work and their release, and closes the
+   * member and the store. Idempotent.
+   */
   close(): Promise<void>
 }
 
@@ -159,7 +161,7 @@ export interface KeyValue extends AsyncDisposable {
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
   checkObject('options', options, '{ directory, id, members }')
-  const { backend = 'file', isTtlEnabled, onEvent = warnOfProblem, ...memberOptions } = options
+  const { backend = 'file', onEvent = warnOfProblem, ...memberOptions } = options
   const { directory, cluster = 'cluster', id, observer, failpoints, allowUnlocked } = memberOptions
   checkDirectory(directory)
   checkFunction('onEvent', onEvent)
@@ -171,13 +173,7 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
   if ('machine' in options)
     throw new InvalidArgumentError('machine', 'Unknown option "machine". To run your own, use openMember')
   const Store = backend === 'file' ? FileStateMachine : LmdbStateMachine
-  const storeOptions = {
-    name: `${cluster}-${id}`,
-    isTtlEnabled,
-    observer,
-    failpoints,
-    allowUnlocked,
-  }
+  const storeOptions = { name: `${cluster}-${id}`, observer, failpoints, allowUnlocked }
   const machine = new Store(join(directory, 'state'), storeOptions)
   let kv: ReplicatedKeyValue | undefined
   const member = await openMember({
@@ -188,7 +184,7 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
       return onEvent(event)
     },
   })
-  kv = new ReplicatedKeyValue(member, machine)
+  kv = new ReplicatedKeyValue(member, machine, resolveMemberLimits(options).timeoutMs)
   return kv
 }
 
@@ -202,12 +198,18 @@ const limits = {
 class ReplicatedKeyValue implements KeyValue {
   readonly member: Member<Command, ApplyResult>
   readonly store: KeyValueStore
-  readonly #locks = new Set<Lock>()
-  readonly #lockQueues = new LockQueues()
-  #isClosed = false
+  readonly #closeMember: () => Promise<void>
+  readonly #timeoutMs: number
+  /** The calls of `withLock`, each with a promise that resolves after its release. */
+  readonly #locks = new Map<Lock, Promise<unknown>>()
+  #closing: Promise<void> | undefined
 
-  constructor(member: Member<Command, ApplyResult>, store: KeyValueStore) {
-    this.member = member
+  constructor(member: Member<Command, ApplyResult>, store: KeyValueStore, timeoutMs: number) {
+    const close = (): Promise<void> => this.close()
+    this.#closeMember = member.close
+    this.#timeoutMs = timeoutMs
+    // Closing the member is a planned stop too, so it must release the locks.
+    this.member = Object.assign(member, { close, [Symbol.asyncDispose]: close })
     this.store = store
   }
 
@@ -258,23 +260,29 @@ class ReplicatedKeyValue implements KeyValue {
   }
 
   async *watch(prefix: KeyValueData = '', options: WatchOptions = {}) {
-    yield* this.#watch({ prefix: toBytes('prefix', prefix), isExact: false }, options)
+    const bytes = toBytes('prefix', prefix)
+    const signal = options?.signal
+    // The store's watch ends when the store closes. The next read then says whether the member will reopen it.
+    while (!this.#closing) {
+      try {
+        yield* await this.member.read(() => this.store.watch(bytes, options), { signal })
+      } catch (error) {
+        if (this.#closing) return
+        if (!isTransient(error)) throw error
+        await sleep(retryMs, signal)
+      }
+    }
   }
 
   async withLock<T>(name: KeyValueData, work: LockTask<T>, options: LockOptions = {}): Promise<T> {
-    const key = toBytes('key', name)
-    checkLimits({ kind: 'delete', key })
-    const operations: LockKey = {
-      key,
-      create: (holder, ttlMs) => this.compareAndSwap(key, null, holder, { ttlMs }),
-      touch: (holder, ttlMs) => this.touch(key, ttlMs, { expected: holder }),
-      delete: (holder) => this.delete(key, { expected: holder }),
-      watch: (signal) => this.#watch({ prefix: key, isExact: true }, { signal }),
-    }
-    const lock = new Lock(operations, options)
-    if (this.#isClosed) throw new ClosedError('member', this.member.status.id)
-    this.#locks.add(lock)
-    return await lock.run(work, this.#lockQueues).finally(() => this.#locks.delete(lock))
+    const lock = new Lock(this, toBytes('name', name), options)
+    if (this.#closing) throw new ClosedError('member', this.member.status.id)
+    const result = lock.run(work)
+    // A caller that has given up or lost the lock does not wait for the release.
+    const released = Promise.allSettled([result]).then(() => lock.release())
+    this.#locks.set(lock, released)
+    void released.then(() => this.#locks.delete(lock))
+    return await result
   }
 
   async digest() {
@@ -283,9 +291,9 @@ class ReplicatedKeyValue implements KeyValue {
   }
 
   close() {
-    this.#isClosed = true
-    this.abandonLocks()
-    return this.member.close()
+    this.#closing ??=
+      this.#locks.size > 0 ? this.#releaseLocks().then(this.#closeMember) : this.#closeMember()
+    return this.#closing
   }
 
   [Symbol.asyncDispose]() {
@@ -293,21 +301,14 @@ class ReplicatedKeyValue implements KeyValue {
   }
 
   abandonLocks(cause?: unknown): void {
-    for (const lock of this.#locks) lock.abandon(new ClosedError('member', this.member.status.id, { cause }))
+    for (const lock of this.#locks.keys())
+      lock.abandon(new ClosedError('member', this.member.status.id, { cause }))
   }
 
-  async *#watch(keys: WatchedKeys, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
-    const signal = options?.signal
-    // The store's watch ends when the store closes. The next read then says whether the member will reopen it.
-    while (!this.#isClosed) {
-      try {
-        yield* await this.member.read(() => this.store.watchKeys(keys, options), { signal })
-      } catch (error) {
-        if (this.#isClosed) return
-        if (!isTransient(error)) throw error
-        await sleep(retryMs, signal)
-      }
-    }
+  async #releaseLocks(): Promise<void> {
+    for (const lock of this.#locks.keys()) lock.interrupt(new ClosedError('member', this.member.status.id))
+    await within(this.#timeoutMs, Promise.all(this.#locks.values()))
+    this.abandonLocks()
   }
 
   async #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {

@@ -36,3 +36,10 @@ export async function sleep(ms: number, signal: AbortSignal | undefined): Promis
   })
   await abortable(elapsed, signal).finally(() => clearTimeout(timer))
 }
+
+/** Settles like `promise`, or resolves with `undefined` after `ms`. */
+export async function within<T>(ms: number, promise: Promise<T>): Promise<T | undefined> {
+  const ended = new AbortController()
+  const elapsed = sleep(ms, ended.signal).then(() => undefined)
+  return await Promise.race([promise, elapsed]).finally(() => ended.abort())
+}

@@ -26,12 +26,6 @@ export interface WatchOptions {
   readonly maxBufferBytes?: number | undefined
 }
 
-export interface WatchedKeys {
-  readonly prefix: Uint8Array
-  /** Whether to ignore the keys that are longer than the prefix. */
-  readonly isExact: boolean
-}
-
 /** Approximate memory of a queued event, apart from its key and value. */
 const eventOverheadBytes = 512
 
@@ -57,7 +51,7 @@ export class Watchers {
   /** @param state Returns the live state, or `undefined` once the store is closed. */
   watch(
     state: () => StateReader | undefined,
-    { prefix, isExact }: WatchedKeys,
+    prefix: Uint8Array,
     options: WatchOptions,
   ): AsyncGenerator<WatchEvent, void, undefined> {
     checkKey('prefix', prefix)
@@ -67,11 +61,7 @@ export class Watchers {
     if (signal !== undefined && !(signal instanceof AbortSignal))
       throw invalidArgument('signal', 'an `AbortSignal`', signal)
     // A generator runs only from its first `next()`, when the caller may already have reused `prefix`.
-    return this.#events(
-      state,
-      new Watcher({ prefix: new Uint8Array(prefix), isExact }, maxBufferBytes),
-      signal,
-    )
+    return this.#events(state, new Watcher(new Uint8Array(prefix), maxBufferBytes), signal)
   }
 
   async *#events(
@@ -120,7 +110,7 @@ export class Watchers {
 }
 
 class Watcher {
-  readonly #keys: WatchedKeys
+  readonly #prefix: Uint8Array
   readonly #maxBytes: number
   /** A queue made of two stacks, because `shift` takes linear time on a large array. */
   #incoming: KeyChange[] = []
@@ -130,8 +120,8 @@ class Watcher {
   #resetIndex: number | undefined
   #wake: (() => void) | undefined
 
-  constructor(keys: WatchedKeys, maxBytes: number) {
-    this.#keys = keys
+  constructor(prefix: Uint8Array, maxBytes: number) {
+    this.#prefix = prefix
     this.#maxBytes = maxBytes
   }
 
@@ -144,9 +134,8 @@ class Watcher {
   take(state: StateReader): WatchEvent | undefined {
     if (this.#resetIndex === undefined) {
       const all = Number.MAX_SAFE_INTEGER
-      const { prefix, isExact } = this.#keys
-      const { items, at } = scanState(state, { prefix, limit: isExact ? 1 : all, maxBytes: all })
-      const entries = items.filter(([key]) => this.#matches(key)).map((item) => toKeyValueEntry(...item))
+      const { items, at } = scanState(state, { prefix: this.#prefix, limit: all, maxBytes: all })
+      const entries = items.map((item) => toKeyValueEntry(...item))
       this.#resetIndex = at.index
       return { kind: 'reset', revision: at.revision, entries }
     }
@@ -183,8 +172,7 @@ class Watcher {
   }
 
   #matches(key: Uint8Array): boolean {
-    const { prefix, isExact } = this.#keys
-    return (!isExact || key.length === prefix.length) && prefix.every((byte, offset) => key[offset] === byte)
+    return this.#prefix.every((byte, offset) => key[offset] === byte)
   }
 }
 

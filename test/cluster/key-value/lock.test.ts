@@ -41,6 +41,19 @@ function hold(kv: KeyValue, options: LockOptions = long): Promise<HeldLock> {
   })
 }
 
+/** The keys of the holder and the waiters, in their order. */
+async function queueOf(kv: KeyValue) {
+  const { entries } = await kv.scan({ prefix: 'lock\0' })
+  return entries.toSorted((a, b) => a.createRevision - b.createRevision)
+}
+
+const untilQueued = (kv: KeyValue, length: number) =>
+  vi.waitFor(async () => expect(await queueOf(kv)).toHaveLength(length), 60_000)
+
+async function deleteKey(kv: KeyValue, position = 0): Promise<void> {
+  await kv.delete((await queueOf(kv))[position]?.key ?? '')
+}
+
 async function aborted(signal: AbortSignal): Promise<unknown> {
   if (!signal.aborted) await once(signal, 'abort')
   return signal.reason
@@ -66,7 +79,39 @@ forEachProtocol((protocol, test) => {
     const results = await Promise.all(all.flatMap((kv) => [1, 2, 3, 4].map(() => increment(kv))))
     expect(tokens).toEqual([...new Set(results)].sort((a, b) => a - b))
     expect(`${(await all[0]?.get('count'))?.value}`).toBe('12')
-    expect(await all[0]?.get('lock')).toBeUndefined()
+    expect(await queueOf(all[0] as KeyValue)).toEqual([])
+  })
+
+  test('gives every member the same share under contention', async () => {
+    const { all, other } = await startThree({ protocol })
+    const grants: number[] = []
+    const contend = async (kv: KeyValue) => {
+      const work = async () => {
+        // The last holder has then asked again.
+        if (grants.length < 9) await untilQueued(other, 3)
+        grants.push(kv.member.status.id)
+      }
+      while (grants.length < 9) await kv.withLock('lock', work, long)
+    }
+    await Promise.all(all.map(contend))
+    expect(grants.slice(0, 9).sort()).toEqual([1, 1, 1, 2, 2, 2, 3, 3, 3])
+  })
+
+  test.for(['leader', 'follower'])('a planned stop of a %s makes nobody wait for a TTL', async (role) => {
+    const { all } = await startThree({ protocol })
+    const leaving = all.find(({ member }) => member.status.role === role) as KeyValue
+    const staying = all.find((kv) => kv !== leaving) as KeyValue
+    const holder = await hold(leaving)
+    const waiter = hold(leaving).catch((error) => error)
+    await untilQueued(staying, 2)
+    const next = hold(staying)
+    const closing = (role === 'leader' ? leaving : leaving.member).close()
+    expect(await waiter).toBeInstanceOf(ClosedError)
+    expect(holder.signal.reason).toBeInstanceOf(ClosedError)
+    // The work keeps the lock and the store until it returns.
+    expect((await queueOf(leaving))[0]?.createRevision).toBe(holder.fencingToken)
+    await Promise.all([holder.finish(), closing])
+    await (await next).finish()
   })
 
   test('aborts a holder that is cut off before the lock passes to another', async () => {
@@ -97,7 +142,7 @@ test('renews the lock beyond its TTL, also across a failed write', async () => {
   const failpoints = new FailpointRegistry()
   const kv = await createCluster([1], { failpoints, onEvent: () => undefined }).open()
   const lock = await hold(kv, { ttlMs: 6000 })
-  const expireAt = async () => (await kv.get('lock'))?.expireAt ?? 0
+  const expireAt = async () => (await queueOf(kv))[0]?.expireAt ?? 0
   const first = await expireAt()
   failpoints.arm('log.commit.before', '1*return(EIO)')
   await vi.waitFor(async () => expect(await expireAt()).toBeGreaterThan(first + 6000), 60_000)
@@ -106,8 +151,7 @@ test('renews the lock beyond its TTL, also across a failed write', async () => {
 })
 
 test.for([
-  ['deleted', (kv: KeyValue) => kv.delete('lock')],
-  ['replaced', (kv: KeyValue) => kv.put('lock', 'thief')],
+  ['deleted', deleteKey],
   ['expired by a clock that jumps', async () => advanceWallClock(2 * long.ttlMs)],
 ] as const)('reports a lock whose key was %s', async ([, interfere]) => {
   const kv = await createCluster([1]).open()
@@ -115,7 +159,6 @@ test.for([
   await interfere(kv)
   await expect(unaware.finish()).rejects.toThrow(LockLostError)
 
-  await kv.delete('lock')
   const renewing = await hold(kv, { ttlMs: 3000 })
   await interfere(kv)
   expect(await aborted(renewing.signal)).toBeInstanceOf(LockLostError)
@@ -127,8 +170,9 @@ test('starts the work only on a prompt grant, and gives up if writes are too slo
   const kv = await createCluster([1], { failpoints, electionTimeoutMs: 10_000 }).open()
   await kv.put('ready', '')
   failpoints.arm('log.journal.write', '1*delay(1700)')
-  // Revisions 2 and 3 are the slow grant and its release.
-  expect(await kv.withLock('lock', ({ fencingToken }) => fencingToken, { ttlMs: 3000 })).toBeGreaterThan(3)
+  // Revision 2 is the slow put, and the work starts only after another.
+  const [entry] = await kv.withLock('lock', () => queueOf(kv), { ttlMs: 3000 })
+  expect(entry).toMatchObject({ createRevision: 2, modRevision: 3 })
   failpoints.arm('log.journal.write', 'delay(100)')
   await expect(kv.withLock('lock', () => expect.fail(), { ttlMs: 100 })).rejects.toThrow(
     'raise ttlMs above 100',
@@ -140,7 +184,26 @@ test('serves the waiters of one member in order, with two writes each', async ()
   const calls = Array.from({ length: 50 }, () =>
     kv.withLock('lock', ({ fencingToken }) => fencingToken, long),
   )
-  expect(await Promise.all(calls)).toEqual(calls.map((_, position) => 2 * position + 1))
+  expect(await Promise.all(calls)).toEqual(calls.map((_, position) => position + 1))
+  expect((await kv.scan()).revision).toBe(100)
+})
+
+test('keeps the place of a waiter beyond its TTL, and requeues one whose key is gone', async () => {
+  const kv = await createCluster([1]).open()
+  const holder = await hold(kv)
+  const order: string[] = []
+  const calls = ['a', 'b', 'c'].map((name) => kv.withLock('lock', () => order.push(name), { ttlMs: 3000 }))
+  await untilQueued(kv, 4)
+  const before = (await queueOf(kv))[2]
+  await deleteKey(kv, 1)
+  await vi.waitFor(
+    async () => expect((await queueOf(kv))[1]?.expireAt).toBeGreaterThan(Number(before?.expireAt) + 3000),
+    60_000,
+  )
+  expect((await queueOf(kv))[1]?.createRevision).toBe(before?.createRevision)
+  expect(order).toEqual([])
+  await Promise.all([holder.finish(), ...calls])
+  expect(order).toEqual(['b', 'c', 'a'])
 })
 
 test('waits for a release without a quorum only until the lock has run out', async () => {
@@ -158,10 +221,10 @@ test('releases the lock although the first attempt is refused', async () => {
   await (await hold(kv, { ...long, timeoutMs: 30_000 })).finish()
 })
 
-test('aborts the holder when its member stops', async () => {
-  const kv = await createCluster([1]).open()
-  const lock = await hold(kv)
-  await kv.member.close()
+test('aborts the holder when its member stops for good', async () => {
+  const { follower, other } = await startThree()
+  const lock = await hold(follower)
+  await other.member.members.remove(follower.member.status.id)
   expect(await aborted(lock.signal)).toBeInstanceOf(LockLostError)
   await expect(lock.finish()).rejects.toThrow(LockLostError)
 })
@@ -178,7 +241,7 @@ test('releases the lock if the work throws, and prefers its error unless the sig
   const kv = await createCluster([1]).open()
   await expect(kv.withLock('lock', () => Promise.reject('failed'), long)).rejects.toBe('failed')
   const interrupted = async ({ signal }: { signal: AbortSignal }) => {
-    await kv.delete('lock')
+    await deleteKey(kv)
     await setTimeout(long.ttlMs, undefined, { signal })
   }
   await expect(kv.withLock('lock', interrupted, { ttlMs: 1000 })).rejects.toThrow(LockLostError)
@@ -193,9 +256,9 @@ test('ends the wait on a timeout or a signal, and passes the signal on to the wo
   controller.abort('enough')
   await expect(waiting).rejects.toBe('enough')
   expect(lock.signal.reason).toBe('enough')
-  expect(await kv.get('lock')).toBeDefined()
+  await untilQueued(kv, 1)
   await lock.finish()
-  expect(await kv.get('lock')).toBeUndefined()
+  await untilQueued(kv, 0)
 })
 
 test('leaves no lock behind, whenever the caller gives up', async () => {
@@ -212,20 +275,20 @@ test('leaves no lock behind, whenever the caller gives up', async () => {
 })
 
 test('on close, aborts the holder and the waiters, and keeps the key while the work may run', async () => {
-  const { open } = createCluster([1])
+  const { open } = createCluster([1], { timeoutMs: 5000 })
   const kv = await open()
   const lock = await hold(kv)
   await Promise.all([expect(hold(kv)).rejects.toThrow(ClosedError), kv.close()])
-  expect(lock.signal.reason).toBeInstanceOf(LockLostError)
+  expect(lock.signal.reason).toBeInstanceOf(ClosedError)
   await expect(hold(kv)).rejects.toThrow(ClosedError)
-  expect(await (await open()).get('lock')).toBeDefined()
+  expect(await queueOf(await open())).toMatchObject([{ createRevision: lock.fencingToken }])
   await expect(lock.finish()).rejects.toThrow(LockLostError)
 })
 
 test('ignores the keys that only begin with the name of the lock', async () => {
   const kv = await createCluster([1]).open()
   await kv.put('lock/data', 'v')
-  await (await hold(kv)).finish()
+  await kv.withLock('lock\0other', async () => (await hold(kv)).finish(), long)
 })
 
 test('rejects invalid arguments and a full store without calling the work', async () => {
@@ -233,6 +296,7 @@ test('rejects invalid arguments and a full store without calling the work', asyn
   const work = vi.fn()
   for (const call of [
     () => kv.withLock('', work),
+    () => kv.withLock('n'.repeat(988), work),
     () => kv.withLock('lock', { ttlMs: 1000 } as never),
     () => kv.withLock('lock', work, { ttlMs: 99 }),
     () => kv.withLock('lock', work, { ttlMs: 2 ** 31 }),

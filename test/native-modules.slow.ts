@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
-import { cpSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { cpSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from './temporary-directory.ts'
@@ -29,6 +29,16 @@ test.each(['holdfast', 'raft', 'paxos', 'kv', 'lmdb', 'metrics'])(
     expect(loadedBy(`await import('${url(entry)}')`)).toEqual([])
   },
 )
+
+test('every entry point but holdfast/cluster loads without the cluster', () => {
+  const cwd = temporaryDirectory()
+  const filter = (path: string) => path !== 'dist/src/cluster' && !/\.(map|ts|wasm)$/.test(path)
+  cpSync('dist', join(cwd, 'dist'), { recursive: true, filter })
+  cpSync('package.json', join(cwd, 'package.json'))
+  symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
+  const fails = (file: string) => spawnSync(process.execPath, [`dist/src/api/${file}`], { cwd }).status !== 0
+  expect(readdirSync(join(cwd, 'dist/src/api')).filter(fails)).toEqual(['cluster.js'])
+})
 
 test('a log loads only the native module for the owner lock', () => {
   const use = `const { openLog } = await import('${url('holdfast')}');

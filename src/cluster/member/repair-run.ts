@@ -23,6 +23,7 @@ import { MemberDamagedError } from '../context/errors.ts'
 import type { MemberLocation, PeerContext } from '../context/member-context.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
 import { Peers } from '../peers/peers.ts'
+import { memberMetrics } from './member-metrics.ts'
 import { describeIdleMember, type MemberStatus, toMemberStats } from './member-status.ts'
 import type { MemberDeps } from './running-member.ts'
 
@@ -114,7 +115,9 @@ export class RepairRun implements TransportReceiver {
   start(): void {
     const { store, observer } = this.#deps
     const stats = (): MemberStats => toMemberStats(this.status)
-    notify(() => observer?.onOpen?.({ log: store.logStore.name, store: 'member', stats }))
+    notify(() =>
+      observer?.onOpen?.({ log: store.logStore.name, store: 'member', stats, metrics: memberMetrics }),
+    )
     this.#peers.addresses.update()
     this.#guard(() => this.#peers.broadcastReport())
   }

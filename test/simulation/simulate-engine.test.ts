@@ -79,6 +79,19 @@ test('nodes may store equal entries as different bytes', async () => {
   await simulateEngine({ ...smallPaxos(), ...quick, entryCodec })
 })
 
+test('a command that has been applied may be in the log a second time', async () => {
+  const retry = `await committed
+    await new Promise((resolve) => setTimeout(resolve, 100))
+    const entry = { index: log.lastIndex + 1, term, kind: 'command', data: Buffer.from(command) }
+    if (progress) await storage.save({ entries: [entry] })`
+  const engine = editEngine(
+    'Raft',
+    ['await committed', retry],
+    ['term, applied }', 'term, applied: [...new Set(applied)] }'],
+  )
+  await simulateEngine({ ...engine, ...quick, faults: [] })
+})
+
 test('one node may hide the text of its entries', async () => {
   const engine = editEngine(
     'Raft',

@@ -1,7 +1,6 @@
 /**
  * One call of `kv.withLock`. Each call puts a key with a TTL under the lock's name. These keys form a queue in
- * the order of their `createRevision`: the first holds the lock, and that revision is its fencing token. Every
- * other call watches only the key before its own, so a release wakes one waiter.
+ * the order of their `createRevision`: the first holds the lock, and that revision is its fencing token.
  *
  * The cluster counts the TTL from the moment at which the leader receives a request. The holder counts from
  * the moment at which it sent it, and gives up a little early, so it is the first to consider the lock lost:
@@ -19,12 +18,14 @@ import { checkFunction, checkOptions, invalidArgument } from '../../base/index.t
 import {
   type ApplyResult,
   type KeyValueEntry,
+  keyToString,
   maxKeyBytes,
   type WatchEvent,
   type WatchOptions,
 } from '../../kv/index.ts'
 import { LockLostError, MemberTimeoutError } from '../context/errors.ts'
 import { abortable, checkCallOptions } from '../context/waits.ts'
+import { LockWatch } from './lock-watch.ts'
 import { isTransient, retryMs, sleep, within } from './retry.ts'
 
 /** Options of `KeyValue.withLock`. */
@@ -58,12 +59,7 @@ interface LockStore {
   put(key: Uint8Array, value: string, options: { ttlMs: number }): Promise<ApplyResult>
   touch(key: Uint8Array, ttlMs: number): Promise<ApplyResult>
   delete(key: Uint8Array): Promise<ApplyResult>
-  scan(options: {
-    prefix: Uint8Array
-    limit: number
-    maxBytes: number
-    signal: AbortSignal
-  }): Promise<{ readonly entries: readonly KeyValueEntry[] }>
+  get(key: Uint8Array, options: { signal: AbortSignal }): Promise<KeyValueEntry | undefined>
   watch(prefix: Uint8Array, options: WatchOptions): AsyncIterable<WatchEvent>
 }
 
@@ -110,13 +106,14 @@ export class Lock {
     this.#ttlMs = ttlMs
   }
 
-  async run<T>(work: LockTask<T>): Promise<T> {
+  /** @param watches The member's watch of each lock for which it has waiters. */
+  async run<T>(work: LockTask<T>, watches: Map<string, LockWatch>): Promise<T> {
     checkFunction('work', work)
     const { signal } = this.#options
     const abort = (): void => this.#stop.abort(signal?.reason)
     signal?.addEventListener('abort', abort)
     try {
-      return await this.#hold(await this.#acquire(), work)
+      return await this.#hold(await this.#acquire(watches), work)
     } finally {
       signal?.removeEventListener('abort', abort)
     }
@@ -148,7 +145,7 @@ export class Lock {
   }
 
   /** Returns the fencing token. */
-  async #acquire(): Promise<number> {
+  async #acquire(watches: Map<string, LockWatch>): Promise<number> {
     const { timeoutMs } = this.#options
     const expire = (ms: number): void =>
       this.#stop.abort(
@@ -158,28 +155,34 @@ export class Lock {
         ),
       )
     const timer = timeoutMs === undefined ? undefined : setTimeout(expire, timeoutMs, timeoutMs)
+    const [name, prefix] = [keyToString(this.#name), this.#key.subarray(0, this.#name.length + 1)]
+    const watch =
+      watches.get(name) ?? new LockWatch((signal) => this.#store.watch(prefix, { signal }), this.#key.length)
+    watches.set(name, watch)
+    watch.join(this.#key)
     try {
-      return await this.#waitForTurn()
+      return await this.#waitForTurn(watch)
     } finally {
+      if (watch.leave(this.#key)) watches.delete(name)
       clearTimeout(timer)
     }
   }
 
-  async #waitForTurn(): Promise<number> {
+  async #waitForTurn(watch: LockWatch): Promise<number> {
     const { signal } = this.#stop
-    let predecessor: KeyValueEntry | undefined
+    // Do not start the work unless there is time for a renewal.
+    const isPrompt = (): boolean => performance.now() - this.#confirmedAt < this.#ttlMs / 2
     for (let slowGrants = 0; slowGrants < maxSlowGrants; ) {
       try {
         // A waiter renews with a put, so if its key has expired, it joins the end of the queue again.
-        if (predecessor === undefined || this.#renewalDueInMs <= 0) await this.#put()
-        if (predecessor && !(await this.#leavesBeforeRenewal(predecessor))) continue
-        const queue = await this.#readQueue()
-        const position = queue.findIndex(({ key }) => key.equals(this.#key))
-        predecessor = queue[position - 1]
-        // Do not start the work unless there is time for a renewal.
-        const isPrompt = performance.now() - this.#confirmedAt < this.#ttlMs / 2
-        if (position === 0 && isPrompt) return (queue[0] as KeyValueEntry).createRevision
-        slowGrants = predecessor ? 0 : slowGrants + 1
+        await this.#put()
+        slowGrants += 1
+        if (!isPrompt()) continue
+        const token = await within(this.#renewalDueInMs, watch.untilFirst(this.#key), signal)
+        // The watch may not have reported yet that the key expired together with those before it.
+        const entry = token === undefined ? undefined : await this.#store.get(this.#key, { signal })
+        if (entry === undefined || entry.createRevision !== token) slowGrants = 0
+        else if (isPrompt()) return token
       } catch (error) {
         if (!isTransient(error)) throw error
         await sleep(retryMs, signal)
@@ -199,45 +202,6 @@ export class Lock {
     this.#lastPut = this.#store.put(this.#key, '', { ttlMs: this.#ttlMs })
     await abortable(this.#lastPut, signal)
     this.#confirmedAt = sentAt
-  }
-
-  async #readQueue(): Promise<KeyValueEntry[]> {
-    const prefix = this.#key.subarray(0, this.#name.length + 1)
-    const all = Number.MAX_SAFE_INTEGER
-    const { entries } = await this.#store.scan({
-      prefix,
-      limit: all,
-      maxBytes: all,
-      signal: this.#stop.signal,
-    })
-    // A longer key belongs to a lock whose name has a zero byte.
-    return entries
-      .filter(({ key }) => key.length === this.#key.length)
-      .sort((a, b) => a.createRevision - b.createRevision)
-  }
-
-  /** Waits until the entry has left the queue, or a renewal is due. Looks at least once, however slow reads are. */
-  async #leavesBeforeRenewal({ key, createRevision }: KeyValueEntry): Promise<boolean> {
-    const ended = new AbortController()
-    let timer: NodeJS.Timeout | undefined
-    const watch = async (): Promise<void> => {
-      for await (const event of this.#store.watch(key, { signal: ended.signal })) {
-        const [entry] = event.kind === 'reset' ? event.entries : event.kind === 'put' ? [event] : []
-        // With another revision, it has expired and joined again behind this call.
-        if (entry?.createRevision !== createRevision) return
-        timer ??= setTimeout(() => ended.abort(), Math.max(0, this.#renewalDueInMs))
-      }
-    }
-    try {
-      await abortable(watch(), this.#stop.signal)
-      return true
-    } catch (error) {
-      if (!ended.signal.aborted) throw error
-      return false
-    } finally {
-      clearTimeout(timer)
-      ended.abort()
-    }
   }
 
   async #hold<T>(fencingToken: number, work: LockTask<T>): Promise<T> {

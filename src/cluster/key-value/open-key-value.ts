@@ -34,6 +34,7 @@ import { resolveMemberLimits } from '../context/member-tuning.ts'
 import type { CallOptions } from '../context/waits.ts'
 import { type Member, type MemberOptions, openMember } from '../member/open-member.ts'
 import { Lock, type LockOptions, type LockTask } from './lock.ts'
+import type { LockWatch } from './lock-watch.ts'
 import { isTransient, retryMs, sleep, within } from './retry.ts'
 
 /** A key or value. Strings are stored as UTF-8. */
@@ -202,6 +203,7 @@ class ReplicatedKeyValue implements KeyValue {
   readonly #timeoutMs: number
   /** The calls of `withLock`, each with a promise that resolves after its release. */
   readonly #locks = new Map<Lock, Promise<unknown>>()
+  readonly #lockWatches = new Map<string, LockWatch>()
   #closing: Promise<void> | undefined
 
   constructor(member: Member<Command, ApplyResult>, store: KeyValueStore, timeoutMs: number) {
@@ -277,7 +279,7 @@ class ReplicatedKeyValue implements KeyValue {
   async withLock<T>(name: KeyValueData, work: LockTask<T>, options: LockOptions = {}): Promise<T> {
     const lock = new Lock(this, toBytes('name', name), options)
     if (this.#closing) throw new ClosedError('member', this.member.status.id)
-    const result = lock.run(work)
+    const result = lock.run(work, this.#lockWatches)
     // A caller that has given up or lost the lock does not wait for the release.
     const released = Promise.allSettled([result]).then(() => lock.release())
     this.#locks.set(lock, released)

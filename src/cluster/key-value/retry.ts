@@ -37,9 +37,13 @@ export async function sleep(ms: number, signal: AbortSignal | undefined): Promis
   await abortable(elapsed, signal).finally(() => clearTimeout(timer))
 }
 
-/** Settles like `promise`, or resolves with `undefined` after `ms`. */
-export async function within<T>(ms: number, promise: Promise<T>): Promise<T | undefined> {
+/** Settles like `promise`, resolves with `undefined` after `ms`, or rejects with the signal's reason. */
+export async function within<T>(
+  ms: number,
+  promise: Promise<T>,
+  signal?: AbortSignal,
+): Promise<T | undefined> {
   const ended = new AbortController()
-  const elapsed = sleep(ms, ended.signal).then(() => undefined)
-  return await Promise.race([promise, elapsed]).finally(() => ended.abort())
+  const elapsed = sleep(Math.max(0, ms), ended.signal).then(() => undefined)
+  return await abortable(Promise.race([promise, elapsed]), signal).finally(() => ended.abort())
 }

@@ -206,6 +206,20 @@ test('keeps the place of a waiter beyond its TTL, and requeues one whose key is 
   expect(order).toEqual(['b', 'c', 'a'])
 })
 
+test('admits one waiter at a time after a clock jump has expired the whole queue', async () => {
+  const kv = await createCluster([1]).open()
+  const holder = await hold(kv)
+  const isFirst = async (lock: { fencingToken: number }) =>
+    (await queueOf(kv))[0]?.createRevision === lock.fencingToken
+  const calls = [1, 2, 3].map(() => kv.withLock('lock', isFirst, { ttlMs: 9000 }))
+  await untilQueued(kv, 4)
+  await kv.touch((await queueOf(kv))[0]?.key ?? '', 4000)
+  advanceWallClock(long.ttlMs)
+  await kv.put('tick', '')
+  expect(await Promise.all(calls)).toEqual([true, true, true])
+  await expect(holder.finish()).rejects.toThrow(LockLostError)
+})
+
 test('waits for a release without a quorum only until the lock has run out', async () => {
   const { network, follower } = await startThree({ timeoutMs: long.ttlMs })
   const work = () => void network.isolate(follower.member.status.id)

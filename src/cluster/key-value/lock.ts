@@ -23,6 +23,7 @@ import {
   type WatchEvent,
   type WatchOptions,
 } from '../../kv/index.ts'
+import { OutcomeUnknownError } from '../../replica/index.ts'
 import { LockLostError, MemberTimeoutError } from '../context/errors.ts'
 import { abortable, checkCallOptions } from '../context/waits.ts'
 import { LockWatch } from './lock-watch.ts'
@@ -77,11 +78,11 @@ const maxSlowGrants = 3
 export class Lock {
   readonly #store: LockStore
   readonly #name: Uint8Array
-  readonly #key: Buffer
   readonly #options: LockOptions
   readonly #ttlMs: number
   /** Its signal ends the wait, and is later passed to the work. */
   readonly #stop = new AbortController()
+  #key: Buffer
   /** When the latest successful put or renewal was sent. */
   #confirmedAt = Number.NEGATIVE_INFINITY
   #lastPut: Promise<unknown> | undefined
@@ -101,7 +102,7 @@ export class Lock {
       throw invalidArgument('timeoutMs', `at most ${maxDelayMs}, or none to wait indefinitely`, timeoutMs)
     this.#store = store
     this.#name = name
-    this.#key = Buffer.concat([name, Buffer.from(`\0${randomUUID()}`)])
+    this.#key = createKey(name)
     this.#options = { timeoutMs, signal }
     this.#ttlMs = ttlMs
   }
@@ -185,6 +186,7 @@ export class Lock {
         else if (isPrompt()) return token
       } catch (error) {
         if (!isTransient(error)) throw error
+        if (error instanceof OutcomeUnknownError && this.#remainingMs <= 0) this.#giveUpPlace(watch)
         await sleep(retryMs, signal)
       }
     }
@@ -193,6 +195,18 @@ export class Lock {
       `each grant took more than half of its TTL, so raise ttlMs above ${this.#ttlMs}`,
       undefined,
     )
+  }
+
+  /**
+   * A stalled member's puts may keep its key at the head of the queue, although it never learns that. The next
+   * key differs, so that a late deletion cannot affect it.
+   */
+  #giveUpPlace(watch: LockWatch): void {
+    const old = this.#key
+    this.#key = createKey(this.#name)
+    watch.join(this.#key)
+    watch.leave(old)
+    this.#store.delete(old).catch(() => undefined)
   }
 
   async #put(): Promise<void> {
@@ -276,4 +290,8 @@ export class Lock {
     this.#lost ??= new LockLostError(this.#name, detail, cause)
     this.#stop.abort(this.#lost)
   }
+}
+
+function createKey(name: Uint8Array): Buffer {
+  return Buffer.concat([name, Buffer.from(`\0${randomUUID()}`)])
 }

@@ -14,7 +14,7 @@ export function createCluster(ids: readonly number[], options: Partial<KeyValueO
   const network = new MemoryNetwork()
   const members = Object.fromEntries(ids.map((id) => [id, `member-${id}:1`]))
   for (const id of ids) openLog(join(home, `${id}`), { create: true }).close()
-  async function open(id = 1): Promise<KeyValue> {
+  async function open(id = 1, own: Partial<KeyValueOptions> = {}): Promise<KeyValue> {
     const backend = id % 2 === 1 ? 'lmdb' : 'file'
     const kv = await openKeyValue({
       directory: join(home, `${id}`),
@@ -24,6 +24,7 @@ export function createCluster(ids: readonly number[], options: Partial<KeyValueO
       transport: network.transport(),
       timeoutMs: 60_000,
       ...options,
+      ...own,
     })
     onTestFinished(() => kv.close())
     return kv

@@ -220,6 +220,26 @@ test('admits one waiter at a time after a clock jump has expired the whole queue
   await expect(holder.finish()).rejects.toThrow(LockLostError)
 })
 
+test('a waiter that never learns the outcome of its writes does not keep its place', async () => {
+  const { open } = createCluster([1, 2, 3])
+  const failpoints = new FailpointRegistry()
+  const [healthy, , stalled] = await Promise.all([
+    open(1),
+    open(3),
+    open(2, { failpoints, blockingWrites: false, timeoutMs: 1000, onEvent: () => undefined }),
+  ])
+  await stalled.member.ready()
+  await healthy.member.transferLeadership(1)
+  await stalled.put('ready', '')
+  failpoints.arm('log.journal.write', 'pause')
+  const waiting = stalled.withLock('lock', () => 'done', { ttlMs: 5000 })
+  await untilQueued(healthy, 1)
+  await healthy
+    .withLock('lock', () => undefined, { timeoutMs: 30_000 })
+    .finally(() => failpoints.disarm('log.journal.write'))
+  expect(await waiting).toBe('done')
+})
+
 test('waits for a release without a quorum only until the lock has run out', async () => {
   const { network, follower } = await startThree({ timeoutMs: long.ttlMs })
   const work = () => void network.isolate(follower.member.status.id)

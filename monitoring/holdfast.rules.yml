@@ -44,7 +44,7 @@ groups:
           severity: critical
         annotations:
           summary: Data of {{ $labels.log }} on {{ $labels.instance }} is corrupt
-          description: Stored data failed an integrity check. It was not returned to the caller.
+          description: Stored data failed an integrity check, or a member's state has diverged.
           runbook_url: docs/operate.md#holdfastcorruption
 
       # Does not use increase(), which misses a repair that precedes the first scrape.
@@ -56,7 +56,7 @@ groups:
           severity: warning
         annotations:
           summary: Member {{ $labels.log }} on {{ $labels.instance }} had to repair its store
-          description: It is replacing damaged or diverged data with a peer's snapshot, or did so in the last hour.
+          description: It is replacing damaged data with a peer's snapshot, or did so in the last hour.
           runbook_url: docs/operate.md#holdfastmemberrepaired
 
       - alert: HoldfastStateDisputed
@@ -66,7 +66,7 @@ groups:
           severity: critical
         annotations:
           summary: The state of {{ $labels.log }} on {{ $labels.instance }} differs from a peer's
-          description: No majority agrees on a checksum, so nothing is repaired, and members may answer differently.
+          description: No majority agrees on a checksum, so all members keep serving, and may answer differently.
           runbook_url: docs/operate.md#holdfaststatedisputed
 
       - alert: HoldfastClockSkew

@@ -84,7 +84,7 @@ export interface MachineDisk {
   /**
    * Deletes the state, however corrupt, so that the next {@link open} finds an empty one. It must be atomic and
    * durable. Called while the machine is closed, and only once a snapshot to replace the state is verified and
-   * durable. Without this method, a member cannot repair a corrupt or diverged state, and stops instead.
+   * durable. Without this method, a member cannot repair a corrupt state, and stops instead.
    */
   discard?(): Awaitable<void>
 }

@@ -43,6 +43,8 @@ async function confirm(directory: Path, timeoutMs: number): Promise<Confirmation
     const { status, error } = await askMember(directory.absolute, { kind: 'list', timeoutMs })
     if (error)
       return { kind: 'unconfirmed', reason: `no quorum has confirmed its position (${error.message})` }
+    if (status.isStateDisputed)
+      return { kind: 'unconfirmed', reason: "its state may be wrong, because it differs from a peer's" }
     return { kind: 'confirmed', clusterId: status.clusterId, index: status.applied }
   } catch (error) {
     return {
@@ -60,8 +62,6 @@ export function findStaleness(node: NodeStores, confirmations: Confirmations): s
   if (identity === undefined || identity.isRestored) return undefined
   const [mark] = listMarks(identity)
   if (mark !== undefined) return `its store is marked as ${mark}`
-  if (identity.hasDiverged) return "its state is wrong, because it differs from the majority's"
-  if (identity.isDisputed) return "its state may be wrong, because it differs from a peer's"
   const answer = confirmations.get(node.location.relativePath)
   if (answer?.kind !== 'confirmed')
     return isSoleVoter(node, identity) ? undefined : (answer?.reason ?? 'it was not asked for a quorum')

@@ -37,15 +37,21 @@ export class QuorumLossError extends HoldfastError {
   }
 }
 
-/** The member's state differs from that of a majority of the voters. It stops serving and repairs itself. */
+/**
+ * The member's state differs from that of a majority of the voters. It stays `failed` until it is closed, and keeps
+ * its files and its machine's state, because the majority may be wrong.
+ */
 export class StateDivergedError extends HoldfastError {
   readonly code = 'HOLDFAST_STATE_DIVERGED'
   readonly reason = 'corrupt'
 
-  constructor(id: number, index?: number) {
+  constructor(id: number, index: number) {
     super(
-      `The state of member ${id} has diverged: a majority of the voters has another checksum` +
-        `${index === undefined ? '' : ` at index ${index}`}. Check its disk and memory, and that the machine is deterministic`,
+      `The state of member ${id} has diverged: a majority of the voters has another checksum at index ${index}. ` +
+        'Nothing was discarded. If the machine has a bug, this may be the only correct state, so compare the states ' +
+        'before you restart any member. If the majority is right, stop this member, ' +
+        `run "holdfast members DIR remove ${id}" on a healthy one, start a member with a new id and an empty ` +
+        'directory, and run "holdfast members DIR add ID HOST:PORT"',
     )
   }
 }
@@ -80,19 +86,18 @@ export class LockLostError extends HoldfastError {
 }
 
 /**
- * The member is out of service because of the failure in `cause`. It reopens or repairs its store by itself. A
- * proposal that is rejected with this error was not submitted, so it is safe to retry on any member.
+ * The member is out of service because of the failure in `cause`. It reopens or repairs its store by itself,
+ * unless its state has diverged. A proposal that is rejected with this error was not submitted, so it is safe to
+ * retry on any member.
  */
 export class MemberFailedError extends HoldfastError {
   readonly code = 'HOLDFAST_MEMBER_FAILED'
   readonly reason: FailureReason
 
   constructor(id: number, cause: unknown) {
-    super(
-      `Member ${id} is out of service until it has reopened its store. Use another member, or retry later. ` +
-        `Cause: ${messageOf(cause)}`,
-      { cause },
-    )
+    super(`Member ${id} is out of service. Use another member, or retry later. Cause: ${messageOf(cause)}`, {
+      cause,
+    })
     this.reason =
       cause instanceof HoldfastError ? cause.reason : (classifyWriteFailure(cause)?.reason ?? 'other')
   }

@@ -5,6 +5,8 @@ import { messageOf } from '../../base/index.ts'
 export type LifecycleEvent =
   /** The store failed or is damaged, or could not be reopened. The member tries to reopen it in `retryMs`. */
   | { readonly kind: 'failed'; readonly error: unknown; readonly retryMs: number }
+  /** A majority has another checksum. The member stays `failed` and discards nothing. `error` says what to do. */
+  | { readonly kind: 'diverged'; readonly error: unknown }
   /** The member waits for the snapshot of a peer that has applied `minIndex`, to replace what `error` describes. */
   | { readonly kind: 'repairing'; readonly error: unknown; readonly minIndex: number }
   /** The snapshot at `index` from `peer` has replaced the damaged data. The member reopens its store next. */
@@ -41,7 +43,7 @@ export type MemberEvent =
    * again with backoff.
    */
   | { readonly kind: 'snapshot-failed'; readonly error: unknown }
-  /** The state at `index` differs from that of `peers`, and no majority agrees. Nothing is discarded. */
+  /** The state at `index` differs from that of `peers`, and no majority agrees. The member keeps serving. */
   | { readonly kind: 'state-disputed'; readonly index: number; readonly peers: readonly number[] }
   /** Paxos only: this voter is too far behind `peer` to vote, until it has copied the decided entries. */
   | { readonly kind: 'fell-behind'; readonly peer: number }
@@ -67,6 +69,7 @@ export function warnOfProblem(event: MemberEvent): void {
       `The state at index ${event.index} differs from that of members [${event.peers.join(', ')}], and no majority agrees`,
       type,
     )
+  if (event.kind === 'diverged') process.emitWarning(messageOf(event.error), type)
   if (event.kind === 'repairing')
     process.emitWarning(`The member repairs its store from a peer: ${messageOf(event.error)}`, type)
   if (event.kind === 'failed')

@@ -16,7 +16,6 @@ export function findDamage(error: unknown): Error | undefined {
   return causesOf(error).find(
     (cause) =>
       cause instanceof CorruptionError ||
-      cause instanceof StateDivergedError ||
       (cause instanceof ReplicaMismatchError && cause.kind === 'gap') ||
       (cause instanceof SnapshotError && (cause.reason === 'corrupt' || cause.kind === 'notFound')),
   )
@@ -24,6 +23,7 @@ export function findDamage(error: unknown): Error | undefined {
 
 /** Returns the error for the calls that are pending when a member stops because of `cause`, if any. */
 export function toStopError(id: number, cause: unknown): ClosedError | MemberFailedError {
+  if (cause instanceof StateDivergedError) return new MemberFailedError(id, cause)
   const failure = findStorageFailure(cause) ?? findDamage(cause)
   return failure ? new MemberFailedError(id, failure) : new ClosedError('member', id, { cause })
 }

@@ -43,10 +43,6 @@ export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds' | 's
   readonly proposedId?: string
   readonly retirement?: Retirement
   readonly accusers?: readonly Accuser[]
-  /** Whether the state was found to differ from the majority's, and has not been replaced yet. */
-  readonly hasDiverged?: boolean
-  /** Whether the state has differed from a peer's, and no majority has decided between them. */
-  readonly isDisputed?: boolean
   /** Whether the store was restored from a backup and is waiting to bootstrap a new cluster. */
   readonly isRestored?: boolean
   /**

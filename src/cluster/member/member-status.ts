@@ -26,8 +26,9 @@ export interface MemberStatus {
    * must also have a two-way link to the leader, or lead a quorum that is not stalled.
    * `no-leader` means that no leader is reachable, or
    * that the member has not joined a cluster yet. `failed` means that a read or write has failed, and that
-   * the member will reopen its store. `repairing` means that it is replacing damaged data with a peer's
-   * snapshot. A member is `stopped` once it rejects calls because it is closing.
+   * the member will reopen its store, or else that its state has diverged, which needs an operator.
+   * `repairing` means that it is replacing damaged data with a peer's snapshot.
+   * A member is `stopped` once it rejects calls because it is closing.
    */
   readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'repairing' | 'removed' | 'stopped'
   /** The cause, if the member is `failed` or `repairing`, or `stopped` by a failure that needs an operator. */
@@ -148,7 +149,7 @@ export class StatusReporter {
       state: this.#state(),
       applied: replica.applied.index,
       isStalled,
-      isStateDisputed: this.#divergence.isDisputed,
+      isStateDisputed: !context.isClosing && this.#divergence.isDisputed,
       get progress() {
         return context.view.role === 'leader' ? Object.fromEntries(context.driver.progress()) : {}
       },

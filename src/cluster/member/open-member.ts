@@ -53,7 +53,8 @@ export interface MemberOptions<C, R> extends MemberTuning {
   readonly allowUnlocked?: boolean | undefined
   /**
    * Called when the member has stopped for good, after a failure that needs an operator, such as a corrupt
-   * vote. A failed write, or damage that a peer can repair, is reported by a `failed` event instead. Default: emits a process warning.
+   * vote. A failed write, or damage that a peer can repair, is reported by a `failed` event instead, and a
+   * divergence by a `diverged` event. Default: emits a process warning.
    */
   readonly onFailed?: ((error: unknown) => void) | undefined
 }
@@ -91,7 +92,7 @@ export interface Member<C, R> {
   snapshot(options?: CallOptions): Promise<void>
   /**
    * Resolves once `status.state` is `ready`. It keeps waiting while the member has no quorum, catches up, or
-   * reopens or repairs its store. Unlike other calls, it has no time limit unless you pass `timeoutMs`.
+   * is `failed` or `repairing`. Unlike other calls, it has no time limit unless you pass `timeoutMs`.
    *
    * @throws {MemberTimeoutError} If `timeoutMs` expires.
    * @throws {ClosedError} If the member stops for good.

@@ -16,7 +16,7 @@ import { setImmediate } from 'node:timers/promises'
 import { CorruptionError, type MemberStats, notify } from '../../base/index.ts'
 import { encodeFields, FieldReader } from '../../codec/index.ts'
 import type { TransportReceiver } from '../../network/index.ts'
-import { discardControlRecord, type ReplicaLog } from '../../replica/index.ts'
+import { discardControlRecord, type ReplicaLog, type StateMachine } from '../../replica/index.ts'
 import type { IncomingSnapshot } from '../../snapshots/index.ts'
 import { decodeSnapshotOffer, type SnapshotInfo, SnapshotReceiver } from '../../snapshots/index.ts'
 import { MemberDamagedError } from '../context/errors.ts'
@@ -35,6 +35,7 @@ const entriesPerScan = 256
 const scanBytes = 1024 * 1024
 
 export interface RepairDeps extends MemberDeps, MemberLocation, Pick<PeerContext, 'identity'> {
+  readonly machine: Pick<StateMachine<never, unknown>, 'disk'>
   /** The result of `findDamage`. */
   readonly damage: Error
   /** Called when the store is ready for a normal run. This run then closes itself. */
@@ -80,9 +81,7 @@ export class RepairRun implements TransportReceiver {
     this.damage = damage
     this.minIndex = damagedIndex ?? store.replicaLog.purgeBoundary.index
     // If both the log and the state are corrupt, the next run finds the second.
-    this.#isStateSuspect =
-      identity.current.hasDiverged === true ||
-      (damage instanceof CorruptionError && damagedIndex === undefined)
+    this.#isStateSuspect = damage instanceof CorruptionError && damagedIndex === undefined
     this.#deps = deps
     this.#context = {
       ...resolveMemberLimits(deps),
@@ -214,7 +213,7 @@ export class RepairRun implements TransportReceiver {
   }
 
   async #replace(peer: number, received: SnapshotInfo, origin: Uint8Array): Promise<void> {
-    const { store, machine, identity, runtime, observer, onRepaired } = this.#deps
+    const { store, machine, runtime, observer, onRepaired } = this.#deps
     const { snapshots, logStore } = store
     const { index, sha256 } = received
     const snapshot = snapshots.list().find((info) => info.index === index && info.sha256 === sha256)
@@ -232,7 +231,6 @@ export class RepairRun implements TransportReceiver {
       for (const { id } of snapshots.list()) if (id !== snapshot.id) await snapshots.remove(id)
       await machine.disk?.discard?.()
     }
-    if (identity.current.hasDiverged) identity.update({ hasDiverged: false })
     if (this.#outcome !== undefined) return
     const durationMs = runtime.now() - this.#startedAt
     notify(() => observer?.onOperation?.({ log: logStore.name, kind: 'repair', durationMs }))

@@ -9,7 +9,7 @@ import assert from 'node:assert/strict'
 import { ClosedError, notify, reportFailure } from '../../base/index.ts'
 import { FieldReader } from '../../codec/index.ts'
 import type { Transport, TransportReceiver } from '../../network/index.ts'
-import type { ProposeOptions, ReplicaRuntime, StateMachine } from '../../replica/index.ts'
+import type { ProposeOptions, ReplicaRuntime } from '../../replica/index.ts'
 import { type LeaderTask, LeaderTasks } from '../../replica/index.ts'
 import type { IncomingSnapshot } from '../../snapshots/index.ts'
 import type { Driver, ProtocolStore } from '../context/driver.ts'
@@ -47,7 +47,6 @@ const repairRequestBytes = 8
 export interface MemberDeps extends MemberTuning {
   readonly id: number
   readonly cluster: string
-  readonly machine: Pick<StateMachine<never, unknown>, 'checksum' | 'disk'>
   readonly store: ProtocolStore
   readonly transport: Transport
   readonly runtime: ReplicaRuntime
@@ -81,8 +80,8 @@ export class RunningMember<C, R> implements TransportReceiver {
     const context = this.#createContext(deps, recovered)
     const schedule = (): void => this.#schedule()
     const peers = new Peers(context)
-    const divergence = new DivergenceDetector(context, peers, deps.machine.checksum !== undefined)
-    const catchUp = new CatchUp(context, peers, divergence)
+    const divergence = new DivergenceDetector(context, peers)
+    const catchUp = new CatchUp(context, peers)
     const reads = new Reads(context, schedule)
     this.#deps = deps
     this.#context = context

@@ -2,7 +2,7 @@
 
 import { reportOpenFailure } from '../../base/index.ts'
 import { Replica, resolveReplicaTuning, type StateMachine, storedMembership } from '../../replica/index.ts'
-import { MemberDamagedError, StaleStoreError, StateDivergedError } from '../context/errors.ts'
+import { MemberDamagedError, StaleStoreError } from '../context/errors.ts'
 import { findDamage } from '../context/failures.ts'
 import { claimStore, type StoredIdentity } from '../context/identity.ts'
 import type { MemberLocation } from '../context/member-context.ts'
@@ -62,11 +62,10 @@ export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Super
 }
 
 async function startRunOrRepair<C, R>(settings: RunSettings<C, R>): Promise<RunningMember<C, R> | RepairRun> {
-  const { id, runtime } = settings
+  const { runtime } = settings
   const { clock } = resolveMemberLimits(settings)
   const identity = await claimStore({ ...settings, clock, random: () => runtime.random() })
-  const known = settings.damage ?? (identity.current.hasDiverged ? new StateDivergedError(id) : undefined)
-  if (known) return await startRepair(settings, identity, known)
+  if (settings.damage) return await startRepair(settings, identity, settings.damage)
   try {
     return await startRun(settings, identity)
   } catch (error) {

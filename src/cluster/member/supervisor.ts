@@ -8,7 +8,9 @@
  *                                                                    │                          v
  *     serving ── storage failure or damage ──> closing ──> backoff ──┴──────────────────────> opening ──> serving
  *
- * Opening and repairing can fail in the same ways. Any other failure stops the member for good.
+ * Opening and repairing can fail in the same ways. After a divergence, the member stays failed: another run would
+ * overwrite a state in memory that may be the only correct one, and `onFailed` usually ends the process. Any other
+ * failure stops the member for good.
  *
  * It has no timers, so a simulation runs it deterministically.
  */
@@ -24,7 +26,12 @@ import {
   notify,
 } from '../../base/index.ts'
 import type { LeaderTask } from '../../replica/index.ts'
-import { MemberFailedError, MemberRemovedError, MemberTimeoutError } from '../context/errors.ts'
+import {
+  MemberFailedError,
+  MemberRemovedError,
+  MemberTimeoutError,
+  StateDivergedError,
+} from '../context/errors.ts'
 import type { LifecycleEvent } from '../context/events.ts'
 import { findDamage } from '../context/failures.ts'
 import { type CallOptions, Waits } from '../context/waits.ts'
@@ -148,6 +155,7 @@ export class Supervisor<C, R> {
       const waitingFor = 'the disk or the state machine. The store stays locked until it responds'
       this.#rejectClose?.(new MemberTimeoutError(this.#deps.timeoutMs, waitingFor))
     }
+    if (this.#error?.cause instanceof StateDivergedError) return
     if (this.#error instanceof MemberFailedError && !this.#transition && this.#backoff.isDue(now))
       this.#beginTransition(this.#open(true).catch((error) => this.#stopped(error)))
   }
@@ -199,6 +207,11 @@ export class Supervisor<C, R> {
   #stopped(error: unknown, damage?: Error): void {
     const { id, now, timeoutMs, onFailed } = this.#deps
     if (this.#error instanceof ClosedError) return
+    if (error instanceof StateDivergedError && !this.#closing) {
+      this.#error = new MemberFailedError(id, error)
+      this.#emit({ kind: 'diverged', error })
+      return
+    }
     const curable = damage ?? findStorageFailure(error) ?? findConflict(error)
     if (curable && !this.#closing) {
       this.#damage ??= damage

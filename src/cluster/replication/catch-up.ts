@@ -2,7 +2,6 @@
 import { encodeFields } from '../../codec/index.ts'
 import type { OutgoingSnapshot } from '../../snapshots/index.ts'
 import type { MemberContext } from '../context/member-context.ts'
-import type { DivergenceDetector } from '../peers/divergence.ts'
 import type { Peers } from '../peers/peers.ts'
 
 const transferRetryMs = 500
@@ -13,7 +12,6 @@ type SnapshotKind = 'snapshot' | 'repair'
 export class CatchUp {
   readonly #context: MemberContext
   readonly #peers: Peers
-  readonly #divergence: DivergenceDetector
   /** Index of the last snapshot sent to each follower that has not caught up since. */
   readonly #sentIndexes = new Map<number, number>()
   /** The peers whose request is being answered. */
@@ -28,10 +26,9 @@ export class CatchUp {
   /** The tick before which no snapshot is offered, because one is being prepared or has just failed. */
   #retryAt = 0
 
-  constructor(context: MemberContext, peers: Peers, divergence: DivergenceDetector) {
+  constructor(context: MemberContext, peers: Peers) {
     this.#context = context
     this.#peers = peers
-    this.#divergence = divergence
   }
 
   get isPreparingSnapshot(): boolean {
@@ -71,8 +68,6 @@ export class CatchUp {
     const needed = [...progress]
       .filter(([id]) => this.#peers.isReachable(id) || this.#sentIndexes.has(id))
       .map(([id, matchIndex]) => Math.max(matchIndex, this.#sentIndexes.get(id) ?? 0))
-    // An absent member can settle a dispute only if it builds its state from the log.
-    if (this.#divergence.isInDoubt) needed.push(floor)
     const limit = Math.min(index, ...needed.filter((neededAfter) => neededAfter >= floor))
     purges.splice(0, purges.findLastIndex((purge) => purge.index <= limit) + 1)
     return Math.min(limit, driver.releasedIndex)
@@ -80,13 +75,12 @@ export class CatchUp {
 
   /**
    * Returns the snapshot to send. If none is suitable, starts preparing one, and the caller asks again later.
-   * There is none while this member's state is in doubt.
    *
    * @param minIndex Default: the index of the current membership.
    */
   snapshotToSend(minIndex?: number): OutgoingSnapshot | undefined {
     const { replica, ticks } = this.#context
-    if (ticks < this.#retryAt || this.#divergence.isInDoubt) return undefined
+    if (ticks < this.#retryAt) return undefined
     const snapshot = replica.sendSnapshot(minIndex)
     if (snapshot === undefined) void this.#prepareSnapshot()
     return snapshot

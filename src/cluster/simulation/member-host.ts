@@ -132,6 +132,8 @@ interface PendingCall {
 const slowFlushMs = 3
 /** Time for which the operator waits for a repair that no peer can serve. */
 const hopelessRepairSteps = 200
+/** Time until the operator attends to a diverged member. A member that reopened its store would do so sooner. */
+const divergedSteps = 40
 const checksumAdvice =
   'Check that applying is deterministic, and that `checksum` depends only on the commands'
 
@@ -154,7 +156,7 @@ class MemberProcess implements HostProcess {
   #wasFaulty = false
   /** The repair in progress, and the time for which no peer has been able to serve it. */
   #repair: { readonly minIndex: number; hopelessSteps: number } | undefined
-  #disputedSteps = 0
+  #hasDiverged = false
   #nowMs = 0
   #ticks = 0
 
@@ -230,7 +232,6 @@ class MemberProcess implements HostProcess {
     }
     host.stepDisk()
     this.#watchRepair()
-    this.#watchDispute()
     if (this.serving && this.#isAlive && this.#isLogReadable) this.#logMonitor?.check()
     if (!host.isTickDue || !this.#isAlive) return
     if (this.serving && this.store && this.#isLogReadable) this.monitor.checkRetries(this.store.replicaLog)
@@ -333,6 +334,9 @@ class MemberProcess implements HostProcess {
 
   #onEvent(event: MemberEvent): void {
     const { id, world } = this.#host
+    if (this.#hasDiverged && event.kind !== 'shutdown')
+      world.history.fail(`member ${id} did not stay out of service after it had diverged`)
+    if (event.kind === 'diverged') this.#onDiverged(event.error)
     if (event.kind === 'snapshot-installed') world.report.snapshotInstalls += 1
     if (event.kind === 'fell-behind') world.report.catchUps += 1
     if (event.kind === 'failed') this.#onFailure(event.error)
@@ -393,7 +397,6 @@ class MemberProcess implements HostProcess {
       isHealthy &&
       status !== undefined &&
       status.applied >= repair.minIndex &&
-      !status.isStateDisputed &&
       !host.world.network.isCut(id, host.id) &&
       !host.world.network.isCut(host.id, id)
     repair.hopelessSteps = [...host.world.hosts.values()].some(canServe) ? 0 : repair.hopelessSteps + 1
@@ -402,17 +405,17 @@ class MemberProcess implements HostProcess {
     if (host.volume.repair()) host.world.report.manualRepairs += 1
   }
 
-  /**
-   * Corrects the diverged state if a dispute lasts, because the members that could settle it need a snapshot.
-   */
-  #watchDispute(): void {
-    const { machine } = this
-    const isDisputed = this.#isAlive && machine?.hasDiverged && this.serving?.status.isStateDisputed
-    this.#disputedSteps = isDisputed ? this.#disputedSteps + 1 : 0
-    if (this.#disputedSteps < hopelessRepairSteps) return
-    this.#host.halt(false)
-    this.#host.volume.hasDiverged = false
-    this.#host.world.report.manualRepairs += 1
+  /** The operator corrects the state and restarts the member, which leaves the membership as it was scheduled. */
+  #onDiverged(error: unknown): void {
+    const host = this.#host
+    this.#onFailure(error)
+    this.#hasDiverged = true
+    host.world.timeline.after(divergedSteps, () => {
+      if (!this.#isAlive) return
+      host.halt(false)
+      host.volume.hasDiverged = false
+      host.world.report.manualRepairs += 1
+    })
   }
 
   #startRaft(options: EtcdRaftOptions): Promise<ConsensusEngine> {
@@ -453,8 +456,8 @@ class MemberProcess implements HostProcess {
     const mayReportDiskError = this.#member === undefined || this.#isClosing
     if (findStorageFailure(error)) return this.hasSeenDiskError && mayReportDiskError
     // A member that is closing reports the damage, and repairs it at its next start.
-    const damage = this.#isClosing && findDamage(error)
-    if (damage) return damage instanceof StateDivergedError ? this.#mayDiverge : volume.hasRotted
+    if (this.#isClosing && findDamage(error)) return volume.hasRotted
+    if (this.#isClosing && error instanceof StateDivergedError) return this.#mayDiverge
     if (!(error instanceof MemberDamagedError || error instanceof FormatVersionError) || !volume.repair())
       return false
     world.report.manualRepairs += 1

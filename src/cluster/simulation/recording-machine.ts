@@ -55,9 +55,8 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     return this.#state.hasDiverged
   }
 
-  /** Makes the checksum wrong until the state is replaced, if the member is able to replace it. */
+  /** Makes the checksum wrong until the state is replaced. */
   diverge(): void {
-    if (this.disk && !this.disk.discard) return
     this.#state.hasDiverged = true
     this.#host.world.report.divergences += 1
   }

@@ -81,7 +81,7 @@ async function checkLiveness(cluster: MemberCluster): Promise<void> {
   const { schedule, hosts, report } = cluster.world
   const { probes, removesHealthyMember, lastingFault } = schedule
   // Converge first if a majority might not be a quorum: during bootstrap, which needs every founder, or after
-  // a membership change. A diverged member cannot be repaired without the majority either.
+  // a membership change. A divergence cannot be detected without the majority either.
   if (cluster.operator.hasIntervened || report.divergences > 0 || cluster.world.history.commands.length === 0)
     await converge(cluster, probes.settled)
   if (schedule.endsWithChange) await disturbChange(cluster)

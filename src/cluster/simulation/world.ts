@@ -35,7 +35,7 @@ export interface SimulationReport {
   corruptedSnapshots: number
   /** Bits flipped in any file of a member. */
   flippedBits: number
-  /** Times that a member replaced damaged or diverged data with a peer's snapshot. */
+  /** Times that a member replaced damaged data with a peer's snapshot. */
   repairs: number
   /** Times that a member could not repair itself, so that the operator had to restore its files. */
   manualRepairs: number

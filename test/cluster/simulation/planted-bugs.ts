@@ -182,10 +182,10 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /did not converge/,
     search: { members: 3, faults: ['divergence'] },
   },
-  'a repair keeps the diverged state': {
-    edits: [['cluster/member/repair-run.ts', 'await machine.disk?.discard?.()', ';']],
-    violation: /did not converge/,
-    search: { machine: 'kv', members: 3, faults: ['divergence'] },
+  'a diverged member reopens its store': {
+    edits: [['cluster/member/supervisor.ts', 'this.#error?.cause instanceof StateDivergedError', 'false']],
+    violation: /did not stay out of service/,
+    search: { members: 3, faults: ['divergence'] },
   },
   'a closing leader does not hand over': {
     edits: [['cluster/member/running-member.ts', 'await this.#drain()', ';']],

@@ -46,7 +46,7 @@ export const memberMetrics: readonly MemberMetric[] = [
   },
   {
     name: 'repairs_total',
-    help: "Times that the member has replaced damaged or diverged data with a peer's snapshot.",
+    help: "Times that the member has replaced damaged data with a peer's snapshot.",
     count: 'repairs',
   },
   {

@@ -55,16 +55,8 @@ function fakeWallClock(): (offsetMs: number) => void {
   return (offsetMs) => void clock.mockImplementation(() => now() + offsetMs)
 }
 
-async function takeTokens(kv: KeyValue): Promise<{ revision: number; term: number }> {
-  const { revision } = await kv.put('lock', 'held')
-  return { revision, term: kv.member.status.term }
-}
-
-function expectIncreasing(tokens: readonly { revision: number; term: number }[]): void {
-  for (const name of ['revision', 'term'] as const) {
-    const values = tokens.map((token) => token[name])
-    expect(values, name).toEqual([...new Set(values)].filter(Number.isSafeInteger).sort((a, b) => a - b))
-  }
+async function takeToken(kv: KeyValue): Promise<number> {
+  return (await kv.put('lock', 'held')).revision
 }
 
 forEachProtocol((protocol, test) => {
@@ -111,7 +103,7 @@ forEachProtocol((protocol, test) => {
     await expect(backUp(1, 'backup')).rejects.toThrow('its state may be wrong')
   })
 
-  test('issues higher terms and revisions after every restore, and keeps the old ones', async () => {
+  test('issues higher revisions after every restore, and keeps the old ones', async () => {
     const { path, open, add, backUp, restore } = createSite(protocol)
     const setClock = fakeWallClock()
     let kv = await open(1)
@@ -120,20 +112,20 @@ forEachProtocol((protocol, test) => {
     await kv.member.snapshot()
     await kv.put('old', 'b')
     await backUp(1, 'first')
-    const tokens = [await takeTokens(kv)]
+    const tokens = [await takeToken(kv)]
     for (const id of [11, 21]) {
       await kv.close()
       await restore('first', id)
       kv = await open(id)
-      tokens.push(await takeTokens(kv))
+      tokens.push(await takeToken(kv))
     }
     const joined = await add(kv, 22)
     const { revision } = await joined.put('new', 'c')
-    expect(revision).toBe(Number(tokens.at(-1)?.revision) + 1)
+    expect(revision).toBe(Number(tokens.at(-1)) + 1)
     expect((await joined.digest()).sha256).toBe((await kv.digest()).sha256)
     await backUp(21, 'second')
     // The backup lacks this write, whose token replaces the earlier one of the same cluster.
-    tokens.splice(-1, 1, await takeTokens(kv))
+    tokens.splice(-1, 1, await takeToken(kv))
     await Promise.all([kv.close(), joined.close()])
 
     await restore('second', 31)
@@ -143,8 +135,8 @@ forEachProtocol((protocol, test) => {
     // Without its state, the member replays the old entries and both jumps.
     rmSync(path(31).join('state').absolute, { recursive: true })
     kv = await open(31)
-    tokens.push(await takeTokens(kv))
-    expectIncreasing(tokens)
+    tokens.push(await takeToken(kv))
+    expect(tokens).toEqual([...new Set(tokens)].filter(Number.isSafeInteger).sort((a, b) => a - b))
     expect(await kv.get('old')).toMatchObject({ createRevision: 1, modRevision: 3 })
     expect(await kv.get('new')).toMatchObject({ modRevision: revision })
     expect(kv.store.size().quotaBytes).toBe(1000)

@@ -11,7 +11,6 @@ import type { IncomingSnapshot, SnapshotStore } from '../../snapshots/index.ts'
 import type { MemberTuning } from './member-tuning.ts'
 import type { ClusterMembership } from './membership.ts'
 import type { ReceivedMessage } from './message.ts'
-import type { RestoreFloors } from './restore-floors.ts'
 
 export interface StoreSettings extends StoreOptions, Pick<MemberTuning, 'observer' | 'failpoints'> {
   readonly name: string
@@ -31,7 +30,7 @@ export interface ProtocolStore {
    * Prepares a restored backup to begin a new cluster with everything that it holds. Durably advances the term
    * and appends `firstEntry`. May be repeated after a crash.
    */
-  adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void>
+  adoptBackup(firstEntry: Uint8Array): Promise<void>
   /** Returns what a peer needs, apart from this member's snapshot at `index`, in order to {@link install} it. */
   originOf(index: number): Uint8Array
   /**

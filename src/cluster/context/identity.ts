@@ -10,7 +10,7 @@ import { MemberRemovedError, StaleStoreError } from './errors.ts'
 import type { Clock } from './member-tuning.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
 import type { MemberRun, PeerRecord } from './peer-report.ts'
-import { restoreFloors } from './restore-floors.ts'
+import { revisionFloor } from './revision-floor.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
 const formatVersion = 6
@@ -208,8 +208,7 @@ async function prepareRestored(
       'members',
       `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
     )
-  const floors = restoreFloors(runtime.wallTime())
-  await store.adoptBackup(floors, encodeRevisionJump(floors.revision, machine.minVersion))
+  await store.adoptBackup(encodeRevisionJump(revisionFloor(runtime.wallTime()), machine.minVersion))
   // The new cluster may reuse the old member ids.
   store.logStore.writeSync([{ kind: 'deleteMeta', key: peerRecordsKey }])
 }

@@ -102,7 +102,8 @@ export interface Member<C, R> {
   readonly status: MemberStatus
   /**
    * Calls `work` each time this member has become the leader and applied all earlier entries. A paused
-   * process learns late that it was deposed, so pass `term` to other systems as a fencing token.
+   * process learns late that it was deposed, so pass `term` to other systems as a fencing token. Unlike
+   * revisions, terms can repeat after a restore from backup.
    *
    * If `work` throws, it is called again with backoff. {@link close} and a requested handover abort it, and
    * wait for it to return for up to half of `timeoutMs`.

@@ -90,15 +90,11 @@ export class DecidedLog {
   }
 
   /** Begins a cluster: decides the whole log and `entry`, which then precede a new configuration. */
-  begin(entry: Uint8Array, { configId, n }: Pick<Ballot, 'configId' | 'n'>): void {
+  begin(entry: Uint8Array): void {
     const { nextIndex } = this.storage
     // A salvaged log may have been cut before the start of its last configurations.
     this.#starts = this.#starts.filter(({ index }) => index <= nextIndex)
-    const start = { configurationId: configId, index: nextIndex + 1, previousBallot: this.promise }
-    this.#enter(start, { ...firstBallot(configId), n }, [
-      { kind: 'appendEntry', entry },
-      { kind: 'setDecidedIdx', index: start.index },
-    ])
+    this.#endConfiguration(nextIndex + 1, [{ kind: 'appendEntry', entry }])
   }
 
   /** If the stop sign is decided, replaces it with the entry that it carries and enters the next configuration. */

@@ -6,7 +6,6 @@ import { PaxosStorage } from '../../paxos/index.ts'
 import { paxosLog, type ReplicaLog } from '../../replica/index.ts'
 import type { SnapshotStore } from '../../snapshots/index.ts'
 import type { StoreSettings } from '../context/driver.ts'
-import type { RestoreFloors } from '../context/restore-floors.ts'
 import { loadOmniPaxos } from '../engines/index.ts'
 import type { CreateDriver, DriverSettings, MemberStore } from '../replication/driver-setup.ts'
 import { decodeControl, encodeControl } from './control.ts'
@@ -48,11 +47,11 @@ export class PaxosStore implements MemberStore {
   }
 
   found(): void {
-    this.#log.begin(new Uint8Array(), { configId: this.#log.promise.configId + 1, n: 0 })
+    this.#log.begin(new Uint8Array())
   }
 
   /** An accepted entry may have been acknowledged, although this store has not recorded its decision. */
-  async adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void> {
+  async adoptBackup(firstEntry: Uint8Array): Promise<void> {
     const log = this.#log
     const [newest] = this.snapshots.list()
     // The snapshot may be a peer's that was not installed yet. The accepted entries below it may then differ
@@ -62,7 +61,7 @@ export class PaxosStore implements MemberStore {
       if (newest.index > log.decidedIndex) log.passStopSign()
       this.#startAtSnapshot(newest.index, { startIndex: log.startIndex, ballot: log.promise })
     }
-    log.begin(firstEntry, floors.paxosBallot(log.promise.configId))
+    log.begin(firstEntry)
   }
 
   originOf(index: number): Uint8Array {

@@ -9,7 +9,6 @@ import type { SnapshotStore } from '../../snapshots/index.ts'
 import type { StoreSettings } from '../context/driver.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
 import { membershipCodec, votersOf } from '../context/membership.ts'
-import type { RestoreFloors } from '../context/restore-floors.ts'
 import { type ConsensusEngine, type EngineMembers, startEtcdRaft } from '../engines/index.ts'
 import type { CreateDriver, DriverSettings, MemberStore } from '../replication/driver-setup.ts'
 import { LogWriter } from './log-writer.ts'
@@ -52,12 +51,12 @@ export class RaftStore implements MemberStore {
    * Completes an install that was in progress during the backup, since no leader will repeat it. The first
    * leader commits the rest of the log.
    */
-  async adoptBackup(floors: RestoreFloors, firstEntry: Uint8Array): Promise<void> {
+  async adoptBackup(firstEntry: Uint8Array): Promise<void> {
     const { log, snapshots } = this.storage
     const { info } = await snapshots.latestUsable()
     if (info !== undefined && info.index > log.purgeBoundary.index && log.match(info).kind !== 'same')
       log.installSnapshot(info)
-    const term = floors.raftTerm(this.term)
+    const term = this.term + 1
     this.storage.saveSync({
       hardState: { ...this.storage.hardState, currentTerm: term, votedFor: undefined },
       entries: [{ index: log.lastIndex + 1, term, kind: 'command', data: firstEntry }],

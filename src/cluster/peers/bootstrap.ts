@@ -10,8 +10,8 @@ import { createHash } from 'node:crypto'
 import type { PeerContext } from '../context/member-context.ts'
 import { formatMemberList } from '../context/membership.ts'
 import type { PeerReport } from '../context/peer-report.ts'
-import type { Accusations } from './accusations.ts'
 import type { AddressBook } from './address-book.ts'
+import type { Accusations } from './eligibility.ts'
 import { findRollback } from './peer-records.ts'
 
 interface BootstrapDeps {

@@ -21,9 +21,9 @@ import {
   type PeerReport,
   reportVersions,
 } from '../context/peer-report.ts'
-import { Accusations } from './accusations.ts'
 import { AddressBook } from './address-book.ts'
 import { Bootstrap } from './bootstrap.ts'
+import { Accusations } from './eligibility.ts'
 import { findRollback, PeerRecords } from './peer-records.ts'
 
 const maxReportIntervalTicks = 5

@@ -233,7 +233,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 2, faults: ['membership'], seed: 10 },
   },
   'a removed member is never told': {
-    edits: [['cluster/peers/accusations.ts', "report.standing === 'removed'", 'false']],
+    edits: [['cluster/peers/eligibility.ts', "report.standing === 'removed'", 'false']],
     violation: /change did not complete/,
     search: { members: 3, faults: ['membership'], seed: 2 },
   },
@@ -252,7 +252,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'one volume from a drill retires the healthy members': {
     edits: [
       ['cluster/peers/peers.ts', 'if (evidence === undefined) return', 'if (true) return'],
-      ['cluster/peers/accusations.ts', 'witnesses.length > voters.length / 2', 'true'],
+      ['cluster/peers/eligibility.ts', 'witnesses.length > voters.length / 2', 'true'],
     ],
     violation: /stopped: .*is stale/,
     search: { members: 3, faults: ['drill volume'], seed: 4 },
